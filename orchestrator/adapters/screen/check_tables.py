@@ -10,7 +10,6 @@ from rich.text import Text
 
 from orchestrator.adapters.screen.finding_tables import print_finding_rows
 from orchestrator.adapters.screen.layout import (
-    MAX_TERMINAL_WIDTH,
     print_next_command,
     print_rows,
     print_text,
@@ -19,7 +18,7 @@ from orchestrator.core.diagnosis.advice import Diagnosis
 from orchestrator.core.diagnosis.verdict import Question, Remedy
 from orchestrator.core.report.check import CheckResult
 from orchestrator.core.report.cluster_state import state_rows
-from orchestrator.core.text import printable, strip_controls
+from orchestrator.core.text import printable, quote_readably, strip_controls
 from orchestrator.errors import NextStep, Render
 
 _WORD = re.compile(r"(?:\$\([^)]*\)|\S)+")
@@ -67,22 +66,23 @@ def _print_step(console: Console, step: NextStep, render: Render, label: str) ->
     if not step.commands:
         print_next_command(console, render(step), label)
         return
-    login = strip_controls(render(replace(step, commands=())))
+    login = [quote_readably(argument) for argument in step.arguments]
     for command in step.commands:
-        text = Text(_fold(label + login, strip_controls(command), console.width))
+        text = Text(_fold(label + step.command, [*login, *_words(command)], console.width))
         text.stylize("bold", 0, len(label))
         console.print(text, soft_wrap=True)
         label = "then: ".rjust(len(label))
 
 
-def _fold(start: str, command: str, width: int) -> str:
-    """Continue a long command with backslashes, which the shell of the laptop or of the host removes."""
-    if width > MAX_TERMINAL_WIDTH:
-        return f"{start} {command}"
+def _words(command: str) -> list[str]:
     has_inner_quotes = re.search(r"""['"\\]""", command[1:-1])  # there, a space may be part of a name
-    words = [command] if has_inner_quotes else _WORD.findall(command)
+    return [command] if has_inner_quotes else _WORD.findall(command)
+
+
+def _fold(start: str, words: list[str], width: int) -> str:
+    """Continue a long command with backslashes, which the shell of the laptop or of the host removes."""
     lines = [start]
-    for word in words:
+    for word in map(strip_controls, words):
         if len(f"{lines[-1]} {word}{_CONTINUATION}") <= width:
             lines[-1] += f" {word}"
         else:

@@ -58,19 +58,24 @@ def execute_task(task_json: str, render: Render = render_nothing) -> str:
         outcome = asyncio.run(_run(task, inventory))
     except OrchestratorError as error:
         outcome = ClusterOutcome(error.message, error=error)
-    next_step = outcome.error.next_step if outcome.error else None
+    exit_code = outcome.error.exit_code if outcome.error else 0
     return ClusterResult(
         cluster=name,
         inventory=task.inventory,
-        verdict=verdict_for_exit_code(outcome.error.exit_code) if outcome.error else outcome.verdict,
+        verdict=verdict_for_exit_code(exit_code) if exit_code else outcome.verdict,
         what=outcome.summary,
         age_s=None if outcome.taken_at_s is None else max(0, int(time.time() - outcome.taken_at_s)),
         took_s=round(time.monotonic() - started_s, 3),
-        exit_code=outcome.error.exit_code if outcome.error else 0,
-        next=render(next_step.with_options(inventory=task.inventory))
-        if next_step and next_step.kind != "again"
-        else "",
+        exit_code=exit_code,
+        next=_next_command(outcome, task, render),
     ).model_dump_json()
+
+
+def _next_command(outcome: ClusterOutcome, task: ClusterTask, render: Render) -> str:
+    step = outcome.error.next_step if outcome.error else None
+    if step is None or step.kind == "again":
+        return ""
+    return render(step.with_options(inventory=task.inventory))
 
 
 async def _run(task: ClusterTask, inventory: Inventory) -> ClusterOutcome:

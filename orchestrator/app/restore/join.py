@@ -44,7 +44,7 @@ from orchestrator.core.report.result import CompletedRun
 from orchestrator.core.text import printable
 from orchestrator.core.timeouts import RESTART_S
 from orchestrator.engine.observe import read_text
-from orchestrator.errors import RefusedError, suggest_variant
+from orchestrator.errors import RefusedError, suggest_command, suggest_variant
 from orchestrator.ports import HostReadError
 
 
@@ -132,6 +132,8 @@ async def _refuse_or_advise(cluster: Cluster, findings: tuple[Finding, ...]) -> 
     except RefusedError as error:
         error.message = "\n".join((error.message, *map(printable, diagnosis.sentences)))
         error.next_step = diagnosis.next_step
+        if error.next_step and error.next_step.commands:  # an error has one line for it, and a repair may need several
+            error.next_step = suggest_command("check")
         raise
     return (*findings, *verdict_findings(diagnosis))
 

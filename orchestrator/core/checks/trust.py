@@ -46,16 +46,15 @@ def check_etcd_certificates(host: Host, facts: HostFacts) -> Iterator[Finding]:
 
 def check_certificate_expiry(facts_by_host: Mapping[str, HostFacts]) -> Iterator[Finding]:
     """Report the control plane's expired certificates as one finding, and those that expire soon as another."""
-    if without_openssl := [host for host, facts in facts_by_host.items() if "openssl" in facts.machine.missing_tools]:
+    without_openssl = [host for host, facts in facts_by_host.items() if "openssl" in facts.machine.missing_tools]
+    if without_openssl:
         what = "when its certificates expire: openssl is not installed"
         yield on_hosts(unchecked("certificate-expiry", "", what, "install openssl"), without_openssl)
     for state in ("expired", "soon"):
-        affected = {
-            (host, certificate.path): certificate.ends
-            for host, facts in facts_by_host.items()
-            for certificate in (*facts.member.trust.certificates, *facts.needs.certificates)
-            if certificate.state == state
-        }
+        affected = {}
+        for host, facts in facts_by_host.items():
+            certificates = (*facts.member.trust.certificates, *facts.needs.certificates)
+            affected |= {(host, found.path): found.ends for found in certificates if found.state == state}
         if not affected:
             continue
         hosts = list(dict.fromkeys(host for host, _ in affected))
@@ -81,7 +80,7 @@ def _renewal_remedy(facts: HostFacts, paths: set[str]) -> str:
 def expired_certificates(facts: HostFacts, *others: Certificate) -> list[str]:
     """Return the paths of a host's expired certificates and kubeconfigs."""
     certificates = (*facts.member.trust.certificates, *facts.needs.certificates, facts.kubelet.certificate, *others)
-    return list(dict.fromkeys(found.path for found in certificates if found and found.state == "expired"))
+    return list(dict.fromkeys(found.path for found in filter(None, certificates) if found.state == "expired"))
 
 
 def renewal_commands(host: Host, facts: HostFacts, expired: Sequence[str]) -> tuple[str, ...]:
@@ -128,17 +127,17 @@ def check_shared_credentials(masters: Iterable[tuple[Host, HostFacts]]) -> Itera
 def api_server_files(facts: HostFacts, flags: Sequence[str]) -> list[str]:
     """Return the paths that these flags of the host's API server name."""
     server = host_settings(facts).components.get(API_SERVER)
-    if server is None:
+    if server is None or not server.flags:
         return []
-    return [path for flag, path in server.flags or () if flag in flags]
+    return [path for flag, path in server.flags if flag in flags]
 
 
 def _different_files(name: str, subject: str, groups: Sequence[Sequence[str]], files: Sequence[str]) -> Finding:
     """Blame the hosts that differ from a majority, if there is one."""
     what = f"the masters' API servers have different {subject}: {' | '.join(map(join_names, groups))}"
     paths = printable(" and ".join(files)) or "the files"
-    largest = max(groups, key=len)
-    others = [host for group in groups if group is not largest for host in group]
+    largest, *smaller = sorted(groups, key=len, reverse=True)
+    others = [host for group in smaller for host in group]
     if len(largest) <= len(others):
         remedy = f"find the master that has the cluster's, copy {paths} from there, and restart what uses them"
         return block(name, "", what, remedy, can_override=True)

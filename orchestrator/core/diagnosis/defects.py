@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
+from orchestrator.core.checks import blockers
 from orchestrator.core.checks.trust import CLIENT_CA_FLAGS, SERVICE_ACCOUNT_FLAGS, api_server_files
 from orchestrator.core.diagnosis.clues import Clues
 from orchestrator.core.diagnosis.state import Cause, Data, Defect, Member, Weight
@@ -86,7 +87,8 @@ def read_defects(findings: Sequence[Finding], clues: Clues, members: Sequence[Me
     examined = [host.name for host in clues.inventory.hosts_to_stop if host.name in clues.facts]
     empty = {member.host for member in members if member.is_empty}
     in_use = [host for host in examined if host not in empty]
-    known = [finding for finding in findings if finding.checked and finding.name in MEANINGS]
+    checked = [finding for finding in findings if finding.checked]
+    known = [finding for finding in checked if finding.name in MEANINGS]
     for finding in sorted(known, key=lambda finding: list(MEANINGS).index(finding.name)):
         meaning = MEANINGS[finding.name]
         hosts = _affected(finding, in_use)
@@ -101,7 +103,9 @@ def read_defects(findings: Sequence[Finding], clues: Clues, members: Sequence[Me
 def _affected(finding: Finding, hosts: Sequence[str]) -> tuple[str, ...]:
     """Return the hosts that the finding names, or all if it names none."""
     named = {finding.host, *finding.hosts} - {""}
-    return tuple(host for host in hosts if host in named or not named)
+    if not named:
+        return tuple(hosts)
+    return tuple(host for host in hosts if host in named)
 
 
 def _weight(finding: Finding, members: Sequence[Member]) -> Weight | None:
@@ -114,7 +118,7 @@ def _weight(finding: Finding, members: Sequence[Member]) -> Weight | None:
 
 
 def _are_all_clocks_off(findings: Sequence[Finding], hosts: Sequence[str]) -> bool:
-    off = {finding.host for finding in findings if finding.name == "clock" and finding.severity is Severity.BLOCK}
+    off = {finding.host for finding in blockers(findings) if finding.name == "clock"}
     return off.issuperset(hosts)
 
 

@@ -124,6 +124,20 @@ class Member:
         return self.votes or self.is_learner
 
     @property
+    def is_unseen(self) -> bool:
+        """Whether it could not be examined, but may still exist."""
+        return not (self.reachable or self.is_lost)
+
+    @property
+    def can_be_restored(self) -> bool:
+        return bool(self.configured) and not self.is_lost
+
+    @property
+    def is_stopped(self) -> bool:
+        """Whether it only needs a start."""
+        return self.fault is not None and self.fault.outlook is Outlook.STOPPED
+
+    @property
     def is_silent(self) -> bool:
         """Whether neither the laptop nor its peers hear from it, so that it may be off."""
         return self.reachable is False and not self.running and not self.is_lost
@@ -292,6 +306,9 @@ class ClusterState:
     def newest_source(self) -> Source | None:
         ours = (source for source in self.sources if source.is_ours)
         return max(ours, key=lambda source: source.newness, default=None)
+
+    def has_alarm(self, name: str) -> bool:
+        return name in (self.alarms or ())
 
     def member(self, host: str) -> Member:
         return next(member for member in self.members if member.host == host)

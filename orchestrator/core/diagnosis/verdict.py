@@ -140,7 +140,7 @@ def _steps_with_quorum(state: ClusterState) -> Iterator[Verdict]:
     kept = [member for member in state.members if not member.needs_new_data]
     yield from _repair_defects_behind(state, kept)
     yield from _repairs(kept)
-    if "NOSPACE" in (state.alarms or ()):
+    if state.has_alarm("NOSPACE"):
         yield Verdict(Remedy.FREE_SPACE)
     yield from _replace_members(state)
     yield from _resolve_corruption(state)
@@ -164,7 +164,7 @@ def _steps_without_quorum(state: ClusterState) -> Iterator[Verdict]:
         yield Verdict(Question.WHAT_IS_THE_CAUSE, _hosts(kept), on_request=_requested_restore(state))
     else:
         # A restore would fail on the same fault, or miss the data that the fault hides.
-        yield from _repairs(member for member in kept if member.fault and member.fault.outlook is not Outlook.STOPPED)
+        yield from _repairs(member for member in kept if not member.is_stopped)
         yield from _move_data_back(state)
         yield _restore(state)
 
@@ -174,7 +174,9 @@ def _hosts(members: Iterable[Member]) -> tuple[str, ...]:
 
 
 def _repairs(parts: Iterable[Member | Service]) -> Iterator[Verdict]:
-    return (Verdict(Remedy.REPAIR, (part.host,), part.fault) for part in parts if part.fault and part.fault.has_repair)
+    for part in parts:
+        if part.fault and part.fault.has_repair:
+            yield Verdict(Remedy.REPAIR, (part.host,), part.fault)
 
 
 def _repair_harmful(defects: Iterable[Defect]) -> Iterator[Verdict]:
@@ -218,13 +220,17 @@ def _ask_about_members(state: ClusterState, members: list[Member]) -> Iterator[V
 
 
 def _ask_about_unseen(state: ClusterState) -> Iterator[Verdict]:
-    unseen = [member for member in state.members if not (member.reachable or member.is_lost)]
-    if alive := _hosts(member for member in unseen if member.in_inventory and not member.is_silent):
+    unseen = [member for member in state.members if member.is_unseen]
+    masters = [member for member in unseen if member.in_inventory]
+    alive = _hosts(member for member in masters if not member.is_silent)
+    silent = _hosts(member for member in masters if member.is_silent)
+    strangers = _hosts(member for member in unseen if not member.in_inventory)
+    if alive:
         yield Verdict(Question.HOW_TO_LOG_IN, alive)
-    if silent := _hosts(member for member in unseen if member.is_silent):
+    if silent:
         members = tuple(replace(member, is_lost=member.is_lost or member.is_silent) for member in state.members)
         yield Verdict(Question.IS_MACHINE_LOST, silent, if_lost=decide(replace(state, members=members)))
-    if strangers := _hosts(member for member in unseen if not member.in_inventory):
+    if strangers:
         if len(strangers) == 1 and (successor := _successor(state, state.member(strangers[0]))):
             yield Verdict(Question.WHICH_HOST, (successor,), replaces=strangers[0])
         yield Verdict(Question.WHICH_HOST, strangers)
@@ -250,7 +256,8 @@ def _replace_members(state: ClusterState) -> Iterator[Verdict]:
     """Etcd adds a member only if it hears every voter and has no learner, so other broken ones must leave first."""
     broken = [member for member in state.members if member.needs_new_data]
     yield from (_remove_stranger(state, member) for member in broken if not member.in_inventory)
-    down = [member for member in state.members if member.is_listed and not member.serves]
+    listed = [member for member in state.members if member.is_listed]
+    down = [member for member in listed if not member.serves]
     if not all(member.needs_new_data for member in down):
         return
     joinable = [member for member in broken if member.reachable]
@@ -272,7 +279,8 @@ def _successor(state: ClusterState, stranger: Member) -> str | None:
     """Return an empty machine that can take the place of a member outside the inventory."""
     if stranger.running or not state.can_set_up_masters:
         return None
-    return next((member.host for member in state.members if member.is_empty and not member.is_listed), None)
+    empty = [member for member in state.members if member.is_empty]
+    return next((member.host for member in empty if not member.is_listed), None)
 
 
 def _move_data_back(state: ClusterState) -> Iterator[Verdict]:
@@ -286,7 +294,7 @@ def _move_data_back(state: ClusterState) -> Iterator[Verdict]:
 
 
 def _resolve_corruption(state: ClusterState) -> Iterator[Verdict]:
-    if "CORRUPT" in (state.alarms or ()) and all(member.serves for member in state.voters):
+    if state.has_alarm("CORRUPT") and all(member.serves for member in state.voters):
         yield Verdict(Remedy.DISARM if state.data_agrees else Remedy.COMPARE_DATA)
 
 
@@ -295,7 +303,7 @@ def _restore(state: ClusterState) -> Verdict:
     if question := next(_ask_about_unseen(state), None):
         return question
     masters = [member for member in state.members if member.in_inventory]
-    left_out = _hosts(member for member in masters if member.is_lost or not member.configured)
+    left_out = _hosts(member for member in masters if not member.can_be_restored)
     if len(left_out) == len(masters):
         return Verdict(Question.WHICH_NEW_MACHINE, left_out)
     if source := state.named or state.newest_source:

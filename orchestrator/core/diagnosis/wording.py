@@ -71,11 +71,11 @@ def conclusion(state: ClusterState, verdict: Verdict) -> str:
     count = len(state.serving)
     share = "" if count == len(state.members) else f"{count} of "
     serving = f"{share}{pluralize(len(state.members), 'member')} {agree(count, 'serves', 'serve')}"
-    may_be_corrupt = "CORRUPT" in (state.alarms or ()) and isinstance(verdict.step, Question)
+    may_be_corrupt = state.has_alarm("CORRUPT") and isinstance(verdict.step, Question)
     if may_be_corrupt or verdict.step in (Remedy.BACK_UP, Remedy.RESTORE, Remedy.COMPARE_DATA):
         return f"The data is at risk, although {serving}."
     unlisted = [member for member in state.members if not member.is_listed]
-    unseen = [member.host for member in unlisted if not (member.reachable or member.is_lost)]
+    unseen = [member.host for member in unlisted if member.is_unseen]
     if len(unseen) >= count:
         return f"{serving}, but etcd does not list {join_names(unseen)}, which may have other data."
     if verdict.step is Remedy.NONE:
@@ -102,8 +102,9 @@ def _will_serve(member: Member) -> bool:
 
 def told_causes(state: ClusterState, verdict: Verdict) -> list[dict[str, Cause]]:
     """Return the causes to spell out, each by the hosts that share it. The verdict's own is last, by its remedy."""
-    # Among rivals, nothing shows which side is the foreign one.
-    members = (member for member in state.members if not (state.rivals and member.data is Data.FOREIGN))
+    members = list(state.members)
+    if state.rivals:  # nothing shows which side is the foreign one
+        members = [member for member in members if member.data is not Data.FOREIGN]
     parts: tuple[Member | Service, ...] = (*members, *state.own_services)
     groups: dict[str, dict[str, Cause]] = {}
     for part in parts:
@@ -138,10 +139,7 @@ def _remarks(state: ClusterState) -> Iterator[str]:
 
 def instruction(state: ClusterState, verdict: Verdict) -> str:
     if verdict.cause:
-        # One working controller holds the lease, and would hide the others from the next check.
-        alike = [part.host for part in state.services if part.fault and part.fault.summary == verdict.cause.summary]
-        also = f" Do the same on {join_names(alike[1:])}." if alike[1:] and verdict.step is Remedy.REPAIR else ""
-        return _capitalized(f"{verdict.cause.remedy}.{also}")
+        return _remedy(state, verdict, verdict.cause)
     if verdict.replaces:
         return f"If {verdict.hosts[0]} replaces {verdict.replaces}, `join` removes that member and sets the machine up."
     if isinstance(verdict.step, Question):
@@ -162,6 +160,17 @@ def instruction(state: ClusterState, verdict: Verdict) -> str:
     if verdict.step is Remedy.JOIN and _runs_other_cluster(state.member(verdict.hosts[0])):
         return f"{sentences[verdict.step]} If a backup was restored there on purpose, `restore` it on all instead."
     return sentences[verdict.step]
+
+
+def _remedy(state: ClusterState, verdict: Verdict, cause: Cause) -> str:
+    """Name all hosts with the same fault: one working controller would hide the others from the next check."""
+    sentence = _capitalized(f"{cause.remedy}.")
+    faults = [(service.host, service.fault.summary) for service in state.own_services if service.fault]
+    alike = [host for host, summary in faults if summary == cause.summary]
+    others = [host for host in dict.fromkeys(alike) if host not in verdict.hosts]
+    if others and verdict.step is Remedy.REPAIR:
+        return f"{sentence} Do the same on {join_names(others)}."
+    return sentence
 
 
 def _runs_other_cluster(member: Member) -> bool:

@@ -11,7 +11,7 @@ from pydantic import Field
 from orchestrator.core.checks import blockers
 from orchestrator.core.diagnosis.advice import Diagnosis
 from orchestrator.core.diagnosis.findings import told_findings
-from orchestrator.core.diagnosis.state import Evidence, Outlook, ServiceKind
+from orchestrator.core.diagnosis.state import Evidence, ServiceKind
 from orchestrator.core.diagnosis.verdict import Question, Remedy, is_healthy
 from orchestrator.core.diagnosis.wording import told_causes
 from orchestrator.core.model.finding import Finding, Severity
@@ -80,7 +80,8 @@ class CheckResult(Suggesting):
     def further_findings(self) -> list[Finding]:
         """The findings that the table, the diagnosis and the error do not cover."""
         told = set(told_findings(self.diagnosis))
-        return [finding for finding in self.findings if finding not in told and not self._is_needless(finding)]
+        untold = [finding for finding in self.findings if finding not in told]
+        return [finding for finding in untold if not self._is_needless(finding)]
 
     def _is_needless(self, finding: Finding) -> bool:
         is_blocker = finding.severity is Severity.BLOCK
@@ -102,9 +103,7 @@ class CheckResult(Suggesting):
         state = self.diagnosis.state
         faults = {service.host: service.fault for service in state.services if service.kind is kind}
         if kind is ServiceKind.KUBELET:  # where it keeps etcd from starting, the member has its fault
-            for member in state.members:
-                if member.fault and member.fault.outlook is Outlook.STOPPED:
-                    faults[member.host] = member.fault
+            faults |= {member.host: member.fault for member in state.members if member.is_stopped}
         hosts = set()
         for group in told_causes(state, self.diagnosis.verdict):
             hosts |= {host for host, cause in group.items() if cause == faults.get(host)}

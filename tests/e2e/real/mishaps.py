@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
@@ -26,6 +27,13 @@ systemctl restart kubelet
 def expire_kubelet_login(real: RealCluster, host: str) -> None:
     """Let the certificate of kubelet.conf expire, as on a host that was off when it was due for rotation."""
     real.machines.shell(host, _EXPIRE_KUBELET_LOGIN)
+
+
+def raise_space_alarm(real: RealCluster, host: str) -> None:
+    member = real.etcdctl("get", "none", host=host)["header"]["member_id"]
+    request = json.dumps({"action": "ACTIVATE", "alarm": "NOSPACE", "memberID": str(member)})
+    post = f"curl -fsS --cacert ca.crt --cert peer.crt --key peer.key -d '{request}'"
+    real.machines.shell(host, f"cd /etc/kubernetes/pki/etcd && {post} https://127.0.0.1:2379/v3/maintenance/alarm")
 
 
 def block_peer_port(real: RealCluster, host: str) -> None:

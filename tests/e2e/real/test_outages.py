@@ -1,8 +1,9 @@
-"""Three masters break in six ways, and an operator does only what `check` prints. No write may be lost."""
+"""Three masters break in many ways, and an operator does only what `check` prints. No write may be lost."""
 
 from __future__ import annotations
 
 import json
+import re
 import shlex
 from collections.abc import Iterator
 from dataclasses import dataclass, field
@@ -60,6 +61,15 @@ class Operator:
         assert ended.code == 0, ended
         return ended.out
 
+    def run_screen(self) -> None:
+        """Run each command for a host as the screen has it."""
+        ended = self.laptop.run("check", "-i", self.real.inventory, "--require-healthy")
+        assert ended.code == 3, ended
+        commands = re.findall(r"(?m)^(?:next|then): (ssh (?:.*\\\n)*.*)", ended.out)
+        assert commands, ended
+        for command in commands:
+            run(["sh", "-c", command], within_s=SHOWS_WITHIN_S)
+
     def assert_recovered(self) -> None:
         self.check_until("none", "3 members serve")
         self.real.wait_healthy()
@@ -83,9 +93,16 @@ def test_expired_kubelet_login_is_replaced(real: RealCluster, operator: Operator
     mishaps.expire_kubelet_login(real, "master-2")
     operator.check_until("repair", "On master-2, certificates have expired")
     before = last_heartbeat()
-    operator.run_next()
+    operator.run_screen()
     operator.assert_recovered()
     real.wait(lambda: last_heartbeat() > before, "heartbeat of kubelet", SHOWS_WITHIN_S)
+
+
+def test_full_database_is_freed_with_the_containers_etcdctl(real: RealCluster, operator: Operator) -> None:
+    mishaps.raise_space_alarm(real, "master-1")
+    operator.check_until("free-space", "etcd is out of space")
+    operator.run_screen()
+    operator.assert_recovered()
 
 
 def test_blocked_peer_port_is_named(real: RealCluster, operator: Operator) -> None:

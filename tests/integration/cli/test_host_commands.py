@@ -1,4 +1,4 @@
-"""A repair runs as printed. Like the real programs, the stand-in for ssh joins its words, and that for sudo does not."""
+"""A repair runs as printed. Like the real programs, the stand-in for ssh joins its words, and sudo's does not."""
 
 import io
 import os

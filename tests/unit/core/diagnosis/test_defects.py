@@ -9,7 +9,7 @@ from orchestrator.core.model.finding import apply_overrides, block
 from tests.support.builders import altered, masters
 from tests.support.clues import clues
 from tests.unit.core.checks.test_checks import with_trust_files
-from tests.unit.core.diagnosis.test_diagnosis import diagnosis, hash_findings
+from tests.unit.core.diagnosis.test_diagnosis import diagnosis, hash_findings, without_quorum
 
 
 def blocker(name, host="master-2"):
@@ -58,7 +58,7 @@ def test_master_with_its_own_service_account_key_is_named():
 
 
 def test_copied_certificates_are_the_cause_of_a_lost_quorum():
-    facts = masters()
+    facts = without_quorum()
     for name in ("master-2", "master-3"):
         copy = Certificate(facts[name].member.config.peer_tls.cert, "valid", "", frozenset({"master-1"}))
         facts[name] = altered(facts[name], trust=Trust(certificates=(copy,)), refusal="https://x: wrong name")
