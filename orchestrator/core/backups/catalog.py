@@ -16,7 +16,6 @@ from itertools import pairwise
 from typing import TYPE_CHECKING
 
 from orchestrator.core.backups.wal_archive import WalArchive, WalCoverage
-from orchestrator.core.hosts.roster import Roster
 from orchestrator.core.text import printable
 from orchestrator.core.timeouts import MAX_CLOCK_AHEAD_S
 from orchestrator.errors import NextStep, RefusedError, UsageError
@@ -27,6 +26,7 @@ from orchestrator.parse_limit import MAX_PARSE_MEMORY_BYTES, estimate_model_memo
 
 if TYPE_CHECKING:
     from orchestrator.core.hosts.host_facts import HostFacts
+    from orchestrator.core.hosts.roster import Roster
 
 
 SNAPSHOT_SUFFIX, METADATA_SUFFIX, SECRETS_SUFFIX = ".db", ".json", ".secrets.tar.age"

@@ -112,7 +112,7 @@ def _choices(verdict: Verdict, state: ClusterState, clues: Clues) -> Iterator[tu
                 yield f"to keep {host}", suggest_command("salvage", from_=f"{host}:{etcd.member_path}", to=_SALVAGED)
     elif verdict.step is Question.WHICH_HOST and not verdict.replaces:
         yield "if it is gone", suggest_variant("check", gone=verdict.hosts)
-    elif verdict.step is Question.WHAT_IS_THE_CAUSE and verdict.on_request:
+    elif verdict.step is Question.WHAT_IS_THE_CAUSE and verdict.on_request and not verdict.on_request.blockers:
         yield "to restore anyway", _plan(verdict.on_request, clues)
     elif verdict.disables_auth:
         facts = _etcdctl_master(state, clues)

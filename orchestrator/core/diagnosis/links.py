@@ -39,7 +39,7 @@ def peers_of(host: str, clues: Clues, roster: Roster) -> list[Peer]:
         return []
     peers = []
     for name, url in roster.peer_urls.items():
-        is_unseen = name not in clues.facts or clues.facts[name].member.config is None
+        is_unseen = name not in roster.configured
         if name != host and (is_unseen or listens(clues, name)):
             peers.append(Peer(url, etcd.aliases.get(url_host(url), url_host(url)), is_expected=not is_unseen))
     return peers
@@ -52,7 +52,7 @@ class Links:
         self._clues = clues
         self._urls = roster.peer_urls
         listed = self._urls.keys() - set(roster.outsiders)
-        examined = (name for name in clues.masters if name in listed)
+        examined = (name for name in roster.configured if name in listed)
         self._running = [name for name in examined if is_running(clues, name)]
         self._answers = {pair: self._reaches(*pair) for pair in permutations(self._running, 2)}
 

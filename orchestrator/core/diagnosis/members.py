@@ -10,11 +10,13 @@ from orchestrator.core.diagnosis.clues import Clues
 from orchestrator.core.diagnosis.links import Links, is_running
 from orchestrator.core.diagnosis.lost_data import may_be_new
 from orchestrator.core.diagnosis.state import Cause, Data, Member, Outlook
+from orchestrator.core.diagnosis.subject import Subject
 from orchestrator.core.hosts.earlier_data import EarlierData
 from orchestrator.core.hosts.host_facts import HostFacts, has_started
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent
 from orchestrator.core.hosts.replacement import can_sponsor, is_empty
 from orchestrator.core.hosts.roster import Groups, Roster
+from orchestrator.core.hosts.symptoms import Symptoms
 from orchestrator.core.hosts.vitals import Vitals
 from orchestrator.core.model.outcome import Failure
 from orchestrator.core.text import shell_line
@@ -83,6 +85,9 @@ def _examined(member: Member, clues: Clues, roster: Roster, links: Links) -> Mem
         data, fault = _without_settings(facts, clues, is_running=bool(member.running))
         is_down = data is Data.ABSENT or links.is_heard(member.host) is False
         return replace(member, data=data, fault=fault, serves=False if is_down else None)
+    if member.host in roster.copied_from:
+        is_heard = links.is_heard(member.host)
+        return replace(member, running=is_heard, revision=0, fault=_copied_settings(facts, clues))
     if reason := _why_foreign(facts, roster):
         data = Data.FOREIGN
         fault = _other_installation(facts, roster) or Cause(reason, outlook=Outlook.REJECTED)
@@ -96,6 +101,12 @@ def _examined(member: Member, clues: Clues, roster: Roster, links: Links) -> Mem
     else:
         data, fault = _while_down(facts, clues)
     return replace(member, data=data, fault=fault)
+
+
+def _copied_settings(facts: HostFacts, clues: Clues) -> Cause:
+    subject = Subject(ControlPlaneComponent.ETCD, clues.inventory.host(facts.host), facts, Symptoms())
+    summary = f"{subject.settings} has the initial-advertise-peer-urls of {clues.roster.copied_from[facts.host]}"
+    return Cause(summary, "give etcd this master's own name and addresses again", (subject.show_settings,))
 
 
 def _outdated_peer_url(member: Member, clues: Clues, roster: Roster) -> Cause | None:

@@ -41,12 +41,20 @@ class Side:
             return False
         return any(_key_of(fellow, live) for fellow in self.masters.values())
 
-    def supersedes(self, others: Iterable[HostFacts]) -> bool:
+    def supersedes(self, others: Collection[HostFacts]) -> bool:
         """Return whether this side runs on a restore that has left the ``others`` behind."""
         restored_to = max(facts.markers.bumped_to for facts in self.masters.values())
+        if not restored_to:
+            return self._has_later_run(others)
         # A master that joined after the restore has no record of it, but has its revision.
         reached = (max(facts.markers.bumped_to, facts.member.revision) for facts in others)
         return self.view.revision >= restored_to > max(reached, default=0)
+
+    def _has_later_run(self, others: Collection[HostFacts]) -> bool:
+        """Recognize a restore that has not raised the revision, by its run and its new cluster id."""
+        if any(facts.member.cluster_id == self.view.cluster_id for facts in others):
+            return False
+        return _last_run(self.serving.values()) > _last_run(others)
 
 
 @dataclass(frozen=True)
@@ -68,7 +76,7 @@ class Roster:
     @cached_property
     def sides(self) -> list[Side]:
         """The cluster comes first. Empty if no member responds."""
-        return sorted(_group_by_side(self.masters), key=self._weight, reverse=True)
+        return sorted(_group_by_side(self.configured), key=self._weight, reverse=True)
 
     @property
     def view(self) -> LiveMember | None:
@@ -142,7 +150,7 @@ class Roster:
     def match(self, view: LiveMember) -> dict[str, str]:
         """Return the key under which a member's list has each host."""
         hosts_by_key: dict[str, str] = {}
-        for name, facts in self.masters.items():
+        for name, facts in self.configured.items():
             if key := _key_of(facts, view):
                 hosts_by_key.setdefault(key, name)
         silent = []
@@ -160,13 +168,23 @@ class Roster:
             hosts_by_key.update(zip(unclaimed, silent, strict=True))
         return {name: key for key, name in hosts_by_key.items()}
 
-    @property
-    def configured(self) -> list[str]:
-        return [name for name, facts in self.masters.items() if facts.member.config]
+    @cached_property
+    def copied_from(self) -> dict[str, str]:
+        """For each master whose settings have another master's peer URL, that other master."""
+        urls = {name: facts.member.config.peer_url for name, facts in self.masters.items() if facts.member.config}
+        owners = {url: name for name, url in urls.items() if _has_peer_address(self.facts[name], url)}
+        borrowed = {name: url for name, url in urls.items() if not _has_peer_address(self.facts[name], url)}
+        return {name: owners[url] for name, url in borrowed.items() if url in owners}
+
+    @cached_property
+    def configured(self) -> dict[str, HostFacts]:
+        """The masters with settings of their own. What a master with copied ones reports may be the other's member."""
+        own = (facts for name, facts in self.masters.items() if name not in self.copied_from)
+        return {facts.host: facts for facts in own if facts.member.config}
 
     @property
     def unconfigured(self) -> list[Host]:
-        """The masters that are silent or have no settings, and so cannot say which member is theirs."""
+        """The masters that are silent or have no settings of their own, and so cannot say which member is theirs."""
         return [host for host in self.hosts if host.name not in self.configured]
 
     def is_gone(self, key: str, view: LiveMember) -> bool:
@@ -186,7 +204,7 @@ class Roster:
     def _weight(self, side: Side) -> tuple[bool, bool, int, int]:
         serves_on_most = side.view.has_quorum and self.is_majority(side.masters)
         running = (facts for facts in self.masters.values() if facts.member.live)
-        others = (facts for facts in running if facts.host not in side.masters)
+        others = [facts for facts in running if facts.host not in side.masters]
         return serves_on_most, side.supersedes(others), len(side.view.members), len(side.masters)
 
     def _has_clear_majority(self) -> bool:
@@ -215,6 +233,16 @@ def _group_by_side(masters: Mapping[str, HostFacts]) -> list[Side]:
         else:
             sides.append(Side(live, {name: facts}))
     return sides
+
+
+def _last_run(masters: Iterable[HostFacts]) -> str:
+    """Return the greatest id of a run, because each starts with its time."""
+    return max((run for facts in masters for run in facts.markers.attempts), default="")
+
+
+def _has_peer_address(facts: HostFacts, url: str) -> bool:
+    name = url_host(url)
+    return not facts.machine.own_addresses.isdisjoint((name, *facts.machine.resolves.get(name, ())))
 
 
 def _key_of(facts: HostFacts, view: LiveMember) -> str | None:

@@ -7,7 +7,7 @@ import pytest
 from orchestrator.core.backups.catalog import backup_candidates
 from orchestrator.core.checks.split import guard_backup
 from orchestrator.errors import suggest_command
-from tests.support.builders import altered, roster
+from tests.support.builders import RUN, altered, roster
 from tests.unit.core.diagnosis.model import world_of
 from tests.unit.core.diagnosis.observed import observe, raw_facts
 from tests.unit.core.diagnosis.refusals import refusals
@@ -43,4 +43,12 @@ def test_restore_supersedes_only_data_from_before_it(revision, has_rivals):
     facts = raw_facts(world_of(("forced", "well", "stopped")))
     facts["master-1"] = at_revision(facts["master-1"], 10**9 + 5, bumped_to=10**9)
     facts["master-2"] = at_revision(facts["master-2"], revision)
+    assert bool(roster(facts).rivals()) == has_rivals
+
+
+@pytest.mark.parametrize(("cluster_id", "has_rivals"), [("new", False), ("c1", True)])
+def test_restore_without_a_bump_is_known_by_its_run(cluster_id, has_rivals):
+    facts = raw_facts(world_of(("forced", "well", "stopped")))
+    live = replace(facts["master-1"].member.live, cluster_id=cluster_id)
+    facts["master-1"] = altered(facts["master-1"], live=live, attempts={RUN: "1"})
     assert bool(roster(facts).rivals()) == has_rivals

@@ -96,19 +96,17 @@ def _is_possible(world):
         return False
     if world.has("cut off") and (len(world.voters) == 1 or world.has("links untried")):
         return False
+    if set(world.masters) - {*UNSEEN, "empty"} == {"reinstalled"}:
+        return False  # that is a new installation
     return bool(set(world.masters) - {"learner", "removed", "reinstalled"})
 
 
 def as_it_appears(world):
     """Take a master that runs alone for the cluster, if no other one has a running member or sound data."""
-    alone = world.hosts("forced") or world.hosts("reinstalled")
-    traces = set(world.masters) - {*ALONE, *UNSEEN, "empty"}
-    if world.has("forced"):
-        traces -= {"damaged"}
+    alone = world.hosts("forced")
+    traces = set(world.masters) - {*ALONE, *UNSEEN, "empty", "damaged"}
     if len(alone) != 1 or traces:
         return world
-    if not world.has("forced"):
-        world = world.adding("emptied").adding("another CA")
     return world.without("stranger").removing(world.kinds).healing(alone)
 
 

@@ -204,6 +204,15 @@ def test_wal_that_was_begun_again_continues_no_backup():
     assert diagnosis(facts, symptoms=symptoms, backups={BACKUP: backup()})[1].endswith("--salvage")
 
 
+@pytest.mark.parametrize(("host", "origin"), [("master-1", "master-2"), ("master-3", "master-1")])
+def test_copied_manifest_is_no_evidence_against_data(host, origin):
+    facts = masters(quorum=True)
+    facts[host] = altered(facts[host], member=facts[origin].member)
+    sentence = diagnosis(facts)[0]
+    assert sentence.startswith("No restore is needed: 2 of 3")
+    assert f"On {host}, /etc/kubernetes/manifests/etcd.yaml has the initial-advertise-peer-urls of {origin}" in sentence
+
+
 def test_member_whose_files_are_gone_is_backed_up_at_once():
     facts = {name: altered(found, members_on_disk=()) for name, found in masters(1, quorum=True).items()}
     sentence, command, _ = diagnosis(facts)

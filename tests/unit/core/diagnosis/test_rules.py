@@ -5,6 +5,7 @@ from functools import cache
 import pytest
 
 from orchestrator.core.checks import check_all
+from orchestrator.core.checks.hosts import unreachable_host_findings
 from orchestrator.core.diagnosis.advice import diagnose
 from orchestrator.core.diagnosis.state import SourceKind
 from orchestrator.core.diagnosis.verdict import Question, Remedy
@@ -53,6 +54,7 @@ def follow_advice(world):
     """Check the diagnosis. Return the next world, or None at a healthy cluster or a question."""
     clues = observe(world)
     findings = check_all(clues.inventory, SNAPSHOT if clues.snapshot else None, clues.facts, frozenset(), METHOD)
+    findings += tuple(unreachable_host_findings(clues.inventory, dict.fromkeys(clues.unreachable, "no answer"), ()))
     diagnosis = diagnose(clues, (*findings, *clues.comparison))
     verdict = diagnosis.verdict
     assert all(diagnosis.sentences)
@@ -134,8 +136,6 @@ def newest_own_data_wins(world, verdict):
     else:
         assert world.serving or not world.has("well", "unexplained", *REPAIRABLE)
         own = ["backup"] if world.has("emptied") else ["backup", "fresh backup"]
-        if world.has("another CA"):
-            own = []
         if world.has("damaged", "removed", "emptied"):  # only then are copies looked for
             own += ["old copy", "new copy"]
         assert source.address.rpartition("/")[2] == min(filter(world.has, own), key=AGES_S.get)
@@ -152,6 +152,6 @@ def only_the_operator_can_answer(world, verdict):
         Question.DOES_THE_REST_WORK: UNKNOWNS,
     }
     if verdict.step is Question.WHERE_IS_A_BACKUP:
-        assert world.has("another CA") or not world.has("backup")
+        assert not world.has("backup")
     else:
         assert world.has(*reasons[verdict.step])
