@@ -32,8 +32,9 @@ def with_choices_of(restore: Plan, abort: Plan) -> Plan:
 
 
 def with_overrides_of(restore: Plan, undo: Plan) -> Plan:
-    """Return the undo with the overrides that the restore needs again if it has to take over from the undo."""
-    return undo.model_copy(update={"overrides": tuple(name for name in restore.overrides if name != "quorum-healthy")})
+    """Return the undo with the overrides and settings that the restore needs again, to take over from the undo."""
+    overrides = tuple(name for name in restore.overrides if name != "quorum-healthy")
+    return undo.model_copy(update={"overrides": overrides, "settings": restore.settings})
 
 
 def absent_hosts(plan: Plan) -> list[str]:

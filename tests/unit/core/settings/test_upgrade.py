@@ -10,8 +10,12 @@ from orchestrator.adapters.screen.plan_tables import print_plan
 from orchestrator.app.session.snapshot_settings import SettingsReader
 from orchestrator.core.checks import settings as checks
 from orchestrator.core.hosts.kubelet import Kubelet
-from orchestrator.core.model.settings import Origin
+from orchestrator.core.model.plan import PlanKind
+from orchestrator.core.model.settings import Origin, PlannedSettings
+from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.report.plan import PlanPreview
+from orchestrator.core.runs.choices import with_overrides_of
+from orchestrator.core.runs.way_out import take_over_command
 from orchestrator.core.settings.old_manifests import Candidate, choose_manifests
 from orchestrator.core.settings.since_snapshot import compare_with_snapshot
 from orchestrator.core.settings.snapshot import SnapshotSettings
@@ -151,3 +155,9 @@ def test_plan_shows_the_differences_and_the_way_back(distro, advice, printed):
     assert advice in text
     assert ("--with-settings" in text) == (distro is KUBEADM)
     assert b"SECRET" not in plan.text
+
+
+def test_way_back_from_a_failed_rollback_brings_the_old_manifests_again():
+    restore = builders.plan().model_copy(update={"settings": PlannedSettings(are_restored=True)})
+    rollback = builders.plan().model_copy(update={"kind": PlanKind.ROLLBACK, "undoes": restore.run})
+    assert take_over_command(with_overrides_of(restore, rollback), PhaseName.START).options["with_settings"]
