@@ -26,6 +26,7 @@ Soak:
   make simulate        random crashes on simulated hosts: RUNS=1000; simulate-all has a fault at every point
   make test-shells     every host script with dash, bash and busybox
   make real-chaos      real Kubernetes with random faults: RUNS=30 SEED=1
+  make real-soak       check on generated faults in files and flags: RUNS=30 SEED=1
   make fuzz            the parsers: SECONDS=60
 Measure (see docs/benchmarks.md):
   make bench-real      also bench-disaster, -transfer, -objects, -replay
