@@ -51,7 +51,7 @@ def check_certificate_expiry(facts_by_host: Mapping[str, HostFacts]) -> Iterator
         what = "when its certificates expire: openssl is not installed"
         yield on_hosts(unchecked("certificate-expiry", "", what, "install openssl"), without_openssl)
     for state in ("expired", "soon"):
-        affected = {}
+        affected: dict[tuple[str, str], str] = {}
         for host, facts in facts_by_host.items():
             certificates = (*facts.member.trust.certificates, *facts.needs.certificates)
             affected |= {(host, found.path): found.ends for found in certificates if found.state == state}
@@ -117,11 +117,13 @@ def check_shared_credentials(masters: Iterable[tuple[Host, HostFacts]]) -> Itera
     settings = {host: host_settings(facts) for host, facts in hashed.items()}
     servers = {host: found for host, found in settings.items() if API_SERVER in found.components}
     if len(groups := _group_by_files(servers, CLIENT_CA_FLAGS)) > 1:
-        files = api_server_files(hashed[groups[0][0]], CLIENT_CA_FLAGS)
-        yield _different_files("client-ca", "client certificate authorities", groups, files)
+        what = f"the masters' API servers have different client certificate authorities: {_sides(groups)}"
+        remedy = _copy_remedy(groups, api_server_files(hashed[groups[0][0]], CLIENT_CA_FLAGS))
+        yield on_hosts(block("client-ca", "", what, remedy, can_override=True), _minority(groups))
     if len(groups := _group_by_files(servers, SERVICE_ACCOUNT_FLAGS)) > 1:
-        files = api_server_files(hashed[groups[0][0]], SERVICE_ACCOUNT_FLAGS)
-        yield _different_files("service-account-keys", "service account keys", groups, files)
+        what = f"the masters' API servers have different service account keys: {_sides(groups)}"
+        remedy = _copy_remedy(groups, api_server_files(hashed[groups[0][0]], SERVICE_ACCOUNT_FLAGS))
+        yield on_hosts(block("service-account-keys", "", what, remedy, can_override=True), _minority(groups))
 
 
 def api_server_files(facts: HostFacts, flags: Sequence[str]) -> list[str]:
@@ -132,20 +134,27 @@ def api_server_files(facts: HostFacts, flags: Sequence[str]) -> list[str]:
     return [path for flag, path in server.flags if flag in flags]
 
 
-def _different_files(name: str, subject: str, groups: Sequence[Sequence[str]], files: Sequence[str]) -> Finding:
-    """Blame the hosts that differ from a majority, if there is one."""
-    what = f"the masters' API servers have different {subject}: {' | '.join(map(join_names, groups))}"
-    paths = printable(" and ".join(files)) or "the files"
+def _sides(groups: Sequence[Sequence[str]]) -> str:
+    return " | ".join(map(join_names, groups))
+
+
+def _minority(groups: Sequence[Sequence[str]]) -> list[str]:
+    """Return the hosts that differ from a majority, if there is one."""
     largest, *smaller = sorted(groups, key=len, reverse=True)
     others = [host for group in smaller for host in group]
-    if len(largest) <= len(others):
-        remedy = f"find the master that has the cluster's, copy {paths} from there, and restart what uses them"
-        return block(name, "", what, remedy, can_override=True)
-    remedy = (
-        f"unless it is the others that were changed, copy {paths} from {largest[0]} to {join_names(others)}, "
+    return others if len(others) < len(largest) else []
+
+
+def _copy_remedy(groups: Sequence[Sequence[str]], files: Sequence[str]) -> str:
+    paths = printable(" and ".join(files)) or "the files"
+    minority = _minority(groups)
+    if not minority:
+        return f"find the master that has the cluster's, copy {paths} from there, and restart what uses them"
+    source = max(groups, key=len)[0]
+    return (
+        f"unless it is the others that were changed, copy {paths} from {source} to {join_names(minority)}, "
         "and restart the API server and the controller-manager there"
     )
-    return on_hosts(block(name, "", what, remedy, can_override=True), others)
 
 
 def _group_by_files(servers: Mapping[str, Settings], flags: Sequence[str]) -> list[list[str]]:

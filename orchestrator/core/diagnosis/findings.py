@@ -5,21 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from orchestrator.core.diagnosis.advice import Diagnosis
-from orchestrator.core.diagnosis.state import Cause, ClusterState, Data, Member, ServiceKind
+from orchestrator.core.diagnosis.state import Cause, ClusterState, Data, Member, Service, ServiceKind
 from orchestrator.core.diagnosis.verdict import Remedy
 from orchestrator.core.diagnosis.wording import instruction, told_causes
 from orchestrator.core.model.finding import Finding, warn
-
-_SERVICE_CHECKS = {
-    ServiceKind.DISK: "slow-disk",
-    ServiceKind.API_SERVER: "api-down",
-    ServiceKind.READS: "api-reads",
-    ServiceKind.WRITES: "api-writes",
-    ServiceKind.ENDPOINT: "api-endpoint",
-    ServiceKind.CONTROLLER_MANAGER: "controller-down",
-    ServiceKind.SCHEDULER: "controller-down",
-    ServiceKind.NODE: "node-not-ready",
-}
 
 
 def verdict_findings(diagnosis: Diagnosis) -> Iterator[Finding]:
@@ -61,10 +50,30 @@ def _faults(state: ClusterState) -> dict[Finding, Cause]:
         if member.fault and not is_reported:
             faults[_member_finding(member, member.fault)] = member.fault
     for service in state.services:
-        if service.fault and service.kind in _SERVICE_CHECKS:
-            finding = warn(_SERVICE_CHECKS[service.kind], service.host, service.fault.what, service.fault.remedy)
+        if service.fault and (finding := _service_finding(service, service.fault)):
             faults[finding] = service.fault
     return faults
+
+
+def _service_finding(service: Service, cause: Cause) -> Finding | None:
+    details = (service.host, cause.what, cause.remedy)
+    match service.kind:
+        case ServiceKind.DISK:
+            return warn("slow-disk", *details)
+        case ServiceKind.API_SERVER:
+            return warn("api-down", *details)
+        case ServiceKind.READS:
+            return warn("api-reads", *details)
+        case ServiceKind.WRITES:
+            return warn("api-writes", *details)
+        case ServiceKind.ENDPOINT:
+            return warn("api-endpoint", *details)
+        case ServiceKind.CONTROLLER_MANAGER | ServiceKind.SCHEDULER:
+            return warn("controller-down", *details)
+        case ServiceKind.NODE:
+            return warn("node-not-ready", *details)
+        case ServiceKind.CERTIFICATES | ServiceKind.KUBELET:  # the checks report these
+            return None
 
 
 def _member_finding(member: Member, cause: Cause) -> Finding:
