@@ -31,6 +31,7 @@ OVERRIDABLE = (
     "refused-version",
     "runtime-down",
     "service-account-keys",
+    "settings-differ",
     "split-cluster",
     "static-pod-port",
     "static-pod-twice",
