@@ -14,8 +14,8 @@ from orchestrator.core.settings.value import API_SERVER, ETCD, KUBELET, Settings
 _OWN_FLAGS = {
     # etcd reads its `initial-cluster` flags only when it has no data. They list the members of the day it joined.
     ETCD: ("name", "initial-cluster", "initial-cluster-state", "initial-cluster-token"),
-    # kubelet reads labels and taints only when it creates its Node.
-    KUBELET: ("hostname-override", "node-ip", "provider-id", "node-labels", "register-with-taints"),
+    # kubelet reads labels and taints only when it creates its Node. Its root cgroup must exist on the machine.
+    KUBELET: ("hostname-override", "node-ip", "provider-id", "node-labels", "register-with-taints", "cgroup-root"),
 }
 _OWN_FILE_FLAG = re.compile(
     r"(peer-|tls-|proxy-)?(client-|private-)?(cert|key)-file|etcd-(cert|key)file|kubelet-client-.*|tls-sni-cert-key"

@@ -33,7 +33,9 @@ def edit_settings(real: RealCluster, host: str) -> None:
             source = {"path": "/var/log/edited", "type": "DirectoryOrCreate"}
             pod["spec"]["volumes"].append({"name": "edited", "hostPath": source})
         machines.write(host, path, yaml.safe_dump(pod))
-    machines.write(host, "/etc/default/kubelet", f"KUBELET_EXTRA_ARGS={' '.join(_kubelet_flags(real, host))}\n")
+    # The flag that is already there keeps the host's pods inside its container's cgroup.
+    own = machines.shell(host, "cat /etc/default/kubelet || echo KUBELET_EXTRA_ARGS=").strip()
+    machines.write(host, "/etc/default/kubelet", " ".join((own, *_kubelet_flags(real, host))) + "\n")
 
 
 def edit_node(real: RealCluster, host: str) -> None:

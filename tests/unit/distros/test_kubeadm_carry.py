@@ -113,6 +113,7 @@ def test_kubelets_flags_have_kubeadms_format_and_not_the_sponsors_identity(minor
         ([{}, {"kubelet": "--pod-infra-container-image=pause:3"}], {}, []),
         ([{}], {"kubelet_flags": (("max-pods", "9"),)}, ["kubeadm-config"]),
         ([{"kubelet": "--max-pods=9"}], {"kubelet_flags": (("max-pods", "9"),)}, []),
+        ([{"kubelet": "--cgroup-root=/a"}, {"kubelet": "--cgroup-root=/b"}], {}, []),
         ([{}], {"has_swap": True}, ["kubeadm-preflight"]),
         ([{"kubelet": "--fail-swap-on=false"}], {"has_swap": True}, []),
     ],
