@@ -27,8 +27,19 @@ _TIMEOUTS = dict.fromkeys(
 
 def bring_up(machines: Machines, versions: Versions, images: Path) -> None:
     """Install the cluster on booted hosts, and join all nodes."""
-    etcd = {"imageTag": f"{versions.etcd}-0", "extraArgs": _ETCD_ARGUMENTS}  # kubeadm chooses etcd's flags by the tag
-    join_nodes(machines, versions, images, {"local": etcd})
+    join_nodes(machines, versions, images, _stacked_etcd(versions))
+
+
+def initialise_again(machines: Machines, versions: Versions, host: Host) -> None:
+    """Reset a master, and install a new cluster on it."""
+    machines.exec(host.name, ["kubeadm", "reset", "--force"])
+    point_endpoint(machines, host.name, host.name)
+    _Join(machines, versions, _stacked_etcd(versions)).run(host, "init", "--skip-phases=addon")
+
+
+def _stacked_etcd(versions: Versions) -> dict[str, Any]:
+    # kubeadm chooses etcd's flags by the tag.
+    return {"local": {"imageTag": f"{versions.etcd}-0", "extraArgs": _ETCD_ARGUMENTS}}
 
 
 def join_nodes(machines: Machines, versions: Versions, images: Path, etcd: dict[str, Any]) -> None:

@@ -62,6 +62,21 @@ def restore_alone(real: RealCluster, host: str, backup: Path) -> None:
     real.machines.shell(host, "systemctl start kubelet")
 
 
+def force_new_cluster(real: RealCluster, host: str) -> None:
+    """Start a stopped member once with `--force-new-cluster`, and then without it."""
+    manifest = "/etc/kubernetes/manifests/etcd.yaml"
+
+    def is_alone() -> bool:
+        return len(real.etcdctl("member", "list", host=host)["members"]) == 1
+
+    real.machines.shell(host, f"sed -i -E 's/^( *- )etcd$/&\\n\\1--force-new-cluster/' {manifest}")
+    real.machines.shell(host, "systemctl start kubelet")
+    real.wait(is_alone, f"cluster of {host} alone")
+    stop_kubelet_and_etcd(real, host)
+    real.machines.shell(host, f"sed -i /--force-new-cluster/d {manifest} && systemctl start kubelet")
+    real.wait(is_alone, f"restart of etcd on {host}")
+
+
 def add_audit_policy(real: RealCluster, host: str) -> None:
     """Add the file and the flag, but forget the volume."""
     policy = {"apiVersion": "audit.k8s.io/v1", "kind": "Policy", "rules": [{"level": "None"}]}

@@ -12,9 +12,9 @@ from uuid import uuid4
 
 import pytest
 
-from tests.e2e.lab.commands import run, wait
+from tests.e2e.lab.commands import each, run, wait
 from tests.e2e.lab.laptop import Laptop
-from tests.e2e.real import mishaps
+from tests.e2e.real import kubeadm, mishaps
 from tests.e2e.real.cluster import RealCluster
 from tests.e2e.real.hosts import log_progress
 from tests.e2e.real.scene import Scene
@@ -120,6 +120,35 @@ def test_master_that_was_restored_alone_joins_again(scene: Scene, operator: Oper
     operator.check_until("join", "On master-3, etcd runs as a separate cluster")
     operator.write()
     operator.run_next()
+    operator.assert_recovered()
+
+
+def test_no_command_chooses_between_two_forced_clusters(real: RealCluster, operator: Operator) -> None:
+    forced = ("master-1", "master-2")
+    real.damage_database("master-3")
+    each(forced, lambda host: mishaps.stop_kubelet_and_etcd(real, host))
+    each(forced, lambda host: mishaps.force_new_cluster(real, host))
+    operator.check_until("which-cluster", "master-1 | master-2")
+    for command in ("join master-3 --dry-run", "backup --to .", "salvage --to salvaged.db"):
+        ended = operator.laptop.run(*command.split(), "-i", real.inventory)
+        assert ended.code == 3, ended
+        assert "not one cluster" in ended.error
+    choice = ("master-2", "--override", "split-cluster")
+    operator.laptop.json("join", *choice, "-i", real.inventory, "--confirm", real.machines.name)
+    operator.check_until("join", "master-3")
+    operator.run_next()
+    operator.assert_recovered()
+
+
+def test_master_that_was_installed_anew_joins_again(real: RealCluster, operator: Operator) -> None:
+    kubeadm.initialise_again(real.machines, real.versions, real.hosts.masters[0])
+    operator.check_until("repair", "On master-1, another cluster was installed")
+    operator.write("master-2")
+    operator.run_screen()
+    kubeadm.point_endpoint(real.machines, "master-1", "master-2")  # as a load balancer would
+    operator.check_until("join", "master-1")
+    operator.run_next()
+    kubeadm.point_endpoint(real.machines, "master-1", "master-1")
     operator.assert_recovered()
 
 

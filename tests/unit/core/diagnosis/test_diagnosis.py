@@ -305,6 +305,12 @@ def test_copy_is_moved_back_only_if_it_is_the_newest_of_this_cluster(age_s, is_o
     assert expected in diagnosis(facts, earlier=earlier, backups={BACKUP: backup()})[1]
 
 
+def test_copy_is_not_moved_back_under_a_member_with_peers():
+    facts = {name: altered(found, members_on_disk=(), data_entries=()) for name, found in masters().items()}
+    earlier = dict.fromkeys(facts, EarlierData(copies=(DataCopy("/etcd.bak/member", NOW_S - 9, True),)))
+    assert diagnosis(facts, earlier=earlier)[1].startswith("orchestrator salvage")
+
+
 def test_another_clusters_data_is_only_mentioned():
     earlier = EarlierData(created_s=NOW_S - 250, copies=(DataCopy("/tmp/x/member", NOW_S, False),))
     sentence = diagnosis(new_cluster(), earlier={"master-1": earlier})[0]
