@@ -144,7 +144,8 @@ async def _check(
         )
     facts_by_host = preflight.observation.facts_by_host
     if old is None:
-        return preflight, compare_with_snapshot(scan.settings, cluster.inventory, facts_by_host, cluster.distro)
+        recorded = replace(scan.settings, backup_versions=scan.versions(source.metadata).kubernetes)
+        return preflight, compare_with_snapshot(recorded, cluster.inventory, facts_by_host, cluster.distro)
     own_findings = old.check(scan.settings, cluster.inventory, facts_by_host)
     findings = (*preflight.findings, *(apply_overrides(finding, request.overrides) for finding in own_findings))
     return replace(preflight, findings=sort_findings(findings)), old.planned(scan.settings, cluster, facts_by_host)

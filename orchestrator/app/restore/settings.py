@@ -25,6 +25,7 @@ from orchestrator.core.model.finding import Finding, block
 from orchestrator.core.model.plan import Plan, PlanKind
 from orchestrator.core.model.settings import ManifestChange, PlannedSettings
 from orchestrator.core.plans.master import RunHost
+from orchestrator.core.plans.steps import query_script
 from orchestrator.core.report.settings import differences_by_hosts
 from orchestrator.core.settings.old_manifests import choose_manifests
 from orchestrator.core.settings.since_snapshot import compare_with_snapshot, kubernetes_versions
@@ -78,7 +79,8 @@ async def find_old_settings(
     texts: ManifestTexts = {}
     for host, on_host in zip(hosts, backups, strict=True):
         archived = archived_manifests(archive, host) if archive else []
-        for change, text in choose_manifests(today[host.name], snapshot.pods.get(host.node, ()), archived + on_host):
+        mirrors = snapshot.pods.get(host.node, ())
+        for change, text in choose_manifests(host.role, today[host.name], mirrors, archived + on_host):
             changes.append(change)
             texts.setdefault(host.name, {})[change.file] = text
     return OldSettings(today, tuple(changes), texts)
@@ -125,6 +127,19 @@ async def returning_manifests(cluster: Cluster, undone: Plan, kind: PlanKind) ->
             kept = await read_manifests(cluster, host.name, RunHost(host, undone.run).kept_manifests)
             by_name = {posixpath.basename(path): text for path, text in kept.items()}
             texts[host.name] = {name: by_name[name] for name in wanted & by_name.keys()}
+    return texts
+
+
+async def staged_replacements(cluster: Cluster, undone: Plan) -> ManifestTexts:
+    """Return the run's copies of the manifests that were missing or broken. Only they say where etcd's data is."""
+    texts: ManifestTexts = {}
+    for change in undone.manifests:
+        if change.has_predecessor:
+            continue
+        prefix = RunHost(cluster.inventory.host(change.host), undone.run).staged_manifest_prefix
+        output = await cluster.query(change.host, query_script("recover/keys.sh", {"file": prefix + change.file}))
+        if output.exit_code == 0:
+            texts.setdefault(change.host, {})[change.file] = output.text
     return texts
 
 

@@ -8,10 +8,11 @@ from __future__ import annotations
 
 import asyncio
 import shutil
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.refusals import refuse_blocked, refuse_claimed
+from orchestrator.core.backups.catalog import recorded_kubernetes_versions
 from orchestrator.core.checks import check_all, lasting_blockers
 from orchestrator.core.checks.backup_metadata import check_metadata
 from orchestrator.core.checks.cluster import (
@@ -74,7 +75,8 @@ async def run_preflight(
     cluster.inventory = complete_inventory(cluster.inventory, observation.facts_by_host, nodes or {})
     findings = check_all(cluster.inventory, snapshot, observation.facts_by_host, overrides, method)
     findings += tuple(map(presumed_lost_finding, presumed_lost))
-    if settings:
+    if snapshot and settings:
+        settings = replace(settings, backup_versions=recorded_kubernetes_versions(backup_metadata, snapshot))
         versions = check_snapshot_version(settings, cluster.inventory, observation.facts_by_host, cluster.distro)
         findings += tuple(apply_overrides(finding, overrides) for finding in versions)
     if snapshot and backup_metadata.strip():

@@ -47,9 +47,15 @@ def check_snapshot_version(
     snapshot: SnapshotSettings, inventory: Inventory, facts_by_host: Mapping[str, HostFacts], distro: Distro
 ) -> Iterator[Finding]:
     """Check each API server against the Kubernetes that wrote the snapshot."""
-    remedy = distro.settings_instructions or "restore with --with-settings"
+    remedy = distro.settings_instructions
+    if snapshot.pods and not remedy:
+        remedy = "restore with --with-settings"
+    servers = {host.name: _version(facts_by_host.get(host.name), API_SERVER) for host in inventory.hosts_to_stop}
+    serving = {minor_version(server) for server in servers.values() if server}
+    if serving == set(map(minor_version, snapshot.kubernetes_versions)):
+        return  # these versions have served this very data together
     for host in inventory.hosts_to_stop:
-        server = _version(facts_by_host.get(host.name), API_SERVER)
+        server = servers[host.name]
         recorded = snapshot.of_node(host.node).component(API_SERVER).version
         if minor_version(recorded) == minor_version(server):
             continue  # it has served this very data, if perhaps in the middle of an upgrade
@@ -71,7 +77,10 @@ def check_kubelet_versions(
     """Block each kubelet that is newer than ``server``, the oldest API server after `--with-settings`."""
     unknown = set(snapshot.nodes) - {host.node for host in inventory.left_out}
     for host in (*inventory.hosts_to_stop, *inventory.workers):
-        kubelet = _version(facts_by_host.get(host.name), KUBELET)
+        facts = facts_by_host.get(host.name)
+        if facts and snapshot.is_external_etcd(host.node, facts):
+            continue  # its kubelet talks to no API server
+        kubelet = _version(facts, KUBELET)
         if kubelet and server:
             unknown.discard(host.node)
         elif host.role is Role.WORKER:
@@ -99,6 +108,8 @@ def should_restore_settings(recorded: tuple[str, ...], hosts: Collection[HostFac
 
 def check_mirror_pods(snapshot: SnapshotSettings, host: Host, facts: HostFacts) -> Iterator[Finding]:
     """Block `--with-settings` if a pod of this host has no mirror pod, and may have had another version."""
+    if snapshot.is_external_etcd(host.node, facts):
+        return  # its manifest stays, and `check_etcd_version` judges it
     mirrors = snapshot.pods.get(host.node, ())
     missing = []
     for component in (pod.component for pod in facts.pods if pod.component):

@@ -92,9 +92,15 @@ class PlannedSettings(Frozen):
     @property
     def versions_differ(self) -> bool:
         """Whether a component of the control plane has another version or image than it has in the snapshot."""
-        differences = (difference for found in self.differences.values() for difference in found)
-        return any(difference.is_of_control_plane_version for difference in differences)
+        return bool(self._components_with_other_version())
 
     @property
     def offers_restore(self) -> bool:
-        return self.versions_differ and self.has_manifests and not self.are_restored
+        components = self._components_with_other_version()
+        if self.manual_change:  # where the option can be used at all, that is about etcd
+            components.discard("etcd")
+        return bool(components) and self.has_manifests and not self.are_restored
+
+    def _components_with_other_version(self) -> set[str]:
+        differences = (difference for found in self.differences.values() for difference in found)
+        return {difference.component for difference in differences if difference.is_of_control_plane_version}

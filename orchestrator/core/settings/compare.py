@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from orchestrator.core.hosts.flags import names_input_file
 from orchestrator.core.model.settings import Aspect, Difference
-from orchestrator.core.settings.own import is_own_flag, names_own_file, own_names, without_names
+from orchestrator.core.settings.own import is_literal_flag, is_own_flag, names_own_file, own_names, without_names
 from orchestrator.core.settings.secrets import shown_value
 from orchestrator.core.settings.value import COMPONENTS, MISSING, Settings
 from orchestrator.core.text import printable
@@ -74,7 +74,7 @@ def _compare_flags(component: str, first: Settings, second: Settings) -> Iterato
         flag = difference.flag
         items = _items(flag, first.component(component).values(flag), own_names(first))
         other_items = _items(flag, second.component(component).values(flag), own_names(second))
-        differs_only_in_names = bool(items) and items == other_items
+        differs_only_in_names = bool(items) and items == other_items and not is_literal_flag(flag)
         if not (is_own_flag(component, flag) or differs_only_in_names):
             yield difference
 

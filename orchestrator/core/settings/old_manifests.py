@@ -12,6 +12,7 @@ from dataclasses import dataclass
 
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent, StaticPod
+from orchestrator.core.inventory.inventory import Role
 from orchestrator.core.model.settings import ManifestChange, Origin
 
 
@@ -29,7 +30,7 @@ class Candidate:
 
 
 def choose_manifests(
-    facts: HostFacts, mirrors: Sequence[StaticPod], candidates: Sequence[Candidate]
+    role: Role, facts: HostFacts, mirrors: Sequence[StaticPod], candidates: Sequence[Candidate]
 ) -> Iterator[tuple[ManifestChange, str]]:
     """Yield each manifest that must change, with its text. The first of the ``candidates`` that matches is taken."""
     for component in ControlPlaneComponent:
@@ -37,6 +38,8 @@ def choose_manifests(
         current = sole_pod(facts.pods, component)
         if mirror is None or runs_as_unit(facts, component):
             continue
+        if role is Role.API and component is ControlPlaneComponent.ETCD:
+            continue  # that etcd stores Events, or the member has moved to another host since
         if current and _runs_the_same(current, mirror):
             continue
         matching = (candidate for candidate in candidates if _runs_the_same(candidate.pod, mirror))

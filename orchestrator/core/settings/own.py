@@ -40,6 +40,11 @@ def is_own_flag(component: str, flag: str) -> bool:
     return flag in _OWN_FLAGS.get(component, ())
 
 
+def is_literal_flag(flag: str) -> bool:
+    """Return whether the value must be the same text on all masters, even if it names one. Tokens contain these."""
+    return flag in ("service-account-issuer", "api-audiences", "oidc-issuer-url")
+
+
 def names_own_file(component: str, flag: str) -> bool:
     """Return whether each master has its own content in the flag's file, as it has in a serving certificate."""
     return component == KUBELET or _OWN_FILE_FLAG.fullmatch(flag) is not None

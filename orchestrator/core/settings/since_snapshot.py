@@ -8,7 +8,7 @@ from dataclasses import replace
 from orchestrator.core.hosts.distro import Distro
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent
-from orchestrator.core.inventory.inventory import Host, Inventory
+from orchestrator.core.inventory.inventory import Host, Inventory, Role
 from orchestrator.core.model.settings import Aspect, PlannedSettings
 from orchestrator.core.settings.compare import Comparison, compare
 from orchestrator.core.settings.describe import describe_uncompared
@@ -19,7 +19,7 @@ from orchestrator.core.text import join_names
 from orchestrator.etcd.versions import format_version, minor_version
 
 _NEVER_RECORDED = "a snapshot has neither kubelet's flags nor the content of files"
-_ETCD_UNIT_CHANGE = "etcd is a unit: to return to its old version, install that first"
+_ETCD_CHANGE = "the snapshot has no manifest for this etcd: to return to its old version, install that first"
 
 
 def compare_with_snapshot(
@@ -29,10 +29,12 @@ def compare_with_snapshot(
     hosts = [host for host in inventory.hosts_to_stop if host.name in facts_by_host]
     control_plane = [facts_by_host[host.name] for host in hosts]
     comparisons = {host.name: _compare_host(snapshot, host, facts_by_host[host.name]) for host in hosts}
-    has_etcd_unit = any(runs_as_unit(facts, ControlPlaneComponent.ETCD) for facts in control_plane)
+    keeps_other_etcd = any(
+        _keeps_other_etcd(snapshot, host, facts_by_host[host.name], comparisons[host.name]) for host in hosts
+    )
     manual_change = distro.settings_instructions
-    if has_etcd_unit and not manual_change:
-        manual_change = _ETCD_UNIT_CHANGE
+    if keeps_other_etcd and not manual_change:
+        manual_change = _ETCD_CHANGE
     return PlannedSettings(
         snapshot_versions=snapshot.kubernetes_versions,
         serving_versions=kubernetes_versions(control_plane),
@@ -48,10 +50,19 @@ def kubernetes_versions(hosts: Iterable[HostFacts]) -> tuple[str, ...]:
     return sorted_versions(host_settings(facts).component(API_SERVER).version for facts in hosts)
 
 
+def _keeps_other_etcd(snapshot: SnapshotSettings, host: Host, facts: HostFacts, comparison: Comparison) -> bool:
+    """Return whether etcd's version differs from the snapshot's, and `--with-settings` would leave it so."""
+    is_out_of_reach = runs_as_unit(facts, ControlPlaneComponent.ETCD) or snapshot.is_external_etcd(host.node, facts)
+    changed = {one.component for one in comparison.differences if one.is_of_control_plane_version}
+    return is_out_of_reach and ETCD in changed
+
+
 def _compare_host(snapshot: SnapshotSettings, host: Host, facts: HostFacts) -> Comparison:
     today = host_settings(facts)
     recorded = _with_cluster_versions(snapshot.of_node(host.node), snapshot, today)
     comparison = compare(recorded, today)
+    if host.role is Role.API:
+        return replace(comparison, uncompared=tuple(gap for gap in comparison.uncompared if gap[0] != ETCD))
     if facts.api.is_installed:
         return comparison
     return replace(comparison, uncompared=tuple(gap for gap in comparison.uncompared if gap[0] == ETCD))
@@ -63,6 +74,8 @@ def _with_cluster_versions(recorded: Settings, snapshot: SnapshotSettings, today
     for component in ControlPlaneComponent:
         if versions := snapshot.versions_of(component):
             components.setdefault(component.value, ComponentSettings(version=versions[-1]))
+    if servers := snapshot.kubernetes_versions:
+        components.setdefault(API_SERVER, ComponentSettings(version=servers[-1]))
     written = minor_version(snapshot.etcd_version)
     installed = today.component(ETCD).version
     if written and written != minor_version(installed):  # the database records no patch number

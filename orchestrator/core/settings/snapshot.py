@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 
+from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent, StaticPod, printed_version
 from orchestrator.core.settings.old_manifests import sole_pod
 from orchestrator.core.settings.value import API_SERVER, KUBELET, ComponentSettings, Settings, pod_settings
@@ -19,11 +20,18 @@ class SnapshotSettings:
     Attributes:
         pods: The control plane's pods. Their ``text`` is a manifest that was derived from the mirror pod.
         etcd_version: The cluster version in the database, which every snapshot has.
+        backup_versions: The versions of Kubernetes in the backup's metadata, which has those of units too.
     """
 
     pods: Mapping[str, tuple[StaticPod, ...]] = field(default_factory=dict)
     nodes: Mapping[str, Node] = field(default_factory=dict)
     etcd_version: str = ""
+    backup_versions: tuple[str, ...] = ()
+
+    def is_external_etcd(self, node: str, facts: HostFacts) -> bool:
+        """Return whether the host runs only etcd and is no Node. Its kubelet, if any, publishes no mirror pods."""
+        was_node = node in self.nodes or node in self.pods
+        return facts.member.config is not None and not facts.api.is_installed and not was_node
 
     def of_node(self, name: str) -> Settings:
         pods = self.pods.get(name, ())
@@ -41,8 +49,8 @@ class SnapshotSettings:
 
     @property
     def kubernetes_versions(self) -> tuple[str, ...]:
-        """The versions of the API servers; empty if they were no static pods."""
-        return self.versions_of(API_SERVER)
+        """The versions of the API servers; empty if they are unknown."""
+        return self.versions_of(API_SERVER) or sorted_versions(self.backup_versions)
 
 
 def sorted_versions(versions: Iterable[str]) -> tuple[str, ...]:

@@ -72,6 +72,7 @@ def test_what_rightly_differs_is_ignored(component, first, second):
         ("--authorization-mode=Node,RBAC", "--authorization-mode=RBAC,Node"),
         ("--etcd-servers=https://10.0.0.11:2379", "--etcd-servers=https://10.0.0.21:2379"),
         ("--etcd-servers=https://10.0.0.1:2379", "--etcd-servers=https://10.0.0.2:2479"),
+        ("--service-account-issuer=https://10.0.0.1", "--service-account-issuer=https://10.0.0.2"),
         ("--bind-address=127.0.0.1", "--bind-address=10.0.0.2"),
     ],
 )

@@ -7,9 +7,13 @@ import pytest
 import yaml
 
 from orchestrator.adapters.screen.plan_tables import print_plan
+from orchestrator.app.runs.manifests import archived_manifests
 from orchestrator.app.session.snapshot_settings import SettingsReader
+from orchestrator.app.sources.archives import Archive
+from orchestrator.core.backups.host_files import FileKind, HostFile
 from orchestrator.core.checks import settings as checks
 from orchestrator.core.hosts.kubelet import Kubelet
+from orchestrator.core.inventory.inventory import Role
 from orchestrator.core.model.plan import PlanKind
 from orchestrator.core.model.settings import Origin, PlannedSettings
 from orchestrator.core.model.step_name import PhaseName
@@ -105,7 +109,7 @@ def test_newer_kubelet_blocks_and_an_unknown_one_is_named():
 
 def chosen(facts, *backups):
     candidates = [Candidate(read_static_pod("/tmp/a", text), Origin.KUBEADM, "/tmp/a") for text in backups]
-    return list(choose_manifests(facts, BEFORE.pods["cp-2"], candidates))
+    return list(choose_manifests(Role.MASTER, facts, BEFORE.pods["cp-2"], candidates))
 
 
 def test_real_file_is_preferred_only_if_it_matches_the_snapshot():
@@ -161,3 +165,52 @@ def test_way_back_from_a_failed_rollback_brings_the_old_manifests_again():
     restore = builders.plan().model_copy(update={"settings": PlannedSettings(are_restored=True)})
     rollback = builders.plan().model_copy(update={"kind": PlanKind.ROLLBACK, "undoes": restore.run})
     assert take_over_command(with_overrides_of(restore, rollback), PhaseName.START).options["with_settings"]
+
+
+@pytest.mark.parametrize(("today", "blocks"), [("1.32.0", True), ("1.34.0", False), ("1.35.0", True)])
+def test_without_mirror_pods_the_backups_metadata_has_the_version(today, blocks):
+    snapshot = SnapshotSettings(backup_versions=("1.33.4",))
+    findings = list(checks.check_snapshot_version(snapshot, INVENTORY, running(today), KUBEADM))
+    assert bool(findings) == blocks
+    assert "--with-settings" not in repr(findings)
+    assert compare_with_snapshot(snapshot, INVENTORY, running(today), KUBEADM).versions_differ
+
+
+def test_pod_of_an_external_etcd_blocks_nothing_and_is_left_to_the_operator():
+    facts = KUBEADM.read_host(host(), pod_facts({"etcd.yaml": manifest()}) | {"units": RUNNING}, 0)
+    facts = replace(facts, kubelet=Kubelet(version="1.34.3"))
+    snapshot = SnapshotSettings(pods={"api-1": BEFORE.pods["cp-2"][:1]}, etcd_version="3.4.0")
+    assert not list(checks.check_mirror_pods(snapshot, host(), facts))
+    assert not list(checks.check_kubelet_versions(snapshot, INVENTORY, {"cp-2": facts}, "1.33.4"))
+    settings = compare_with_snapshot(snapshot, INVENTORY, {"cp-2": facts}, KUBEADM)
+    assert "install that first" in settings.manual_change
+    assert not settings.offers_restore
+
+
+def test_api_host_gets_no_etcd():
+    facts = read({FILE: api_server("1.34.3"), "etcd.yaml": ""})
+    assert [change.file for change, _ in choose_manifests(Role.API, facts, BEFORE.pods["cp-2"], [])] == [FILE]
+
+
+def test_manifest_comes_from_the_secrets_archive():
+    real = "# a comment\n" + api_server("1.33.4")
+    texts = {f"/root/{FILE}": api_server("1.33.4"), f"{host().paths.manifests}/{FILE}": real}
+    files = tuple(HostFile(path, FileKind.FILE, 0o600, content=text.encode()) for path, text in texts.items())
+    candidates = archived_manifests(Archive("a.age", None, {"cp-2": files}), host())
+    [(change, text)] = choose_manifests(Role.MASTER, running("1.34.3")["cp-2"], BEFORE.pods["cp-2"], candidates)
+    assert (change.origin, change.source, text) == (Origin.ARCHIVE, "a.age", real)
+
+
+def test_encrypted_mirror_pod_is_read_with_the_masters_keys():
+    pod = yaml.safe_load(api_server("1.33.4"))
+    pod["metadata"]["annotations"] = {"kubernetes.io/config.mirror": "1"}
+    pod["spec"]["nodeName"] = "cp-2"
+    key = b"/registry/pods/kube-system/a"
+    value = b"k8s:enc:aescbc:v1:a:sealed"
+    pair = b"\x0a%c%s\x2a%c%s" % (len(key), key, len(value), value)
+    reader = SettingsReader()
+    reader.add(key, memoryview(pair), 1)
+    assert reader.needs_keys
+    plain = {(value, key): json.dumps(pod).encode()}
+    reader.decrypt_with(lambda *sealed: plain[sealed])
+    assert reader.result().kubernetes_versions == ("1.33.4",)
