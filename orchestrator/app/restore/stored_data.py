@@ -7,13 +7,13 @@ from collections.abc import Mapping
 
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.core.hosts.fact_blocks import parse_facts
-from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.hosts.host_facts import ApiServerFacts, HostFacts
 from orchestrator.core.hosts.stored_data import StoredData, parse_stored_data
 from orchestrator.core.plans.master import Master
 from orchestrator.core.plans.steps import query_script
 
 
-async def read_stored_data(cluster: Cluster, facts: HostFacts, name: str, kept_by: str = "") -> StoredData | None:
+async def _read_data(cluster: Cluster, facts: HostFacts, name: str, kept_by: str, prefix: str) -> StoredData | None:
     """Return a master's data, or None if it has none. What the run ``kept_by`` has set aside takes precedence."""
     etcd = facts.member.config
     if etcd is None:
@@ -21,7 +21,6 @@ async def read_stored_data(cluster: Cluster, facts: HostFacts, name: str, kept_b
     members = [etcd.member_path]
     if kept_by:
         members.insert(0, Master(cluster.inventory.host(facts.host), kept_by, facts, etcd).kept_path)
-    prefix = facts.api.etcd_prefix.rstrip("/") + "/"
     script = query_script("observe/stored_data.sh", {"prefix": prefix, "members": tuple(members)})
     output = await cluster.query(facts.host, script)
     return parse_stored_data(name, parse_facts(output.text))
@@ -30,5 +29,9 @@ async def read_stored_data(cluster: Cluster, facts: HostFacts, name: str, kept_b
 async def read_all_stored_data(
     cluster: Cluster, facts_by_host: Mapping[str, HostFacts], name: str, kept_by: str = ""
 ) -> dict[str, StoredData]:
-    found = await asyncio.gather(*(read_stored_data(cluster, facts, name, kept_by) for facts in facts_by_host.values()))
+    hosts = facts_by_host.values()
+    # The host of an external etcd does not know where the API servers keep their objects.
+    api = next((facts.api for facts in hosts if facts.api.is_installed), ApiServerFacts())
+    prefix = api.etcd_prefix.rstrip("/") + "/"
+    found = await asyncio.gather(*(_read_data(cluster, facts, name, kept_by, prefix) for facts in hosts))
     return {host: data for host, data in zip(facts_by_host, found, strict=True) if data}

@@ -13,7 +13,7 @@ from dataclasses import dataclass, replace
 from typing import Literal
 
 from orchestrator.app.restore.put_back import check_undo_put_back, plan_undo_put_back
-from orchestrator.app.restore.settings import require_kept_manifests, returning_manifests
+from orchestrator.app.restore.settings import require_kept_manifests, returning_manifests, staged_replacements
 from orchestrator.app.restore.stored_data import read_all_stored_data
 from orchestrator.app.runs.execute import Attempt, RunOptions, run_plan
 from orchestrator.app.runs.history import LoadedRun, load_run, lookup_run, require_run
@@ -28,7 +28,12 @@ from orchestrator.app.session.plan_header import assemble_plan
 from orchestrator.app.session.refusals import refuse_blocked
 from orchestrator.app.session.session import Session
 from orchestrator.core.checks import blockers
-from orchestrator.core.checks.start import check_abort, check_all_can_start, with_put_back_advice
+from orchestrator.core.checks.start import (
+    check_abort,
+    check_all_can_start,
+    check_returning_manifests,
+    with_put_back_advice,
+)
 from orchestrator.core.hosts.completion import complete_from_plan
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.finding import Finding, apply_overrides
@@ -43,6 +48,7 @@ from orchestrator.core.plans.undo.target import UndoTarget, describe_undo_loss, 
 from orchestrator.core.report.plan import PlanPreview
 from orchestrator.core.report.result import CompletedRun
 from orchestrator.core.runs.choices import with_choices_of, with_overrides_of
+from orchestrator.core.runs.markers import has_phase_started
 from orchestrator.core.runs.past import PastRun, RunHistory, describe_kept_runs, runs_finished_with
 from orchestrator.core.runs.status import is_released
 from orchestrator.core.text import pluralize
@@ -178,7 +184,10 @@ async def _plan_undo(
     loaded = await wait_for_stale_heartbeat(cluster, await load_run(cluster, run))
     undone = loaded.plan
     _require_applicable(kind, loaded)
-    manifests = await returning_manifests(loaded.cluster, undone, kind)
+    if has_phase_started(loaded.state.records, PhaseName.STOP):
+        manifests = await returning_manifests(loaded.cluster, undone, kind)
+    else:
+        manifests = await staged_replacements(loaded.cluster, undone)
     with loaded.cluster.assuming(manifests):
         facts_by_host = await _observe_hosts(loaded.cluster, undone)
     loaded.cluster.inventory = complete_from_plan(loaded.cluster.inventory, undone.inventory, facts_by_host)
@@ -220,7 +229,7 @@ async def _check_start(undo: Plan, loaded: LoadedRun, facts_by_host: Mapping[str
     data_by_host = await read_all_stored_data(cluster, starting, "the old data", kept_by=undone.run)
     if undo.kind is PlanKind.ABORT:
         return tuple(check_abort(undone, starting, data_by_host))
-    return tuple(check_all_can_start(starting, data_by_host))
+    return (*check_all_can_start(starting, data_by_host), *check_returning_manifests(undone, starting))
 
 
 def _require_applicable(kind: PlanKind, loaded: LoadedRun) -> None:

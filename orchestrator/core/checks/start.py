@@ -7,15 +7,16 @@ from dataclasses import replace
 
 from orchestrator.core.checks.encryption import check_encryption_keys
 from orchestrator.core.checks.etcd import check_etcd_version, check_quota
+from orchestrator.core.checks.node import check_start_requirements
 from orchestrator.core.checks.settings import check_kubernetes_version
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.hosts.kubelet import ControlPlaneComponent
 from orchestrator.core.hosts.stored_data import StoredData
 from orchestrator.core.inventory.inventory import Host, Role
 from orchestrator.core.model.finding import Finding, Severity, unchecked
 from orchestrator.core.model.plan import Plan, PlanKind
 from orchestrator.core.runs.past import PastRun
-from orchestrator.etcd.versions import image_version, minor_version
+from orchestrator.core.settings.value import API_SERVER, host_settings
+from orchestrator.etcd.versions import minor_version
 
 
 def check_can_start(facts: HostFacts, data: StoredData) -> Iterator[Finding]:
@@ -38,9 +39,9 @@ def check_all_can_start(
     api_versions = {minor_version(_api_version(facts)) for facts in facts_by_host.values()}
     for host, facts in facts_by_host.items():
         data = data_by_host.get(host, shared)
-        if minor_version(data.kubernetes_version or "") in api_versions:
+        if data.kubernetes_version and minor_version(data.kubernetes_version) in api_versions:
             # In the middle of an upgrade, the older API servers rightly serve what the newer ones have written.
-            data = replace(data, kubernetes_version=None)
+            data = replace(data, kubernetes_version=_api_version(facts) or data.kubernetes_version)
         yield from check_can_start(facts, data)
 
 
@@ -51,7 +52,7 @@ def with_put_back_advice(finding: Finding, runs: Iterable[PastRun]) -> Finding:
     for past in runs:
         if past.plan.kind is PlanKind.PUT_BACK and not past.undone_by and not past.finished_by:
             advice = f"if put-back replaced it, stop kubelet on every master and roll back run {past.plan.run}"
-            return finding.model_copy(update={"remedy": f"{finding.remedy}; {advice}"})
+            return finding.model_copy(update={"remedy": f"{finding.remedy}; {advice}, then repeat this command"})
     return finding
 
 
@@ -65,10 +66,19 @@ def check_abort(
         has_other_version = minor_version(member.starting_version) != minor_version(planned.etcd_version)
         if member.manifest_sha256 != planned.manifest_sha256 or (planned.etcd_version and has_other_version):
             changed.add(planned.host)
-    if restore.settings and restore.settings.are_restored:  # the abort itself returns the manifests from before
-        changed.clear()
+    if restore.settings and restore.settings.are_restored:
+        # The abort itself returns the manifests from before. Where there was none, the snapshot's stays.
+        changed = {change.host for change in restore.manifests if not change.has_predecessor}
     for finding in check_all_can_start(facts_by_host, data_by_host):
         yield finding if finding.host in changed else _as_warning(finding)
+
+
+def check_returning_manifests(restore: Plan, facts_by_host: Mapping[str, HostFacts]) -> Iterator[Finding]:
+    """Check the images and files of the manifests that a rollback returns. kubelet deletes images that are unused."""
+    changed = {change.host for change in restore.manifests}
+    for host, facts in facts_by_host.items():
+        if host in changed:
+            yield from check_start_requirements(restore.inventory.host(host), facts)
 
 
 def check_changed_settings(
@@ -100,15 +110,19 @@ def _as_warning(finding: Finding) -> Finding:
 
 
 def _check_api_version(facts: HostFacts, data: StoredData) -> Iterator[Finding]:
+    if data.is_snapshot:
+        return  # `check_snapshot_version` knows the version of each master in it
     if not data.kubernetes_version:
-        return
-    if server := _api_version(facts):
-        yield from check_kubernetes_version(facts.host, data.kubernetes_version, server)
+        what = f"whether its API server can serve {data.name}, whose version of Kubernetes is unknown"
+        yield unchecked("kubernetes-version", facts.host, what, "make sure that no newer one has served that data")
+    elif server := _api_version(facts):
+        # The database's former revisions and free pages still show an upgrade that was taken back.
+        remedy = f"install Kubernetes {data.kubernetes_version} first, unless {server} was the last to serve that data"
+        yield from check_kubernetes_version(facts.host, data.kubernetes_version, server, remedy)
     else:
         what = f"whether its API server can serve {data.name}: its version is unknown"
         yield unchecked("kubernetes-version", facts.host, what, f"compare it with {data.kubernetes_version}")
 
 
 def _api_version(facts: HostFacts) -> str:
-    images = (pod.image for pod in facts.pods if pod.component is ControlPlaneComponent.API_SERVER)
-    return image_version(next(images, "")) or facts.api.version
+    return host_settings(facts).component(API_SERVER).version or facts.api.version

@@ -19,7 +19,8 @@ EXIT_GRACE_S = 20.0
 _PASSING = re.compile(r"resolve |lookup |: timeout|i/o timeout|deadline exceeded|no space left|cannot allocate|locked")
 _REMEDIES = (
     (
-        r"invalid downgrade|cannot be downgraded|storage schema|illegal v2store content|version \S+ is not supported",
+        r"invalid downgrade|cannot be downgraded|storage schema|illegal v2store content|version \S+ is not supported|"
+        r"too many learner members",  # 3.6 finds the promotions missing that 3.5 did not store before 3.5.20
         "give it the version of etcd that wrote the data",
     ),
     (
@@ -29,7 +30,8 @@ _REMEDIES = (
     ),
     (
         r"recover v3 backend|crc mismatch|invalid database|checksum error|freepages: |"
-        r"(tocommit|state\.commit).* out of range|already been bootstrapped|data inconsistency",
+        r"(tocommit|state\.commit).* out of range|already been bootstrapped|data inconsistency|"
+        r"wal: (file|snapshot) not found|wal: max entry size|permanently removed from the cluster",
         "its data is damaged, or does not fit its peers",
     ),
 )

@@ -11,6 +11,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from orchestrator.core.model.outcome import ActionOutcome, ActionRecord, ActionResult, ActionState, Output, SettleResult
+from orchestrator.core.model.step_name import PhaseName, step_phase
 from orchestrator.core.text import to_int
 from orchestrator.reasons import InvalidValueError
 
@@ -212,4 +213,13 @@ def _exit_outcome(code: int, log: str) -> ActionOutcome:
         return ActionOutcome(ActionResult.DONE, 0, log)
     return ActionOutcome(
         ActionResult.FAILED, code, log, detail="it timed out" if code == TIMED_OUT else f"exit status {code}"
+    )
+
+
+def has_phase_started(records: RecordsByHost, phase: PhaseName) -> bool:
+    """Return whether any step of the phase has started on any host."""
+    return any(
+        step_phase(record.step) is phase and record.state is not ActionState.WAITING
+        for on_host in records.values()
+        for record in on_host
     )

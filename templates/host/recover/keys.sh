@@ -1,3 +1,3 @@
-# Prints an encryption configuration, including its keys. The laptop keeps them in memory only. Changes nothing.
+# Prints a file with secrets, such as encryption keys. The laptop keeps them in memory only. Changes nothing.
 # values: file
 head -c 1000000 -- "$file"

@@ -2,10 +2,13 @@
 
 import shutil
 from dataclasses import replace
+from types import SimpleNamespace
 
 import pytest
 
+from orchestrator.app.restore.settings import staged_replacements
 from orchestrator.core.inventory.declared import Paths
+from orchestrator.core.model.outcome import Output
 from orchestrator.core.model.plan import Phase, Probe
 from orchestrator.core.model.settings import ManifestChange, Origin
 from orchestrator.core.model.step_name import PhaseName
@@ -13,6 +16,7 @@ from orchestrator.core.plans.manifests import with_old_manifests, with_returned_
 from orchestrator.core.plans.master import RunHost
 from orchestrator.distros.static_pods import manifest_texts
 from tests.integration.templates.host import OTHER_RUN, RUN, WITHOUT_APPLETS
+from tests.support import builders
 from tests.unit.distros import kubeadm_host
 
 FILES = ("etcd.yaml", "api server.yaml")
@@ -102,3 +106,16 @@ def test_newest_backup_comes_first(host):
         (host.root / f"backup-{day}/etcd.yaml").write_text(f"{day}\n")
     facts = host.facts("observe/manifests.sh", directories=host.root / "backup")
     assert list(manifest_texts(facts).values()) == ["2026-11-22\n", "2026-01-09\n"]
+
+
+async def test_undo_before_the_stop_finds_the_staged_copy_of_a_missing_manifest(host, aside):
+    async def query(_name, script):
+        result = host.look(script.file, **script.values)
+        return Output(result.returncode, result.stdout.encode())
+
+    inventory = builders.inventory().model_copy(update={"hosts": (planned(host)[0].host,)})
+    missing = CHANGES[0].model_copy(update={"has_predecessor": False})
+    unsent = missing.model_copy(update={"file": "kube-scheduler.yaml"})
+    restore = SimpleNamespace(run=RUN, manifests=(missing, unsent, CHANGES[1]))
+    cluster = SimpleNamespace(inventory=inventory, query=query)
+    assert await staged_replacements(cluster, restore) == {"cp-2": {"etcd.yaml": "old"}}

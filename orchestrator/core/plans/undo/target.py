@@ -17,7 +17,7 @@ from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.outcome import ActionRecord, ActionState
 from orchestrator.core.model.plan import Estimate, Order, Phase, Plan, PlanKind, Probe
-from orchestrator.core.model.step_name import PhaseName, StepName, step_name, step_phase
+from orchestrator.core.model.step_name import PhaseName, StepName, step_name
 from orchestrator.core.plans.master import Machine, Master, build_api_hosts, build_masters
 from orchestrator.core.plans.restore import RestorePlanner, make_strategy
 from orchestrator.core.plans.services import ServicePlanner, managed_units, start_order
@@ -25,6 +25,7 @@ from orchestrator.core.plans.steps import equal_data_probe, query_script, step_d
 from orchestrator.core.plans.summary import UPLINK_BYTES_PER_S, estimate_restore, left_out_warnings
 from orchestrator.core.runs.down import DownComponents
 from orchestrator.core.runs.late import late_masters
+from orchestrator.core.runs.markers import has_phase_started
 from orchestrator.core.text import agree, join_names, pluralize
 from orchestrator.core.timeouts import RESTART_S
 from orchestrator.errors import RefusedError, suggest_command
@@ -156,12 +157,7 @@ class UndoTarget:
         )
 
     def has_phase_started(self, phase: PhaseName) -> bool:
-        """Return whether any step of the phase has started on any host."""
-        return any(
-            step_phase(record.step) is phase and record.state is not ActionState.WAITING
-            for records in self.records.values()
-            for record in records
-        )
+        return has_phase_started(self.records, phase)
 
     def has_step_started(self, step: StepName, host: str) -> bool:
         records = self.records.get(host, ())

@@ -5,10 +5,17 @@ from dataclasses import replace
 import pytest
 
 from orchestrator.core.checks import blockers
-from orchestrator.core.checks.start import check_abort, check_all_can_start, check_can_start, check_changed_settings
+from orchestrator.core.checks.start import (
+    check_abort,
+    check_all_can_start,
+    check_can_start,
+    check_changed_settings,
+    check_returning_manifests,
+)
 from orchestrator.core.hosts.host_facts import ApiServerFacts
 from orchestrator.core.hosts.stored_data import StoredData
-from orchestrator.core.hosts.trust import Trust
+from orchestrator.core.hosts.trust import StartRequirements, Trust
+from orchestrator.core.model.settings import ManifestChange, Origin, PlannedSettings
 from orchestrator.distros.encryption_file import read_encryption_rules
 from tests.support.builders import altered, masters, plan
 
@@ -38,7 +45,7 @@ def test_data_that_does_not_fit_blocks(change, names):
 
 
 def test_unknown_data_is_reported_as_unchecked():
-    assert [finding.checked for finding in check_can_start(MASTER, StoredData("it"))] == [False] * 3
+    assert [finding.checked for finding in check_can_start(MASTER, StoredData("it"))] == [False] * 4
 
 
 def test_half_upgraded_cluster_may_return():
@@ -56,3 +63,26 @@ def test_changed_files_are_blocked_only_for_what_they_break():
     after = altered(MASTER, trust=Trust(encryption=read_encryption_rules(KEYS.replace("name: a", "name: z"))))
     findings = check_changed_settings({"master-1": MASTER}, {"master-1": after}, NEWER)
     assert [finding.name for finding in blockers(findings)] == ["encryption-key"]
+
+
+def restore_with_settings(*, has_predecessor=True):
+    change = ManifestChange(
+        host="master-1",
+        file="etcd.yaml",
+        origin=Origin.KUBEADM,
+        sha256="",
+        size_bytes=0,
+        has_predecessor=has_predecessor,
+    )
+    return plan().model_copy(update={"settings": PlannedSettings(are_restored=True, manifests=(change,))})
+
+
+def test_abort_is_blocked_where_the_snapshots_manifest_stays():
+    assert not blockers(check_abort(restore_with_settings(), {"master-1": MASTER}, NEWER))
+    assert blockers(check_abort(restore_with_settings(has_predecessor=False), {"master-1": MASTER}, NEWER))
+
+
+def test_rollback_needs_the_images_of_the_returning_manifests():
+    pruned = replace(MASTER, needs=StartRequirements(missing_images=("etcd:3.6.4",)))
+    (finding,) = blockers(check_returning_manifests(restore_with_settings(), {"master-1": pruned}))
+    assert finding.name == "missing-image"

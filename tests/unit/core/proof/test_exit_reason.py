@@ -50,6 +50,11 @@ def test_exit_that_may_pass_is_not_lasting(error: str) -> None:
     assert explain_lasting_exit(f"panic: {error}") is None
 
 
+@pytest.mark.parametrize("error", ["membership: too many learner members in cluster", "wal: file not found"])
+def test_data_that_etcd_rejects_is_a_lasting_exit(error: str) -> None:
+    assert explain_lasting_exit(f"panic: {error}")
+
+
 def test_resumed_run_gives_up_only_after_a_new_exit() -> None:
     watch = ExitWatch(started_earlier={"m1"})
     old, new = (ProbeVerdict(ProbeAnswer.NO, exits={"m1": line}) for line in ("old", "new"))
