@@ -88,7 +88,7 @@ def changes(
     from orchestrator.app.session.session import Session
     from orchestrator.app.snapshots import SnapshotRequest
     from orchestrator.cli.exit import run_command, show
-    from orchestrator.core.replay.changes import ChangeFilter
+    from orchestrator.core.changes.changes import ChangeFilter
 
     if every_write and diff:
         raise UsageError("--all lists writes without their content: omit it, or omit --diff")
@@ -158,8 +158,8 @@ def recover(
     from orchestrator.app.session.session import Session
     from orchestrator.app.snapshots import SnapshotRequest, parse_at
     from orchestrator.cli.exit import export, run_command, show
+    from orchestrator.core.changes.undo import parse_range
     from orchestrator.core.replay.point import deletion_points
-    from orchestrator.core.replay.undo import parse_range
 
     namespaces = tuple(dict.fromkeys(name for names in namespace or () for name in names.split(",") if name))
     targets = _join_kind_and_names([word for word in what or () if word])

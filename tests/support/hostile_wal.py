@@ -3,10 +3,10 @@
 from contextlib import suppress
 
 from orchestrator.adapters.objects.kubernetes_schema import read_schema
-from orchestrator.core.replay.actions import ActionFinder
-from orchestrator.core.replay.changes import ChangeFilter, list_changes
-from orchestrator.core.replay.edits import ObjectReader, find_edits
-from orchestrator.core.replay.inference import WriteInference
+from orchestrator.core.changes.actions import ActionFinder
+from orchestrator.core.changes.changes import ChangeFilter, list_changes
+from orchestrator.core.changes.edits import ObjectReader, find_edits
+from orchestrator.core.changes.inference import WriteInference
 from orchestrator.core.replay.point import AtEnd, BeforeDeletion
 from orchestrator.core.replay.replay import Replay
 from orchestrator.core.replay.state import locate, snapshot_buckets

@@ -3,7 +3,7 @@
 import io
 from datetime import datetime
 
-from orchestrator.core.replay.inference import WriteInference
+from orchestrator.core.changes.inference import WriteInference
 from orchestrator.core.replay.reading import WalSequence
 from orchestrator.core.replay.replay import Replay
 from orchestrator.core.replay.sources import SourceKind, WalSource, list_segments

@@ -14,6 +14,9 @@ from orchestrator.app.replay.wal import open_wal
 from orchestrator.app.session.session import Session
 from orchestrator.app.session.snapshot_settings import SettingsReader
 from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
+from orchestrator.core.changes.actions import ActionFinder
+from orchestrator.core.changes.changes import key_filter
+from orchestrator.core.changes.edits import ObjectReader, find_edits
 from orchestrator.core.diagnosis.advice import Diagnosis
 from orchestrator.core.diagnosis.clues import Clues
 from orchestrator.core.diagnosis.evidence import queries
@@ -23,9 +26,6 @@ from orchestrator.core.diagnosis.evidence.traces import Lead, MirroredPod, Trace
 from orchestrator.core.diagnosis.state import Evidence
 from orchestrator.core.hosts.file_states import read_file_states
 from orchestrator.core.hosts.stored_pods import read_stored_pods
-from orchestrator.core.replay.actions import ActionFinder
-from orchestrator.core.replay.changes import key_filter
-from orchestrator.core.replay.edits import ObjectReader, find_edits
 from orchestrator.core.settings.snapshot import SnapshotSettings
 from orchestrator.errors import OrchestratorError
 from orchestrator.kubernetes.fields import without_keys

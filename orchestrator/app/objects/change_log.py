@@ -19,14 +19,14 @@ from orchestrator.app.session.session import Session
 from orchestrator.app.session.terminal import interruptible
 from orchestrator.app.snapshots import SnapshotRequest
 from orchestrator.app.sources.catalog import list_good_backups
+from orchestrator.core.changes.actions import ActionFinder
+from orchestrator.core.changes.changes import ChangeFilter, key_filter
+from orchestrator.core.changes.earlier import EarlierValues, are_different_clusters
+from orchestrator.core.changes.edits import Edit, ObjectReader, find_edits
+from orchestrator.core.changes.reconstruction import LOST_VALUE, Past, Value, logged_values, values_at
+from orchestrator.core.changes.window import Window
 from orchestrator.core.objects.resource_names import UnknownKindError, resolve_kinds
-from orchestrator.core.replay.actions import ActionFinder
-from orchestrator.core.replay.changes import ChangeFilter, key_filter
-from orchestrator.core.replay.earlier import EarlierValues, are_different_clusters
-from orchestrator.core.replay.edits import Edit, ObjectReader, find_edits
-from orchestrator.core.replay.reconstruction import LOST_VALUE, Past, Value, logged_values, values_at
 from orchestrator.core.replay.timeline import find_resource
-from orchestrator.core.replay.window import Window
 from orchestrator.errors import OrchestratorError
 from orchestrator.etcd.snapshot import ParsedSnapshot
 from orchestrator.kubernetes.fields import encryption_key_name

@@ -9,10 +9,10 @@ from orchestrator.app.objects.change_log import ChangeLog, LogRequest
 from orchestrator.app.session.encryption_keys import KeySource
 from orchestrator.app.session.session import Session
 from orchestrator.app.session.terminal import interruptible
-from orchestrator.core.replay.actions import HELM_WAIT_S, Action, ActionFinder, listed_edits
-from orchestrator.core.replay.changes import ChangeFilter, list_changes
-from orchestrator.core.replay.earlier import describe_unproven
-from orchestrator.core.replay.edits import Edit
+from orchestrator.core.changes.actions import HELM_WAIT_S, Action, ActionFinder, listed_edits
+from orchestrator.core.changes.changes import ChangeFilter, list_changes
+from orchestrator.core.changes.earlier import describe_unproven
+from orchestrator.core.changes.edits import Edit
 from orchestrator.core.replay.timeline import find_resource
 from orchestrator.core.report.actions import ActionFormat
 from orchestrator.core.report.changes import ChangesResult, changes_document

@@ -14,9 +14,9 @@ from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
 from orchestrator.app.sources.catalog import list_good_backups
 from orchestrator.core.backups.catalog import StoredBackup
 from orchestrator.core.backups.locations import LatestScheduled, Location
-from orchestrator.core.replay.earlier import backups_for
-from orchestrator.core.replay.inference import LoggedWrite
-from orchestrator.core.replay.reconstruction import snapshot_time_s
+from orchestrator.core.changes.earlier import backups_for
+from orchestrator.core.changes.inference import LoggedWrite
+from orchestrator.core.changes.reconstruction import snapshot_time_s
 from orchestrator.core.text import format_utc
 from orchestrator.errors import OrchestratorError
 from orchestrator.etcd.snapshot import ParsedSnapshot

@@ -135,7 +135,7 @@ def decode_objects(stored: list[StoredObject], keys: EncryptionKeys, *, secrets:
     """
     schema = read_schema()
     for entry in stored:
-        if not entry.value:  # see `core.replay.reconstruction`
+        if not entry.value:  # see `core.changes.reconstruction`
             yield SnapshotObject(entry.key, {}, fault="its value is gone: only a backup from before the change has it")
             continue
         try:

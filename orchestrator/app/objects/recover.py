@@ -31,10 +31,10 @@ from orchestrator.app.session.encryption_keys import KeySource
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.session import Session, refuse_wrong_name
 from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
+from orchestrator.core.changes.undo import Undo, narrow_by_labels
 from orchestrator.core.inventory.ssh_command import SshRoute
 from orchestrator.core.objects.recovery import VOLUMES, WRITE_ACTIONS, RecoveryAction, RecoveryOutcome
 from orchestrator.core.objects.resource_names import parse_selector
-from orchestrator.core.replay.undo import Undo, narrow_by_labels
 from orchestrator.core.report.output import Export
 from orchestrator.core.report.recovery import RecoveryResult
 from orchestrator.core.report.undo import KubectlCommand, UndoReport, refuse_half_command

@@ -12,11 +12,11 @@ from orchestrator.app.session.encryption_keys import KeySource
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.session import Session
 from orchestrator.app.session.terminal import interruptible
+from orchestrator.core.changes.changes import ChangeFilter, ChangeVerb
+from orchestrator.core.changes.earlier import UNPROVEN_OVERRIDE, describe_unproven
+from orchestrator.core.changes.undo import RevisionRange, Undo, context_start, plan_undo
+from orchestrator.core.changes.window import AroundRevisions
 from orchestrator.core.objects.recovery import RecoveryAction, RecoveryPlan
-from orchestrator.core.replay.changes import ChangeFilter, ChangeVerb
-from orchestrator.core.replay.earlier import UNPROVEN_OVERRIDE, describe_unproven
-from orchestrator.core.replay.undo import RevisionRange, Undo, context_start, plan_undo
-from orchestrator.core.replay.window import AroundRevisions
 from orchestrator.errors import RefusedError, UsageError, suggest_retry
 from orchestrator.kubernetes.registry import ObjectKey
 

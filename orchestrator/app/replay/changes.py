@@ -13,10 +13,10 @@ from orchestrator.adapters.stores.spool import Spool
 from orchestrator.app.replay.archives import find_archives
 from orchestrator.app.replay.recent import SegmentSearch
 from orchestrator.app.replay.wal import WalAccess
+from orchestrator.core.changes.inference import InferredLog, WriteInference
+from orchestrator.core.changes.window import AroundRevisions, Window, keys_to_look_up, segments_in_order
 from orchestrator.core.replay.histories import describe_unread_archives, group_by_history
-from orchestrator.core.replay.inference import InferredLog, WriteInference
 from orchestrator.core.replay.sources import WalSource
-from orchestrator.core.replay.window import AroundRevisions, Window, keys_to_look_up, segments_in_order
 from orchestrator.errors import RefusedError, UsageError, suggest_command
 from orchestrator.etcd.history import ScratchFile
 from orchestrator.etcd.wal import WalError

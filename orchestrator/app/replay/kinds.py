@@ -9,10 +9,10 @@ from typing import Any
 from orchestrator.adapters.objects.at_rest import EncryptionKeys
 from orchestrator.adapters.objects.kubernetes_schema import read_schema
 from orchestrator.adapters.stores.snapshot_file import open_snapshot
+from orchestrator.core.changes.edits import ObjectReader
+from orchestrator.core.changes.reconstruction import history_entries
 from orchestrator.core.objects.resource_names import resolve_custom_resource
-from orchestrator.core.replay.edits import ObjectReader
 from orchestrator.core.replay.point import BeforeDeletion, Point
-from orchestrator.core.replay.reconstruction import history_entries
 from orchestrator.core.replay.timeline import find_resource
 from orchestrator.etcd.history import decode_version
 from orchestrator.etcd.snapshot import ParsedSnapshot

@@ -1,4 +1,4 @@
-"""Read only the recent writes of a WAL. `core.replay.window` explains how."""
+"""Read only the recent writes of a WAL. `core.changes.window` explains how."""
 
 from __future__ import annotations
 
@@ -10,9 +10,9 @@ from dataclasses import dataclass, field
 from orchestrator.adapters.replay.files import open_scratch
 from orchestrator.adapters.stores.spool import Spool
 from orchestrator.app.replay.wal import WalAccess
-from orchestrator.core.replay.actions import HELM_WAIT_S
-from orchestrator.core.replay.inference import InferredLog, WriteInference
-from orchestrator.core.replay.window import (
+from orchestrator.core.changes.actions import HELM_WAIT_S
+from orchestrator.core.changes.inference import InferredLog, WriteInference
+from orchestrator.core.changes.window import (
     NOBODY,
     AroundRevisions,
     Landmark,

@@ -21,11 +21,11 @@ from orchestrator.app.session.refusals import refuse_claimed
 from orchestrator.app.session.session import Session
 from orchestrator.app.sources.remote_snapshot import SnapshotJobError, take_snapshot
 from orchestrator.core.backups.catalog import backup_candidates
+from orchestrator.core.changes.changes import key_filter
+from orchestrator.core.changes.reconstruction import Past, Value, as_bucket, find_moment, values_at_moments
 from orchestrator.core.hosts.roster import Roster
 from orchestrator.core.model.replay import UNCONFIRMED_TRANSACTION
-from orchestrator.core.replay.changes import key_filter
 from orchestrator.core.replay.point import Point, describe_point
-from orchestrator.core.replay.reconstruction import Past, Value, as_bucket, find_moment, values_at_moments
 from orchestrator.errors import RefusedError, suggest_command
 from orchestrator.kubernetes.registry import KeyCounter
 

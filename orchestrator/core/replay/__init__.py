@@ -1,1 +1,1 @@
-"""Point-in-time recovery: replay etcd's write-ahead log (WAL) onto a snapshot, and list the changes in a WAL."""
+"""Point-in-time recovery: replay etcd's write-ahead log (WAL) onto a snapshot."""

@@ -6,10 +6,10 @@ import json
 from collections.abc import Iterator, Sequence
 from typing import Any
 
+from orchestrator.core.changes.changes import ChangeVerb
+from orchestrator.core.changes.helm import recorded_release
 from orchestrator.core.objects.differences import HIDDEN_VALUE, FieldChange
-from orchestrator.core.objects.helm import recorded_release
 from orchestrator.core.objects.resource_names import singular_name
-from orchestrator.core.replay.changes import ChangeVerb
 from orchestrator.core.report.changes import ActionChange, ActionEntry
 from orchestrator.core.report.periodic import find_periodic
 from orchestrator.core.text import pluralize

@@ -8,14 +8,14 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
+from orchestrator.core.changes.actions import Action
+from orchestrator.core.changes.changes import ChangeFilter
+from orchestrator.core.changes.edits import Edit, Object, ObjectReader
+from orchestrator.core.changes.helm import VERB_BY_STATUS, recorded_release
 from orchestrator.core.objects.differences import HIDDEN_VALUE, diff_for_reading, without_bookkeeping
-from orchestrator.core.objects.helm import VERB_BY_STATUS, recorded_release
 from orchestrator.core.objects.recovery import CRDS, NAMESPACES
 from orchestrator.core.objects.sanitize import LAST_APPLIED_ANNOTATION
-from orchestrator.core.replay.actions import Action
-from orchestrator.core.replay.changes import ChangeFilter
 from orchestrator.core.replay.clocks import MAX_PAUSE_S
-from orchestrator.core.replay.edits import Edit, Object, ObjectReader
 from orchestrator.core.report.changes import ActionChange, ActionEntry
 from orchestrator.core.report.periodic import MIN_REPEATS
 from orchestrator.core.text import format_utc

@@ -8,10 +8,10 @@ from typing import Literal
 
 from pydantic import Field
 
+from orchestrator.core.changes.changes import NAMESPACES, ChangeVerb, ObjectChange
+from orchestrator.core.changes.inference import InferredLog
 from orchestrator.core.objects.differences import FieldChange
 from orchestrator.core.objects.resource_names import kubectl_name, kubectl_resource
-from orchestrator.core.replay.changes import NAMESPACES, ChangeVerb, ObjectChange
-from orchestrator.core.replay.inference import InferredLog
 from orchestrator.core.replay.point import BeforeDeletion
 from orchestrator.core.report.output import Lines, Result
 from orchestrator.core.text import format_utc, pluralize, printable

@@ -7,7 +7,7 @@ from datetime import datetime
 from itertools import pairwise
 from statistics import median
 
-from orchestrator.core.replay.changes import ChangeVerb
+from orchestrator.core.changes.changes import ChangeVerb
 from orchestrator.core.report.changes import ActionEntry
 
 MIN_REPEATS = 5

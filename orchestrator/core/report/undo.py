@@ -7,11 +7,11 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any
 
+from orchestrator.core.changes.undo import RevisionRange, Undo
+from orchestrator.core.changes.undo_scope import LeftBecause
 from orchestrator.core.inventory.ssh_command import SshRoute
 from orchestrator.core.objects.recovery import RecoveryItem, RecoveryPlan
 from orchestrator.core.objects.resource_names import kubectl_name, kubectl_resource
-from orchestrator.core.replay.undo import RevisionRange, Undo
-from orchestrator.core.replay.undo_scope import LeftBecause
 from orchestrator.core.report.action_lines import contrast_values
 from orchestrator.core.text import pluralize, truncate_list
 from orchestrator.errors import NextStep, RefusedError, Render, suggest_command, suggest_retry, suggest_variant

@@ -17,6 +17,8 @@ from orchestrator.core.backups.host_changes import FileState
 from orchestrator.core.backups.inspection import Inspection, SnapshotDetails, verification_json
 from orchestrator.core.backups.salvage import SalvageCandidate
 from orchestrator.core.backups.schedule_status import BackupStatus, VerificationStatus
+from orchestrator.core.changes.changes import ChangeVerb, ObjectChange
+from orchestrator.core.changes.inference import InferredLog
 from orchestrator.core.hosts.host_facts import Claim
 from orchestrator.core.inventory.draft import Draft, DraftHost
 from orchestrator.core.inventory.values import Login
@@ -29,8 +31,6 @@ from orchestrator.core.objects.recovery import RecoveryAction, RecoveryItem, Rec
 from orchestrator.core.proof.api_check import ApiCheckResult
 from orchestrator.core.rehearsal.api import ApiRehearsal
 from orchestrator.core.rehearsal.result import Rehearsal
-from orchestrator.core.replay.changes import ChangeVerb, ObjectChange
-from orchestrator.core.replay.inference import InferredLog
 from orchestrator.core.replay.salvage_choice import SalvageLoss
 from orchestrator.core.replay.timeline import RevisionClock
 from orchestrator.core.report.backups import (

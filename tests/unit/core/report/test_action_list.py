@@ -6,10 +6,10 @@ from base64 import b64encode
 
 import pytest
 
-from orchestrator.core.replay.actions import ActionFinder, listed_edits
-from orchestrator.core.replay.changes import ChangeFilter, ChangeVerb
-from orchestrator.core.replay.edits import ObjectReader, find_edits
-from orchestrator.core.replay.inference import LoggedWrite
+from orchestrator.core.changes.actions import ActionFinder, listed_edits
+from orchestrator.core.changes.changes import ChangeFilter, ChangeVerb
+from orchestrator.core.changes.edits import ObjectReader, find_edits
+from orchestrator.core.changes.inference import LoggedWrite
 from orchestrator.core.report.action_lines import contrast_values, list_lines
 from orchestrator.core.report.actions import ActionFormat
 from orchestrator.core.text import format_utc

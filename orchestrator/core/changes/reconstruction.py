@@ -12,7 +12,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from orchestrator.core.replay.inference import InferredLog
+from orchestrator.core.changes.inference import InferredLog
 from orchestrator.core.replay.point import AtEnd, AtRevision, AtTime, BeforeDeletion, Point
 from orchestrator.core.replay.state import refuse_unlikely_revision
 from orchestrator.core.replay.timeline import CLOCK_KEYS, Deletions, RevisionClock, outside_window_error

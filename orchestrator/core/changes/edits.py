@@ -7,12 +7,12 @@ from dataclasses import dataclass, field
 from functools import cache, lru_cache, partial
 from typing import Any
 
+from orchestrator.core.changes.changes import ROUTINE_RESOURCES, ChangeVerb
+from orchestrator.core.changes.helm import HOOK_ANNOTATION, VERB_BY_STATUS, ChartObject, chart_objects, recorded_release
+from orchestrator.core.changes.inference import LoggedWrite
 from orchestrator.core.objects.authors import Author, find_author, is_control_plane, managers_of, time_within
 from orchestrator.core.objects.derived import USUALLY_DERIVED, presumed_source
 from orchestrator.core.objects.differences import without_bookkeeping
-from orchestrator.core.objects.helm import HOOK_ANNOTATION, VERB_BY_STATUS, ChartObject, chart_objects, recorded_release
-from orchestrator.core.replay.changes import ROUTINE_RESOURCES, ChangeVerb
-from orchestrator.core.replay.inference import LoggedWrite
 from orchestrator.kubernetes.fields import Decrypt, ObjectError, is_being_deleted, without_deletion_mark, without_keys
 from orchestrator.kubernetes.registry import ObjectKey, parse_key
 from orchestrator.kubernetes.schema import Schema

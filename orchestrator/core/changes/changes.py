@@ -7,7 +7,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator
 from dataclasses import dataclass, field
 from enum import StrEnum
 
-from orchestrator.core.replay.inference import LoggedWrite
+from orchestrator.core.changes.inference import LoggedWrite
 from orchestrator.core.replay.timeline import find_resource
 from orchestrator.kubernetes.fields import Decrypt, is_being_deleted, without_keys
 from orchestrator.kubernetes.registry import NOT_SERVED, ObjectKey, parse_key

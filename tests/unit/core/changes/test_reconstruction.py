@@ -4,8 +4,8 @@ from datetime import UTC, datetime
 
 import pytest
 
+from orchestrator.core.changes.reconstruction import LOST_VALUE, Past, as_bucket, find_moment, values_at_moments
 from orchestrator.core.replay.point import AtEnd, AtRevision, AtTime, BeforeDeletion
-from orchestrator.core.replay.reconstruction import LOST_VALUE, Past, as_bucket, find_moment, values_at_moments
 from orchestrator.core.replay.state import ReplayPosition, snapshot_buckets
 from orchestrator.errors import RefusedError, suggest_point
 from orchestrator.etcd.history import decode_version

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 
-from orchestrator.core.objects.helm import VERB_BY_STATUS, recorded_release
+from orchestrator.core.changes.changes import ROUTINE_RESOURCES, ChangeFilter, ChangeVerb
+from orchestrator.core.changes.edits import Edit
+from orchestrator.core.changes.helm import VERB_BY_STATUS, recorded_release
 from orchestrator.core.objects.recovery import CRDS, NAMESPACES
-from orchestrator.core.replay.changes import ROUTINE_RESOURCES, ChangeFilter, ChangeVerb
-from orchestrator.core.replay.edits import Edit
 from orchestrator.kubernetes.registry import ObjectKey
 
 _DELETIONS = "(deletions)"

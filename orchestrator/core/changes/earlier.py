@@ -13,12 +13,12 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from orchestrator.core.backups.catalog import BackupMetadata, StoredBackup
+from orchestrator.core.changes.edits import Edit, Object, ObjectReader
+from orchestrator.core.changes.inference import InferredLog, LoggedWrite
+from orchestrator.core.changes.reconstruction import history_entries
 from orchestrator.core.objects.authors import was_edited_between
 from orchestrator.core.objects.resource_names import kubectl_name
 from orchestrator.core.objects.sanitize import SYSTEM_ANNOTATIONS
-from orchestrator.core.replay.edits import Edit, Object, ObjectReader
-from orchestrator.core.replay.inference import InferredLog, LoggedWrite
-from orchestrator.core.replay.reconstruction import history_entries
 from orchestrator.core.text import truncate_list
 from orchestrator.etcd.history import KeyVersion, decode_version
 from orchestrator.etcd.snapshot import ParsedSnapshot

@@ -11,11 +11,11 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
 
+from orchestrator.core.changes.actions import Action
+from orchestrator.core.changes.changes import ROUTINE_RESOURCES, ChangeVerb
+from orchestrator.core.changes.edits import Edit, ObjectReader
 from orchestrator.core.objects.recovery import CRDS, NAMESPACES
 from orchestrator.core.objects.skip_rules import recreating_owner
-from orchestrator.core.replay.actions import Action
-from orchestrator.core.replay.changes import ROUTINE_RESOURCES, ChangeVerb
-from orchestrator.core.replay.edits import Edit, ObjectReader
 from orchestrator.kubernetes.registry import ObjectKey
 
 

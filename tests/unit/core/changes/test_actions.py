@@ -5,12 +5,12 @@ from base64 import b64encode
 
 import pytest
 
+from orchestrator.core.changes.actions import ActionFinder, listed_edits
+from orchestrator.core.changes.changes import ChangeFilter
+from orchestrator.core.changes.edits import ObjectReader, find_edits
+from orchestrator.core.changes.reconstruction import LOST_VALUE
+from orchestrator.core.changes.undo import RevisionRange, parse_range, plan_undo
 from orchestrator.core.diagnosis.evidence.changes import find_actions
-from orchestrator.core.replay.actions import ActionFinder, listed_edits
-from orchestrator.core.replay.changes import ChangeFilter
-from orchestrator.core.replay.edits import ObjectReader, find_edits
-from orchestrator.core.replay.reconstruction import LOST_VALUE
-from orchestrator.core.replay.undo import RevisionRange, parse_range, plan_undo
 from orchestrator.core.report.action_lines import action_lines
 from orchestrator.core.report.actions import ActionFormat
 from orchestrator.errors import RefusedError, UsageError

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from orchestrator.core.replay.inference import WriteInference
+from orchestrator.core.changes.inference import WriteInference
 from orchestrator.core.replay.reading import GapError
 from orchestrator.etcd.requests import decode_request
 from orchestrator.etcd.state_machine import StateMachine

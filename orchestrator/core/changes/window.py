@@ -11,8 +11,8 @@ from contextlib import suppress
 from itertools import takewhile
 from typing import NamedTuple
 
-from orchestrator.core.replay.earlier import first_replacements
-from orchestrator.core.replay.inference import InferredLog, WriteInference
+from orchestrator.core.changes.earlier import first_replacements
+from orchestrator.core.changes.inference import InferredLog, WriteInference
 from orchestrator.core.replay.sources import Segment, WalSource
 from orchestrator.core.replay.timeline import CLOCK_KEYS, RevisionClock
 from orchestrator.etcd.history import ScratchFile

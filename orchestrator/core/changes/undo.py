@@ -8,18 +8,18 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import NamedTuple
 
+from orchestrator.core.changes.actions import HELM_WAIT_S, Action, ActionFinder
+from orchestrator.core.changes.changes import ChangeVerb
+from orchestrator.core.changes.edits import Edit, ObjectReader
+from orchestrator.core.changes.helm import VERB_BY_STATUS
+from orchestrator.core.changes.inference import InferredLog
+from orchestrator.core.changes.reconstruction import LOST_VALUE
+from orchestrator.core.changes.undo_scope import LeftBecause, sort_writes
 from orchestrator.core.objects.compare import has_same_content
 from orchestrator.core.objects.created import CreatedObject
 from orchestrator.core.objects.derived import USUALLY_DERIVED
-from orchestrator.core.objects.helm import VERB_BY_STATUS
 from orchestrator.core.objects.resource_names import LabelSelector, kubectl_name
 from orchestrator.core.objects.revert import Step, UndoTarget
-from orchestrator.core.replay.actions import HELM_WAIT_S, Action, ActionFinder
-from orchestrator.core.replay.changes import ChangeVerb
-from orchestrator.core.replay.edits import Edit, ObjectReader
-from orchestrator.core.replay.inference import InferredLog
-from orchestrator.core.replay.reconstruction import LOST_VALUE
-from orchestrator.core.replay.undo_scope import LeftBecause, sort_writes
 from orchestrator.errors import RefusedError, UsageError, suggest_command
 from orchestrator.kubernetes.registry import ObjectKey
 

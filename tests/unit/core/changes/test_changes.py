@@ -2,7 +2,7 @@
 
 import pytest
 
-from orchestrator.core.replay.changes import ChangeFilter, key_filter, list_changes
+from orchestrator.core.changes.changes import ChangeFilter, key_filter, list_changes
 from orchestrator.core.report.changes import ChangesResult, change_rows, changes_document, reach_lines
 from tests.support.next_steps import render_after
 from tests.support.wal import START_S, ApiServer, deleted_shop, infer, kubernetes_write, numbered

@@ -4,10 +4,10 @@ import json
 
 import pytest
 
-from orchestrator.core.replay.earlier import EarlierValues, UnprovenValue
-from orchestrator.core.replay.edits import find_edits
+from orchestrator.core.changes.earlier import EarlierValues, UnprovenValue
+from orchestrator.core.changes.edits import find_edits
 from orchestrator.etcd.history import KeyVersion
-from tests.unit.core.replay.test_actions import READER, Cluster
+from tests.unit.core.changes.test_actions import READER, Cluster
 
 KEY = b"/registry/deployments/pay/web"
 

@@ -1,0 +1,1 @@
+"""What people did to the cluster, read from a WAL: the actions that `changes` lists and `recover --undo` reverts."""
