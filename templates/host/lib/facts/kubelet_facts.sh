@@ -36,7 +36,11 @@ running_kubelet() {
     # shellcheck disable=SC2013 # these paths contain no spaces
     for comm in $(grep -lsx kubelet /proc/[0-9]*/comm); do
         if [ "${comm%/comm}/ns/net" -ef /proc/self/ns/net ]; then # Compare /proc/PID/ns/net with our own.
-            tr '\0' '\n' 2>/dev/null <"${comm%/comm}/cmdline" && return
+            command_line=$(tr '\0' '\n' 2>/dev/null <"${comm%/comm}/cmdline")
+            # Another query runs `kubelet --version` at the same time. Once that has exited, its command line is empty.
+            case $command_line in '' | *--version) continue ;; esac
+            echo "$command_line"
+            return
         fi
     done
 }
