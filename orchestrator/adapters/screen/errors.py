@@ -21,7 +21,8 @@ def print_stopped_components(console: Console, down: Mapping[str, Sequence[str]]
 
 def print_error(console: Console, error: OrchestratorError, next_command: str = "", log: str = "") -> None:
     print_error_text(console, error, log)
-    if next_command or not isinstance(error, UsageError | NotConfirmedError | InterruptedRunError):
+    is_explained = error.follows_steps or isinstance(error, UsageError | NotConfirmedError | InterruptedRunError)
+    if next_command or not is_explained:
         print_next_command(console, next_command)
 
 

@@ -34,7 +34,8 @@ class LiveApi:
     api: ApiClient
     clock: Clock
     reporter: Reporter
-    _webhooks: dict[str, list[Json]] = field(default_factory=dict)
+    failed_webhooks: dict[ObjectKey, str] = field(default_factory=dict)  # by the object that each last rejected
+    webhook_configurations: dict[str, list[Json]] = field(default_factory=dict)
     _reported_s: float | None = None
 
     async def send_batched(self, requests: Sequence[ApiRequest], verb: str = "") -> list[ApiResponse]:
@@ -166,15 +167,16 @@ class LiveApi:
     async def explain_rejection(self, item: RecoveryItem, response: ApiResponse) -> str:
         """Explain why the API server rejected an object. If an admission webhook is down, name its configuration."""
         webhook = failed_webhook(response)
+        self.failed_webhooks[item.key] = webhook
         if not webhook:
             return rejection_message(item, response)
-        if not self._webhooks:
-            self._webhooks = {
+        if not self.webhook_configurations:
+            self.webhook_configurations = {
                 resource: await self.list_all(f"/apis/admissionregistration.k8s.io/v1/{resource}") or []
                 for resource in WEBHOOK_RESOURCES
             }
         cause = rejection_message(item, response).rpartition(": ")[2]
-        return f"{describe_webhook_failure(webhook, self._webhooks)}: {cause}"
+        return f"{describe_webhook_failure(webhook, self.webhook_configurations)}: {cause}"
 
 
 def require_conclusive_response(description: str, response: ApiResponse) -> None:

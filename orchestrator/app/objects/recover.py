@@ -20,6 +20,7 @@ from orchestrator.app.objects.browse import show_replay
 from orchestrator.app.objects.live_api import LiveApi
 from orchestrator.app.objects.reading import open_intact_store
 from orchestrator.app.objects.recovery_apply import apply_recovery, recovery_error
+from orchestrator.app.objects.recovery_blocks import find_deletions, find_way_out, list_steps, review_addresses
 from orchestrator.app.objects.recovery_claims import find_claim_steps, wait_for_claims
 from orchestrator.app.objects.recovery_created import review_created
 from orchestrator.app.objects.recovery_plan import plan_recovery
@@ -33,6 +34,7 @@ from orchestrator.app.session.session import Session, refuse_wrong_name
 from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
 from orchestrator.core.changes.undo import Undo, narrow_by_labels
 from orchestrator.core.inventory.ssh_command import SshRoute
+from orchestrator.core.objects.deletions import explain_deletions
 from orchestrator.core.objects.recovery import VOLUMES, WRITE_ACTIONS, RecoveryAction, RecoveryOutcome
 from orchestrator.core.objects.resource_names import parse_selector
 from orchestrator.core.report.output import Export
@@ -64,7 +66,7 @@ class RecoverRequest:
 
 async def recover_objects(request: RecoverRequest, session: Session) -> RecoveryResult:
     try:
-        result, live = await _plan(request, session)
+        result, live, selection = await _plan(request, session)
         if result.plan.items_to_write and not request.dry_run:
             with session.reporter.suspended():
                 print_summary(stderr_console(), result)
@@ -73,7 +75,9 @@ async def recover_objects(request: RecoverRequest, session: Session) -> Recovery
             result = replace(result, outcome=await wait_for_claims(live, result.plan, outcome))
         options = {**result.options, "confirm": request.confirm}
         # Only now, because the recovery may have created the workloads that use the claims.
-        result = replace(result, claim_steps=await find_claim_steps(live, result.plan, result.kubectl_options, options))
+        claim_steps = await find_claim_steps(live, result.plan, options)
+        way = await find_way_out(live, result.plan, result.outcome, result.deletions)
+        result = replace(result, claim_steps=claim_steps, steps=list_steps(way, result.plan, selection, options))
     except asyncio.CancelledError as error:  # `resume` does not apply: `recover` stores no progress on the hosts
         message = "interrupted; the objects created so far remain, and the same command continues the recovery"
         raise interruption_error(message) from error
@@ -84,12 +88,17 @@ async def recover_objects(request: RecoverRequest, session: Session) -> Recovery
         next_step = suggest_retry(keep_immutable=True)
     if not next_step and result.undo:
         next_step = result.undo.next_step(result.plan)
-    return replace(result, error=recovery_error(result.plan, result.outcome or RecoveryOutcome({}), next_step))
+    return replace(
+        result,
+        error=recovery_error(
+            result.plan, result.outcome or RecoveryOutcome({}), next_step, has_steps=bool(result.steps or claim_steps)
+        ),
+    )
 
 
 async def export_manifests(request: RecoverRequest, session: Session) -> Export:
     """Return the objects that the cluster lacks, for `kubectl apply` or Git. Warn about what a manifest cannot do."""
-    result, _ = await _plan(request, session)
+    result, _, _ = await _plan(request, session)
     with session.reporter.suspended():
         print_summary(stderr_console(), result)
     manifests = []
@@ -109,8 +118,9 @@ async def export_manifests(request: RecoverRequest, session: Session) -> Export:
     return Export("---\n".join(map(write_yaml, manifests)), error)
 
 
-async def _plan(request: RecoverRequest, session: Session) -> tuple[RecoveryResult, LiveApi]:
-    keys, selection = await KeySource.open(request.encryption_config, session), request.selection
+async def _plan(request: RecoverRequest, session: Session) -> tuple[RecoveryResult, LiveApi, RecoveryRequest]:
+    keys = await KeySource.open(request.encryption_config, session)
+    selection = request.selection
     undo: Undo | None = None
     unproven: dict[ObjectKey, str] = {}
     match request.source:
@@ -129,15 +139,18 @@ async def _plan(request: RecoverRequest, session: Session) -> tuple[RecoveryResu
     store = open_intact_store(snapshot.path, session.reporter, allow_unhashed="unhashed" in request.selection.overrides)
     live = LiveApi(api, SystemClock(), session.reporter)
     plan = await plan_recovery(live, RecoverySource(store, keys.fetch), selection)
+    plan = await review_addresses(live, plan, selection)
+    deletions = await find_deletions(live, plan)
+    plan = replace(plan, items=explain_deletions(plan.items, deletions))
     check_unproven(unproven, plan, selection.overrides, session, dry_run=request.dry_run)
     options = _follow_up_options(request, snapshot)
-    kubectl_options = ("--kubeconfig", str(request.kubeconfig)) if request.kubeconfig else ()
+    kubectl = _kubectl_command(api, request)
     report = None
     if undo:
         undo = narrow_by_labels(undo, [item.key for item in plan.items], parse_selector(selection.labels))
-        report = UndoReport(undo, await review_created(live, undo.created), _kubectl_command(api, kubectl_options))
-    result = RecoveryResult(snapshot.address, name, plan, None, snapshot.replay, options, report, kubectl_options)
-    return replace(result, render=session.render), live
+        report = UndoReport(undo, await review_created(live, undo.created), kubectl)
+    result = RecoveryResult(snapshot.address, name, plan, None, snapshot.replay, options, report, kubectl, deletions)
+    return replace(result, render=session.render), live, selection
 
 
 async def _connect_api(request: RecoverRequest, session: Session) -> tuple[HostApiClient | Kubectl, str]:
@@ -150,9 +163,9 @@ async def _connect_api(request: RecoverRequest, session: Session) -> tuple[HostA
     return kubectl, kubectl.cluster
 
 
-def _kubectl_command(api: HostApiClient | Kubectl, options: tuple[str, ...]) -> KubectlCommand:
+def _kubectl_command(api: HostApiClient | Kubectl, request: RecoverRequest) -> KubectlCommand:
     if isinstance(api, Kubectl):
-        return KubectlCommand((*options, "--context", api.context))
+        return KubectlCommand(("--kubeconfig", str(request.kubeconfig), "--context", api.context))
     inventory = api.cluster.inventory
     return KubectlCommand(("--kubeconfig", api.access.kubeconfig), SshRoute.to(inventory.host(api.host), inventory))
 

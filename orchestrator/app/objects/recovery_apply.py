@@ -10,6 +10,7 @@ from dataclasses import dataclass, field, replace
 from itertools import groupby
 
 from orchestrator.app.objects.live_api import LiveApi
+from orchestrator.app.objects.recovery_webhooks import find_deadlocked
 from orchestrator.core.hosts.api_calls import BATCH_SIZE, ApiResponse
 from orchestrator.core.objects.dependencies import runs_pods
 from orchestrator.core.objects.owners import attach_created_owners, live_uid, owner_references
@@ -25,7 +26,7 @@ from orchestrator.core.objects.requests import (
 from orchestrator.core.objects.resource_names import kubectl_name
 from orchestrator.core.objects.revert import ignored_fields, rebase
 from orchestrator.core.objects.service_addresses import without_rejected_address
-from orchestrator.core.text import one_per_line, pluralize, truncate_list
+from orchestrator.core.text import join_names, pluralize
 from orchestrator.core.timeouts import DEPENDENCY_POLL_S, DEPENDENCY_WAIT_S, WEBHOOK_S
 from orchestrator.errors import HaltedError, NextStep, OrchestratorError, RefusedError, suggest_retry
 from orchestrator.kubernetes.registry import ObjectKey
@@ -36,9 +37,12 @@ _REBASE_ATTEMPTS = 20
 
 async def apply_recovery(live: LiveApi, recovery: RecoveryPlan) -> RecoveryOutcome:
     """Write the items in order, and retry those whose dependencies or admission webhooks are not ready yet."""
-    writer, pending = _RecoveryWriter(live, len(recovery.items_to_write)), list(recovery.items_to_write)
+    pending = list(recovery.items_to_write)
+    writer = _RecoveryWriter(live, len(pending))
     webhook_timeout_s = WEBHOOK_S if any(runs_pods(item.value) for item in pending) else DEPENDENCY_WAIT_S
     pending = await writer.write_all(pending)
+    if await find_deadlocked(live, recovery, writer.outcome().failed):
+        return writer.outcome()
     started_s = live.clock.monotonic()
     while not writer.is_throttled and (pending or writer.has_pending_patches()):
         if live.clock.monotonic() - started_s > (webhook_timeout_s if writer.waits_for_webhook else DEPENDENCY_WAIT_S):
@@ -176,30 +180,28 @@ class _RecoveryWriter:
 
 
 def recovery_error(
-    recovery: RecoveryPlan, outcome: RecoveryOutcome, recover_missing: NextStep | None
+    recovery: RecoveryPlan, outcome: RecoveryOutcome, next_step: NextStep | None, *, has_steps: bool = False
 ) -> OrchestratorError | None:
     """Return the error to raise, or None if every object was recovered and has what it needs.
 
-    ``recover_missing`` is the suggested command that recovers the missing dependencies.
+    The report above the error has the reasons. If it ``has_steps`` too, the error refers to those.
     """
-    failed = outcome.failed
-    blocked = {item.key: item.reason for item in recovery.items if item.is_blocked} | dict(failed)
-    error_type = HaltedError if outcome.written else RefusedError
-    if blocked:
-        lines = truncate_list([f"{kubectl_name(key)}: {reason}" for key, reason in blocked.items()])
+    keys = [item.key for item in recovery.items if item.is_blocked]
+    keys = list(dict.fromkeys([*keys, *outcome.failed]))
+    heading = f"{pluralize(len(keys), 'object')} not recovered"
+    if not keys:
+        keys = [item.key for item in recovery.items if item.is_waiting]
+        keys = list(dict.fromkeys([*keys, *recovery.missing_dependencies.values()]))
+        heading = "some objects still lack something that they depend on"
+    if not keys:
+        return None
+    message = f"{heading}: {join_names([kubectl_name(key) for key in keys])}"
+    if has_steps:
+        message += "; follow the steps above"
+    elif outcome.failed and outcome.written:
         # A refused write may succeed once the objects that were written are there. A conflict stays.
-        next_step = recover_missing or (suggest_retry() if failed and outcome.written else None)
-        return error_type(one_per_line(f"{pluralize(len(blocked), 'object')} not recovered", lines), next_step)
-    problems = [f"{kubectl_name(item.key)}: {item.reason}" for item in recovery.items if item.is_waiting]
-    problems += [
-        f"{kubectl_name(dependent)}: it needs {kubectl_name(key)}"
-        for key, dependent in recovery.missing_dependencies.items()
-    ]
-    return (
-        error_type(
-            one_per_line("some objects still lack something that they depend on", truncate_list(problems)),
-            recover_missing,
-        )
-        if problems
-        else None
-    )
+        next_step = next_step or suggest_retry()
+    error_type = HaltedError if outcome.written else RefusedError
+    error = error_type(message, next_step)
+    error.follows_steps = has_steps
+    return error

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from dataclasses import replace
 from itertools import groupby
 from urllib.parse import quote
 
 from orchestrator.app.objects.live_api import LiveApi
-from orchestrator.core.objects.displaced_claims import ClaimSteps, ClaimUsers, claim_steps
+from orchestrator.core.objects.claim_users import ClaimUsers
+from orchestrator.core.objects.displaced_claims import ClaimSteps, claim_steps
 from orchestrator.core.objects.recovery import RecoveryOutcome, RecoveryPlan
 from orchestrator.core.objects.requests import get_object_request
 from orchestrator.core.objects.volumes import claim_to_bind
@@ -37,17 +38,20 @@ async def wait_for_claims(live: LiveApi, recovery: RecoveryPlan, outcome: Recove
 
 
 async def find_claim_steps(
-    live: LiveApi, recovery: RecoveryPlan, kubectl_options: Sequence[str], recover_options: Mapping[str, Change]
+    live: LiveApi, recovery: RecoveryPlan, recover_options: Mapping[str, Change]
 ) -> tuple[ClaimSteps, ...]:
-    displaced = sorted((item for item in recovery.items if item.volumes_to_retain is not None), key=lambda i: i.key)
+    displaced = [item for item in recovery.items if item.volumes_to_retain is not None]
+    displaced.sort(key=lambda item: item.key)
     found = []
     for namespace, claims in groupby(displaced, key=lambda item: item.key.namespace):
-        scope = f"namespaces/{quote(namespace, safe='')}"
-        paths = (f"/apis/apps/v1/{scope}/statefulsets", f"/apis/apps/v1/{scope}/deployments", f"/api/v1/{scope}/pods")
-        lists = [await live.list_all(path) for path in paths]
-        steps = claim_steps(list(claims), ClaimUsers(*(got or () for got in lists)), kubectl_options, recover_options)
-        if None in lists:
-            unchecked = "stop the pods that use the claim: the namespace's workloads could not all be listed"
-            steps = replace(steps, preconditions=(*steps.preconditions, unchecked))
-        found.append(steps)
+        found.append(claim_steps(list(claims), await list_claim_users(live, namespace), recover_options))
     return tuple(found)
+
+
+async def list_claim_users(live: LiveApi, namespace: str) -> ClaimUsers:
+    scope = f"namespaces/{quote(namespace, safe='')}"
+    return ClaimUsers(
+        await live.list_all(f"/apis/apps/v1/{scope}/statefulsets"),
+        await live.list_all(f"/apis/apps/v1/{scope}/deployments"),
+        await live.list_all(f"/api/v1/{scope}/pods"),
+    )

@@ -15,6 +15,7 @@ from orchestrator.app.objects.recovery_source import RecoveryRequest, RecoverySo
 from orchestrator.core.hosts.api_calls import ApiResponse
 from orchestrator.core.objects.blockers import check_not_being_deleted, check_same_cluster
 from orchestrator.core.objects.compare import decide_action
+from orchestrator.core.objects.deletions import block_doomed
 from orchestrator.core.objects.dependencies import (
     CLUSTER_ROLE_BINDINGS,
     cluster_wide_dependencies,
@@ -71,7 +72,6 @@ from orchestrator.core.objects.volumes import (
     with_live_claim,
 )
 from orchestrator.core.text import pluralize
-from orchestrator.errors import RefusedError, suggest_retry
 from orchestrator.kubernetes.registry import ObjectKey
 
 _NOT_FOUND = ApiResponse(404)
@@ -89,7 +89,7 @@ async def plan_recovery(live: LiveApi, source: RecoverySource, request: Recovery
     """Decide what to do with each object, and test each write with a server-side dry run.
 
     Raises UsageError if the snapshot has no such object. Raises RefusedError if the snapshot is from another cluster or
-    was taken while the objects were being deleted, or if a live namespace is being deleted.
+    was taken while the objects were being deleted.
     """
     selection = await source.select(request)
     kube_system = (await source.read_supporting([_KUBE_SYSTEM])).get(_KUBE_SYSTEM, {"metadata": {}})
@@ -136,6 +136,7 @@ class _RecoveryPlanner:
         chosen = {key: value for key, value in chosen.items() if key not in needed}
         items = await self._with_prerequisites([*items, *await self._compare(chosen, parent_objects)])
         items = [guard_unnamed_write(item, unnamed.get(item.key)) for item in await self._with_displaced_claims(items)]
+        items = [block_doomed(item, self.responses) for item in items]
         created = {item.key: self.stored[item.key] for item in items if item.action is RecoveryAction.CREATE}
         check_not_being_deleted(created, self.request.overrides)
         items = [_with_named_remark(item, skip_reasons) if item.key in created else item for item in items]
@@ -149,7 +150,13 @@ class _RecoveryPlanner:
         unknown = {key: paths for key in written_keys if (paths := self.source.unknown_fields.get(key))}
         missing = await self._missing_dependencies(chosen, {item.key for item in items})
         return RecoveryPlan(
-            ordered, refused, unknown, missing, unselected_resources=self._omitted_custom_resources(chosen)
+            ordered,
+            refused,
+            unknown,
+            missing,
+            unselected_resources=self._omitted_custom_resources(chosen),
+            stored=self.stored,
+            responses=self.responses,
         )
 
     async def _skip_reasons(self, values: ObjectsByKey) -> dict[ObjectKey, RecoveryAction]:
@@ -194,14 +201,12 @@ class _RecoveryPlanner:
     async def _plan_parents(self, needed: ObjectsByKey, requested: Collection[ObjectKey]) -> list[RecoveryItem]:
         """Return the items for namespaces and custom resource definitions that are missing or were requested."""
         items = await self._compare(needed, {})
-        if deleted := [item.key.name for item in items if item.reason == BEING_DELETED_REASON]:
-            raise RefusedError(
-                f"still being deleted: {', '.join(deleted)}; wait until it is gone", suggest_retry(), is_lasting=False
-            )
         self.absent_namespaces = {
             item.key.name for item in items if item.key.resource == NAMESPACES and item.action is RecoveryAction.CREATE
         }
-        return [item for item in items if item.action is RecoveryAction.CREATE or item.key in requested]
+        absent = {item.key for item in items if item.action is RecoveryAction.CREATE}
+        leaving = {item.key for item in items if item.reason == BEING_DELETED_REASON}
+        return [item for item in items if item.key in {*absent, *leaving, *requested}]
 
     async def _with_prerequisites(self, items: list[RecoveryItem]) -> list[RecoveryItem]:
         """Mark the items that depend on an object that neither exists nor will be recovered.
@@ -343,7 +348,7 @@ class _RecoveryPlanner:
         is_needed = any(item.key.resource == SERVICES and item.action is RecoveryAction.CREATE for item in items)
         address_holders = services_by_address(await self.live.list_all("/api/v1/services") or ()) if is_needed else {}
         return [
-            with_old_addresses(item, self.stored[item.key], self.responses[item.key], address_holders)
+            with_old_addresses(item, self.stored[item.key], address_holders)
             if item.key.resource == SERVICES and not self._edited([item.key])
             else item
             for item in items

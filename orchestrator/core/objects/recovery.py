@@ -10,6 +10,7 @@ from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from typing import Any, Literal
 
+from orchestrator.core.hosts.api_calls import ApiResponse
 from orchestrator.core.objects.three_way import FieldRevert
 from orchestrator.kubernetes.registry import ObjectKey
 
@@ -84,6 +85,7 @@ class RecoveryItem:
         claim_to_bind: For a volume, the live PVC that must become Bound once the volume is written.
         volumes_to_retain: For a displaced claim that can get its old volume back, those of its two volumes whose
             reclaim policy would destroy their data. None for any other object.
+        can_move_back: Whether this is a Service on a new address, whose old address is free.
         obstacle: The cause of a conflict, if a command can overcome it. An undo still writes the other fields.
     """
 
@@ -100,6 +102,7 @@ class RecoveryItem:
     was_encrypted: bool = False
     claim_to_bind: ObjectKey | None = None
     volumes_to_retain: tuple[str, ...] | None = None
+    can_move_back: bool = False
     obstacle: Literal["immutable", "later-change", "doubt", "unnamed"] | None = None
     reversal: Reversal | None = None
 
@@ -129,6 +132,8 @@ class RecoveryPlan:
         cluster_check: A warning if the snapshot may come from another cluster, otherwise empty.
         unselected_resources: The custom resources for which the user selected the CustomResourceDefinition but no
             objects.
+        stored: The compared objects, as the snapshot has them.
+        responses: The API server's response to a GET of each compared object.
     """
 
     items: tuple[RecoveryItem, ...]
@@ -138,6 +143,8 @@ class RecoveryPlan:
     cluster_check: str = ""
     unselected_resources: tuple[str, ...] = ()
     is_undo: bool = False
+    stored: ObjectsByKey = field(default_factory=dict, repr=False)
+    responses: Mapping[ObjectKey, ApiResponse] = field(default_factory=dict, repr=False)
 
     @property
     def items_to_write(self) -> tuple[RecoveryItem, ...]:

@@ -29,6 +29,12 @@ def _allocations(spec: Mapping[str, Json]) -> Iterator[tuple[str, str]]:
         yield _HEALTH_PORT_FIELD, f"node port {spec['healthCheckNodePort']}"
 
 
+def cluster_ips(service: Mapping[str, Json]) -> list[str]:
+    """Return descriptions such as `address 10.96.0.10`."""
+    allocations = _allocations(service.get("spec") or {})
+    return [address for field, address in allocations if field == _IPS_FIELD]
+
+
 def services_by_address(services: Iterable[Mapping[str, Json]]) -> dict[str, str]:
     """Map each allocated IP address and node port to the `NAMESPACE/NAME` of the Service that uses it.
 
@@ -41,25 +47,14 @@ def services_by_address(services: Iterable[Mapping[str, Json]]) -> dict[str, str
     }
 
 
-def with_old_addresses(
-    item: RecoveryItem, stored: Mapping[str, Json], live: ApiResponse, taken: Mapping[str, str]
-) -> RecoveryItem:
+def with_old_addresses(item: RecoveryItem, stored: Mapping[str, Json], taken: Mapping[str, str]) -> RecoveryItem:
     """Return a Service's recovery item with the IP addresses and node ports that the Service has in the snapshot.
 
-    ``stored`` is the Service in the snapshot, and ``live`` is the API server's response to a GET for the Service.
-    ``taken`` has the addresses and ports that are in use, as ``services_by_address`` returns them.
-
-    A Service that will be created omits the addresses and ports that are taken. A Service that already exists is not
-    changed, but its item gets a remark if its cluster IPs differ from the snapshot's.
+    ``stored`` is the Service in the snapshot. The addresses and ports in ``taken``, which is the result of
+    ``services_by_address``, are omitted. For a Service that exists, see `moved_services`.
     """
     spec = stored.get("spec") or {}
     if item.action is not RecoveryAction.CREATE:
-        live_addresses = {address for _, address in _allocations(live.body.get("spec") or {})}
-        lost_ips = [
-            address for field, address in _allocations(spec) if field == _IPS_FIELD and address not in live_addresses
-        ]
-        if lost_ips and live.is_success:
-            return item.with_remark(f"it exists without its old {', '.join(lost_ips)}")
         return item
     ip_fields = {name: spec[name] for name in ("clusterIP", "clusterIPs") if spec.get(name)}
     item = replace(item, value={**item.value, "spec": {**item.value.get("spec", {}), **ip_fields}})

@@ -11,19 +11,22 @@ from itertools import groupby
 from typing import Literal
 
 from orchestrator.core.model.replay import ReplayFacts
+from orchestrator.core.objects.deletions import Deletions
+from orchestrator.core.objects.dependencies import runs_pods
 from orchestrator.core.objects.displaced_claims import ClaimSteps
 from orchestrator.core.objects.recovery import (
     NAMESPACES,
-    WRITE_ACTIONS,
     RecoveryAction,
     RecoveryItem,
     RecoveryOutcome,
     RecoveryPlan,
 )
 from orchestrator.core.objects.resource_names import kubectl_name, kubectl_resource
+from orchestrator.core.objects.way_out import Instruction
 from orchestrator.core.report.output import Lines, Suggesting, Summary
 from orchestrator.core.report.undo import (
     KeptObject,
+    KubectlCommand,
     LeftWrites,
     NeighbourEntry,
     RevertedField,
@@ -32,7 +35,7 @@ from orchestrator.core.report.undo import (
     reverted_fields,
 )
 from orchestrator.core.text import pluralize, truncate_list
-from orchestrator.errors import Change, NextStep, OrchestratorError, suggest_command
+from orchestrator.errors import Change, NextStep, OrchestratorError, suggest_command, suggest_retry
 from orchestrator.frozen import Document, Frozen
 from orchestrator.kubernetes.registry import ObjectKey
 
@@ -73,6 +76,13 @@ class MissingObject(Frozen):
     needed_by: str
 
 
+class ManualStep(Frozen):
+    """A shell command for the operator, or a sentence that says what to do."""
+
+    text: str
+    is_command: bool
+
+
 class RecoveryDocument(Document):
     """The plan or the result of recovering objects.
 
@@ -88,6 +98,7 @@ class RecoveryDocument(Document):
         bound_claims: The PersistentVolumeClaims that were seen Bound after the writes, as `NAMESPACE/NAME`.
         claim_commands: The commands that, in this order, give claims that were created again their old volumes.
         claim_preconditions: What must be done before those commands.
+        steps: What gets past an unfinished deletion, a webhook that is down or a Service's new address, in order.
     """
 
     kind: Literal["recovery"] = "recovery"
@@ -105,6 +116,7 @@ class RecoveryDocument(Document):
     bound_claims: tuple[str, ...] = ()
     claim_commands: tuple[str, ...] = ()
     claim_preconditions: tuple[str, ...] = ()
+    steps: tuple[ManualStep, ...] = ()
 
 
 _ACTION_LINES = {
@@ -134,9 +146,7 @@ def recovery_lines(snapshot: str, cluster: str, recovery: RecoveryPlan) -> Itera
                 yield "change back", pluralize(len(items), "object")
             else:
                 yield label, template.format(pluralize(len(items), "object"))
-            listed = [item for item in items if item.reason or action is not RecoveryAction.SAME]
-            yield from (("", line) for line in _item_lines([item for item in listed if not item.reversal]))
-            yield from (("", line) for item in listed if item.reversal for line in field_lines(item))
+            yield from (("", line) for line in _item_lines(items))
     yield from _changed_field_lines([item for item in recovery.items if item.action is RecoveryAction.CREATE])
     if recovery.missing_dependencies:
         yield (
@@ -144,11 +154,11 @@ def recovery_lines(snapshot: str, cluster: str, recovery: RecoveryPlan) -> Itera
             f"{pluralize(len(recovery.missing_dependencies), 'cluster-wide object')}, not recovered by this command",
         )
         needed = {key: f"for {kubectl_name(dependent)}" for key, dependent in recovery.missing_dependencies.items()}
-        yield from (("", line) for line in truncate_list(tuple(_reason_lines(needed))))
+        yield from (("", line) for line in _reason_lines(needed))
     yield from _unknown_field_lines(recovery.unknown_fields)
     if recovery.rejections:
         yield "refused", f"the API server would refuse {pluralize(len(recovery.rejections), 'object')}"
-        yield from (("", line) for line in truncate_list(tuple(_reason_lines(recovery.rejections))))
+        yield from (("", line) for line in _reason_lines(recovery.rejections))
 
 
 def _changed_field_lines(created: Sequence[RecoveryItem]) -> Iterator[tuple[str, str]]:
@@ -156,7 +166,8 @@ def _changed_field_lines(created: Sequence[RecoveryItem]) -> Iterator[tuple[str,
     if created:
         yield "changes", "created objects get a new UID, creation time and status"
     for resource, group in groupby(created, key=lambda item: kubectl_resource(item.key)):
-        if paths := sorted({path for item in group for path in item.changed_fields}):
+        paths = sorted({path for item in group for path in item.changed_fields})
+        if paths:
             yield "", f"{resource}: {', '.join(paths)}"
 
 
@@ -167,7 +178,7 @@ def further_recoveries(recovery: RecoveryPlan) -> Iterator[tuple[str, NextStep]]
         yield "what is missing", suggest_command("recover", *missing)
     for resource in recovery.unselected_resources:
         yield f"the objects of {resource}", suggest_command("recover", resource)
-    if recovery.items and not recovery.is_undo and all(item.key.resource == NAMESPACES for item in recovery.items):
+    if not recovery.is_undo and {item.key.resource for item in recovery.items} == {NAMESPACES}:
         names = [item.key.name for item in recovery.items]
         yield "what is in the namespace", suggest_command("recover", namespace=names)
 
@@ -176,38 +187,47 @@ def _unknown_field_lines(unknown: Mapping[ObjectKey, tuple[str, ...]]) -> Iterat
     if unknown:
         yield "incomplete", f"{pluralize(len(unknown), 'object')}, without fields that this program does not know"
         fields = {key: ", ".join(paths) for key, paths in unknown.items()}
-        yield from (("", line) for line in truncate_list(tuple(_reason_lines(fields))))
+        yield from (("", line) for line in _reason_lines(fields))
 
 
 def _item_lines(items: Sequence[RecoveryItem]) -> Iterator[str]:
-    """Yield a line of object names for each resource. An object whose action has a reason gets its own line."""
-    for resource, group in groupby(items, key=lambda item: kubectl_resource(item.key)):
-        resource_items = tuple(group)
-        if names := [item.key.full_name for item in resource_items if not item.reason]:
-            yield f"{resource} {', '.join(truncate_list(names))}"
-        yield from truncate_list(
-            [f"{resource} {item.key.full_name}: {item.reason}" for item in resource_items if item.reason]
-        )
+    """Yield the objects in their order, and last those whose fields are reverted."""
+    whole = [item for item in items if not item.reversal]
+    for has_reason, group in groupby(whole, key=lambda item: bool(item.reason)):
+        if has_reason:
+            yield from _reason_lines({item.key: item.reason for item in group})
+        else:
+            yield from _names_by_resource([item.key for item in group if item.action is not RecoveryAction.SAME])
+    for item in items:
+        if item.reversal:
+            yield from field_lines(item)
 
 
-def _reason_lines(reasons: Mapping[ObjectKey, str]) -> Iterator[str]:
-    yield from (f"{kubectl_name(key)}: {reason}" for key, reason in reasons.items())
+def _names_by_resource(keys: Sequence[ObjectKey]) -> Iterator[str]:
+    for resource, group in groupby(keys, key=kubectl_resource):
+        yield f"{resource} {', '.join(truncate_list([key.full_name for key in group]))}"
+
+
+def _reason_lines(reasons: Mapping[ObjectKey, str]) -> tuple[str, ...]:
+    """Return each reason once, after the objects that have it."""
+    keys_by_reason: dict[str, list[ObjectKey]] = {}
+    for key, reason in reasons.items():
+        keys_by_reason.setdefault(reason, []).append(key)
+    return truncate_list([f"{', '.join(_names_by_resource(keys))}: {why}" for why, keys in keys_by_reason.items()])
 
 
 def recovery_result_lines(recovery: RecoveryPlan, outcome: RecoveryOutcome) -> Iterator[tuple[str, str]]:
     """Yield labelled lines that say how many objects were recovered, and which are incomplete, changed or failed."""
     failed = outcome.failed
-    wanted = [item for item in recovery.items if item.action in WRITE_ACTIONS or (recovery.is_undo and item.is_blocked)]
-    done = sum(not item.is_blocked and item.key not in failed for item in wanted)
-    in_part = sum(item.is_blocked and item.key not in failed for item in recovery.items_to_write)
-    yield (
-        "recovered",
-        f"{done:,} of {pluralize(len(wanted), 'object')}" + (f", and {in_part:,} in part" if in_part else ""),
-    )
+    planned = {item.key for item in recovery.items_to_write}
+    blocked = {item.key for item in recovery.items if item.is_blocked}
+    done = planned - blocked - failed.keys()
+    yield "recovered", f"{len(done):,} of {pluralize(len(planned | blocked), 'object')}"
     yield from _unknown_field_lines({key: paths for key, paths in recovery.unknown_fields.items() if key not in failed})
     yield from (("bound", line) for line in truncate_list([kubectl_name(key) for key in outcome.bound_claims]))
-    yield from (("changed", line) for line in truncate_list(tuple(_reason_lines(outcome.remarks))))
-    yield from (("failed", line) for line in truncate_list(tuple(_reason_lines(failed))))
+    yield from (("changed", line) for line in _reason_lines(outcome.remarks))
+    foreseen = {key: "refused, as the plan says" for key in failed if failed[key] == recovery.rejections.get(key)}
+    yield from (("failed", line) for line in _reason_lines({**failed, **foreseen}))
 
 
 def recovery_json(
@@ -250,7 +270,7 @@ class RecoveryResult(Summary, Suggesting):
 
     Attributes:
         options: The options with which a follow-up `recover` finds the same snapshot and moment.
-        kubectl_options: The options with which kubectl reaches the same cluster.
+        steps: The way out of what blocks the recovery, apart from displaced claims.
     """
 
     snapshot: str
@@ -260,7 +280,9 @@ class RecoveryResult(Summary, Suggesting):
     replay: ReplayFacts | None = None
     options: Mapping[str, Change] = field(default_factory=dict)
     undo: UndoReport | None = None
-    kubectl_options: tuple[str, ...] = ()
+    kubectl: KubectlCommand = field(default_factory=lambda: KubectlCommand(()))
+    deletions: Deletions = field(default_factory=Deletions)
+    steps: tuple[Instruction, ...] = ()
     claim_steps: tuple[ClaimSteps, ...] = ()
     error: OrchestratorError | None = None
 
@@ -276,24 +298,43 @@ class RecoveryResult(Summary, Suggesting):
         ]
         undo = self.undo.lines(self.cluster, self.render, is_plan=self.outcome is None) if self.undo else ()
         if self.outcome is None:
-            return (*recovery_lines(self.snapshot, self.cluster, self.plan), *undo, *hints, *self._claim_lines())
+            return (*recovery_lines(self.snapshot, self.cluster, self.plan), *undo, *hints, *self._advice())
         # If a dependency is missing, the error suggests the command.
         hints = [] if self.plan.missing_dependencies else hints
-        return (*recovery_result_lines(self.plan, self.outcome), *undo, *hints, *self._claim_lines())
+        return (*recovery_result_lines(self.plan, self.outcome), *undo, *hints, *self._advice())
+
+    def _advice(self) -> Iterator[tuple[str, str]]:
+        yield from self._claim_lines()
+        starts_pods = any(runs_pods(item.value) for item in self.plan.items_to_write)
+        if self.outcome is None and starts_pods and self.deletions.needing_cleanup():
+            yield "warning", "if this recovery starts a finalizer's controller, that completes the deletion"
+            if not self.steps:
+                yield "", "to keep what it would destroy, stop here and follow the steps of:"
+                yield "", self.render(suggest_retry(dry_run=True))
+        if self.steps:
+            yield "way out", "take these steps in order, and stop if one fails"
+            yield from (("", self._text(step)) for step in self.steps)
+
+    def _text(self, step: Instruction) -> str:
+        if isinstance(step, str):
+            return step
+        return self.kubectl.line(*step.arguments) if step.command == "kubectl" else self.render(step)
 
     def _claim_lines(self) -> Iterator[tuple[str, str]]:
         for steps in self.claim_steps:
             yield "old data", f"to get it back, run these on {self.cluster} in order, and stop if one fails:"
             yield from (("first", text) for text in steps.preconditions)
-            yield from (("", self.render(step)) for step in steps.commands)
+            yield from (("", self._text(step)) for step in steps.commands)
             yield "", "what was written since stays on the new volumes, which become Released"
 
     def document(self) -> RecoveryDocument:
         document = recovery_json(self.snapshot, self.cluster, self.plan, self.outcome)
-        added = {
-            "replay": self.replay,
-            **(self.undo.document_parts(self.render) if self.undo else {}),
-            "claim_commands": tuple(self.render(step) for steps in self.claim_steps for step in steps.commands),
-            "claim_preconditions": tuple(text for steps in self.claim_steps for text in steps.preconditions),
-        }
+        added: dict[str, object] = {"replay": self.replay}
+        if self.undo:
+            added |= self.undo.document_parts(self.render)
+        added["claim_commands"] = tuple(self._text(step) for steps in self.claim_steps for step in steps.commands)
+        added["claim_preconditions"] = tuple(text for steps in self.claim_steps for text in steps.preconditions)
+        added["steps"] = tuple(
+            ManualStep(text=self._text(step), is_command=isinstance(step, NextStep)) for step in self.steps
+        )
         return document.model_copy(update=added)

@@ -3,7 +3,8 @@
 import pytest
 
 from orchestrator.core.hosts.api_calls import ApiResponse
-from orchestrator.core.objects.displaced_claims import ClaimUsers, claim_steps, plan_displaced_claim
+from orchestrator.core.objects.claim_users import ClaimUsers
+from orchestrator.core.objects.displaced_claims import claim_steps, plan_displaced_claim
 from orchestrator.core.objects.recovery import VOLUME_CLAIMS, RecoveryAction, RecoveryItem
 from orchestrator.kubernetes.registry import ObjectKey
 from tests.support.next_steps import render_after
@@ -49,9 +50,7 @@ def test_what_scaling_cannot_stop_is_named():
     deployment = owned("web", "Shop", "main", {"replicas": 2, "template": {"spec": mounts}})
     unrelated = owned("db", "Shop", "main", {"replicas": 1, "template": {"spec": {}}})
     pods = [owned("web-5d-x", "ReplicaSet", "web-5d", mounts), owned("report-x", "Job", "report", mounts)]
-    steps = claim_steps(
-        [RecoveryItem(CLAIM, RecoveryAction.CONFLICT)], ClaimUsers([unrelated], [deployment], pods), (), {}
-    )
+    steps = claim_steps([RecoveryItem(CLAIM, RecoveryAction.CONFLICT)], ClaimUsers([unrelated], [deployment], pods), {})
     assert tuple(map(render_after("recover"), steps.commands)) == (
         "kubectl scale -n shop deployment/web --replicas=0",
         "kubectl delete -n shop pvc/data",

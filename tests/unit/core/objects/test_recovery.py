@@ -268,7 +268,7 @@ def test_service_loses_only_addresses_and_ports_in_use() -> None:
     }
     value, rival = manifest("Service", spec=spec), manifest("Service", spec={"ports": [{"nodePort": 30081}]})
     item = with_old_addresses(
-        decide_action(key, value, NOT_FOUND, replace_existing=False), value, NOT_FOUND, services_by_address([rival])
+        decide_action(key, value, NOT_FOUND, replace_existing=False), value, services_by_address([rival])
     )
     assert item.value["spec"] == {**spec, "ports": [{"nodePort": 30080}, {}]}
     assert item.reason == "node port 30081 is taken by shop/web: it gets a new one"

@@ -1,0 +1,161 @@
+"""Look closer at what blocks a planned recovery, and work out the operator's steps past it."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import replace
+
+from orchestrator.app.objects.contents import claims_in, objects_in, objects_of
+from orchestrator.app.objects.live_api import LiveApi
+from orchestrator.app.objects.recovery_claims import list_claim_users
+from orchestrator.app.objects.recovery_source import RecoveryRequest
+from orchestrator.app.objects.recovery_webhooks import find_deadlocked, find_unresponsive
+from orchestrator.core.objects.blockers import BEING_DELETED_OVERRIDE, OTHER_CLUSTER_OVERRIDE
+from orchestrator.core.objects.claim_users import stop_users
+from orchestrator.core.objects.deletions import Deletions, find_dependents, is_being_deleted, volumes_of
+from orchestrator.core.objects.moved_services import lost_addresses, move_back, plan_moved_service, review_new_address
+from orchestrator.core.objects.recovery import (
+    CRDS,
+    NAMESPACES,
+    VOLUME_CLAIMS,
+    VOLUMES,
+    ObjectsByKey,
+    RecoveryAction,
+    RecoveryOutcome,
+    RecoveryPlan,
+)
+from orchestrator.core.objects.service_addresses import services_by_address
+from orchestrator.core.objects.volumes import reserved_claim
+from orchestrator.core.objects.way_out import Instruction, WayOut, targets_by_namespace
+from orchestrator.core.objects.webhooks import bypass
+from orchestrator.errors import Change, NextStep, suggest_command, suggest_retry, suggest_variant
+from orchestrator.kubernetes.registry import ObjectKey
+
+
+async def find_deletions(live: LiveApi, plan: RecoveryPlan) -> Deletions:
+    """Return the unfinished deletions of the plan's objects, and of their volumes and claims."""
+    planned = {item.key for item in plan.items}
+    held = _being_deleted({key: got.body for key, got in plan.responses.items() if key in planned})
+    wanted = {item.key for item in plan.items if item.action in (RecoveryAction.CREATE, RecoveryAction.CONFLICT)}
+    volumes = await _read(live, volumes_of({key: plan.stored[key] for key in wanted & plan.stored.keys()} | held))
+    held |= _being_deleted(volumes)
+    claims = [reserved_claim(value) for key, value in held.items() if key.resource == VOLUMES]
+    held |= _being_deleted(await _read(live, list(filter(None, claims))))
+    contents = await _find_contents(live, held)
+    doomed = dict(held)
+    for values in contents.values():
+        doomed |= values
+    return Deletions(held, contents, await _read(live, volumes_of(doomed)))
+
+
+def _being_deleted(values: ObjectsByKey) -> dict[ObjectKey, Mapping[str, object]]:
+    return {key: value for key, value in values.items() if is_being_deleted(value)}
+
+
+async def _read(live: LiveApi, keys: list[ObjectKey]) -> ObjectsByKey:
+    """Return the objects that may exist. One that cannot be read is empty."""
+    values = {}
+    for key, response in (await live.get_core_objects(keys)).items():
+        if response.status != 404:
+            values[key] = response.body if response.is_success else {}
+    return values
+
+
+async def _find_contents(live: LiveApi, held: ObjectsByKey) -> dict[ObjectKey, ObjectsByKey]:
+    contents: dict[ObjectKey, ObjectsByKey | None] = {}
+    owners: dict[str, dict[ObjectKey, Mapping[str, object]]] = {}
+    for key, value in held.items():
+        if key.resource == NAMESPACES:
+            contents[key] = await objects_in(live, key.name) or await claims_in(live, key.name)
+        elif key.resource == CRDS:
+            contents[key] = await objects_of(live, value)
+        elif key.resource in (VOLUMES, VOLUME_CLAIMS):
+            contents[key] = {}
+        elif key.namespace:  # a cluster-wide owner may have dependents anywhere, which is too much to list
+            owners.setdefault(key.namespace, {})[key] = value
+    for namespace, values in owners.items():
+        neighbours = await objects_in(live, namespace)
+        if neighbours is not None:
+            contents |= find_dependents(values, neighbours)
+    return {key: values for key, values in contents.items() if values is not None}
+
+
+async def review_addresses(live: LiveApi, plan: RecoveryPlan, request: RecoveryRequest) -> RecoveryPlan:
+    """Mark the Services that will not be at their old addresses."""
+    if OTHER_CLUSTER_OVERRIDE in request.overrides:
+        return plan
+    lost = lost_addresses(plan, request.undo or {})
+    services = await live.list_all("/api/v1/services") if lost else None
+    taken = services_by_address(services or ())
+    insists = plan.is_undo or request.replaces or bool(request.resources)
+    items = []
+    for item in plan.items:
+        if item.key in lost:
+            items.append(
+                plan_moved_service(item, plan, lost[item.key], taken, insists=insists, accepts=request.keeps_immutable)
+            )
+        elif plan.is_undo and not request.keeps_immutable:
+            items.append(review_new_address(item, plan))
+        else:
+            items.append(item)
+    return replace(plan, items=tuple(items))
+
+
+async def find_way_out(
+    live: LiveApi, plan: RecoveryPlan, outcome: RecoveryOutcome | None, deletions: Deletions
+) -> WayOut:
+    # The webhooks come first, because they may reject the other steps too.
+    if outcome is None:
+        way = bypass(await find_deadlocked(live, plan, plan.rejections))
+    else:
+        way = bypass(find_unresponsive(live, outcome.failed))
+    if deletions.held:
+        way.extend(deletions.way_out(await _stop_pods(live, deletions)))
+    way.extend(move_back(plan))
+    return way
+
+
+async def _stop_pods(live: LiveApi, deletions: Deletions) -> WayOut:
+    way = WayOut()
+    claims = [key for key in deletions.held if key.resource == VOLUME_CLAIMS]
+    for namespace in sorted({key.namespace for key in claims}):
+        if ObjectKey(NAMESPACES, "", namespace) in deletions.held:  # its pods are being deleted anyway
+            continue
+        names = [key.name for key in claims if key.namespace == namespace]
+        way.extend(stop_users(namespace, names, await list_claim_users(live, namespace)))
+    return way
+
+
+def list_steps(
+    way: WayOut, plan: RecoveryPlan, request: RecoveryRequest, options: Mapping[str, Change]
+) -> tuple[Instruction, ...]:
+    """Return a way out with its recoveries. ``options`` lead to the same snapshot and moment."""
+    if not way.before:
+        return ()
+    repeat = suggest_retry(dry_run=False)
+    if request.undo is None:
+        repeat = repeat.with_options(**options)
+        repeated = set(plan.responses)
+    else:
+        repeated = {key for key, target in request.undo.items() if target.was_deleted}
+    # A volume comes back before its claim, whose recovery would otherwise take the disk for deleted.
+    volumes = [key for key in way.removed if key.resource == VOLUMES]
+    others = [key for key in way.removed if key not in repeated.union(volumes)]
+    recoveries = [*_recover(volumes, request, options), *_recover(others, request, options)]
+    if {item.key for item in plan.items} <= repeated.intersection(volumes):
+        recoveries = _recover(others, request, options)
+    return (*way.before, "then recover:", *recoveries, repeat, *way.after)
+
+
+def _recover(keys: list[ObjectKey], request: RecoveryRequest, options: Mapping[str, Change]) -> list[NextStep]:
+    targets = request.undo or {}
+    commands = []
+    for namespace, names in targets_by_namespace(key for key in keys if key in targets).items():
+        # Without --replace, an undo does not create an object that its action has only changed.
+        undo = suggest_variant("recover", *names, namespace=namespace, replace=True)
+        commands.append(undo.with_options(confirm=options.get("confirm")))
+    for namespace, names in targets_by_namespace(key for key in keys if key not in targets).items():
+        # The deletion of a volume may have begun long before that of its claim.
+        recovery = suggest_command("recover", *names, namespace=namespace, **options)
+        commands.append(recovery.with_options(override=(*request.overrides, BEING_DELETED_OVERRIDE)))
+    return commands

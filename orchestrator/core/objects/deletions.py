@@ -1,0 +1,216 @@
+"""Objects whose deletion a finalizer holds up: what the deletion will destroy, and the steps that keep it.
+
+Kubernetes cannot cancel a deletion. The steps make it harmless and let it end, so that the object can be created again.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Any
+
+from orchestrator.core.hosts.api_calls import ApiResponse
+from orchestrator.core.objects.owners import owner_references
+from orchestrator.core.objects.recovery import (
+    BEING_DELETED_REASON,
+    CRDS,
+    NAMESPACES,
+    VOLUME_CLAIMS,
+    VOLUMES,
+    ObjectsByKey,
+    RecoveryAction,
+    RecoveryItem,
+    prerequisite_keys,
+)
+from orchestrator.core.objects.resource_names import kubectl_name, singular_name
+from orchestrator.core.objects.volumes import is_retained, reserved_claim
+from orchestrator.core.objects.way_out import Instruction, WayOut, kubectl, patch, retain
+from orchestrator.core.text import join_names
+from orchestrator.kubernetes.registry import ObjectKey
+
+Object = Mapping[str, Any]
+
+_LOAD_BALANCER_FINALIZER = "service.kubernetes.io/load-balancer-cleanup"
+_SELF_RELEASING = (
+    "batch.kubernetes.io/job-tracking",
+    "customresourcecleanup.apiextensions.k8s.io",
+    "external-attacher",
+    "foregroundDeletion",
+    "kubernetes.io/pv-protection",
+    "kubernetes.io/pvc-protection",
+    "orphan",
+    _LOAD_BALANCER_FINALIZER,
+)
+"""Finalizers, or their domains, that Kubernetes removes by itself. Skipping them would save nothing."""
+_TIMEOUT = "--timeout=5m"
+
+
+def is_being_deleted(value: Object) -> bool:
+    return bool((value.get("metadata") or {}).get("deletionTimestamp"))
+
+
+def block_doomed(item: RecoveryItem, responses: Mapping[ObjectKey, ApiResponse]) -> RecoveryItem:
+    """Turn an item into a conflict if the deletion of its namespace or CRD would take it along."""
+    for parent in sorted(prerequisite_keys([item.key])):
+        if parent in responses and is_being_deleted(responses[parent].body):
+            return RecoveryItem(item.key, RecoveryAction.CONFLICT, f"{singular_name(parent)} must be gone first")
+    return item
+
+
+def _finalizers(value: Object) -> list[str]:
+    return list(value["metadata"].get("finalizers") or ())
+
+
+def cleanup_finalizers(value: Object) -> list[str]:
+    """Return the finalizers with which a controller destroys what it manages for the object."""
+    return [name for name in _finalizers(value) if {name, name.partition("/")[0]}.isdisjoint(_SELF_RELEASING)]
+
+
+def find_dependents(owners: ObjectsByKey, candidates: ObjectsByKey) -> dict[ObjectKey, ObjectsByKey]:
+    """Return what the garbage collector deletes with each owner, at any depth."""
+    owned_by = defaultdict(list)
+    for key, value in candidates.items():
+        for reference in owner_references(value):
+            owned_by[reference["uid"]].append(key)
+    dependents: dict[ObjectKey, ObjectsByKey] = {}
+    for owner, value in owners.items():
+        found = {}
+        pending = list(owned_by[value["metadata"]["uid"]])
+        while pending:
+            key = pending.pop()
+            if key not in found:
+                found[key] = candidates[key]
+                pending += owned_by[found[key]["metadata"]["uid"]]
+        dependents[owner] = found
+    return dependents
+
+
+@dataclass(frozen=True, slots=True)
+class Deletions:
+    """The unfinished deletions that block a recovery.
+
+    Attributes:
+        held: The live objects that are being deleted.
+        contents: What is deleted with each of them. The entry is missing if that could not be listed.
+        volumes: The volumes among all these objects, and those of their claims. An unreadable volume is empty.
+    """
+
+    held: ObjectsByKey = field(default_factory=dict, repr=False)
+    contents: Mapping[ObjectKey, ObjectsByKey] = field(default_factory=dict, repr=False)
+    volumes: ObjectsByKey = field(default_factory=dict, repr=False)
+
+    def describe(self, key: ObjectKey) -> str:
+        reason = BEING_DELETED_REASON
+        if finalizers := _finalizers(self.held[key]):
+            reason += f", held by the finalizer {', '.join(finalizers)}"
+        if losses := self._losses(key):
+            reason += f"; that will destroy {', and '.join(losses)}"
+        elif key.resource in (VOLUMES, VOLUME_CLAIMS):
+            reason += "; that destroys no data"
+        return reason
+
+    def _losses(self, key: ObjectKey) -> list[str]:
+        contents = self.contents.get(key, {})
+        losses = []
+        if volumes := self._endangered_volumes({key: self.held[key], **contents}):
+            losses.append(f"the data on volume {join_names(volumes)}")
+        if key.resource != VOLUMES and cleanup_finalizers(self.held[key]):
+            losses.append("what the finalizer's controller manages for it")
+        if _LOAD_BALANCER_FINALIZER in _finalizers(self.held[key]):
+            losses.append("its load balancer")
+        if key.resource in (NAMESPACES, CRDS):
+            losses.append("all of its objects")
+        elif key not in self.contents:
+            losses.append("any objects that it owns (not listed)")
+        elif contents:
+            losses.append(join_names([kubectl_name(one) for one in sorted(contents)]))
+        return losses
+
+    def _endangered_volumes(self, doomed: ObjectsByKey) -> list[str]:
+        names = []
+        for key in volumes_of(doomed):
+            if key not in self.volumes or is_retained(self.volumes[key]):
+                continue
+            names.append(key.name if self.volumes[key] else f"{key.name} (unless it is Retain: it cannot be read)")
+        return names
+
+    def way_out(self, stop_pods: WayOut) -> WayOut:
+        """``stop_pods`` stops the pods that hold up the claims, and starts them again."""
+        way = WayOut(removed=list(self.held))
+        if unprotected := [key for key, volume in self.volumes.items() if not is_retained(volume)]:
+            way.before += ["keep the data first (the policy Retain can stay):", *retain(unprotected)]
+        way.before += self._skip_cleanup()
+        if others := self._other_holders():
+            way.before.append(f"recover or release what else holds up the deletion: {join_names(others)}")
+        way.before.append("let the deletion end:")
+        way.extend(stop_pods)
+        way.before += self._release_volumes()
+        way.before += kubectl("wait", self.held, "--for=delete", _TIMEOUT)
+        return way
+
+    def needing_cleanup(self) -> list[ObjectKey]:
+        """Return the objects that wait for a controller. For a volume, the reclaim policy decides instead."""
+        keys = [key for key in self.held if key.resource != VOLUMES]
+        return [key for key in keys if cleanup_finalizers(self.held[key])]
+
+    def _skip_cleanup(self) -> list[Instruction]:
+        alike = defaultdict(list)
+        for key in self.needing_cleanup():
+            alike[tuple(_finalizers(self.held[key]))].append(key)
+        steps: list[Instruction] = []
+        for finalizers, keys in alike.items():
+            skipped = cleanup_finalizers(self.held[keys[0]])
+            lasting = [name for name in finalizers if name not in ("orphan", "foregroundDeletion")]
+            steps.append(f"stop the controller of {', '.join(skipped)} if it runs, and skip its cleanup:")
+            owners = [key for key in keys if self._can_save_dependents(key)]
+            # This appends the finalizer `orphan`, which the garbage collector removes once the dependents are safe.
+            steps += kubectl("delete", owners, "--cascade=orphan", "--wait=false")
+            steps += kubectl("wait", owners, f"--for=jsonpath={{.metadata.finalizers[-1]}}={lasting[-1]}", _TIMEOUT)
+            kept = [name for name in lasting if name not in skipped]
+            steps += patch(keys, {"metadata": {"finalizers": kept}}, "--type=merge")
+        return steps
+
+    def _can_save_dependents(self, key: ObjectKey) -> bool:
+        if key.resource in (NAMESPACES, CRDS) or ObjectKey(NAMESPACES, "", key.namespace) in self.held:
+            return False
+        return key not in self.contents or bool(self.contents[key])
+
+    def _release_volumes(self) -> list[Instruction]:
+        steps: list[Instruction] = []
+        for key, volume in self.held.items():
+            # Kubernetes holds a volume for as long as its claim exists. The claim is Lost until the volume is back.
+            if key.resource == VOLUMES and reserved_claim(volume) not in self.held:
+                steps += patch([key], {"metadata": {"finalizers": []}}, "--type=merge")
+        return steps
+
+    def _other_holders(self) -> list[str]:
+        """Name what keeps a namespace or a CRD, but is not selected. Nothing would bring it back, so it is left."""
+        inside: dict[ObjectKey, Object] = {}
+        for key, contents in self.contents.items():
+            if key.resource in (NAMESPACES, CRDS):
+                inside |= contents
+        unselected = sorted(inside.keys() - self.held.keys())
+        return [kubectl_name(key) for key in unselected if cleanup_finalizers(inside[key])]
+
+
+def volumes_of(values: ObjectsByKey) -> list[ObjectKey]:
+    """Return the volumes among the objects, and the volumes of the claims among them."""
+    volumes = {key for key in values if key.resource == VOLUMES}
+    for key, value in values.items():
+        if key.resource != VOLUME_CLAIMS:
+            continue
+        if name := (value.get("spec") or {}).get("volumeName"):
+            volumes.add(ObjectKey(VOLUMES, "", name))
+    return sorted(volumes)
+
+
+def explain_deletions(items: Sequence[RecoveryItem], deletions: Deletions) -> tuple[RecoveryItem, ...]:
+    """Return the items with a conflict for each held object, and for each new claim of a held volume."""
+    by_key = {item.key: item for item in items}
+    for item in items:
+        if any(volume in deletions.held for volume in volumes_of({item.key: item.value})):
+            by_key[item.key] = RecoveryItem(item.key, RecoveryAction.CONFLICT, "its volume must come back first")
+    for key in deletions.held:
+        by_key[key] = RecoveryItem(key, RecoveryAction.CONFLICT, deletions.describe(key))
+    return tuple(by_key.values())

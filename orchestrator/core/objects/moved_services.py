@@ -1,0 +1,100 @@
+"""Services that were created again on another address, where the clients of the old address do not find them.
+
+A cluster IP is immutable, so such a Service must be deleted once more.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from typing import Any
+
+from orchestrator.core.objects.owners import live_uid
+from orchestrator.core.objects.recovery import RecoveryAction, RecoveryItem, RecoveryPlan
+from orchestrator.core.objects.revert import UndoTarget
+from orchestrator.core.objects.service_addresses import SERVICES, cluster_ips, services_by_address
+from orchestrator.core.objects.way_out import WayOut, kubectl
+from orchestrator.kubernetes.registry import ObjectKey
+
+Object = Mapping[str, Any]
+
+
+def lost_addresses(plan: RecoveryPlan, targets: Mapping[ObjectKey, UndoTarget]) -> dict[ObjectKey, list[str]]:
+    """Return the old cluster IPs of each Service that exists, and that the plan leaves without them."""
+    lost = {}
+    for item in plan.items:
+        key = item.key
+        if key.resource != SERVICES or key not in plan.responses:
+            continue
+        live = plan.responses[key]
+        if not live_uid(live) or not _wants_address(plan.stored[key], targets.get(key)):
+            continue
+        kept = cluster_ips(live.body) or cluster_ips(item.value)  # an ExternalName Service can be given an address
+        old = cluster_ips(plan.stored[key])
+        if old and old[0] not in kept:  # only the first address is immutable
+            lost[key] = old
+    return lost
+
+
+def _wants_address(stored: Object, target: UndoTarget | None) -> bool:
+    if target is None or not target.steps:
+        return True
+    # After `kubectl replace --force`, an undo reverts what the author wrote, and not what the cluster assigned.
+    _, after = target.steps[-1]
+    return _has_chosen_address(stored) and cluster_ips(after) != cluster_ips(stored)
+
+
+def _has_chosen_address(service: Object) -> bool:
+    """Return whether the author may have set the address, as for the cluster's DNS. Its clients then rely on it."""
+    entries = service["metadata"].get("managedFields") or ()
+    for entry in entries:
+        fields = (entry.get("fieldsV1") or {}).get("f:spec", {})
+        if "f:clusterIP" in fields or "f:clusterIPs" in fields:
+            return True
+    return not entries
+
+
+def plan_moved_service(
+    item: RecoveryItem,
+    plan: RecoveryPlan,
+    lost: Sequence[str],
+    taken: Mapping[str, str],
+    *,
+    insists: bool,
+    accepts: bool,
+) -> RecoveryItem:
+    """Decide whether a lost address fails the recovery.
+
+    The operator ``insists`` by naming or undoing, and ``accepts`` with --keep-immutable. ``taken`` is the result of
+    ``services_by_address``.
+    """
+    present = ", ".join(cluster_ips(plan.responses[item.key].body)) or "no address"
+    reason = f"it has {present} instead of {', '.join(lost)}"
+    is_conflict = insists or _has_chosen_address(plan.stored[item.key])
+    holder = taken.get(lost[0])
+    if holder:
+        reason += f", which Service {holder} must give up first"
+        is_conflict = plan.is_undo  # any other recovery assigns a new address itself, and must be safe to repeat
+    if is_conflict and not accepts:
+        options = "--keep-immutable" if plan.is_undo else "--replace --keep-immutable"
+        reason += f"; {options} accepts that"
+        return RecoveryItem(item.key, RecoveryAction.CONFLICT, reason, can_move_back=not holder)
+    if item.action is RecoveryAction.SAME:
+        item = replace(item, action=RecoveryAction.DIFFERS)
+    return item.with_remark(reason)
+
+
+def review_new_address(item: RecoveryItem, plan: RecoveryPlan) -> RecoveryItem:
+    """Mark a Service that is created without one of its old addresses or node ports."""
+    if item.key.resource != SERVICES or item.action is not RecoveryAction.CREATE:
+        return item
+    is_complete = services_by_address([plan.stored[item.key]]).keys() <= services_by_address([item.value]).keys()
+    return replace(item, is_waiting=not is_complete)
+
+
+def move_back(plan: RecoveryPlan) -> WayOut:
+    keys = [item.key for item in plan.items if item.can_move_back]
+    if not keys:
+        return WayOut()
+    sentence = "delete the new Service, with its settings and any load balancer:"
+    return WayOut([sentence, *kubectl("delete", keys)], removed=keys)
