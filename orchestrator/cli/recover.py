@@ -158,7 +158,7 @@ def recover(
     from orchestrator.app.session.session import Session
     from orchestrator.app.snapshots import SnapshotRequest, parse_at
     from orchestrator.cli.exit import export, run_command, show
-    from orchestrator.core.changes.undo import parse_range
+    from orchestrator.core.changes.revisions import parse_range
     from orchestrator.core.replay.point import deletion_points
 
     namespaces = tuple(dict.fromkeys(name for names in namespace or () for name in names.split(",") if name))

@@ -124,8 +124,10 @@ class ChangeLog:
         lacking = sorted(filter(self.earlier.lacks_proof, edits), key=lambda edit: edit.revision)
         if lacking:
             await self.ask_members()
-        while writes := [edit.write for edit in lacking if edit.write.key not in self.earlier.proven]:
-            if not (backup := await self._search.read_next(writes)):
+        while True:
+            writes = [edit.write for edit in lacking if edit.write.key not in self.earlier.proven]
+            backup = await self._search.read_next(writes) if writes else None
+            if backup is None:
                 break
             self._add_backup(backup)
         return known != (len(self.earlier.proven), self.earlier.unproven)
@@ -187,9 +189,9 @@ class ChangeLog:
 
     def _definitions(self) -> list[Any]:
         values = {key: value for key, value in self.writes.earlier.items() if CRD_DIRECTORY in key}
-        values |= {
-            write.key: write.value for write in self.writes.log.writes() if CRD_DIRECTORY in write.key and write.value
-        }
+        for write in self.writes.log.writes():
+            if CRD_DIRECTORY in write.key and write.value:
+                values[write.key] = write.value
         logged = filter(None, (self.reader.read(value, key) for key, value in values.items()))
         stored = (found for snapshot in self.snapshots for found in definitions_in(snapshot, self.keys.known))
         return list({definition["metadata"]["name"]: definition for definition in (*stored, *logged)}.values())

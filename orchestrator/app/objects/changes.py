@@ -94,13 +94,15 @@ def _first_revision(log: ChangeLog, since_s: float | None) -> int:
         raise RefusedError("the WAL has no readable Lease of kube-system, so its times are unknown: omit --since")
     if begins_s > since_s:
         log.notes.append(f"--since reaches back to {format_utc(since_s)}, but nothing before the WAL can be listed")
-    writes = log.writes.log.writes()
-    recent = (write.revision for write in writes if (write.time_s or 0) >= since_s - HELM_WAIT_S)
-    return next(recent, log.writes.log.last_revision + 1)
+    for write in log.writes.log.writes():
+        if write.time_s and write.time_s >= since_s - HELM_WAIT_S:
+            return write.revision
+    return log.writes.log.last_revision + 1
 
 
 def _listed(found: ActionFinder, wanted: ChangeFilter) -> list[tuple[Action, list[Edit]]]:
-    return [(action, edits) for action in found.actions if (edits := listed_edits(action, wanted))]
+    listed = ((action, listed_edits(action, wanted)) for action in found.actions)
+    return [(action, edits) for action, edits in listed if edits]
 
 
 def _with_consequences(listed: list[tuple[Action, list[Edit]]]) -> list[Edit]:

@@ -14,7 +14,9 @@ from orchestrator.app.session.session import Session
 from orchestrator.app.session.terminal import interruptible
 from orchestrator.core.changes.changes import ChangeFilter, ChangeVerb
 from orchestrator.core.changes.earlier import UNPROVEN_OVERRIDE, describe_unproven
-from orchestrator.core.changes.undo import RevisionRange, Undo, context_start, plan_undo
+from orchestrator.core.changes.neighbours import context_start
+from orchestrator.core.changes.revisions import RevisionRange
+from orchestrator.core.changes.undo import Undo, plan_undo
 from orchestrator.core.changes.window import AroundRevisions
 from orchestrator.core.objects.recovery import RecoveryAction, RecoveryPlan
 from orchestrator.errors import RefusedError, UsageError, suggest_retry
@@ -37,15 +39,12 @@ async def load_undo(
     revisions = request.revisions
     window = AroundRevisions(revisions.first, revisions.last, () if present else SUPPORTING_DIRECTORIES)
     log = await ChangeLog.read(request, "", keys, session, present, window)
-    filters = [
-        ChangeFilter(await log.resolve_kinds(kinds) if kinds else (), name, namespace)
-        for kinds, _, name in (word.partition("/") for word in names or ("",))
-        for namespace in namespaces or ("",)
-    ]
+    filters = await _filters(log, names, namespaces)
     undo = await _plan(log, revisions, filters)
-    if await log.look_for_earlier(undo.edits):
+    if await log.look_for_earlier((*undo.edits, *undo.pruning.unknown)):
         undo = await _plan(log, revisions, filters)
-    if not (undo.targets or undo.created) and (names or namespaces):
+    is_narrowed = bool(names or namespaces)
+    if is_narrowed and not (undo.targets or undo.created):
         raise UsageError(f"revisions {revisions} changed no such object")
     # The plan also reads what the objects need, such as their namespaces, CRDs and volumes.
     revision = revisions.first - 1
@@ -61,13 +60,22 @@ def check_unproven(
     origins: Mapping[ObjectKey, str], plan: RecoveryPlan, overrides: Sequence[str], session: Session, *, dry_run: bool
 ) -> None:
     """Raise RefusedError if the plan relies on unproven values that the operator has not accepted."""
-    used = [item.key for item in plan.items if item.key in origins and item.action not in _SKIPPED]
-    doubts = describe_unproven({key: origins[key] for key in used})
+    used = [item.key for item in plan.items if item.action not in _SKIPPED]
+    doubts = describe_unproven({key: origins[key] for key in used if key in origins})
     if doubts and not dry_run and UNPROVEN_OVERRIDE not in overrides:
         message = f"{'; '.join(doubts)}. Review the plan with --dry-run, or accept the value"
         raise RefusedError(message, suggest_retry(override=(*overrides, UNPROVEN_OVERRIDE)))
     for doubt in doubts:
         session.warn(doubt)
+
+
+async def _filters(log: ChangeLog, names: Sequence[str], namespaces: Sequence[str]) -> list[ChangeFilter]:
+    filters = []
+    for word in names or ("",):
+        kinds, _, name = word.partition("/")
+        resources = await log.resolve_kinds(kinds) if kinds else ()
+        filters += [ChangeFilter(resources, name, namespace) for namespace in namespaces or ("",)]
+    return filters
 
 
 async def _plan(log: ChangeLog, revisions: RevisionRange, filters: Sequence[ChangeFilter]) -> Undo:

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from orchestrator.core.changes.changes import ROUTINE_RESOURCES, ChangeFilter, ChangeVerb
 from orchestrator.core.changes.edits import Edit
 from orchestrator.core.changes.helm import VERB_BY_STATUS, recorded_release
+from orchestrator.core.changes.origin import Origin
 from orchestrator.core.objects.recovery import CRDS, NAMESPACES
 from orchestrator.kubernetes.registry import ObjectKey
 
@@ -17,6 +18,8 @@ _PAUSE_S = 1.0
 """A burst ends if its author has certainly written nothing for longer than this."""
 _PAUSE_REVISIONS = 20
 """The same, for a WAL without times."""
+_MIN_SWEEP = 3
+"""So many writes of one kind in a row are taken for one command, such as `kubectl delete --all`."""
 _FOLLOW_S = 300.0
 """For this long, the controllers' writes to an action's objects and their dependents are counted for the action."""
 HELM_WAIT_S = 900.0
@@ -47,6 +50,11 @@ class Action:
         return next((edit.author.name for edit in self.edits if edit.author.name), "")
 
     @property
+    def is_unclassified(self) -> bool:
+        """Whether nothing tells if a person or a controller did this."""
+        return self.helm_record is None and {edit.origin for edit in self.edits} == {Origin.UNCLASSIFIED}
+
+    @property
     def span(self) -> tuple[Edit, Edit]:
         """The first and the last write, not counting those that followed."""
         edits = self.edits or self.named_followers
@@ -62,7 +70,9 @@ class _HelmCommand:
     status: str
 
     def includes(self, edit: Edit) -> bool:
-        """Return whether the command made a write that is by Helm or has no author."""
+        """Return whether the command made the write."""
+        if not _is_same_tool(edit, self.record):
+            return False
         is_at_work = self.status in VERB_BY_STATUS
         if not _is_within(self.action, edit, HELM_WAIT_S if is_at_work else _PAUSE_S):
             return False
@@ -100,6 +110,7 @@ class ActionFinder:
     actions: list[Action] = field(default_factory=list)
     unattributed: int = 0
     _by_author: dict[str, Action] = field(default_factory=dict)
+    _interrupted: dict[str, Action] = field(default_factory=dict)
     _by_release: dict[tuple[str, str], _HelmCommand] = field(default_factory=dict)
     _at_work: dict[tuple[str, str], _HelmCommand] = field(default_factory=dict)
     _by_deleted_key: dict[ObjectKey, Action] = field(default_factory=dict)
@@ -123,7 +134,7 @@ class ActionFinder:
             if edit.key.resource not in ROUTINE_RESOURCES:
                 action.consequences.append(edit)
         elif begins_deletion and edit.deletes_lasting_dependent and self._deleted_uids.keys().isdisjoint(edit.owners):
-            edit.is_by_controller = False  # its owners live, so this is not the garbage collector
+            edit.origin = Origin.UNCLASSIFIED  # its owners live, so this is not the garbage collector
             action = self._join_burst(edit)
         elif edit.is_by_controller:
             self._follow(self._cause_of_write(edit), edit)
@@ -142,14 +153,17 @@ class ActionFinder:
         return next(filter(None, causes), None)
 
     def _cause_of_write(self, edit: Edit) -> Action | None:
-        related = [action for uid in (edit.uid, *edit.owners) if (action := self._by_uid.get(uid))]
-        if recent := [action for action in related if _is_within(action, edit, _FOLLOW_S)]:
+        related = filter(None, map(self._by_uid.get, (edit.uid, *edit.owners)))
+        recent = [action for action in related if _is_within(action, edit, _FOLLOW_S)]
+        if recent:
             return max(recent, key=lambda action: action.edits[-1].revision)
         if self._deleting and (deletion := self._deleting.get(ObjectKey(NAMESPACES, "", edit.key.namespace))):
             return deletion
-        last = self.actions[-1] if self.actions else None
         is_reaction = edit.is_substantial and not edit.owners and edit.key.resource not in ROUTINE_RESOURCES
-        return last if last and last.edits and is_reaction and _is_within(last, edit, _PAUSE_S) else None
+        if not is_reaction or not self.actions:
+            return None
+        last = self.actions[-1]
+        return last if last.edits and _is_within(last, edit, _PAUSE_S) else None
 
     def _follow(self, action: Action | None, edit: Edit) -> None:
         is_named = self.wanted.resources and edit.is_substantial and self.wanted.selects(edit.key, edit.verb)
@@ -167,12 +181,11 @@ class ActionFinder:
             action.named_followers.append(edit)
 
     def _join_burst(self, edit: Edit) -> Action:
-        action = (
-            self._transaction_action(edit)
-            or self._helm_action(edit)
-            or self._replacing_action(edit)
-            or self._author_action(edit)
-        )
+        action = self._transaction_action(edit) or self._helm_action(edit) or self._replacing_action(edit)
+        if action is None:
+            action = self._author_action(edit) or self._resume_sweep(edit)
+        if self._interrupted:  # whoever writes a command's objects again has waited for its end
+            self._interrupted = {name: burst for name, burst in self._interrupted.items() if edit.key not in burst.keys}
         if action is None:
             action = self._begin_action(edit)
             self._by_author[_burst_name(edit)] = action
@@ -186,27 +199,39 @@ class ActionFinder:
         return action
 
     def _begin_action(self, edit: Edit) -> Action:
-        self._by_author = {name: burst for name, burst in self._by_author.items() if not _ends(edit, name, burst)}
+        for name, burst in list(self._by_author.items()):
+            if _ends(edit, name, burst):
+                del self._by_author[name]
+                if edit.key not in burst.keys:
+                    self._interrupted[name] = burst
         action = Action()
         if edit.revision >= self.first:
             self.actions.append(action)
         return action
 
+    def _resume_sweep(self, edit: Edit) -> Action | None:
+        """Return the burst that a colleague's command only seemed to end."""
+        name = _burst_name(edit)
+        burst = self._interrupted.pop(name, None)
+        if burst is None or burst.edits[0].revision < self.first or not _continues_sweep(edit, burst):
+            return None
+        self._by_author[name] = burst
+        return burst
+
     def _transaction_action(self, edit: Edit) -> Action | None:
         """Keep the writes of one etcd transaction together: an undo names revisions, and so cannot part them."""
         action = self._last_joined
         is_known = edit.revision > 0 and edit.write.is_exact
-        return action if action and is_known and action.edits[-1].revision == edit.revision else None
+        if action is None or not is_known:
+            return None
+        return action if action.edits[-1].revision == edit.revision else None
 
     def _helm_action(self, edit: Edit) -> Action | None:
         """Return the Helm command that made the write. This also attributes its deletions."""
         if not edit.release:
-            commands = [one for one in self._at_work.values() if _is_same_tool(edit, one.record) and one.includes(edit)]
-            if len(commands) > 1:
-                commands = [one for one in commands if _is_in_chart(edit, one.record)] or commands
-            return commands[-1].action if commands else None
+            return self._helm_action_at_work(edit)
         command = self._by_release.get(edit.release)
-        if command and not (_is_same_tool(edit, command.record) and command.includes(edit)):
+        if command and not command.includes(edit):
             command = None
         if _begins_helm_command(edit, command):
             action = self._take_preparation(edit) or self._begin_action(edit)
@@ -218,6 +243,13 @@ class ActionFinder:
             if command.status not in VERB_BY_STATUS:
                 self._at_work.pop(edit.release, None)
         return command.action if command else None
+
+    def _helm_action_at_work(self, edit: Edit) -> Action | None:
+        commands = [command for command in self._at_work.values() if command.includes(edit)]
+        if len(commands) > 1:
+            naming = [command for command in commands if _is_in_chart(edit, command.record)]
+            commands = naming or commands
+        return commands[-1].action if commands else None
 
     def _take_preparation(self, record: Edit) -> Action | None:
         """Return the burst with which a Helm command began, before it wrote its record."""
@@ -253,7 +285,9 @@ class ActionFinder:
 
     def _current_burst(self, name: str, edit: Edit) -> Action | None:
         burst = self._by_author.get(name)
-        return burst if burst and burst.edits[0].revision >= self.first and _is_within(burst, edit, _PAUSE_S) else None
+        if burst is None or burst.edits[0].revision < self.first:
+            return None
+        return burst if _is_within(burst, edit, _PAUSE_S) else None
 
 
 def _burst_name(edit: Edit) -> str:
@@ -272,6 +306,15 @@ def _ends(edit: Edit, name: str, burst: Action) -> bool:
         return _is_typed(edit.author.name)
     may_be_controller = bool(edit.owners) or edit.lacks_old
     return not may_be_controller and edit.key.namespace == burst.edits[-1].key.namespace
+
+
+def _continues_sweep(edit: Edit, burst: Action) -> bool:
+    """With `--all` or a selector, kubectl goes through the objects of a kind in the order of their names."""
+    if len(burst.edits) < _MIN_SWEEP or edit.key in burst.keys:
+        return False
+    keys = [one.key for one in (*burst.edits[-_MIN_SWEEP:], edit)]
+    is_one_list = len({(key.resource, key.namespace) for key in keys}) == 1
+    return is_one_list and keys == sorted(keys) and _is_within(burst, edit, _PAUSE_S)
 
 
 def _is_same_tool(edit: Edit, record: Edit) -> bool:

@@ -61,13 +61,11 @@ class ChangeFilter:
 
     def selects(self, key: ObjectKey, verb: ChangeVerb) -> bool:
         """Return whether a change is wanted, whatever its time."""
+        if self.only_deleted and not verb.is_deletion:
+            return False
         namespace = key.name if key.resource == NAMESPACES else key.namespace
-        return (
-            (key.resource in self.resources if self.resources else key.resource not in ROUTINE_RESOURCES)
-            and self.name in ("", key.name)
-            and self.namespace in ("", namespace)
-            and (verb.is_deletion or not self.only_deleted)
-        )
+        is_of_kind = key.resource in self.resources if self.resources else key.resource not in ROUTINE_RESOURCES
+        return is_of_kind and self.name in ("", key.name) and self.namespace in ("", namespace)
 
     def is_recent(self, time_s: float | None) -> bool:
         return self.since_s is None or time_s is None or time_s >= self.since_s
@@ -87,13 +85,13 @@ def list_changes(
     Objects that were deleted with their namespace are only counted in the namespace's change. They are listed
     individually if the filter names their resource.
     """
-    return [
-        change
-        for change, is_in_namespace_deletion in _all_changes(writes, prefix, decrypt)
-        if wanted.selects(change.key, change.verb)
-        and wanted.is_recent(change.time_s)
-        and (wanted.resources or not is_in_namespace_deletion)
-    ]
+    changes = []
+    for change, is_in_namespace_deletion in _all_changes(writes, prefix, decrypt):
+        if is_in_namespace_deletion and not wanted.resources:
+            continue
+        if wanted.selects(change.key, change.verb) and wanted.is_recent(change.time_s):
+            changes.append(change)
+    return changes
 
 
 def _all_changes(writes: Iterable[LoggedWrite], prefix: bytes, decrypt: Decrypt) -> Iterator[tuple[ObjectChange, bool]]:
@@ -110,7 +108,8 @@ def _all_changes(writes: Iterable[LoggedWrite], prefix: bytes, decrypt: Decrypt)
             verb = ChangeVerb.CREATED if write.is_creation else ChangeVerb.UPDATED
             change = ObjectChange(key, verb, write.revision, write.is_exact, write.time_s)
             if write.value is None or is_being_deleted(decrypt(write.value, write.key)):
-                change.verb, deleting[key] = ChangeVerb.DELETING, change
+                change.verb = ChangeVerb.DELETING
+                deleting[key] = change
                 if key in deleted:
                     deleted[key].is_latest = False
             yield change, namespace_deletion is not None

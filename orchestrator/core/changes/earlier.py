@@ -77,7 +77,8 @@ class EarlierValues:
     def complete(self, edits: Iterable[Edit], reader: ObjectReader) -> Iterator[Edit]:
         """Give attributed updates their unproven values, unless those are of an earlier object with the same name."""
         for edit in edits:
-            if edit.old is None and edit.is_substantial and (unproven := self.unproven.get(edit.write.key)):
+            if edit.old is None and edit.is_substantial and edit.write.key in self.unproven:
+                unproven = self.unproven[edit.write.key]
                 value = unproven.version.value
                 if edit.lacks_old and _uid(value, edit.write.key, reader) == edit.uid:
                     edit.old = value
@@ -104,21 +105,23 @@ def _is_only_edit_since(edit: Edit, reader: ObjectReader) -> bool:
     """
     old = reader.read(edit.old, edit.write.key)
     new = reader.read(edit.write.value, edit.write.key)
-    if old is None or new is None or not (generation := old["metadata"].get("generation")):
+    if old is None or new is None:
+        return False
+    generation = old["metadata"].get("generation")
+    if not generation or new["metadata"].get("generation") != generation + 1:
         return False
     status = new.get("status")
     is_unobserved = isinstance(status, Mapping) and status.get("observedGeneration") == generation
-    return (
-        new["metadata"].get("generation") == generation + 1
-        and (is_unobserved or edit.author.time_s is not None)
-        and _edited_metadata(old) == _edited_metadata(new)
-        and not was_edited_between(old, new, (edit.write.time_s, edit.write.until_s))
-    )
+    if not is_unobserved and edit.author.time_s is None:
+        return False
+    has_same_metadata = _edited_metadata(old) == _edited_metadata(new)
+    return has_same_metadata and not was_edited_between(old, new, (edit.write.time_s, edit.write.until_s))
 
 
 def _edited_metadata(value: Object) -> list[object]:
     metadata = value["metadata"]
-    annotations = {item for item in (metadata.get("annotations") or {}).items() if item[0] not in SYSTEM_ANNOTATIONS}
+    stored = metadata.get("annotations") or {}
+    annotations = {item for item in stored.items() if item[0] not in SYSTEM_ANNOTATIONS}
     return [annotations, *(metadata.get(name) or None for name in ("labels", "finalizers", "ownerReferences"))]
 
 
@@ -164,8 +167,11 @@ def backups_for(write: LoggedWrite, backups: Iterable[StoredBackup], read: Mappi
 
 def are_different_clusters(snapshots: Iterable[ParsedSnapshot], prefix: bytes, reader: ObjectReader) -> bool:
     wanted = prefix + b"namespaces/kube-system"
-    entries = (next((entry for key, entry in history_entries(one) if key == wanted), None) for one in snapshots)
-    uids = {_uid(decode_version(entry).value, wanted, reader) for entry in entries if entry}
+    uids = set()
+    for snapshot in snapshots:
+        entries = (entry for key, entry in history_entries(snapshot) if key == wanted)
+        if first := next(entries, None):
+            uids.add(_uid(decode_version(first).value, wanted, reader))
     return len(uids - {""}) > 1
 
 

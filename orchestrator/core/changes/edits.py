@@ -2,17 +2,18 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from functools import cache, lru_cache, partial
 from typing import Any
 
-from orchestrator.core.changes.changes import ROUTINE_RESOURCES, ChangeVerb
+from orchestrator.core.changes.changes import ChangeVerb
 from orchestrator.core.changes.helm import HOOK_ANNOTATION, VERB_BY_STATUS, ChartObject, chart_objects, recorded_release
 from orchestrator.core.changes.inference import LoggedWrite
-from orchestrator.core.objects.authors import Author, find_author, is_control_plane, managers_of, time_within
-from orchestrator.core.objects.derived import USUALLY_DERIVED, presumed_source
-from orchestrator.core.objects.differences import without_bookkeeping
+from orchestrator.core.changes.origin import DISPOSABLE, Origin, content, find_origin, metadata_texts, owners_of
+from orchestrator.core.objects.authors import Author, find_author, time_within
+from orchestrator.core.objects.derived import USUALLY_DERIVED
 from orchestrator.kubernetes.fields import Decrypt, ObjectError, is_being_deleted, without_deletion_mark, without_keys
 from orchestrator.kubernetes.registry import ObjectKey, parse_key
 from orchestrator.kubernetes.schema import Schema
@@ -20,19 +21,6 @@ from orchestrator.kubernetes.status_updates import read_status_update
 
 Json = Any
 Object = Mapping[str, Json]
-
-_MAINTAINED_BY_CONTROLLERS = frozenset(
-    (
-        *("certificatesigningrequests", "controllerrevisions", "csinodes", "csistoragecapacities", "endpoints"),
-        *("endpointslices", "ipaddresses", "replicasets", "resourceslices", "volumeattachments"),
-    )
-)
-"""Resources whose objects a controller creates and deletes, unless their field managers show otherwise."""
-_DISPOSABLE = _MAINTAINED_BY_CONTROLLERS | ROUTINE_RESOURCES | {"jobs", "pods", "resourceclaims"}
-"""Resources whose objects their owner deletes in the normal course of things."""
-_AUTOMATIC_TAINTS = ("node.kubernetes.io/", "node.cloudprovider.kubernetes.io/")
-_MANUAL_TAINT = "node.kubernetes.io/out-of-service"
-_AUTOMATIC_API_SERVICE = "kube-aggregator.kubernetes.io/automanaged"
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,7 +46,6 @@ class Edit:
     Attributes:
         old: The stored value that the write replaced; None for a creation, and if no source has it.
         author: It may be unknown for an update that changed only the status.
-        is_by_controller: Whether the cluster made the write by itself.
         is_substantial: False for an update that changed only the status, or continued a deletion.
         owners: The UIDs of the object's owners.
         release: The namespace and the name of the Helm release that the object belongs to.
@@ -72,7 +59,7 @@ class Edit:
     write: LoggedWrite = field(repr=False)
     old: bytes | None = field(repr=False)
     author: Author = Author()  # noqa: RUF009 - immutable
-    is_by_controller: bool = False
+    origin: Origin = Origin.CONTROLLER
     is_substantial: bool = True
     uid: str = ""
     owners: tuple[str, ...] = ()
@@ -86,9 +73,13 @@ class Edit:
         return self.write.revision
 
     @property
+    def is_by_controller(self) -> bool:
+        return self.origin is Origin.CONTROLLER
+
+    @property
     def deletes_lasting_dependent(self) -> bool:
         """Whether this deletes an object that normally lives as long as its owner, such as an operator's Secret."""
-        return self.verb.is_deletion and bool(self.owners) and self.key.resource not in _DISPOSABLE
+        return self.verb.is_deletion and bool(self.owners) and self.key.resource not in DISPOSABLE
 
     @property
     def may_delete_handmade_object(self) -> bool:
@@ -117,55 +108,54 @@ def find_edits(
         if doubtful and (created := doubtful.pop((write.key, write.expected), None)):  # it did succeed
             values[write.key] = created
         key = key_of(write.key)
-        old, values[write.key] = None if write.is_creation else values.get(write.key), write.value
+        old = None if write.is_creation else values.get(write.key)
+        values[write.key] = write.value
         if write.revision >= first or key.resource.partition(".")[0] in ("namespaces", "customresourcedefinitions"):
             yield _describe(key, write, old, reader)
+
+
+def by_object(edits: Iterable[Edit]) -> dict[ObjectKey, list[Edit]]:
+    writes = defaultdict(list)
+    for edit in edits:
+        writes[edit.key].append(edit)
+    return writes
 
 
 def _describe(key: ObjectKey, write: LoggedWrite, old: bytes | None, reader: ObjectReader) -> Edit:
     plain = reader.decrypt(write.value, write.key) if write.value else b""
     if old and (same := read_status_update(reader.decrypt(old, write.key), plain, reader.schema)):
         uid, owners = same
-        return Edit(
-            key, ChangeVerb.UPDATED, write, old, is_by_controller=True, is_substantial=False, uid=uid, owners=owners
-        )
-    only_metadata = not (old and plain) and key.resource != "persistentvolumes"  # see `_is_automatic`
+        return Edit(key, ChangeVerb.UPDATED, write, old, is_substantial=False, uid=uid, owners=owners)
+    only_metadata = not (old and plain) and key.resource != "persistentvolumes"  # `find_origin` reads a volume's spec
     before = reader.read(old, write.key, only_metadata=only_metadata)
     after = reader.read(write.value, write.key, only_metadata=only_metadata)
-    author, is_substantial = Author(), True
+    edit = Edit(key, ChangeVerb.UPDATED, write, old)
     if write.value is None or (after["metadata"].get("deletionTimestamp") if after else is_being_deleted(plain)):
-        verb = ChangeVerb.DELETED if write.value is None else ChangeVerb.DELETING
-        is_substantial = not (before and before["metadata"].get("deletionTimestamp"))
+        edit.verb = ChangeVerb.DELETED if write.value is None else ChangeVerb.DELETING
+        edit.is_substantial = not (before and before["metadata"].get("deletionTimestamp"))
         if old is None and plain:  # the write that sets the deletion timestamp has the whole object
-            old = without_deletion_mark(plain)
+            edit.old = without_deletion_mark(plain)
     else:
-        is_creation = write.is_creation or (old is None and _is_new(after, write))
-        verb = ChangeVerb.CREATED if is_creation else ChangeVerb.UPDATED
+        if write.is_creation or (old is None and _is_new(after, write)):
+            edit.verb = ChangeVerb.CREATED
         if after:
-            author = find_author({} if is_creation else before, after, (write.time_s, write.until_s))
-            is_substantial = _content(before) != _content(after) if before else not author.wrote_status
+            replaced = {} if edit.verb is ChangeVerb.CREATED else before
+            edit.author = find_author(replaced, after, (write.time_s, write.until_s))
+            edit.is_substantial = content(before) != content(after) if before else not edit.author.wrote_status
     value = after or before or {"metadata": {}}
-    references = [owner for owner in value["metadata"].get("ownerReferences") or () if isinstance(owner, Mapping)]
-    is_owned = any(owner.get("controller") for owner in references) and not author.name.startswith("kubectl")
-    is_by_controller = is_owned or is_control_plane(author.name) or _is_automatic(key, verb, value)
-    if key.resource == "nodes" and before and after and not author.name:  # a removal records no author
-        is_by_controller |= _without_automatic_taints(before) == _without_automatic_taints(after)
-    release, status = _helm_release(key, value)
-    return Edit(
-        key,
-        verb,
-        write,
-        old,
-        author,
-        is_by_controller or not is_substantial,
-        is_substantial,
-        str(value["metadata"].get("uid") or ""),
-        tuple(str(owner.get("uid")) for owner in references),
-        release,
-        status,
-        cache(partial(_read_chart, key, write, reader)) if status in VERB_BY_STATUS else tuple,
-        HOOK_ANNOTATION in _texts(value, "annotations"),
-    )
+    if edit.is_substantial:
+        edit.origin = find_origin(key, edit.verb, edit.author, before, value)
+    _add_relations(edit, value, reader)
+    return edit
+
+
+def _add_relations(edit: Edit, value: Object, reader: ObjectReader) -> None:
+    edit.uid = str(value["metadata"].get("uid") or "")
+    edit.owners = tuple(str(owner.get("uid")) for owner in owners_of(value))
+    edit.release, edit.release_status = _helm_release(edit.key, value)
+    edit.is_hook = HOOK_ANNOTATION in metadata_texts(value, "annotations")
+    if edit.release_status in VERB_BY_STATUS:
+        edit.read_chart = cache(partial(_read_chart, edit.key, edit.write, reader))
 
 
 def _read_chart(key: ObjectKey, write: LoggedWrite, reader: ObjectReader) -> tuple[ChartObject, ...]:
@@ -179,46 +169,10 @@ def _is_new(value: Object | None, write: LoggedWrite) -> bool:
     return time_within(value["metadata"].get("creationTimestamp"), (write.time_s, write.until_s)) is not None
 
 
-def _without_automatic_taints(node: Object) -> Object:
-    """Drop the taints by which the node controllers mirror a node's conditions."""
-    spec = node.get("spec") or {}
-    taints = [
-        taint
-        for taint in spec.get("taints") or ()
-        if taint.get("key") == _MANUAL_TAINT or not str(taint.get("key")).startswith(_AUTOMATIC_TAINTS)
-    ]
-    return {**_content(node), "spec": {**spec, "taints": taints}}
-
-
-def _content(value: Object) -> Object:
-    return {name: part for name, part in without_bookkeeping(value).items() if name != "status"}
-
-
-def _is_automatic(key: ObjectKey, verb: ChangeVerb, value: Object) -> bool:
-    """Return whether the cluster makes such a write by itself, although nothing in the object says so."""
-    if key.resource in ROUTINE_RESOURCES or _AUTOMATIC_API_SERVICE in _texts(value, "labels"):
-        return True
-    if key.resource in USUALLY_DERIVED and not value["metadata"]:
-        return presumed_source(key) is not None
-    if key.resource in _MAINTAINED_BY_CONTROLLERS:
-        return all(map(is_control_plane, managers_of(value)))
-    if key.resource == "persistentvolumes" and verb.is_deletion:  # its provisioner has deleted the disk
-        policy, phase = (value.get("spec") or {}).get("persistentVolumeReclaimPolicy"), value.get("status") or {}
-        return (policy, phase.get("phase")) == ("Delete", "Released")
-    # The controller manager creates an account in each namespace, and one for each of its controllers.
-    is_own_account = key.resource == "serviceaccounts" and (key.name == "default" or key.namespace == "kube-system")
-    return is_own_account and verb is ChangeVerb.CREATED and not managers_of(value)
-
-
 def _helm_release(key: ObjectKey, value: Object) -> tuple[tuple[str, str] | None, str]:
     if release := recorded_release(key):
-        return (key.namespace, release), str(_texts(value, "labels").get("status", ""))
-    annotations = _texts(value, "annotations")
+        return (key.namespace, release), str(metadata_texts(value, "labels").get("status", ""))
+    annotations = metadata_texts(value, "annotations")
     if name := annotations.get("meta.helm.sh/release-name"):
         return (str(annotations.get("meta.helm.sh/release-namespace")), str(name)), ""
     return None, ""
-
-
-def _texts(value: Object, part: str) -> Mapping[str, Json]:
-    texts = value["metadata"].get(part)
-    return texts if isinstance(texts, Mapping) else {}

@@ -59,7 +59,9 @@ def chart_objects(key: ObjectKey, record: Mapping[str, Any]) -> tuple[ChartObjec
 def _objects_in(manifest: str, default_namespace: str) -> Iterator[ChartObject]:
     """Search the text, because parsing a large chart's YAML takes seconds."""
     for document in manifest.split("\n---"):
-        if (kind := _KIND.search(document)) and (metadata := _METADATA.search(document)):
+        kind = _KIND.search(document)
+        metadata = _METADATA.search(document)
+        if kind and metadata:
             for namespace in _values_of("namespace", metadata[0]) or [default_namespace]:
                 yield from (ChartObject(kind[1], namespace, name) for name in _values_of("name", metadata[0]))
 

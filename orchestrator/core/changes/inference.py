@@ -143,9 +143,13 @@ class WriteInference:
             require_no_gap(self.index, entry)
         elif self._cluster_id and entry.raft_index > self.index + 1 and not self.keeps_keys:
             # What is known about the keys may be outdated.
-            self._last_writes, self._lease_keys, self._granted_leases, self._alarms = {}, {}, set(), set()
+            self._last_writes = {}
+            self._lease_keys = {}
+            self._granted_leases = set()
+            self._alarms = set()
             self._gaps.append(len(self._outcomes))
-        self.index, self._cluster_id = entry.raft_index, owner.cluster_id
+        self.index = entry.raft_index
+        self._cluster_id = owner.cluster_id
         if entry.kind != NORMAL:
             return
         usual = decode_usual_write(entry.data)
@@ -189,12 +193,14 @@ class WriteInference:
             if any(not isinstance(operation, Read) for operation in (*txn.success, *txn.failure)):
                 self._new_step(_ASSUMED)  # not from Kubernetes, but it may have made a revision
             return
-        expected, is_creation = 0, False
+        expected = 0
+        is_creation = False
         match txn.conditions:
             case [
                 (key, b"", CompareTarget.MOD | CompareTarget.CREATE as target, CompareOperator.EQUAL, int(expected))
             ] if target is CompareTarget.MOD or not expected:
-                outcome, is_creation = self._infer_from_revision(key, expected), not expected
+                outcome = self._infer_from_revision(key, expected)
+                is_creation = not expected
             case [(key, b"", CompareTarget.VERSION, CompareOperator.EQUAL, int(expected))]:
                 outcome = self._infer_from_version(key, expected)
             case [] if any(isinstance(write, Put) for write in writes):
@@ -248,13 +254,12 @@ class WriteInference:
             return [write]
         if not write.range_end:
             last = self._last_writes.get(write.key)
-            return [write] if not last or last.exists or self._outcomes[last.step] == _FAILED else []
-        has_no_end = write.range_end == b"\0"
-        keys = (
-            key
-            for key, last in self._last_writes.items()
-            if last.exists and write.key <= key and (has_no_end or key < write.range_end)
-        )
+            may_exist = not last or last.exists or self._outcomes[last.step] == _FAILED
+            return [write] if may_exist else []
+        existing = (key for key, last in self._last_writes.items() if last.exists)
+        keys = [key for key in existing if key >= write.key]
+        if write.range_end != b"\0":  # which stands for no end
+            keys = [key for key in keys if key < write.range_end]
         return [DeleteRange(key) for key in sorted(keys)] or [DeleteRange(write.key)]
 
     def _new_step(self, outcome: int) -> int:
@@ -263,7 +268,8 @@ class WriteInference:
         return len(self._outcomes) - 1
 
     def _record(self, step: int, write: Put | DeleteRange, expected: int, *, is_creation: bool) -> None:
-        key, last = write.key, self._last_writes.get(write.key)
+        key = write.key
+        last = self._last_writes.get(write.key)
         value, lease = (write.value, write.lease) if isinstance(write, Put) else (None, 0)
         if last and last.lease in self._lease_keys:
             self._lease_keys[last.lease].discard(key)
@@ -273,7 +279,8 @@ class WriteInference:
         if value and CLOCK_KEYS in key:
             self._clock.add(key, value, step)
         if self.is_wanted(key):
-            is_creation = value is not None and (is_creation or bool(last and not last.exists))
+            was_deleted = last is not None and not last.exists
+            is_creation = value is not None and (is_creation or was_deleted)
             header = _WANTED_WRITE.pack(step, is_creation, expected, len(key), -1 if value is None else len(value))
             self.scratch.write(header + key + (value or b""))
             if value and value.startswith(ENCRYPTED_PREFIX):
@@ -283,9 +290,11 @@ class WriteInference:
         """Assign the revisions, and return the writes."""
         is_exact = bytearray()
         for start, end in pairwise((0, *self._gaps, len(self._outcomes))):  # counting cannot cross a gap
-            outcomes, revisions = self._outcomes[start:end], self._revisions[start:end]
+            outcomes = self._outcomes[start:end]
+            revisions = self._revisions[start:end]
             is_exact += _fill_in_revisions(outcomes, revisions)
-            self._outcomes[start:end], self._revisions[start:end] = outcomes, revisions
+            self._outcomes[start:end] = outcomes
+            self._revisions[start:end] = revisions
         stored = self.scratch.view()
 
         def writes() -> Iterator[LoggedWrite]:
@@ -308,7 +317,8 @@ class WriteInference:
                         expected,
                     )
 
-        first, last = next(filter(None, self._revisions), 0), max(self._revisions, default=0)
+        first = next(filter(None, self._revisions), 0)
+        last = max(self._revisions, default=0)
         return InferredLog(writes, first, last, self._clock.by_revision(self._revisions), self._has_encrypted)
 
 

@@ -52,8 +52,11 @@ class Past:
 
 def find_moment(past: Past, point: Point) -> Moment:
     """Raise RefusedError if neither the snapshot nor the WAL covers the point, and UsageError if it is ambiguous."""
-    snapshot, log, subject = past.snapshot, past.log, None
-    compacted, last = max(snapshot.facts.compacted_revision, 1), snapshot.facts.revision
+    snapshot = past.snapshot
+    log = past.log
+    subject = None
+    compacted = max(snapshot.facts.compacted_revision, 1)
+    last = snapshot.facts.revision
     first = min(compacted, log.first_revision - 1) if log and log.first_revision else compacted
     match point:
         case AtEnd():
@@ -94,8 +97,11 @@ def _clock(snapshot: ParsedSnapshot, compacted: int) -> RevisionClock:
 
 
 def _before_deletion(past: Past, point: BeforeDeletion) -> Moment:
-    snapshot, log, prefix = past.snapshot, past.log, past.prefix
-    suffix, namespaces = f"/{point.name}".encode(), prefix + b"namespaces/"
+    snapshot = past.snapshot
+    log = past.log
+    prefix = past.prefix
+    suffix = f"/{point.name}".encode()
+    namespaces = prefix + b"namespaces/"
     compacted = snapshot.facts.compacted_revision
 
     def is_relevant(key: bytes) -> bool:
@@ -103,11 +109,9 @@ def _before_deletion(past: Past, point: BeforeDeletion) -> Moment:
 
     versions = (decode_version(entry) for key, entry in history_entries(snapshot) if is_relevant(key))
     recent = ((version.mod_revision, version.key, version.value if version.version else None) for version in versions)
-    logged = (
-        (write.revision, write.key, write.value)
-        for write in (log.writes() if log else ())
-        if write.revision <= compacted and is_relevant(write.key)
-    )
+    writes = log.writes() if log else iter(())
+    older = (write for write in writes if write.revision <= compacted)
+    logged = ((write.revision, write.key, write.value) for write in older if is_relevant(write.key))
     deletions = Deletions()
     for revision, key, value in heapq.merge(logged, recent, key=lambda write: write[0]):
         deletions.add(parse_key(prefix, key), value and past.decrypt(value, key), revision)
@@ -126,9 +130,11 @@ def values_at_moments(past: Past, moments: Sequence[Moment]) -> dict[bytes, Valu
     values: dict[bytes, Value] = {}
     for moment in sorted(states, key=lambda moment: moment.revision, reverse=True):
         values |= states[moment]
+    if len(states) == 1:
+        return values
     # An object's own deletion is more specific than that of its namespace.
     for moment in sorted(states, key=lambda moment: bool(moment.subject and moment.subject.namespace)):
-        for key in [key for key in values if len(states) > 1 and moment.concerns(parse_key(past.prefix, key))]:
+        for key in [key for key in values if moment.concerns(parse_key(past.prefix, key))]:
             del values[key]
             if key in states[moment]:
                 values[key] = states[moment][key]
@@ -137,7 +143,8 @@ def values_at_moments(past: Past, moments: Sequence[Moment]) -> dict[bytes, Valu
 
 def values_at(past: Past, revision: int) -> dict[bytes, Value]:
     """Return the objects as they were at a revision. If the snapshot is older, the WAL's writes are put on top."""
-    snapshot, compacted = past.snapshot, past.snapshot.facts.compacted_revision
+    snapshot = past.snapshot
+    compacted = past.snapshot.facts.compacted_revision
     keys = keyspace.scan_keyspace(snapshot.database, min(max(revision, compacted), snapshot.facts.revision))
     entries = (split_entry(keys.buffer[start:end]) for start, end in keys.live_offsets())
     unchanged = {

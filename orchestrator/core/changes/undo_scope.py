@@ -48,7 +48,8 @@ def sort_writes(
     selects: Callable[[ObjectKey], bool],
 ) -> Scope:
     first, last = revisions
-    inside = [edit for edit in edits if first <= edit.revision <= last and not _is_routine(edit)]
+    in_range = (edit for edit in edits if first <= edit.revision <= last)
+    inside = [edit for edit in in_range if not _is_routine(edit)]
     subject = _Subject(_listed_edits(inside, actions, revisions), reader)
     cascade = _Cascade()
     scope = Scope()
@@ -82,17 +83,30 @@ def _is_routine(edit: Edit) -> bool:
 def _listed_edits(inside: Sequence[Edit], actions: Sequence[Action], revisions: tuple[int, int]) -> list[Edit]:
     """Return the writes of the one action or release that both ends belong to; or else all but the controllers'."""
     ids = set(map(id, inside))
-    parts = [[edit for edit in action.edits if id(edit) in ids] for action in actions]
-    at_ends = [edits for edits in parts if any(edit.revision in revisions for edit in edits)]
-    ends = [edit for edits in at_ends for edit in edits if edit.revision in revisions]
-    is_one_release = len({edit.release for edit in ends}) == 1 and all(edit.release_status for edit in ends)
-    if {edit.revision for edit in ends} == {*revisions} and (len(at_ends) == 1 or is_one_release):
-        parts = at_ends
-    listed = [edit for edits in parts for edit in edits]
-    # Nothing tells whether a person or its controller has deleted or trimmed an object that has an owner.
-    return listed or [
-        edit for edit in inside if (edit.owners or edit.may_delete_handmade_object) and not edit.author.name
-    ]
+    listed: list[Edit] = []
+    at_ends: list[list[Edit]] = []
+    for action in actions:
+        edits = [edit for edit in action.edits if id(edit) in ids]
+        listed += edits
+        if any(edit.revision in revisions for edit in edits):
+            at_ends.append(edits)
+    if not listed:
+        return list(filter(_may_be_by_person, inside))
+    ends = [edit for edit in listed if edit.revision in revisions]
+    has_both_ends = {edit.revision for edit in ends} == {*revisions}
+    if has_both_ends and (len(at_ends) == 1 or _are_records_of_one_release(ends)):
+        return [edit for edits in at_ends for edit in edits]
+    return listed
+
+
+def _may_be_by_person(edit: Edit) -> bool:
+    """Nothing tells whether a person or its controller has deleted or trimmed an object that has an owner."""
+    return not edit.author.name and (bool(edit.owners) or edit.may_delete_handmade_object)
+
+
+def _are_records_of_one_release(edits: Sequence[Edit]) -> bool:
+    releases = {edit.release for edit in edits}
+    return len(releases) == 1 and all(edit.release_status for edit in edits)
 
 
 class _Subject:
@@ -102,6 +116,7 @@ class _Subject:
         self._reader = reader
         self._ids = set(map(id, listed))
         self._keys = {edit.key for edit in listed}
+        self._uids = {edit.uid for edit in listed}
         self._authors = {edit.author.name.lower() for edit in listed} - {""}
         self._releases = {edit.release for edit in listed if edit.release_status}
         self._deleted_from = {(edit.key.resource, edit.key.namespace) for edit in listed if edit.verb.is_deletion}
@@ -122,13 +137,15 @@ class _Subject:
         someone = LeftBecause.CONTROLLER if edit.is_by_controller else LeftBecause.OTHER_AUTHOR
         if edit.verb is ChangeVerb.CREATED or is_other_author or edit.key in self._keys:
             return someone
+        follows_owner = edit.verb is ChangeVerb.UPDATED and not self._uids.isdisjoint(edit.owners)
+        if follows_owner and not author:
+            return LeftBecause.CONTROLLER
         if edit.may_delete_handmade_object:
             return None
         old = self._reader.read(edit.old, edit.write.key, only_metadata=True)
         if edit.is_by_controller and not author:
-            may_stay_gone = (
-                edit.verb.is_deletion and edit.owners and not (old and recreating_owner(edit.key.resource, old))
-            )
+            is_recreated = old and recreating_owner(edit.key.resource, old)
+            may_stay_gone = edit.verb.is_deletion and edit.owners and not is_recreated
             return None if may_stay_gone else someone
         return someone if self._releases and old else None  # Helm marks every object of a release
 

@@ -22,7 +22,8 @@ from orchestrator.etcd.wal_reader import NORMAL, RaftEntry, WalOwner, WalReader
 from orchestrator.etcd.wal_search import search_entries
 
 Place = tuple[WalSource, Segment]
-_HEAD_RENEWALS, _MAX_HEAD_ENTRIES = 12, 5000
+_HEAD_RENEWALS = 12
+_MAX_HEAD_ENTRIES = 5000
 _MISCOUNT = 5
 """How far a revision that is not exact is assumed to be off."""
 NOBODY = WalOwner("", "any")
@@ -43,7 +44,9 @@ class AroundRevisions(NamedTuple):
         """Return whether these numbers certainly mean the same writes in a part of the WAL as in all of it."""
         near = range(self.first - _MISCOUNT, self.last + _MISCOUNT + 1)
         is_covered = log.first_revision < self.first and self.last <= log.last_revision
-        return is_covered and all(write.is_exact for write in log.writes() if write.revision in near)
+        if not is_covered:
+            return False
+        return all(write.is_exact for write in log.writes() if write.revision in near)
 
 
 Window = float | AroundRevisions
@@ -61,7 +64,8 @@ def segments_in_order(peer: WalSource, archives: Sequence[WalSource]) -> list[Pl
 
 def read_head(head: memoryview, scratch: ScratchFile) -> InferredLog:
     """Infer the first revision and the first time of a segment from its beginning, which may end within a record."""
-    inference, renewals = WriteInference(scratch, lambda _: False, 0, 1, allows_gaps=True), 0
+    inference = WriteInference(scratch, lambda _: False, 0, 1, allows_gaps=True)
+    renewals = 0
     with suppress(WalError):
         for number, entry in enumerate(WalReader().read(head, is_last=True)):
             inference.feed(entry, NOBODY)
@@ -106,8 +110,10 @@ def last_index_before(landmarks: Sequence[Landmark], time_s: float) -> int:
 
 def time_near(landmarks: Sequence[Landmark], revision: int) -> float | None:
     """Return the time of the last landmark that replaces an earlier revision, or else of the first."""
-    earlier = [landmark for landmark in landmarks if 0 < landmark.replaced < revision] or landmarks[:1]
-    return earlier[-1].time_s if earlier else None
+    earlier = [landmark for landmark in landmarks if 0 < landmark.replaced < revision]
+    if earlier:
+        return earlier[-1].time_s
+    return landmarks[0].time_s if landmarks else None
 
 
 def keys_to_look_up(log: InferredLog, window: Window) -> dict[bytes, int]:
@@ -116,7 +122,8 @@ def keys_to_look_up(log: InferredLog, window: Window) -> dict[bytes, int]:
     if not isinstance(window, AroundRevisions):
         return replaced
     # Most keys are those of pods, and the pods' earlier writes say nothing about the range.
-    needed = {write.key for write in log.writes() if write.revision >= window.first or b"/pods/" not in write.key}
+    needed = {key for key in replaced if b"/pods/" not in key}
+    needed.update(write.key for write in log.writes() if write.revision >= window.first)
     return {key: revision for key, revision in replaced.items() if key in needed}
 
 

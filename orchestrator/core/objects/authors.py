@@ -47,9 +47,7 @@ def find_author(
     """
     entries = _entries(new)
     if old is None:
-        times_s = [time_within(entry.get("time"), between_s) for entry in entries]
-        newest_s = max(filter(None, times_s), default=None)
-        entries = [entry for entry, time_s in zip(entries, times_s, strict=True) if newest_s and time_s == newest_s]
+        entries = _newest(entries, between_s)
     elif old:
         entries = _writers(old, new, between_s)
     names = {str(entry.get("manager") or "") for entry in entries}
@@ -57,6 +55,14 @@ def find_author(
         return Author()
     wrote_status = all(entry.get("subresource") == "status" for entry in entries)
     return Author(names.pop(), time_within(entries[0].get("time"), between_s), wrote_status)
+
+
+def _newest(entries: list[Json], between_s: tuple[float | None, float | None]) -> list[Json]:
+    times_s = [time_within(entry.get("time"), between_s) for entry in entries]
+    newest_s = max(filter(None, times_s), default=None)
+    if newest_s is None:
+        return []
+    return [entry for entry, time_s in zip(entries, times_s, strict=True) if time_s == newest_s]
 
 
 def _writers(
@@ -69,12 +75,14 @@ def _writers(
         return owners
     old_entries = _entries(old)
     old_stamps = [(entry.get("manager"), entry.get("time")) for entry in old_entries]
-    restamped = [entry for entry in owners or entries if (entry.get("manager"), entry.get("time")) not in old_stamps]
+    candidates = owners or entries
+    restamped = [entry for entry in candidates if (entry.get("manager"), entry.get("time")) not in old_stamps]
     if restamped or owners:
         return restamped or owners
     removes_fields = any(_owns_a_change(entry.get("fieldsV1"), new, old) for entry in old_entries)
     if removes_fields:  # a second apply within a second keeps the time of the first
-        appliers = [entry for entry in entries if entry.get("operation") == "Apply" and entry not in old_entries]
+        altered = [entry for entry in entries if entry not in old_entries]
+        appliers = [entry for entry in altered if entry.get("operation") == "Apply"]
         return [entry for entry in appliers if time_within(entry.get("time"), between_s)]
     return [entry for entry in entries if _owns_a_change(entry.get("fieldsV1"), old, new, has_atomic_maps=True)]
 
@@ -86,11 +94,26 @@ def was_edited_between(
     known = {(entry.get("manager"), entry.get("time")) for entry in _entries(old)}
     stamps = {(one.get("manager"), one.get("time")) for one in _entries(new) if one.get("subresource") != "status"}
     times = [time for _, time in stamps - known]  # a write of the scale has no time
-    return len(times) > 1 or any(time and time_within(time, between_s) is None for time in times)
+    if len(times) > 1:
+        return True
+    return any(time and time_within(time, between_s) is None for time in times)
 
 
 def managers_of(value: Mapping[str, Json]) -> set[str]:
     return {str(entry.get("manager")) for entry in _entries(value)}
+
+
+def writes_status(manager: str, value: Mapping[str, Json]) -> bool:
+    return any(entry.get("subresource") == "status" for entry in _entries(value) if entry.get("manager") == manager)
+
+
+def has_set_owner(manager: str, value: Mapping[str, Json]) -> bool:
+    """Return whether the manager wrote the object's owner references, as the owner's controller does."""
+    for entry in _entries(value):
+        match entry:
+            case {"manager": name, "fieldsV1": {"f:metadata": {"f:ownerReferences": _}}} if name == manager:
+                return True
+    return False
 
 
 def _entries(value: Mapping[str, Json]) -> list[Json]:
@@ -137,7 +160,8 @@ def _member(value: Json, name: str) -> Json:
     except ValueError:
         return None
     if kind == "k" and isinstance(wanted, dict):
-        return next((item for item in _list(value) if isinstance(item, dict) and wanted.items() <= item.items()), None)
+        items = (item for item in _list(value) if isinstance(item, dict))
+        return next((item for item in items if wanted.items() <= item.items()), None)
     return wanted if wanted in _list(value) else None
 
 

@@ -19,7 +19,8 @@ Json = Any
 _MARKS = {ChangeVerb.CREATED: "+", ChangeVerb.UPDATED: "~", ChangeVerb.DELETING: "-", ChangeVerb.DELETED: "-"}
 _COLUMNS = 80
 _FIELD_INDENT = " " * 6
-_MAX_FIELDS = 5
+_MAX_FIELDS = 20
+"""Any field may be the mistake, so only a list that would fill the screen is cut, to half of this."""
 _MAX_VALUE_LENGTH = 66
 _CONTEXT_LENGTH = 20
 """How much of a long value is shown before its first difference."""
@@ -48,6 +49,8 @@ def action_lines(action: ActionEntry) -> Iterator[str]:
     revisions = f"revision {first}" if first == last else f"revisions {first}-{last}"
     time = " to ".join(filter(None, (action.time_utc, action.latest_time_utc))) or "time unknown"
     yield from _fit(f"{time}  {revisions},", _describe_author(action), gap=" ")
+    if action.is_unclassified:
+        yield "  unclassified: this may be the work of a person or of a controller"
     records = []
     for change in action.changes:
         if action.command and recorded_release(change.key) and not change.diff:
@@ -101,15 +104,17 @@ def _record_lines(changes: Sequence[ActionChange]) -> list[str]:
 def _change_lines(change: ActionChange, action: ActionEntry) -> Iterator[str]:
     name = f"  {_MARKS[change.verb]} {singular_name(change.key)}"
     name += f", with {pluralize(change.objects, 'object')}" if change.objects else ""
-    name += ", by a controller" if change.is_by_controller and (action.undo or action.other_changes) else ""
+    if change.is_by_controller and (action.undo or action.other_changes):
+        name += ", by a controller"
     if change.diff:
         yield from _fit(name, f"(revision {change.revision}{f'; {change.note}' if change.note else ''})")
         yield from (f"{_FIELD_INDENT}{line}" for line in change.diff)
         return
     details = [change.note] if change.note else []
-    details += [line for field in change.fields[:_MAX_FIELDS] for line in _field_lines(field)]
-    if len(change.fields) > _MAX_FIELDS:
-        details.append(f"and {pluralize(len(change.fields) - _MAX_FIELDS, 'more field')}; see --diff")
+    shown = change.fields if len(change.fields) <= _MAX_FIELDS else change.fields[: _MAX_FIELDS // 2]
+    details += [line for field in shown for line in _field_lines(field)]
+    if hidden := len(change.fields) - len(shown):
+        details.append(f"and {hidden:,} more fields; see --diff")
     if len(details) == 1:
         yield from _fit(name, details[0])
     else:
@@ -124,16 +129,17 @@ def _field_lines(field: FieldChange) -> list[str]:
     return [line] if len(_FIELD_INDENT + line) <= _COLUMNS else [f"{field.path}:", f"     {old}", f"  -> {new}"]
 
 
-def contrast_values(old: Json, new: Json) -> tuple[str, str]:
+def contrast_values(old: Json, new: Json, length: int = _MAX_VALUE_LENGTH) -> tuple[str, str]:
     """Return two values as short texts that show their first difference."""
     values = (old, new)
     is_plain = all(value is None or _is_plain(value) for value in values)
-    texts = ["(none)" if value is None else value if is_plain else _as_json(value) for value in values]
+    as_text = str if is_plain else _as_json
+    texts = ["(none)" if value is None else as_text(value) for value in values]
     start = 0
-    if max(map(len, texts)) > _MAX_VALUE_LENGTH:
+    if max(map(len, texts)) > length:
         same_length = _common_length(texts[0], texts[1])
         start = same_length - _CONTEXT_LENGTH if same_length > 2 * _CONTEXT_LENGTH else 0
-    return _excerpt(texts[0], start), _excerpt(texts[1], start)
+    return _excerpt(texts[0], start, length), _excerpt(texts[1], start, length)
 
 
 def _common_length(old: str, new: str) -> int:
@@ -146,9 +152,11 @@ def _as_json(value: Json) -> str:
 
 
 def _is_plain(value: Json) -> bool:
-    return isinstance(value, str) and value.isprintable() and value.strip() == value and value not in ("", "(none)")
+    if not isinstance(value, str):
+        return False
+    return value.isprintable() and value.strip() == value and value not in ("", "(none)")
 
 
-def _excerpt(text: str, start: int) -> str:
+def _excerpt(text: str, start: int, length: int) -> str:
     rest = f"...{text[start:]}" if start else text
-    return rest if len(rest) <= _MAX_VALUE_LENGTH else f"{rest[: _MAX_VALUE_LENGTH - 3]}..."
+    return rest if len(rest) <= length else f"{rest[: length - 3]}..."

@@ -12,7 +12,8 @@ from orchestrator.core.changes.actions import Action
 from orchestrator.core.changes.changes import ChangeFilter
 from orchestrator.core.changes.edits import Edit, Object, ObjectReader
 from orchestrator.core.changes.helm import VERB_BY_STATUS, recorded_release
-from orchestrator.core.objects.differences import HIDDEN_VALUE, diff_for_reading, without_bookkeeping
+from orchestrator.core.changes.origin import content, metadata_texts
+from orchestrator.core.objects.differences import HIDDEN_VALUE, diff_for_reading
 from orchestrator.core.objects.recovery import CRDS, NAMESPACES
 from orchestrator.core.objects.sanitize import LAST_APPLIED_ANNOTATION
 from orchestrator.core.replay.clocks import MAX_PAUSE_S
@@ -49,23 +50,25 @@ class ActionFormat:
 
     def entry(self, action: Action, listed: Sequence[Edit]) -> ActionEntry:
         first, last = action.span
-        time_s = first.author.time_s or first.write.time_s
-        until_s = first.author.time_s or first.write.until_s
+        time_utc, latest_time_utc = _times_utc(first)
         undo = self._undo(action, listed)
         own = set(map(id, action.edits))
         described = _first_changes(action, listed) if self.is_brief else listed
+        changes = tuple(self._change(edit, action, is_own=id(edit) in own) for edit in described)
+        undo_command = self.render(undo) if undo else ""
         return ActionEntry(
             first_revision=first.revision or None,
             last_revision=last.revision or None,
-            time_utc=None if time_s is None else format_utc(time_s),
-            latest_time_utc=format_utc(until_s) if time_s and until_s and until_s - time_s > MAX_PAUSE_S else None,
+            time_utc=time_utc,
+            latest_time_utc=latest_time_utc,
             author=action.author,
-            changes=tuple(self._change(edit, action, is_own=id(edit) in own) for edit in described),
+            changes=changes,
             omitted=len(listed) - len(described),
             other_changes=len(own - set(map(id, listed))),
             followed=action.followed,
-            undo=self.render(undo) if undo else "",
+            undo=undo_command,
             command=_helm_command(action),
+            is_unclassified=action.is_unclassified,
             is_repetitive=_is_repetitive(listed),
         )
 
@@ -90,20 +93,25 @@ class ActionFormat:
         return suggest_command("recover", *names, namespace=namespaces, undo=f"{first.revision}-{last.revision}")
 
     def _change(self, edit: Edit, action: Action, *, is_own: bool) -> ActionChange:
-        etcd_key, stored = edit.write.key, None if edit.verb.is_deletion else edit.write.value
-        old, new = self.reader.read(edit.old, etcd_key), self.reader.read(stored, etcd_key)
+        etcd_key = edit.write.key
+        stored = None if edit.verb.is_deletion else edit.write.value
+        old = self.reader.read(edit.old, etcd_key)
+        new = self.reader.read(stored, etcd_key)
         note = NO_EARLIER_VALUE if edit.lacks_old else ""
         for value, decoded in ((edit.old, old), (stored, new)):
             if value and decoded is None:
                 note = "encrypted at rest, and no key fits" if encryption_key_name(value) else "cannot be decoded"
-        old, new = _for_reading(old), _for_reading(new)
+        old = _for_reading(old)
+        new = _for_reading(new)
         if edit.key.resource == "secrets" and not self.show_secrets:
-            old, new = _hide_values(old, old), _hide_values(new, old or new)
+            new = _hide_values(new, old or new)
+            old = _hide_values(old, old)
+        fields = tuple(diff_for_reading(old, new)) if old and new else ()
         return ActionChange(
             revision=edit.revision or None,
             verb=edit.verb,
             **edit.key._asdict(),
-            fields=tuple(diff_for_reading(old, new)) if old and new else (),
+            fields=fields,
             note=note,
             objects=_count_contents(edit, action),
             is_by_controller=not is_own,
@@ -116,6 +124,17 @@ class ActionFormat:
             return ()
         before, after = (self.write_yaml(value).splitlines() if value else [] for value in (old, new))
         return tuple(difflib.unified_diff(before, after, lineterm=""))[2:]  # without the two file names
+
+
+def _times_utc(edit: Edit) -> tuple[str | None, str | None]:
+    """Return the time of a write and, if that is known only roughly, the latest time that it may have."""
+    time_s = edit.author.time_s or edit.write.time_s
+    until_s = edit.author.time_s or edit.write.until_s
+    if time_s is None:
+        return None, None
+    if until_s is None or until_s - time_s <= MAX_PAUSE_S:
+        return format_utc(time_s), None
+    return format_utc(time_s), format_utc(until_s)
 
 
 def _first_changes(action: Action, listed: Sequence[Edit]) -> Sequence[Edit]:
@@ -151,10 +170,11 @@ def _for_reading(value: Object | None) -> dict[str, Json] | None:
     """Drop the status and what only repeats the change."""
     if value is None:
         return None
-    shown = {name: part for name, part in without_bookkeeping(value).items() if name != "status"}
-    if isinstance(annotations := shown["metadata"].pop("annotations", None), Mapping) and (
-        others := {name: text for name, text in annotations.items() if name != LAST_APPLIED_ANNOTATION}
-    ):
+    shown = content(value)
+    shown["metadata"].pop("annotations", None)
+    others = dict(metadata_texts(value, "annotations"))
+    others.pop(LAST_APPLIED_ANNOTATION, None)
+    if others:
         shown["metadata"]["annotations"] = others
     return shown
 

@@ -80,6 +80,7 @@ class ActionEntry(Frozen):
         other_changes: The number of the action's other changes. ``undo`` leaves those alone.
         followed: The number of writes that controllers made in response.
         command: For a Helm command, its verb and release, such as `helm upgrade pay/web`.
+        is_unclassified: Whether nothing tells if a person or a controller made these writes.
     """
 
     first_revision: int | None
@@ -92,6 +93,7 @@ class ActionEntry(Frozen):
     followed: int
     undo: str
     command: str = ""
+    is_unclassified: bool = False
     is_repetitive: bool = Field(default=False, exclude=True)
     omitted: int = Field(default=0, exclude=True)  # only the text leaves changes out
 
@@ -142,11 +144,12 @@ def changes_document(
         )
         for change in changes
     )
+    beginning = beginning or log
     return ChangesDocument(
         sources=tuple(sources),
-        first_revision=(beginning or log).first_revision or None,
+        first_revision=beginning.first_revision or None,
         last_revision=log.last_revision or None,
-        first_time_utc=_utc((beginning or log).clock.first_time_s),
+        first_time_utc=_utc(beginning.clock.first_time_s),
         last_time_utc=_utc(log.clock.time_at(log.last_revision)),
         notes=tuple(notes),
         changes=entries,
@@ -159,9 +162,12 @@ def _utc(time_s: float | None) -> str | None:
 
 def _undo_command(change: ObjectChange, render: Render) -> str:
     """Return the command that undoes a deletion; empty for other changes, and if no point can name the deletion."""
-    if not change.verb.is_deletion or change.key.resource in NOT_SERVED or not (change.is_latest or change.revision):
+    if not change.verb.is_deletion or change.key.resource in NOT_SERVED:
         return ""
-    key, resource = change.key, kubectl_resource(change.key)
+    if not (change.is_latest or change.revision):
+        return ""
+    key = change.key
+    resource = kubectl_resource(key)
     if key.resource == NAMESPACES:
         resource = "namespace"
         undo = suggest_command("recover", namespace=key.name)

@@ -25,6 +25,7 @@ from orchestrator.core.objects.resource_names import kubectl_name, kubectl_resou
 from orchestrator.core.objects.way_out import Instruction
 from orchestrator.core.report.output import Lines, Suggesting, Summary
 from orchestrator.core.report.undo import (
+    FurtherUndo,
     KeptObject,
     KubectlCommand,
     LeftWrites,
@@ -95,6 +96,8 @@ class RecoveryDocument(Document):
         kept: The created objects that those commands leave out.
         left_writes: The writes in the range of `--undo` that are not reverted.
         neighbours: The adjacent actions on the same objects or Helm release.
+        further_undos: The undos of what may be the rest of the same command, and of fields that a CRD has pruned.
+        unclassified: The objects whose undone writes may have been a controller's.
         bound_claims: The PersistentVolumeClaims that were seen Bound after the writes, as `NAMESPACE/NAME`.
         claim_commands: The commands that, in this order, give claims that were created again their old volumes.
         claim_preconditions: What must be done before those commands.
@@ -113,6 +116,8 @@ class RecoveryDocument(Document):
     kept: tuple[KeptObject, ...] = ()
     left_writes: tuple[LeftWrites, ...] = ()
     neighbours: tuple[NeighbourEntry, ...] = ()
+    further_undos: tuple[FurtherUndo, ...] = ()
+    unclassified: tuple[str, ...] = ()
     bound_claims: tuple[str, ...] = ()
     claim_commands: tuple[str, ...] = ()
     claim_preconditions: tuple[str, ...] = ()

@@ -1,6 +1,7 @@
 """Writes are grouped into actions, and an undo covers one whole action."""
 
 import json
+import random
 from base64 import b64encode
 
 import pytest
@@ -9,7 +10,8 @@ from orchestrator.core.changes.actions import ActionFinder, listed_edits
 from orchestrator.core.changes.changes import ChangeFilter
 from orchestrator.core.changes.edits import ObjectReader, find_edits
 from orchestrator.core.changes.reconstruction import LOST_VALUE
-from orchestrator.core.changes.undo import RevisionRange, parse_range, plan_undo
+from orchestrator.core.changes.revisions import RevisionRange, parse_range
+from orchestrator.core.changes.undo import plan_undo
 from orchestrator.core.diagnosis.evidence.changes import find_actions
 from orchestrator.core.report.action_lines import action_lines
 from orchestrator.core.report.actions import ActionFormat
@@ -122,6 +124,60 @@ def test_deletions_in_a_row_are_one_action_until_a_pause_or_another_command():
     cluster.pause()
     cluster.delete("configmaps/pay/d")
     assert [names(action.keys) for action in cluster.found().actions if not action.author] == [["a", "b"], ["c"], ["d"]]
+
+
+@pytest.mark.parametrize("seed", range(12))
+def test_undo_of_any_part_of_an_interrupted_command_reverts_or_names_all_the_rest(seed):
+    generator = random.Random(seed)
+    cluster = Cluster()
+    paths = sorted(f"{generator.choice(('configmaps', 'secrets'))}/pay/{name}" for name in "abcdefghij")
+    for path in paths:
+        cluster.put(path)
+    cluster.pause(20)
+    applied = generator.choice((0, 4, 10))  # `delete`, `apply --prune` or `apply`
+    interruptions = generator.sample(paths, 3)
+    for number, path in enumerate(paths):
+        if number < applied:
+            cluster.put(path, data={"mode": "test"})
+        else:
+            cluster.delete(path)
+        if path in interruptions:
+            cluster.put("configmaps/pay/theirs", "kubectl-label", {"seen": path})
+    for action in cluster.found().actions[1:]:
+        if action.author != "kubectl-label":
+            undo = cluster.undo(*(edit.revision for edit in action.span))
+            named = [key for part in undo.other_parts for key in part.keys]
+            assert names([*undo.targets, *named]) == list("abcdefghij")
+
+
+def test_deletion_of_a_list_stays_one_action_when_a_colleague_writes():
+    cluster = Cluster([(f"/registry/configmaps/pay/{name}".encode(), b"{}") for name in "abcde"])
+    for name in "abcde":
+        cluster.delete(f"configmaps/pay/{name}")
+        if name in "cd":
+            cluster.put("configmaps/pay/theirs", "kubectl-label", {"seen": name})
+    assert names(cluster.found().actions[0].keys) == list("abcde")
+
+
+def test_deletion_is_no_part_of_an_apply_if_it_is_undone_late_or_of_another_tools_object():
+    cluster = Cluster()
+    for name in ("conf", "back", "late"):
+        cluster.put(f"configmaps/pay/{name}")
+    cluster.put("configmaps/pay/foreign", "kubectl-create")
+    for name, pause_s in (("back", 0), ("late", 20), ("foreign", 0)):
+        cluster.pause(20)
+        revision = cluster.put("configmaps/pay/conf", data={"mode": name})
+        cluster.pause(pause_s)
+        cluster.delete(f"configmaps/pay/{name}")
+        cluster.put("configmaps/pay/back", "orchestrator", {"after": name})
+        assert not cluster.undo(revision, revision).other_parts
+
+
+def test_joint_range_names_the_objects_whose_creation_it_includes():
+    cluster = Cluster()
+    _, second, third = [cluster.put("configmaps/pay/conf", data={"mode": mode}) for mode in "abc"]
+    assert names(cluster.undo(second, second).neighbours[0].created) == ["conf"]
+    assert not cluster.undo(third, third).neighbours[0].created
 
 
 def test_undo_of_a_crd_has_its_objects_but_nothing_that_ran_beside_it():

@@ -166,5 +166,13 @@ def test_long_values_show_their_difference_in_80_columns(length):
     assert max(map(len, log.lines())) <= 80
 
 
+@pytest.mark.parametrize(("changed", "shown"), [(6, 6), (20, 20), (21, 10)])
+def test_only_a_long_list_of_fields_is_cut(changed, shown):
+    log = Log()
+    for value in ("old", "new"):
+        log.put("configmaps/pay/conf", spec={f"field{number}": value for number in range(changed)})
+    assert sum("old -> new" in line for line in log.lines()) == shown
+
+
 def test_number_and_text_do_not_read_the_same():
     assert contrast_values(80, "80") == ("80", '"80"')
