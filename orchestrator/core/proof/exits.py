@@ -17,16 +17,18 @@ EXIT_GRACE_S = 20.0
 """How long a member must stay down. kubelet tries again after ten seconds, perhaps with a newer manifest."""
 
 _PASSING = re.compile(r"resolve |lookup |: timeout|i/o timeout|deadline exceeded|no space left|cannot allocate|locked")
+_RESTART = "then restart kubelet there, or etcd's unit"
+"""While its own API server is down, kubelet can be slow to act on a corrected manifest."""
 _REMEDIES = (
     (
         r"invalid downgrade|cannot be downgraded|storage schema|illegal v2store content|version \S+ is not supported|"
         r"too many learner members",  # 3.6 finds the promotions missing that 3.5 did not store before 3.5.20
-        "give it the version of etcd that wrote the data",
+        f"give it the version of etcd that wrote the data, {_RESTART}",
     ),
     (
         r"flag provided but not defined|invalid (boolean )?value .* for (flag )?-|verify(ing)? flags|"
         r"conflicting environment variable|couldn't find local name",
-        "correct its flags, which fail with any data",
+        f"correct its flags, which fail with any data, {_RESTART}",
     ),
     (
         r"recover v3 backend|crc mismatch|invalid database|checksum error|freepages: |"
