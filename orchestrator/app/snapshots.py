@@ -22,6 +22,7 @@ from orchestrator.core.backups.locations import (
     NewestInDirectory,
     parse_snapshot,
 )
+from orchestrator.core.model.check_name import Check
 from orchestrator.core.replay.point import Point, parse_point
 from orchestrator.errors import UsageError, suggest_command
 
@@ -59,7 +60,7 @@ class SnapshotRequest:
         replay = None
         if at:
             point = parse_at(at, namespaces)
-            replay = ReplayRequest(point, tuple(wal or ()), confirmation, etcd, "unhashed" in (overrides or ()))
+            replay = ReplayRequest(point, tuple(wal or ()), confirmation, etcd, Check.UNHASHED in (overrides or ()))
         return cls(parse_snapshot(typed), identity, replay, typed)
 
 

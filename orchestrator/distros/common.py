@@ -14,6 +14,7 @@ from orchestrator.core.hosts.kubelet import CONTROLLERS, manifest_names
 from orchestrator.core.hosts.queries import client_values
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.call import Exec, Script
+from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, Severity, block
 from orchestrator.core.text import to_int
 
@@ -50,7 +51,7 @@ def missing_etcd_fault(host: Host, facts: HostFacts, what: str) -> Finding:
 def config_fault(host: Host, what: str, remedy: str = "") -> Finding:
     """Return the blocker for a host whose configuration cannot be read or used."""
     return Finding(
-        name="manifest",
+        name=Check.MANIFEST,
         severity=Severity.BLOCK,
         host=host.name,
         what=what,
@@ -67,10 +68,10 @@ def missing_unit_findings(host: Host, facts: HostFacts, *needed: str) -> tuple[F
     for unit in needed:
         match facts.machine.units.get(unit, "not-found"):
             case "not-found":
-                findings.append(block("units", host.name, f"no unit {unit}", "set `units` in the inventory"))
+                findings.append(block(Check.UNITS, host.name, f"no unit {unit}", "set `units` in the inventory"))
             case "masked":
                 what = f"{unit} is masked: systemd refuses to start it"
-                findings.append(block("units", host.name, what, f"systemctl unmask {unit}"))
+                findings.append(block(Check.UNITS, host.name, what, f"systemctl unmask {unit}"))
     return tuple(findings)
 
 

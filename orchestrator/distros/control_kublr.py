@@ -17,6 +17,7 @@ from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import CRI_RUNTIMES
 from orchestrator.core.hosts.parse_host import parse_units
 from orchestrator.core.inventory.inventory import Host
+from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, block
 from orchestrator.core.model.script_header import ScriptValues
 from orchestrator.distros import common, host_files
@@ -93,7 +94,7 @@ def check_stoppable(host: Host, facts: HostFacts) -> Iterator[Finding]:
     runtime = runtime_unit(host, facts)
     if facts.kubelet.running_on and not facts.kubelet.runtime:
         what = f"{' and '.join(facts.kubelet.running_on)} have pods, and kubelet's settings do not show which it uses"
-        yield block("runtime", host.name, what, "stop the containers of the runtime that kubelet no longer uses")
+        yield block(Check.RUNTIME, host.name, what, "stop the containers of the runtime that kubelet no longer uses")
     elif runtime not in CRI_RUNTIMES:
         yield from _check_docker(host, facts, runtime)
     yield from common.missing_unit_findings(
@@ -109,10 +110,12 @@ def _check_docker(host: Host, facts: HostFacts, runtime: str) -> Iterator[Findin
     elif state == "not-found" or "docker" in facts.machine.missing_tools:
         missing = f"the unit {runtime}.service" if state == "not-found" else "the docker command"
         what = f"no container runtime found: containerd was not detected, and for Docker {missing} is missing"
-        yield block("runtime", host.name, what, "set `units.runtime` to containerd, or to the name of Docker's unit")
+        yield block(
+            Check.RUNTIME, host.name, what, "set `units.runtime` to containerd, or to the name of Docker's unit"
+        )
     if facts.machine.live_restore:
         yield block(
-            "live-restore",
+            Check.LIVE_RESTORE,
             host.name,
             "Docker keeps containers running when it stops (live-restore): etcd would keep running",
             'set "live-restore": false in /etc/docker/daemon.json, then: systemctl reload docker',

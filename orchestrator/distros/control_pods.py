@@ -16,6 +16,7 @@ from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import CONTROLLERS, ControlPlaneComponent, manifest_names
 from orchestrator.core.inventory.inventory import Host, Role
 from orchestrator.core.model.call import Script
+from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, warn
 from orchestrator.core.model.script_header import ScriptValues
 from orchestrator.distros import common, host_files
@@ -87,7 +88,7 @@ def _check_missing_manifests(host: Host, facts: HostFacts) -> Iterator[Finding]:
         component for component in (*CONTROLLERS, ControlPlaneComponent.API_SERVER) if component not in present
     ]:
         yield warn(
-            "static-pod-missing",
+            Check.STATIC_POD_MISSING,
             host.name,
             f"{host.paths.manifests} has no manifest for {' or '.join(absent)}, so a restore cannot start it",
             "if somebody has moved a manifest away, put it back before the restore",

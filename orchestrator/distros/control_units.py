@@ -15,6 +15,7 @@ from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import printed_version
 from orchestrator.core.inventory.inventory import Host, Role
 from orchestrator.core.model.call import Exec
+from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, block
 from orchestrator.core.model.script_header import ScriptValues
 from orchestrator.distros import common, host_files
@@ -93,7 +94,7 @@ def _check_api_server_unit(host: Host, unit: str, argv: Sequence[str]) -> Iterat
     """Block if the API server's unit starts something else. A restore would leave the real API server running."""
     if argv and not any("apiserver" in posixpath.basename(word.partition("=")[0]) for word in argv):
         yield block(
-            "api-server",
+            Check.API_SERVER,
             host.name,
             f"`units.api_server` is {unit}, which starts {argv[0]}, not an API server",
             "set `units.api_server` to the API server's unit; if the unit runs a wrapper: --override api-server",

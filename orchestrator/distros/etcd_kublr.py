@@ -19,6 +19,7 @@ from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.parse_host import parse_unsafe_paths, restrict_to_root_command
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.call import Exec, Script
+from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, block
 from orchestrator.core.model.script_header import ScriptValues
 from orchestrator.distros import common, host_files
@@ -101,7 +102,7 @@ def _unsafe_agent_finding(host: Host, unsafe_paths: tuple[str, ...]) -> Finding:
     remedy = (
         f"check that it is still the vendor's binary, then run there as root: {restrict_to_root_command(unsafe_paths)}"
     )
-    return block("agent-program", host.name, what, remedy)
+    return block(Check.AGENT_PROGRAM, host.name, what, remedy)
 
 
 def _etcd_storage_path(stream: str) -> str:

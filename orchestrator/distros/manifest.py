@@ -13,6 +13,7 @@ from orchestrator.core.hosts.etcd_config import EtcdConfig
 from orchestrator.core.hosts.host_facts import ApiServerFacts, HostFacts, MemberFacts
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent, StaticPod
 from orchestrator.core.inventory.inventory import Host
+from orchestrator.core.model.check_name import Check
 from orchestrator.distros.common import config_fault, missing_etcd_fault, with_port
 from orchestrator.distros.pod import Container, ManifestError, Pod, parse_pod
 from orchestrator.distros.settings import (
@@ -48,7 +49,7 @@ def read_member(
     ``facts`` is the raw output of the host's query, by fact name. ``volume`` is the name of the pod's volume that holds
     etcd's data; if None, the data is in the host directory that --data-dir maps to.
     """
-    if any(fault.name == "etcd-ambiguous" for fault in host_facts.faults):
+    if any(fault.name == Check.ETCD_AMBIGUOUS for fault in host_facts.faults):
         return host_facts
     etcd_pod = next((pod for pod in host_facts.pods if pod.component is ControlPlaneComponent.ETCD), None)
     if etcd_pod is None:

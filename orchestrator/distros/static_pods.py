@@ -20,6 +20,7 @@ from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent, StaticPod
 from orchestrator.core.hosts.network import url_ports
 from orchestrator.core.inventory.inventory import Host
+from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, block, warn
 from orchestrator.core.text import printable
 from orchestrator.distros.pod import Container, ManifestError, Pod, parse_pod
@@ -138,7 +139,7 @@ def _check_duplicates(host: Host, pods: Sequence[StaticPod]) -> Iterator[Finding
         )
         for copy in duplicates[1:]:
             yield block(
-                "static-pod-twice",
+                Check.STATIC_POD_TWICE,
                 host.name,
                 f"kubelet runs two pods of {component}: {duplicates[0].path} and {copy.path}",
                 f"keep the right one; for example: mv -n {shlex.quote(copy.path)} {_quoted_parent_directory(host)}",
@@ -162,7 +163,7 @@ def _check_port_conflicts(host: Host, pods: Sequence[StaticPod]) -> Iterator[Fin
         if pod.component is None and (shared := sorted(pod.ports & taken)):
             ports = ", ".join(map(str, shared))
             yield block(
-                "static-pod-port",
+                Check.STATIC_POD_PORT,
                 host.name,
                 f"{pod.path} runs {pod.namespace}/{pod.name} on port {ports}, which the control plane uses too",
                 f"the run does not stop it; move it away during the restore: mv -n {shlex.quote(pod.path)} "
@@ -174,14 +175,16 @@ def _check_port_conflicts(host: Host, pods: Sequence[StaticPod]) -> Iterator[Fin
 def _wrong_directory_finding(host: Host, path: str) -> Finding:
     if not path:
         what = f"kubelet has no staticPodPath, so it does not run the files in {host.paths.manifests}"
-        return block("static-pod-path", host.name, what, "set it in kubelet's configuration, or move the files away")
+        return block(
+            Check.STATIC_POD_PATH, host.name, what, "set it in kubelet's configuration, or move the files away"
+        )
     what = f"kubelet runs the static pods in {printable(path)}, not those in {host.paths.manifests}"
-    return block("static-pod-path", host.name, what, f"set `paths.manifests: {printable(path)}` in the inventory")
+    return block(Check.STATIC_POD_PATH, host.name, what, f"set `paths.manifests: {printable(path)}` in the inventory")
 
 
 def _unread_finding(host: Host, path: str) -> Finding:
     return block(
-        "static-pod-unread",
+        Check.STATIC_POD_UNREAD,
         host.name,
         f"{path} was not read: it is larger than 100 kB, or the directory has more than 100 files",
         f"kubelet may run it; move it away: mv -n {shlex.quote(path)} {_quoted_parent_directory(host)}",
@@ -190,7 +193,7 @@ def _unread_finding(host: Host, path: str) -> Finding:
 
 def _ignored_finding(host: Host, error: str) -> Finding:
     return warn(
-        "static-pod-ignored",
+        Check.STATIC_POD_IGNORED,
         host.name,
         f"{error}: kubelet does not run it",
         f"correct the file if it belongs to the control plane, or move it out of {host.paths.manifests}",
@@ -212,7 +215,9 @@ def choose_etcd(host: Host, pods: Sequence[StaticPod]) -> tuple[list[StaticPod],
     if len({(pod.client_ports, pod.data) for pod in candidates}) > 1:
         files = " and ".join(f"{pod.path} (data in {pod.data or 'an unknown directory'})" for pod in candidates)
         remedy = "set `paths.data` for this host to the data directory of the right one, or move a stale file away"
-        findings.append(block("etcd-ambiguous", host.name, f"cannot tell which is the cluster's etcd: {files}", remedy))
+        findings.append(
+            block(Check.ETCD_AMBIGUOUS, host.name, f"cannot tell which is the cluster's etcd: {files}", remedy)
+        )
     return [replace(pod, component=None) if pod in others else pod for pod in pods], findings
 
 
@@ -233,4 +238,4 @@ def _other_etcds(host: Host, etcds: Sequence[StaticPod], api_flags: Sequence[tup
 
 def _second_etcd(host: Host, pod: StaticPod) -> Finding:
     what = f"{pod.path} runs a second etcd: it is not in the snapshot, and a restore leaves its data alone"
-    return warn("second-etcd", host.name, what, "back it up separately, unless it holds only events")
+    return warn(Check.SECOND_ETCD, host.name, what, "back it up separately, unless it holds only events")

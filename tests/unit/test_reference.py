@@ -7,6 +7,7 @@ import re
 from collections.abc import Iterator
 
 from orchestrator import errors
+from orchestrator.core.model.check_name import Check
 from orchestrator.core.option_values import OVERRIDABLE
 from orchestrator.errors import InterruptedRunError, OrchestratorError
 from tests.unit.source import calls_of
@@ -54,12 +55,12 @@ def finding_calls() -> Iterator[tuple[str, str, ast.Call]]:
     for module, called, call in calls_of("Finding", "block", "warn", "unchecked"):
         named = [keyword.value for keyword in call.keywords if keyword.arg == "name"]
         for name in named if called == "Finding" else call.args[:1]:
-            if module.startswith(FINDING_SOURCES) and isinstance(name, ast.Constant):
-                yield name.value, called, call
+            if module.startswith(FINDING_SOURCES) and ast.unparse(name).startswith("Check."):
+                yield Check[name.attr], called, call
 
 
 def test_every_check_has_its_row_and_every_row_its_check() -> None:
-    assert set(CHECKS) == {name for name, _, _ in finding_calls()} | SNAPSHOT_READER_CHECKS
+    assert set(CHECKS) == set(Check) == {name for name, _, _ in finding_calls()} | SNAPSHOT_READER_CHECKS
 
 
 def test_documented_severities_match_checks() -> None:

@@ -43,6 +43,7 @@ from orchestrator.core.checks.split import guard_backup
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.roster import Roster
 from orchestrator.core.inventory.inventory import Host
+from orchestrator.core.model.check_name import Check
 from orchestrator.core.report.backups import BackupResult
 from orchestrator.core.settings.since_snapshot import kubernetes_versions
 from orchestrator.core.text import group_reasons, pluralize
@@ -247,7 +248,10 @@ async def _observe_masters(cluster: Cluster, hosts: Iterable[Host]) -> Observati
     for finding in enforce_guard(guard_backup(roster, await confirm_rivals(cluster, roster))):
         cluster.reporter.note(f"warning: {finding.what}; {finding.remedy}")
     for fault in (
-        fault for facts in observation.facts_by_host.values() for fault in facts.faults if fault.name == "second-etcd"
+        fault
+        for facts in observation.facts_by_host.values()
+        for fault in facts.faults
+        if fault.name == Check.SECOND_ETCD
     ):
         cluster.reporter.note(f"{fault.host}: {fault.what}")
     return observation

@@ -7,6 +7,7 @@ from collections.abc import Iterable
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.refusals import refuse_blocked
 from orchestrator.core.hosts.roster import Groups, Roster
+from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, apply_overrides
 from orchestrator.errors import RefusedError, suggest_command
 
@@ -27,7 +28,7 @@ def enforce_guard(findings: Iterable[Finding], overrides: frozenset[str] = froze
     try:
         refuse_blocked(findings)
     except RefusedError as error:
-        if findings[0].name == "quorum-healthy":
+        if findings[0].name == Check.QUORUM_HEALTHY:
             error.next_step = suggest_command("backup", to=".")
         else:
             error.next_step = suggest_command("check")

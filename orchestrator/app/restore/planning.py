@@ -28,6 +28,7 @@ from orchestrator.core.checks.manual import RestoreMethod
 from orchestrator.core.checks.outage import needs_diagnosis
 from orchestrator.core.checks.settings import CURED_BY_SETTINGS
 from orchestrator.core.checks.snapshot import check_other_machines
+from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, apply_overrides, sort_findings
 from orchestrator.core.model.plan import Plan, PlanKind, StrategyName, ToolFile
 from orchestrator.core.model.replay import UNCONFIRMED_TRANSACTION
@@ -106,7 +107,7 @@ async def make_plan(request: PlanRequest, source: ReadableSnapshot, cluster: Clu
         _explain_outage(cluster, preflight, source.address, versions),
     )
     if source.salvage_losses:  # those say it more exactly
-        findings = tuple(finding for finding in findings if finding.name != "no-quorum")
+        findings = tuple(finding for finding in findings if finding.name != Check.NO_QUORUM)
     preflight = replace(preflight, findings=findings)
     plan = _plan_restore(cluster, source, scan, preflight, strategy_name, uploaded_tool, relay, settings)
     if predecessor:

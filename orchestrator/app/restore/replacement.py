@@ -35,6 +35,7 @@ from orchestrator.core.hosts.replacement import (
 from orchestrator.core.hosts.roster import Roster
 from orchestrator.core.hosts.start_requirements import format_requirements
 from orchestrator.core.model.call import Script
+from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, apply_overrides, sort_findings
 from orchestrator.core.model.plan import Plan, PlanKind
 from orchestrator.core.model.script_header import ScriptValues
@@ -68,7 +69,7 @@ async def plan_replacement(
     cluster.reporter.note(f"{host} is empty: checking what kubeadm needs")
     new = await _examine(cluster, observed[host], peers, gone)
     run = new_run_id(cluster.clock)
-    ignores_objections = "kubeadm-preflight" in overrides
+    ignores_objections = Check.KUBEADM_PREFLIGHT in overrides
     newcomer = plan_newcomer(new, run, ignores_objections=ignores_objections)
     carried = carry_settings(newcomer, peers)
     expected = expected_settings(new, carried.pods, carried.kubelet_flags)

@@ -21,6 +21,7 @@ from orchestrator.core.backups.catalog import secrets_address
 from orchestrator.core.checks.settings import check_kubelet_versions, check_mirror_pods, check_same_place
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.inventory import Inventory
+from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, block
 from orchestrator.core.model.plan import Plan, PlanKind
 from orchestrator.core.model.settings import ManifestChange, PlannedSettings
@@ -94,7 +95,7 @@ def _require_manifests(settings: PlannedSettings, cluster: Cluster) -> None:
     lines = [f"--with-settings cannot be used, because {reason}, then restore without the option"]
     for hosts, differences in differences_by_hosts(settings).items():
         lines += (f"{join_names(hosts)}: {difference}" for difference in differences)
-    refuse_blocked([block("old-settings", "", "\n  ".join(lines), "")])
+    refuse_blocked([block(Check.OLD_SETTINGS, "", "\n  ".join(lines), "")])
 
 
 async def _archive_beside(snapshot: str, identity: Path | None, cluster: Cluster) -> Archive | None:

@@ -12,6 +12,7 @@ from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.session import Session
 from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
 from orchestrator.core.backups.locations import LocalLocation
+from orchestrator.core.model.check_name import Check
 from orchestrator.errors import OrchestratorError, UsageError, suggest_command
 
 
@@ -34,7 +35,7 @@ def parse_source(
         raise UsageError("--salvage takes the newest state on the masters, so it does not work with --at or --wal")
     backup = SnapshotRequest.parse(typed, identity) if typed else None
     return SalvageRequest(
-        new_salvage_path(), backup, etcd=etcd, identity=identity, allow_unhashed="unhashed" in overrides
+        new_salvage_path(), backup, etcd=etcd, identity=identity, allow_unhashed=Check.UNHASHED in overrides
     )
 
 

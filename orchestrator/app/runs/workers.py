@@ -15,6 +15,7 @@ from orchestrator.core.cost.live_keys import newest_serving_member
 from orchestrator.core.hosts.completion import complete_from_plan, complete_inventory, is_node_name_known
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.declared import Restart
+from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.plan import Plan, PlanKind
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.plans.workers import merge_workers, plan_worker_restart, replan_workers, workers_differ
@@ -35,7 +36,7 @@ def with_restart_policy(cluster: Cluster, policy: str) -> Cluster:
 async def plan_workers(cluster: Cluster) -> Plan:
     """Build a plan that only restarts the workers."""
     preflight = await checking.run_preflight(
-        cluster, None, frozenset(("quorum-healthy", "volumes-policy")), checking.method_without_tool(cluster)
+        cluster, None, frozenset((Check.QUORUM_HEALTHY, Check.VOLUMES_POLICY)), checking.method_without_tool(cluster)
     )
     refusals.refuse_claimed(preflight.observation)
     refusals.refuse_blocked(preflight.findings)

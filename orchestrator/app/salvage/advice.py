@@ -5,6 +5,7 @@ from __future__ import annotations
 from orchestrator.app.salvage.remains import Remains
 from orchestrator.app.salvage.request import SalvageRequest
 from orchestrator.app.salvage.search import Salvaged, Search
+from orchestrator.core.model.check_name import Check
 from orchestrator.core.replay.sources import in_order_of_preference
 from orchestrator.core.text import group_reasons, printable
 from orchestrator.engine.observe import Observation
@@ -43,7 +44,7 @@ def _other_choices(search: Search, observation: Observation) -> list[Salvaged]:
 def _suggest_other(other: Salvaged, request: SalvageRequest, observation: Observation) -> NextStep:
     if other.base.selector:
         return suggest_retry(from_=other.base.selector)
-    overrides = ["unhashed"] if request.allow_unhashed else []
+    overrides = [Check.UNHASHED] if request.allow_unhashed else []
     return suggest_plan(other.reach.base, other.reach.snapshot.facts, observation, *overrides)
 
 
@@ -69,7 +70,7 @@ def suggest_plan(address: str, snapshot: SnapshotFacts, observation: Observation
     overrides = list(overridden)
     live_uids = {facts.member.live.kube_system_uid for facts in observation.facts_by_host.values() if facts.member.live}
     if snapshot.kube_system_uid and live_uids - {None, "", snapshot.kube_system_uid}:
-        overrides.append("other-cluster")
+        overrides.append(Check.OTHER_CLUSTER)
     if any(facts.member.has_quorum for facts in observation.facts_by_host.values()):
-        overrides.append("quorum-healthy")
+        overrides.append(Check.QUORUM_HEALTHY)
     return suggest_command("plan", snapshot=address, without=list(observation.reasons), override=overrides)

@@ -28,6 +28,7 @@ from orchestrator.core.hosts.completion import NodeAddresses, complete_inventory
 from orchestrator.core.hosts.etcd_tools import RestoreTool, ToolLocation
 from orchestrator.core.inventory.declared import HookPlace, VolumesHook
 from orchestrator.core.model.call import Script
+from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, apply_overrides, sort_findings, unchecked
 from orchestrator.core.model.plan import Plan, StrategyName, ToolFile
 from orchestrator.core.settings.snapshot import SnapshotSettings
@@ -86,7 +87,7 @@ async def run_preflight(
     findings = sort_findings(
         (*findings, *unreachable_host_findings(cluster.inventory, observation.reasons, observation.timed_out))
     )
-    if "volumes-policy" not in overrides:  # commands that restore nothing override this check, and run no hook
+    if Check.VOLUMES_POLICY not in overrides:  # commands that restore nothing override this check, and run no hook
         findings += tuple(apply_overrides(finding, overrides) for finding in await _check_hook_executables(cluster))
     return PreflightResult(findings, observation, snapshot)
 
@@ -135,7 +136,9 @@ async def _check_hook_executables(cluster: Cluster) -> tuple[Finding, ...]:
     findings = []
     for (host, name), output in zip(targets, outputs, strict=True):
         if output.exit_code is None and host in cluster.remotes:
-            findings.append(unchecked("volumes-hook", host, f"whether {name} exists: {output.detail}", "check again"))
+            findings.append(
+                unchecked(Check.VOLUMES_HOOK, host, f"whether {name} exists: {output.detail}", "check again")
+            )
         elif output.exit_code:
             findings.append(missing_hook_finding(host, name))
     return tuple(findings)

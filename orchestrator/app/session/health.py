@@ -17,6 +17,7 @@ from orchestrator.core.checks.health import (
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.queries import NameBudget, client_values, parse_http, peer_values
 from orchestrator.core.model.call import Script
+from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, Severity, unchecked
 from orchestrator.core.text import printable
 from orchestrator.core.timeouts import INSPECT_MEMBER_S
@@ -73,7 +74,7 @@ async def _report_largest_resources(cluster: Cluster, facts: HostFacts) -> Findi
         await read_live_keys(cluster, facts, "counting", add)
     except ResponseError as error:
         return unchecked(
-            "live-alarm", "", f"which resources fill the database: {error}", "run `snapshot inspect` on a backup"
+            Check.LIVE_ALARM, "", f"which resources fill the database: {error}", "run `snapshot inspect` on a backup"
         )
     summary = ", ".join(f"{count:,} {printable(resource)}" for resource, count in counts.most_common(5))
-    return Finding(name="live-alarm", severity=Severity.INFO, what=f"the most numerous objects: {summary}")
+    return Finding(name=Check.LIVE_ALARM, severity=Severity.INFO, what=f"the most numerous objects: {summary}")

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 
 from orchestrator.core.checks import blockers
+from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding
 from orchestrator.core.report.findings import CLUSTER_LABEL, group_findings
 from orchestrator.engine.observe import Observation
@@ -27,7 +28,7 @@ def refuse_claimed(observation: Observation, taken_over: str = "") -> None:
 def refuse_ambiguous_etcd(observation: Observation) -> None:
     """Raise RefusedError if it is unclear on any host which etcd belongs to the cluster."""
     faults = (fault for facts in observation.facts_by_host.values() for fault in facts.faults)
-    refuse_blocked(fault for fault in faults if fault.name in ("etcd-ambiguous", "static-pod-path"))
+    refuse_blocked(fault for fault in faults if fault.name in (Check.ETCD_AMBIGUOUS, Check.STATIC_POD_PATH))
 
 
 def refuse_blocked(
@@ -43,8 +44,8 @@ def refuse_blocked(
         # `check` removes no blocker. But several of them may have one cause, which it can name.
         next_step = suggest_variant("check", **restore) if restore and len(blocking) > 1 else None
         # The operator may really intend to restore a healthy cluster, so suggest the override.
-        if restore and [finding.name for finding in blocking] == ["quorum-healthy"]:
-            next_step = suggest_variant("plan", **restore).with_options(override=[*overrides, "quorum-healthy"])
+        if restore and [finding.name for finding in blocking] == [Check.QUORUM_HEALTHY]:
+            next_step = suggest_variant("plan", **restore).with_options(override=[*overrides, Check.QUORUM_HEALTHY])
         raise RefusedError("\n  ".join(lines), next_step)
 
 

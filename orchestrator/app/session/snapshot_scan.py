@@ -11,6 +11,7 @@ from orchestrator.app.session.local_snapshot import reading_progress
 from orchestrator.app.session.snapshot_settings import SettingsReader, decrypt_settings
 from orchestrator.core.backups.catalog import recorded_kubernetes_versions
 from orchestrator.core.hosts.completion import NodeAddresses
+from orchestrator.core.model.check_name import Check
 from orchestrator.core.settings.snapshot import SnapshotSettings
 from orchestrator.core.settings.upgrade import Versions
 from orchestrator.etcd.keyindex import KeyIndex
@@ -52,7 +53,7 @@ async def scan_snapshot(cluster: Cluster, path: Path, overrides: frozenset[str])
     settings_reader = SettingsReader()
     with reading_progress(path, cluster.reporter) as progress:
         snapshot = open_snapshot(
-            path, reader, index, settings_reader, allow_unhashed="unhashed" in overrides, progress=progress
+            path, reader, index, settings_reader, allow_unhashed=Check.UNHASHED in overrides, progress=progress
         )
     contents = reader.result()
     await decrypt_settings(settings_reader, cluster)

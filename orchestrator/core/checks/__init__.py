@@ -40,6 +40,7 @@ from orchestrator.core.hosts.replacement import is_empty
 from orchestrator.core.hosts.roster import Roster
 from orchestrator.core.hosts.stored_data import snapshot_data
 from orchestrator.core.inventory.inventory import Inventory
+from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, Severity, apply_overrides, sort_findings
 from orchestrator.etcd.snapshot import SnapshotFacts
 
@@ -82,9 +83,9 @@ def check_all(
 
 def _without_consequences(findings: Sequence[Finding]) -> Iterator[Finding]:
     """Drop the findings that are mere symptoms of expired certificates, as long as the expiry is a blocker."""
-    expired = [finding for finding in blockers(findings) if finding.name == "certificate-expiry"]
+    expired = [finding for finding in blockers(findings) if finding.name == Check.CERTIFICATE_EXPIRY]
     hosts = {host for finding in expired for host in (finding.host, *finding.hosts)}
-    consequences = ("client-port", "member-down", "member-refuses")
+    consequences = (Check.CLIENT_PORT, Check.MEMBER_DOWN, Check.MEMBER_REFUSES)
     return (finding for finding in findings if not (finding.name in consequences and finding.host in hosts))
 
 
@@ -96,7 +97,7 @@ def lasting_blockers(
     inventory: Inventory, snapshot: SnapshotFacts | None, facts_by_host: Mapping[str, HostFacts], method: RestoreMethod
 ) -> tuple[Finding, ...]:
     """Return what would still block a restore after a disaster, which ends only the healthy quorum."""
-    return blockers(check_all(inventory, snapshot, facts_by_host, frozenset({"quorum-healthy"}), method))
+    return blockers(check_all(inventory, snapshot, facts_by_host, frozenset({Check.QUORUM_HEALTHY}), method))
 
 
 def _check_each_host(

@@ -6,6 +6,7 @@ from collections.abc import Iterator, Mapping
 
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.inventory import Inventory, Role
+from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, on_hosts, warn
 from orchestrator.core.model.settings import Aspect, Difference
 from orchestrator.core.settings.peers import compare_peers, describe_between
@@ -39,7 +40,7 @@ def _check_peers(settings: Mapping[str, Settings]) -> Iterator[Finding]:
         what = describe_between(differences[:_MAX_DIFFERENCES], join_names(hosts), typical)
         if omitted := differences[_MAX_DIFFERENCES:]:
             what += f"; and {len(omitted)} more"
-        yield on_hosts(warn("settings-differ", "", what, "make them equal, unless that is intended"), hosts)
+        yield on_hosts(warn(Check.SETTINGS_DIFFER, "", what, "make them equal, unless that is intended"), hosts)
 
 
 def _differences(first: Settings, second: Settings) -> tuple[Difference, ...]:
@@ -58,4 +59,4 @@ def check_configured_version(configured: str, facts_by_host: Mapping[str, HostFa
     if configured and others:
         what = f"{API_SERVER} is {join_names(sorted(set(others.values())))}, but {configured} in kubeadm-config"
         remedy = "finish the upgrade, or correct kubernetesVersion in that ConfigMap"
-        yield on_hosts(warn("settings-differ", "", what, remedy), list(others))
+        yield on_hosts(warn(Check.SETTINGS_DIFFER, "", what, remedy), list(others))

@@ -8,6 +8,7 @@ from orchestrator.core.backups.catalog import BackupMetadata, ScheduledBackupMet
 from orchestrator.core.backups.wal_archive import describe_gap, read_wal_status
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.inventory import Inventory
+from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, Severity, block, warn
 from orchestrator.core.text import printable
 from orchestrator.etcd.snapshot import SnapshotFacts
@@ -25,7 +26,7 @@ def check_metadata(
         metadata = read_backup_metadata(text)
     except FormatError as error:
         what = f"metadata file next to the snapshot ignored: it is {printable(str(error))}"
-        yield warn("other-facts", "", what, "make sure that this is the snapshot you want")
+        yield warn(Check.OTHER_FACTS, "", what, "make sure that this is the snapshot you want")
     else:
         yield from check_changes_since_backup(metadata, snapshot, inventory, facts_by_host)
 
@@ -46,11 +47,11 @@ def check_changes_since_backup(
     """
     if (metadata.snapshot.size_bytes, metadata.snapshot.sha256) != (snapshot.size_bytes, snapshot.sha256):
         what = "metadata file next to the snapshot ignored: it describes another file"
-        yield warn("other-facts", "", what, "make sure that this is the snapshot you want")
+        yield warn(Check.OTHER_FACTS, "", what, "make sure that this is the snapshot you want")
         return
     if metadata.cluster != inventory.cluster:
         yield block(
-            "other-cluster",
+            Check.OTHER_CLUSTER,
             "",
             f"the metadata file next to the snapshot names the cluster {metadata.cluster}; this cluster is "
             f"{inventory.cluster}",
@@ -61,13 +62,13 @@ def check_changes_since_backup(
         what = f"the backup was taken from {metadata.host} without a confirmed quorum: it may lack newer writes"
         has_newer = any(facts.member.revision > snapshot.revision for facts in facts_by_host.values())
         has_quorum = any(facts.member.has_quorum for facts in facts_by_host.values())
-        yield warn("no-quorum", "", what, "--salvage takes the newest data" if has_newer and not has_quorum else "")
+        yield warn(Check.NO_QUORUM, "", what, "--salvage takes the newest data" if has_newer and not has_quorum else "")
     for host in inventory.hosts_to_stop:
         checksums = facts_by_host[host.name].member.trust.files if host.name in facts_by_host else {}
         changed = [path for path, sha256 in metadata.shared_files.items() if sha256 not in checksums.values()]
         if checksums and changed:
             yield warn(
-                "changed-since",
+                Check.CHANGED_SINCE,
                 host.name,
                 f"files differ from when the backup was taken ({metadata.taken_at_utc}, on {metadata.host}): "
                 f"{', '.join(sorted(changed))}",
@@ -86,13 +87,13 @@ def check_wal_archives(inventory: Inventory, facts_by_host: Mapping[str, HostFac
         status = read_wal_status(facts.wal_archivers, inventory.cluster) if facts else None
         if status is None:
             continue
-        yield Finding(name="wal-archive", severity=Severity.INFO, host=host.name, what=status.summary)
+        yield Finding(name=Check.WAL_ARCHIVE, severity=Severity.INFO, host=host.name, what=status.summary)
         if status.failure:
             remedy = f"remove the cause, then on {host.name}: systemctl start {_units(inventory.cluster)}"
-            yield warn("wal-archive", host.name, f"the WAL is not being archived: {status.failure}", remedy)
+            yield warn(Check.WAL_ARCHIVE, host.name, f"the WAL is not being archived: {status.failure}", remedy)
         for gap in status.gaps:
             remedy = "to recover a moment in the gap, use another master's archive; later backups are not affected"
-            yield warn("wal-gap", host.name, f"the WAL archive has a {describe_gap(gap)}", remedy)
+            yield warn(Check.WAL_GAP, host.name, f"the WAL archive has a {describe_gap(gap)}", remedy)
 
 
 def _units(cluster: str) -> str:

@@ -16,6 +16,7 @@ from orchestrator.core.hosts.etcd_tools import best_tool, can_bump
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.declared import Restart
 from orchestrator.core.inventory.inventory import Inventory
+from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, block, warn
 from orchestrator.core.text import join_names
 from orchestrator.etcd.details import Bump
@@ -86,20 +87,20 @@ def check_bump(
     if method.strategy == "aided":
         if policy != "auto" and not method.brings_tool:
             text = "the vendor's agent cannot raise the revision, but the policy bump_revision requires it"
-            yield block("no-bump", "", text, "restore with --strategy manual, or set bump_revision to auto")
+            yield block(Check.NO_BUMP, "", text, "restore with --strategy manual, or set bump_revision to auto")
         return
     for name, tool in _tools_without_bump(inventory, facts_by_host, method).items():
         what = f"{tool} cannot raise the revision"
         if policy == "auto":
             text = f"{what}, so no master will: clients that keep running may miss changes until they restart"
-            yield warn("no-bump", name, text, _ETCDUTL_REMEDY)
+            yield warn(Check.NO_BUMP, name, text, _ETCDUTL_REMEDY)
         else:
-            yield block("no-bump", name, f"{what}, but the policy bump_revision requires it", _ETCDUTL_REMEDY)
+            yield block(Check.NO_BUMP, name, f"{what}, but the policy bump_revision requires it", _ETCDUTL_REMEDY)
     newest = newest_seen_revision(facts_by_host)
     if policy != "auto" and snapshot and snapshot.revision + int(policy) <= newest:
         text = f"bump_revision raises revision {snapshot.revision} to {snapshot.revision + int(policy)}, but clients "
         remedy = f"set bump_revision to auto, or to more than {newest - snapshot.revision}"
-        yield block("low-bump", "", f"{text}have seen {newest}: revisions would go back", remedy)
+        yield block(Check.LOW_BUMP, "", f"{text}have seen {newest}: revisions would go back", remedy)
 
 
 def check_stale_watches(
@@ -129,7 +130,7 @@ def check_stale_watches(
             f"{join_names([host.name for host in affected])}: {kubelets}kube-proxy, the network plugin and "
             "operators there keep old watches and miss changes, without an error"
         )
-        yield warn("blind-pods", "", text, "set policies.workers.restart to pods or reboot")
+        yield warn(Check.BLIND_PODS, "", text, "set policies.workers.restart to pods or reboot")
 
 
 def _all_masters_can_bump(inventory: Inventory, facts_by_host: Mapping[str, HostFacts], method: RestoreMethod) -> bool:

@@ -15,6 +15,7 @@ from orchestrator.core.hosts.network import (
     url_host,
 )
 from orchestrator.core.inventory.inventory import Host, Inventory
+from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, block, unchecked, warn
 from orchestrator.core.model.outcome import Failure, Output
 from orchestrator.core.text import agree, pluralize
@@ -24,7 +25,7 @@ def check_policies(inventory: Inventory) -> Iterator[Finding]:
     """Block if the inventory lacks a policy that only the operator can choose."""
     if inventory.policies.volumes is None:
         yield block(
-            "volumes-policy",
+            Check.VOLUMES_POLICY,
             "",
             "`policies.volumes` is not set: an etcd snapshot does not hold persistent volumes",
             "set `policies.volumes` in the inventory: pause (restore them while the run waits), none, or a hook",
@@ -38,7 +39,7 @@ def missing_hook_finding(host: str, program: str) -> Finding:
     """
     where = "on this host" if host else "on this laptop"
     return block(
-        "volumes-hook",
+        Check.VOLUMES_HOOK,
         host,
         f"{program} of `policies.volumes` is not an executable program {where}",
         "copy the program there and make it executable, or correct `policies.volumes`",
@@ -60,7 +61,7 @@ def check_enough_masters(inventory: Inventory, method: RestoreMethod) -> Iterato
     if not remaining:
         remedy = "set up a master again with an empty disk, and restore on it"
     masters = f"{remaining} of {pluralize(remaining + lost, 'master')} {agree(remaining, 'remains', 'remain')}"
-    yield block("left-out", "", f"{masters}, which is not a quorum", remedy)
+    yield block(Check.LEFT_OUT, "", f"{masters}, which is not a quorum", remedy)
 
 
 def check_left_out_masters(inventory: Inventory, facts_by_host: Mapping[str, HostFacts]) -> Iterator[Finding]:
@@ -74,10 +75,10 @@ def check_left_out_masters(inventory: Inventory, facts_by_host: Mapping[str, Hos
                 else f"it still has etcd data in {facts.volume.members_on_disk[0]}"
             )
             remedy = "restore on all masters, or remove that disk for good"
-            yield block("left-out", host.name, f"{what}: only a lost master can be left out", remedy)
+            yield block(Check.LEFT_OUT, host.name, f"{what}: only a lost master can be left out", remedy)
         elif facts and facts.member.config is None:
             what = "whether it still has etcd data: the host is reachable, but its etcd configuration cannot be read"
-            yield unchecked("left-out", host.name, what, "make sure that its old data can never start again")
+            yield unchecked(Check.LEFT_OUT, host.name, what, "make sure that its old data can never start again")
 
 
 def check_unexamined_left_out(inventory: Inventory, failures: Mapping[str, Output]) -> Iterator[Finding]:
@@ -91,14 +92,14 @@ def check_unexamined_left_out(inventory: Inventory, failures: Mapping[str, Outpu
             continue
         what = f"whether it still has etcd data: it answers, but cannot be examined ({output.detail})"
         if output.failure is Failure.TIMEOUT:
-            yield block("left-out", host.name, f"unknown {what}", "power it off, or add --host-timeout SECONDS")
+            yield block(Check.LEFT_OUT, host.name, f"unknown {what}", "power it off, or add --host-timeout SECONDS")
         else:
-            yield unchecked("left-out", host.name, what, "make sure that its old data can never start again")
+            yield unchecked(Check.LEFT_OUT, host.name, what, "make sure that its old data can never start again")
 
 
 def presumed_lost_finding(host: str) -> Finding:
     what = "silent so far, and not waited for: a run waits before its first change, and stops if it finds etcd data"
-    return warn("left-out", host, what, "")
+    return warn(Check.LEFT_OUT, host, what, "")
 
 
 def check_peer_addresses(inventory: Inventory, facts_by_host: Mapping[str, HostFacts]) -> Iterator[Finding]:
@@ -109,7 +110,7 @@ def check_peer_addresses(inventory: Inventory, facts_by_host: Mapping[str, HostF
         candidates = peer_addresses(masters[name], facts) if peer and needs_resolving(peer) else ()
         if len(candidates) > 1:
             what = f"{peer} does not resolve, and other masters may reach this host at {' or '.join(candidates)}"
-            yield block("peers", name, what, f"add the right one to the hosts file on this host: `ADDRESS {peer}`")
+            yield block(Check.PEERS, name, what, f"add the right one to the hosts file on this host: `ADDRESS {peer}`")
     master_by_peer_name = {
         url_host(facts.member.config.peer_url): name
         for name, facts in facts_by_host.items()
@@ -119,7 +120,7 @@ def check_peer_addresses(inventory: Inventory, facts_by_host: Mapping[str, HostF
         present = facts_by_host[name].machine.own_addresses
         if is_address(peer) and not is_loopback(peer) and present and peer not in {masters[name].address, *present}:
             remedy = "give it that address again, or change etcd's URLs and certificates to its new one"
-            yield block("peers", name, f"the host no longer has {peer}, which is its member's peer address", remedy)
+            yield block(Check.PEERS, name, f"the host no longer has {peer}, which is its member's peer address", remedy)
     for resolver, facts in facts_by_host.items():
         for peer, addresses in facts.machine.resolves.items():
             owner = master_by_peer_name.get(peer)
@@ -135,7 +136,7 @@ def check_peer_addresses(inventory: Inventory, facts_by_host: Mapping[str, HostF
                     expected = set()  # the peer name resolves to another master
             if not expected & set(addresses):
                 yield block(
-                    "peers",
+                    Check.PEERS,
                     resolver,
                     f"{peer} resolves to {', '.join(addresses)}, which is not {owner}",
                     "correct DNS or the hosts file on this host",
@@ -147,7 +148,7 @@ def check_client_ports(masters: Iterable[tuple[Host, HostFacts]]) -> Iterator[Fi
     for host, facts in masters:
         if facts.member.live and not facts.member.live.answers_clients:
             yield warn(
-                "client-port",
+                Check.CLIENT_PORT,
                 host.name,
                 "its member responds to peers but not to clients: it has no quorum, or rejects our certificates",
                 "make sure that the cluster is really down before you continue",

@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping
 from orchestrator.core.hosts.encryption import IDENTITY, decryption_keys
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.stored_data import StoredData
+from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, block, unchecked
 from orchestrator.core.text import join_names, printable, truncate_list
 from orchestrator.kubernetes.registry import api_resource
@@ -25,7 +26,7 @@ def check_equal_keys(servers: Mapping[str, HostFacts]) -> Iterator[Finding]:
             hosts = " | ".join(join_names(group) for group in groups.values())
             what = f"the API servers have different keys under the name {printable(name)}: {hosts}"
             remedy = "find the key that wrote the data (`rehearse --api --on HOST`), and copy it to all masters"
-            yield block("encryption-differs", "", what, remedy, can_override=True)
+            yield block(Check.ENCRYPTION_DIFFERS, "", what, remedy, can_override=True)
 
 
 def check_encryption_keys(facts: HostFacts, data: StoredData) -> Iterator[Finding]:
@@ -33,7 +34,9 @@ def check_encryption_keys(facts: HostFacts, data: StoredData) -> Iterator[Findin
     stored_with = data.stored_with
     if stored_with is None:
         what = f"whether its API server can decrypt {data.name}, whose keys are unknown"
-        yield unchecked("encryption-key", facts.host, what, "make sure that no key was removed from its configuration")
+        yield unchecked(
+            Check.ENCRYPTION_KEY, facts.host, what, "make sure that no key was removed from its configuration"
+        )
         return
     rules = facts.member.trust.encryption
     is_encrypted = any(key != IDENTITY for keys in stored_with.values() for key in keys)
@@ -41,7 +44,7 @@ def check_encryption_keys(facts: HostFacts, data: StoredData) -> Iterator[Findin
         source = facts.api.encryption or "its settings"
         what = f"whether its API server has {data.name}'s encryption keys: {source} cannot be read"
         reference = "what `snapshot inspect` shows" if data.is_snapshot else "the one that last served that data"
-        yield unchecked("encryption-key", facts.host, what, f"compare it with {reference}")
+        yield unchecked(Check.ENCRYPTION_KEY, facts.host, what, f"compare it with {reference}")
         return
     missing: dict[str, list[str]] = {}
     for resource, keys in stored_with.items():
@@ -58,11 +61,11 @@ def check_encryption_keys(facts: HostFacts, data: StoredData) -> Iterator[Findin
     if unencrypted := missing.pop(IDENTITY, None):
         what = f"{data.name} has unencrypted {join_names(unencrypted)}, which its API server cannot read"
         remedy = "add `- identity: {}` as the last provider in the encryption configuration of every master"
-        yield block("encryption-key", facts.host, what, remedy + doubt, can_override=True)
+        yield block(Check.ENCRYPTION_KEY, facts.host, what, remedy + doubt, can_override=True)
     if missing:
         uses = "; ".join(
             truncate_list([f"{key} for {join_names(resources)}" for key, resources in sorted(missing.items())])
         )
         what = f"its API server lacks encryption keys of {data.name}: {printable(uses)}"
         remedy = "add them to the encryption configuration of every master, as additional keys for reading"
-        yield block("encryption-key", facts.host, what, remedy + doubt, can_override=True)
+        yield block(Check.ENCRYPTION_KEY, facts.host, what, remedy + doubt, can_override=True)

@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.stored_data import StoredData
 from orchestrator.core.inventory.inventory import Host
+from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, block, unchecked, warn
 from orchestrator.etcd.legacy import is_too_old, needs_snapshot_for_hash
 from orchestrator.etcd.snapshot import SnapshotFacts
@@ -25,10 +26,12 @@ def check_etcd_settings(host: Host, facts: HostFacts) -> Iterator[Finding]:
     etcd = facts.member.config
     if etcd and etcd.forces_new_cluster:
         what = "its etcd is configured with --force-new-cluster: it forms a new single-member cluster at every start"
-        yield block("force-new-cluster", host.name, what, "remove that flag from its manifest, unit or environment")
+        yield block(Check.FORCE_NEW_CLUSTER, host.name, what, "remove that flag from its manifest, unit or environment")
     if facts.member.is_learner:
         what = "its member is a learner, which has no vote: the restore makes it a voter like the others"
-        yield warn("learner", host.name, what, "make sure that it may vote; if not, take its host out of the inventory")
+        yield warn(
+            Check.LEARNER, host.name, what, "make sure that it may vote; if not, take its host out of the inventory"
+        )
 
 
 def check_proof_possible(host: Host, facts: HostFacts, snapshot: SnapshotFacts | None = None) -> Iterator[Finding]:
@@ -42,26 +45,26 @@ def check_proof_possible(host: Host, facts: HostFacts, snapshot: SnapshotFacts |
     version = facts.member.version
     if is_too_old(version):
         yield block(
-            "no-proof", host.name, f"etcd {version} is not supported", "install etcd 3.2 or newer on every master"
+            Check.NO_PROOF, host.name, f"etcd {version} is not supported", "install etcd 3.2 or newer on every master"
         )
     elif needs_snapshot_for_hash(version) and _requires_user(facts, snapshot):
         what = f"etcd {version} is verified by a snapshot, which it refuses to send while its authentication is on"
-        yield block("no-proof", host.name, what, "install etcd 3.4.4 or newer on every master")
+        yield block(Check.NO_PROOF, host.name, what, "install etcd 3.4.4 or newer on every master")
     elif needs_snapshot_for_hash(version) and live and live.lacks_gateway and not facts.member.etcdctl:
         what = f"etcd {version} is verified by a snapshot, but its gateway does not work and there is no etcdctl"
-        yield block("no-proof", host.name, what, "install etcdctl as /usr/local/bin/etcdctl, writable only by root")
+        yield block(Check.NO_PROOF, host.name, what, "install etcdctl as /usr/local/bin/etcdctl, writable only by root")
     if etcd is None or facts.member.has_quorum:
         return
     if facts.member.refusal:
         what = f"its member runs, but cannot be queried at {facts.member.refusal}"
         remedy = "correct that URL or its certificate: the restored member must respond there, or no API server starts"
-        yield block("member-refuses", host.name, what, remedy, can_override=True)
+        yield block(Check.MEMBER_REFUSES, host.name, what, remedy, can_override=True)
     for url, tls, flag in ((etcd.peer_url, etcd.peer_tls, "--peer-"), (etcd.gateway_url, etcd.client_tls, "--")):
         if url.startswith("https:") and not (tls.ca and tls.cert):
             remedy = f"give etcd {flag}trusted-ca-file, {flag}cert-file and {flag}key-file"
-            yield block("no-proof", host.name, f"cannot query {url}: etcd's settings lack its certificates", remedy)
+            yield block(Check.NO_PROOF, host.name, f"cannot query {url}: etcd's settings lack its certificates", remedy)
         elif url.startswith("http:") and "curl" in facts.machine.missing_tools:
-            yield block("no-proof", host.name, f"cannot query {url} without curl", "install curl")
+            yield block(Check.NO_PROOF, host.name, f"cannot query {url} without curl", "install curl")
 
 
 def _requires_user(facts: HostFacts, snapshot: SnapshotFacts | None) -> bool:
@@ -75,12 +78,12 @@ def check_quota(facts: HostFacts, data: StoredData) -> Iterator[Finding]:
     assert etcd is not None
     if data.size_bytes is None:
         what = f"whether {data.name} fits its etcd's quota: the size is unknown"
-        yield unchecked("quota", facts.host, what, "compare the database's size with --quota-backend-bytes")
+        yield unchecked(Check.QUOTA, facts.host, what, "compare the database's size with --quota-backend-bytes")
     elif data.size_bytes > etcd.quota_bytes:
         what = f"{data.name} has {data.size_bytes:,} bytes, but its etcd's quota is {etcd.quota_bytes:,}"
         suggested = -(-data.size_bytes * 3 // 2 // GIB) * GIB  # 1.5 times the size, rounded up to a whole GiB
         remedy = f"set --quota-backend-bytes={suggested} on every master: over its quota, etcd is read-only"
-        yield block("quota", facts.host, what, remedy, can_override=True)
+        yield block(Check.QUOTA, facts.host, what, remedy, can_override=True)
 
 
 def check_etcd_version(facts: HostFacts, data: StoredData) -> Iterator[Finding]:
@@ -89,7 +92,7 @@ def check_etcd_version(facts: HostFacts, data: StoredData) -> Iterator[Finding]:
     if installed is None:
         what = f"whether its etcd can start on {data.name}: its version is unknown"
         reference = "`snapshot inspect`" if data.is_snapshot else "the version that last ran on that data"
-        yield unchecked("refused-version", facts.host, what, f"compare it with {reference}")
+        yield unchecked(Check.REFUSED_VERSION, facts.host, what, f"compare it with {reference}")
     elif data.is_snapshot:
         yield from _check_snapshot_version(facts.host, installed, data)
     else:
@@ -104,7 +107,7 @@ def _check_member_version(host: str, server: Minor, data: StoredData) -> Iterato
     written = data.etcd_version
     if written is None:
         what = f"whether etcd {format_version(server)} can start on {data.name}, whose version is unknown"
-        yield unchecked("refused-version", host, what, "make sure that no newer etcd has run on that data")
+        yield unchecked(Check.REFUSED_VERSION, host, what, "make sure that no newer etcd has run on that data")
         return
     if written > server:
         problem = "exits on newer data"
@@ -114,7 +117,7 @@ def _check_member_version(host: str, server: Minor, data: StoredData) -> Iterato
         return
     what = f"{data.name} is from etcd {format_version(written)}, but would run under {format_version(server)}"
     remedy = f"first give every master the manifest or program of etcd {format_version(written)}"
-    yield block("refused-version", host, f"{what}, which {problem}", remedy, can_override=True)
+    yield block(Check.REFUSED_VERSION, host, f"{what}, which {problem}", remedy, can_override=True)
 
 
 def _check_snapshot_version(host: str, installed: tuple[int, int, int], data: StoredData) -> Iterator[Finding]:
@@ -125,7 +128,7 @@ def _check_snapshot_version(host: str, installed: tuple[int, int, int], data: St
     if refusal := startup_refusal(server, written_version, downgrade_target):
         needed = written_version if written_version and written_version > server else downgrade_target or server
         remedy = f"install etcd {format_version(needed)} on every master, or restore an older snapshot"
-        yield block("refused-version", host, refusal, remedy)
+        yield block(Check.REFUSED_VERSION, host, refusal, remedy)
     elif written_version and written_version > server and downgrade_target != server:
         what = (
             f"the snapshot was written by etcd {format_version(written_version)}, but etcd "
@@ -135,16 +138,16 @@ def _check_snapshot_version(host: str, installed: tuple[int, int, int], data: St
             f"install etcd {format_version(written_version)} on every master; to go back anyway: "
             "--override newer-version"
         )
-        yield block("newer-version", host, what, remedy, can_override=True)
+        yield block(Check.NEWER_VERSION, host, what, remedy, can_override=True)
     elif downgrade_target and downgrade_target != server:
         what = (
             f"the snapshot was taken during a downgrade to etcd {format_version(downgrade_target)}, "
             "which the restored cluster will continue"
         )
-        yield warn("downgrade", host, what, "after the restore: etcdctl downgrade cancel")
+        yield warn(Check.DOWNGRADE, host, what, "after the restore: etcdctl downgrade cancel")
     if reason := _known_data_bug(installed):
         what = f"etcd {format_version(installed)} is installed, which {reason}"
-        yield warn("known-bad", host, what, "compare backups of several members, and update etcd afterwards")
+        yield warn(Check.KNOWN_BAD, host, what, "compare backups of several members, and update etcd afterwards")
 
 
 def _known_data_bug(version: tuple[int, int, int]) -> str:

@@ -11,6 +11,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.network import is_address, is_loopback, url_host, url_ports
 from orchestrator.core.inventory.inventory import Inventory
+from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, block, warn
 from orchestrator.core.text import join_names
 from orchestrator.etcd.snapshot import SnapshotFacts
@@ -26,7 +27,7 @@ def check_etcd_endpoints(inventory: Inventory, facts_by_host: Mapping[str, HostF
     if len(prefixes) > 1:
         users = ", ".join(f"{name} {prefix}" for prefix, name in sorted(prefixes.items()))
         yield block(
-            "etcd-prefix",
+            Check.ETCD_PREFIX,
             "",
             f"the API servers use different --etcd-prefix values, so two clusters share this etcd: {users}",
             "a restore rewinds both clusters; to accept that, keep only one cluster's API servers in the inventory",
@@ -40,7 +41,7 @@ def check_etcd_endpoints(inventory: Inventory, facts_by_host: Mapping[str, HostF
             url for url in facts.api.etcd_servers if _points_outside_cluster(url, facts, master_endpoints)
         ]:
             yield block(
-                "etcd-servers",
+                Check.ETCD_SERVERS,
                 name,
                 f"its API server uses {', '.join(foreign_urls)}, which is not a master of the inventory",
                 "list every etcd host under `masters`; if this URL is a load balancer: --override etcd-servers",
@@ -49,10 +50,10 @@ def check_etcd_endpoints(inventory: Inventory, facts_by_host: Mapping[str, HostF
         elif _uses_other_ports(facts, ports):
             what = f"its API server uses {', '.join(facts.api.etcd_servers)}, but the members serve other ports"
             remedy = "find out what listens there; if it is a proxy for the members: --override etcd-servers"
-            yield block("etcd-servers", name, what, remedy, can_override=True)
+            yield block(Check.ETCD_SERVERS, name, what, remedy, can_override=True)
     if overrides := sorted({text for facts in servers.values() for text in facts.api.etcd_overrides}):
         yield warn(
-            "etcd-overrides",
+            Check.ETCD_OVERRIDES,
             "",
             f"the API servers keep some objects in another etcd, which is not in the snapshot: {', '.join(overrides)}",
             "a restore leaves that etcd alone; if it holds only events, no action is needed",
@@ -109,17 +110,17 @@ def check_foreign_clients(
             f"the API server at {address} uses this etcd, and no host of the inventory has that address: {_CONSEQUENCE}"
         )
         remedy = "name its host in the inventory (`api_servers`), or stop it for the duration of the restore"
-        yield block("unknown-api-server", "", what, remedy, can_override=True)
+        yield block(Check.UNKNOWN_API_SERVER, "", what, remedy, can_override=True)
     for address in _foreign_addresses(
         leased.union(snapshot.api_servers if snapshot else ()), own_addresses | set(serving)
     ):
         what = f"etcd lists an API server at {address}, which is not in the inventory: if it runs, {_CONSEQUENCE}"
         remedy = "make sure that it is gone or stopped, or name its host in `api_servers`"
-        yield warn("old-api-server", "", what, remedy)
+        yield warn(Check.OLD_API_SERVER, "", what, remedy)
     for name, member in live.items():
         if others := _foreign_addresses(member.clients, own_addresses | set(serving)):
             what = f"other machines are connected to its etcd: {join_names(others)}; a restore does not stop them"
-            yield warn("other-clients", name, what, "find out what runs there, and restart it after the restore")
+            yield warn(Check.OTHER_CLIENTS, name, what, "find out what runs there, and restart it after the restore")
 
 
 def _inventory_addresses(inventory: Inventory, facts_by_host: Mapping[str, HostFacts]) -> set[str]:

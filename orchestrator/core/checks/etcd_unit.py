@@ -8,6 +8,7 @@ from orchestrator.core.hosts.etcd_config import EtcdConfig
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent, manifest_names
 from orchestrator.core.hosts.network import url_host
+from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, block
 from orchestrator.core.text import printable
 
@@ -32,12 +33,12 @@ def check_etcd_installed(facts: HostFacts, peer: HostFacts, unit: str, present: 
     remedy = "install what is missing, do not start etcd, and run `join` again"
     if _own_settings(facts):
         if absent:
-            yield block("etcd-missing", facts.host, f"it lacks files that {unit} needs: {files}", remedy)
+            yield block(Check.ETCD_MISSING, facts.host, f"it lacks files that {unit} needs: {files}", remedy)
         return
     missing = list(_missing_settings(facts, unit))
     if absent:
         missing.append(f"its counterparts of these files of {peer.host}: {files}")
-    yield block("etcd-missing", facts.host, f"it lacks {'; '.join(missing)}", remedy)
+    yield block(Check.ETCD_MISSING, facts.host, f"it lacks {'; '.join(missing)}", remedy)
 
 
 def _own_settings(facts: HostFacts) -> EtcdConfig | None:

@@ -6,6 +6,7 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 
 from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, on_hosts, unchecked, warn
 from orchestrator.core.text import format_size, join_names, shell_line, to_int
 from orchestrator.etcd.legacy import etcdctl_prefix
@@ -28,7 +29,9 @@ def check_live_alarms(serving: Mapping[str, HostFacts]) -> Iterator[Finding]:
     """Report alarms that make etcd refuse requests even though it has a quorum."""
     members = [facts.member.live for facts in serving.values() if facts.member.live]
     if members and all(member.alarms is None for member in members):
-        yield unchecked("live-alarm", "", "whether etcd has an alarm: no member reports it", "run `etcdctl alarm list`")
+        yield unchecked(
+            Check.LIVE_ALARM, "", "whether etcd has an alarm: no member reports it", "run `etcdctl alarm list`"
+        )
     if (facts := find_master_with_alarm(serving, "NOSPACE")) and facts.member.live and facts.member.config:
         used = facts.member.live.used_bytes
         total = facts.volume.database_bytes
@@ -38,11 +41,11 @@ def check_live_alarms(serving: Mapping[str, HostFacts]) -> Iterator[Finding]:
         )
         if used:
             what += f"; {format_size(max(0, total - used))} are free pages, the rest is objects and their history"
-        yield warn("live-alarm", "", what, "compact, defragment and disarm; if it fills again, delete objects")
+        yield warn(Check.LIVE_ALARM, "", what, "compact, defragment and disarm; if it fills again, delete objects")
     if find_master_with_alarm(serving, "CORRUPT"):
         what = "etcd has the alarm CORRUPT and refuses requests: it has found that its members' data differs"
         remedy = "replace the divergent member with `join`; `check` then prints the command that clears the alarm"
-        yield warn("live-alarm", "", what, remedy)
+        yield warn(Check.LIVE_ALARM, "", what, remedy)
 
 
 def etcdctl_command(facts: HostFacts, *arguments: str, endpoints: Sequence[str] = ()) -> str:
@@ -98,9 +101,9 @@ def skipped_comparison_finding(facts_by_host: Mapping[str, HostFacts], *, is_req
     largest = max(facts.volume.database_bytes for facts in facts_by_host.values())
     if largest > MAX_AUTO_COMPARE_BYTES and not is_requested:
         what = f"whether the members hold the same data: hashing {format_size(largest)} blocks each member for seconds"
-        return unchecked("data-differs", "", what, "to compare them one after another: check --compare-data")
+        return unchecked(Check.DATA_DIFFERS, "", what, "to compare them one after another: check --compare-data")
     if not common_revision(facts_by_host):
-        return unchecked("data-differs", "", "whether the members hold the same data: no revision", "check again")
+        return unchecked(Check.DATA_DIFFERS, "", "whether the members hold the same data: no revision", "check again")
     return None
 
 
@@ -118,7 +121,7 @@ def compare_hashes(hashes: Mapping[str, HashKv | ResponseError], revision: int) 
             hosts_by_hash.setdefault(response.hash_kv, []).append(host)
         else:
             reason = str(response) if isinstance(response, ResponseError) else "it is compacted at another revision"
-            yield unchecked("data-differs", host, f"whether it has the others' data: {reason}", "check again")
+            yield unchecked(Check.DATA_DIFFERS, host, f"whether it has the others' data: {reason}", "check again")
     if len(hosts_by_hash) < 2:
         return
     majority = max(hosts_by_hash.values(), key=len)
@@ -127,7 +130,7 @@ def compare_hashes(hashes: Mapping[str, HashKv | ResponseError], revision: int) 
             what = (
                 f"its member's data differs from that of {join_names(majority)}: HashKV differs at revision {revision}"
             )
-            yield warn("data-differs", host, what, f"replace it: join {host} --override member-healthy")
+            yield warn(Check.DATA_DIFFERS, host, what, f"replace it: join {host} --override member-healthy")
     else:
         what = f"the members hold different data at revision {revision}, and no majority agrees"
-        yield on_hosts(warn("data-differs", "", what, "restore a snapshot"), list(hashes))
+        yield on_hosts(warn(Check.DATA_DIFFERS, "", what, "restore a snapshot"), list(hashes))

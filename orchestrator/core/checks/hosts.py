@@ -10,6 +10,7 @@ from orchestrator.core.hosts.completion import find_kubeconfig
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.parse_host import restrict_to_root_command
 from orchestrator.core.inventory.inventory import Host, Inventory, Role
+from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, Severity, block, unchecked, warn
 from orchestrator.core.text import split_reason
 from orchestrator.core.timeouts import SLOW_HOST_ADVICE
@@ -61,31 +62,31 @@ def unreachable_host_findings(
         is_shared = counts[host.role, causes[host.name]] > 1
         reason = causes[host.name] if is_shared else errors[host.name]
         if host.name in slow:
-            finding = block("slow-host", host.name, f"the host is reachable, but slow: {reason}", SLOW_HOST_ADVICE)
+            finding = block(Check.SLOW_HOST, host.name, f"the host is reachable, but slow: {reason}", SLOW_HOST_ADVICE)
             yield finding.model_copy(update={"severity": Severity.WARN}) if host.role is Role.WORKER else finding
         elif host.role is Role.WORKER:
             what = f"unreachable ({reason}): a restore stays open until this worker is restarted"
             remedy = f"if it is gone for good, skip it: --without {'HOST' if is_shared else host.name}"
-            yield warn("worker-silent", host.name, what, remedy)
+            yield warn(Check.WORKER_SILENT, host.name, what, remedy)
         else:
-            yield block("no-answer", host.name, f"the host is unreachable: {reason}", UNREACHABLE_REMEDY)
+            yield block(Check.NO_ANSWER, host.name, f"the host is unreachable: {reason}", UNREACHABLE_REMEDY)
 
 
 def check_host_usable(host: Host, facts: HostFacts) -> Iterator[Finding]:
     """Check what a restore needs on a control plane host: tools, a safe state directory and a correct clock."""
     yield from check_required_tools(host, facts, NEEDED_TOOLS)
     if {"curl", "openssl"} <= facts.machine.missing_tools:
-        yield block("tools", host.name, "neither curl nor openssl is installed", "install one of the two")
+        yield block(Check.TOOLS, host.name, "neither curl nor openssl is installed", "install one of the two")
     if not facts.machine.systemd and facts.machine.kills_user_processes:
         yield block(
-            "logind",
+            Check.LOGIND,
             host.name,
             "logind kills a user's processes at logout (KillUserProcesses=yes): a step would die with the connection",
             "set KillUserProcesses=no in logind.conf and restart systemd-logind",
         )
     if writable_paths := facts.machine.unsafe_state_paths:
         yield block(
-            "state-folder",
+            Check.STATE_FOLDER,
             host.name,
             f"users other than root can write to {host.paths.state}, whose contents run as root",
             "name another directory in `paths.state`, or run there as root: "
@@ -93,19 +94,19 @@ def check_host_usable(host: Host, facts: HostFacts) -> Iterator[Finding]:
         )
     if facts.machine.selinux_enforces:
         yield warn(
-            "selinux",
+            Check.SELINUX,
             host.name,
             "SELinux is enforcing: restored files may get a label that etcd cannot read",
             "if a member does not start, run restorecon -R on its data volume",
         )
     yield from _check_system_tools(host, facts)
     if math.isnan(facts.machine.clock_offset_s):
-        yield unchecked("clock", host.name, "its clock: `date` gave no time", "compare it with this laptop's")
+        yield unchecked(Check.CLOCK, host.name, "its clock: `date` gave no time", "compare it with this laptop's")
     elif abs(facts.machine.clock_offset_s) > CLOCK_WARN_S:
         skew_s = abs(facts.machine.clock_offset_s)
         severity = Severity.BLOCK if skew_s > CLOCK_BLOCK_S else Severity.WARN
         yield Finding(
-            name="clock",
+            name=Check.CLOCK,
             severity=severity,
             host=host.name,
             what=f"its clock differs from the laptop's by {skew_s:.0f} s",
@@ -124,14 +125,14 @@ def _check_system_tools(host: Host, facts: HostFacts) -> Iterator[Finding]:
     ]
     if old:
         yield warn(
-            "old-host",
+            Check.OLD_HOST,
             host.name,
             f"older than the oldest supported versions: {', '.join(old)}",
             "try `orchestrator backup` first: it uses the same tools and stops nothing",
         )
     if facts.machine.sudo_logs:
         yield warn(
-            "sudo-log",
+            Check.SUDO_LOG,
             host.name,
             "sudo logs its input here: the snapshot, with every Secret, would stay in sudo's log",
             "turn it off for this login (sudoers: Defaults:LOGIN !log_input, !log_stdin), or delete that log later",
@@ -145,7 +146,7 @@ def check_unknown_api_server(host: Host, facts: HostFacts) -> Iterator[Finding]:
     """
     if not facts.api.is_installed and facts.api.port in facts.machine.listens:
         yield block(
-            "api-server",
+            Check.API_SERVER,
             host.name,
             f"port {facts.api.port} is in use, but not by a unit or static pod that the run would stop",
             "set `units.api_server` or `paths.manifests` to the API server; otherwise: --override api-server",
@@ -164,12 +165,12 @@ def check_api_login(host: Host, facts: HostFacts) -> Iterator[Finding]:
     login = find_kubeconfig(host, facts)
     if not login:
         what = f"{fault}: after the restore, objects, watches, controllers and Nodes will not be verified here"
-        yield warn("api-login", host.name, what, "set `paths.kubeconfig` to a kubeconfig on this host")
+        yield warn(Check.API_LOGIN, host.name, what, "set `paths.kubeconfig` to a kubeconfig on this host")
     elif fault:
         what = f"{fault}: the verification reads the API with {login}"
-        yield Finding(name="api-login", severity=Severity.INFO, host=host.name, what=what)
+        yield Finding(name=Check.API_LOGIN, severity=Severity.INFO, host=host.name, what=what)
 
 
 def check_required_tools(host: Host, facts: HostFacts, needed: frozenset[str]) -> Iterator[Finding]:
     if missing := sorted(needed & facts.machine.missing_tools):
-        yield block("tools", host.name, f"missing programs: {', '.join(missing)}", "install them")
+        yield block(Check.TOOLS, host.name, f"missing programs: {', '.join(missing)}", "install them")

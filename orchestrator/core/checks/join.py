@@ -14,11 +14,14 @@ from orchestrator.core.checks.volume import WAL_BYTES, sum_by_filesystem
 from orchestrator.core.hosts.host_facts import HostFacts, LiveMember, has_started
 from orchestrator.core.hosts.roster import Roster
 from orchestrator.core.inventory.inventory import Host
+from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, block, warn
 from orchestrator.core.text import format_size, pluralize, printable
 from orchestrator.etcd.legacy import has_learners
 
-RESTORE_ONLY_CHECKS = frozenset(("quorum-healthy", "volumes-policy", "left-out", "unknown-member", "split-cluster"))
+RESTORE_ONLY_CHECKS = frozenset(
+    (Check.QUORUM_HEALTHY, Check.VOLUMES_POLICY, Check.LEFT_OUT, Check.UNKNOWN_MEMBER, Check.SPLIT_CLUSTER)
+)
 """The checks that apply only to a restore. A join needs a healthy quorum and does not touch persistent volumes."""
 ETCD_BINARY_BYTES = 64 << 20
 """Disk space to reserve for the etcd binary, whose size is 24 MB in version 3.5.1."""
@@ -40,22 +43,22 @@ def check_join(roster: Roster, host: str, *, aided: bool) -> tuple[Finding, ...]
     facts = roster.facts[host]
     peers = list(healthy_peers(roster, host).values())
     if not peers:
-        return (block("quorum-missing", "", "no other member responds with a quorum", ""),)
+        return (block(Check.QUORUM_MISSING, "", "no other member responds with a quorum", ""),)
     if not any(peer.member.revision for peer in peers):  # the new member must catch up to this revision
-        return (block("quorum-missing", "", "no other member reported its revision in time", "try again"),)
+        return (block(Check.QUORUM_MISSING, "", "no other member reported its revision in time", "try again"),)
     live = peers[0].member.live
     assert live is not None
     if conflicting := _conflicting_member(facts, peers, live):
         what = f"it has the name or the peer URL of {printable(conflicting)}, which the join would remove"
-        return (block("members", host, what, "give it its own name and peer URL in its manifest or unit"),)
+        return (block(Check.MEMBERS, host, what, "give it its own name and peer URL in its manifest or unit"),)
     voters = _voters_without(facts, live)
     if 2 * len(peers) <= voters:
         what = f"{len(peers)} of {pluralize(voters, 'member')} healthy without it, which is not a quorum"
-        return (block("quorum-missing", "", what, ""),)
+        return (block(Check.QUORUM_MISSING, "", what, ""),)
     obstacles = (*_check_admission(live, aided=aided), *_check_other_members(facts, peers, aided=aided))
     if any({host, peers[0].host} <= side.serving.keys() for side in roster.sides):
         what = f"its member is healthy: it responds at revision {facts.member.revision} and has a quorum"
-        return (block("member-healthy", host, what, "name the failed member", can_override=True), *obstacles)
+        return (block(Check.MEMBER_HEALTHY, host, what, "name the failed member", can_override=True), *obstacles)
     return obstacles
 
 
@@ -94,7 +97,7 @@ def _check_other_members(facts: HostFacts, healthy: Sequence[HostFacts], *, aide
             command = _remove_command(healthy[0], key)
             fallback = f"remove it, and let it join afterwards; on {healthy[0].host}: {command}"
         remedy = f"if it runs, and only its host is unreachable: --override join-refused; else repair it, or {fallback}"
-        yield block("join-refused", "", what, remedy, can_override=True)
+        yield block(Check.JOIN_REFUSED, "", what, remedy, can_override=True)
 
 
 def _remove_command(facts: HostFacts, key: str) -> str:
@@ -118,7 +121,7 @@ def _check_admission(other: LiveMember, *, aided: bool) -> Iterator[Finding]:
     if other.requires_user and not aided:
         what = "etcd's authentication is enabled: only its user root may remove and add members"
         yield block(
-            "etcd-auth", "", what, "switch it off until the member has joined: etcdctl --user root auth disable"
+            Check.ETCD_AUTH, "", what, "switch it off until the member has joined: etcdctl --user root auth disable"
         )
 
 
@@ -143,12 +146,12 @@ def check_join_past_agent(roster: Roster, host: str) -> Iterator[Finding]:
     peer_paths = {peer.member.config.member_path for peer in peers if peer.member.config}
     if len(peers) == 1 and not has_learners(peers[0].member.version):
         what += "; and before etcd 3.4, a second member that fails to join costs the quorum"
-        yield block("agent-joins", host, what, REGROW_BY_RESTORE)
+        yield block(Check.AGENT_JOINS, host, what, REGROW_BY_RESTORE)
     elif etcd.seeks_member and not facts.volume.members_on_disk and peer_paths != {etcd.member_path}:
         what += f"; and it is unknown where in {etcd.data} its etcd expects the data"
-        yield block("agent-joins", host, what, "let etcd's pod start there once, and run `join` again")
+        yield block(Check.AGENT_JOINS, host, what, "let etcd's pod start there once, and run `join` again")
     else:
-        yield warn("agent-joins", host, what, "this run stops the agent there, and adds the member itself")
+        yield warn(Check.AGENT_JOINS, host, what, "this run stops the agent there, and adds the member itself")
         yield from check_manual_strategy(roster.inventory, roster.facts, RestoreMethod("manual", brings_tool=True))
 
 
@@ -205,7 +208,7 @@ def check_join_disk_space(host: Host, facts_by_host: Mapping[str, HostFacts], *,
             ]
             note = "" if aided else "; its old data is set aside, not deleted"
             yield block(
-                "disk",
+                Check.DISK,
                 host.name,
                 f"the disk under {path} has {format_size(free)} free; "
                 f"{format_size(needed)} are needed for {', '.join(parts)}{note}",

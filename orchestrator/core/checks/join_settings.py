@@ -9,6 +9,7 @@ from orchestrator.core.hosts.encryption import IDENTITY
 from orchestrator.core.hosts.etcd_config import NO_QUOTA_BYTES
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.stored_data import StoredData
+from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, block, warn
 from orchestrator.core.settings.peers import compare_peers, describe_between
 from orchestrator.core.settings.snapshot import sorted_versions
@@ -61,7 +62,7 @@ def _check_peer_quota(facts: HostFacts, peers: Sequence[HostFacts]) -> Iterator[
             "once it is reached, the whole cluster is read-only"
         )
         value = -1 if largest == NO_QUOTA_BYTES else largest
-        yield block("quota-smaller", facts.host, what, f"set --quota-backend-bytes={value} on every master")
+        yield block(Check.QUOTA_SMALLER, facts.host, what, f"set --quota-backend-bytes={value} on every master")
 
 
 def check_kept_settings(facts: HostFacts, peers: Sequence[HostFacts]) -> Iterator[Finding]:
@@ -69,4 +70,6 @@ def check_kept_settings(facts: HostFacts, peers: Sequence[HostFacts]) -> Iterato
     comparisons = [compare_peers(host_settings(peer), host_settings(facts)) for peer in peers]
     if comparisons and all(comparison.differences for comparison in comparisons):
         what = describe_between(comparisons[0].differences, peers[0].host, facts.host)
-        yield warn("settings-differ", facts.host, what, "it keeps its settings: correct them, unless that is intended")
+        yield warn(
+            Check.SETTINGS_DIFFER, facts.host, what, "it keeps its settings: correct them, unless that is intended"
+        )

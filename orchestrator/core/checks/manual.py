@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 from orchestrator.core.hosts.etcd_tools import RestoreTool, ToolLocation, best_tool, can_restore
 from orchestrator.core.hosts.host_facts import HostFacts, restored_data_owner
 from orchestrator.core.inventory.inventory import Inventory
+from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, block, unchecked, warn
 from orchestrator.etcd.legacy import has_learners
 
@@ -53,7 +54,7 @@ def check_manual_strategy(
             yield from _check_others_can_join(inventory, facts)
         if facts.machine.noexec:
             yield block(
-                "noexec",
+                Check.NOEXEC,
                 name,
                 "the filesystem of the state directory is mounted noexec: etcd's tool cannot run there",
                 "set `paths.state` to a directory on a filesystem without noexec",
@@ -61,7 +62,7 @@ def check_manual_strategy(
         if facts.member.config and not restored_data_owner(facts, masters.values()):
             owners = ", ".join(sorted({other.volume.owner for other in masters.values() if other.volume.owner}))
             yield block(
-                "owner",
+                Check.OWNER,
                 name,
                 f"owner of the restored data unknown: it has no data, and the other masters differ: {owners}",
                 f"make an empty {facts.member.config.member_path} on it, with the right owner and mode",
@@ -74,7 +75,7 @@ def _check_others_can_join(inventory: Inventory, facts: HostFacts) -> Iterator[F
     needs_learner = etcd and etcd.lists_all and len(inventory.masters) == 1 and len(inventory.left_out) > 1
     if needs_learner and facts.member.version and not has_learners(facts.member.version):
         what = "before etcd 3.4, `join` cannot add the lost masters to a single member: that takes a second outage"
-        yield warn("agent-joins", "", what, f"once they are set up again, {REGROW_BY_RESTORE}")
+        yield warn(Check.AGENT_JOINS, "", what, f"once they are set up again, {REGROW_BY_RESTORE}")
 
 
 def _check_restore_tool(name: str, facts: HostFacts, method: RestoreMethod) -> Iterator[Finding]:
@@ -82,7 +83,7 @@ def _check_restore_tool(name: str, facts: HostFacts, method: RestoreMethod) -> I
     version = facts.member.starting_version
     if method.tool and not can_restore(method.tool, version):
         what = f"{method.tool.description} cannot restore for etcd {version}"
-        yield block("tool", name, what, "name an etcdutl of etcd's version: --etcdutl FILE")
+        yield block(Check.TOOL, name, what, "name an etcdutl of etcd's version: --etcdutl FILE")
     elif not method.brings_tool and best_tool(facts.member.tools, version) is None:
         available = ", ".join(tool.description for tool in facts.member.tools)
         what = (
@@ -90,9 +91,9 @@ def _check_restore_tool(name: str, facts: HostFacts, method: RestoreMethod) -> I
             if available
             else "no etcdutl (or etcdctl before 3.6) on the host, in etcd's container or in its image"
         )
-        yield block("tool", name, what, "name one to send: --etcdutl FILE")
+        yield block(Check.TOOL, name, what, "name one to send: --etcdutl FILE")
     elif (
         not method.brings_tool and (tool := best_tool(facts.member.tools, version)) and tool.place is ToolLocation.IMAGE
     ):
         what = f"whether the image {tool.path} has a restore tool; the run finds out before it stops anything"
-        yield unchecked("tool", name, what, "if it has none, send one: --etcdutl FILE")
+        yield unchecked(Check.TOOL, name, what, "if it has none, send one: --etcdutl FILE")

@@ -8,6 +8,7 @@ from orchestrator.core.hosts.etcd_config import EtcdConfig
 from orchestrator.core.hosts.host_facts import HostFacts, LiveMember, has_started
 from orchestrator.core.hosts.network import is_address, url_host
 from orchestrator.core.hosts.roster import Roster
+from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, block, warn
 from orchestrator.core.text import pluralize
 
@@ -35,9 +36,9 @@ def check_membership(roster: Roster) -> Iterator[Finding]:
         urls.setdefault(name, set()).add(url)
     complete_lists = {tuple(sorted(etcd.initial_cluster.items())) for etcd in configs.values() if etcd.lists_all}
     if len(complete_lists) > 1 or any(len(member_urls) > 1 for member_urls in urls.values()):
-        yield block("members", "", "the manifests of the masters list different peer URLs", _MEMBERS_REMEDY)
+        yield block(Check.MEMBERS, "", "the manifests of the masters list different peer URLs", _MEMBERS_REMEDY)
     if len({etcd.token for etcd in configs.values() if etcd.lists_all}) > 1:  # a member that joins later needs no token
-        yield block("members", "", "the manifests of the masters have different cluster tokens", _MEMBERS_REMEDY)
+        yield block(Check.MEMBERS, "", "the manifests of the masters have different cluster tokens", _MEMBERS_REMEDY)
     live_members = [facts.member.live for facts in facts_by_host.values() if facts.member.live]
     for host, etcd in configs.items():
         yield from _check_advertised_url(
@@ -58,17 +59,17 @@ def _check_initial_cluster(host: str, etcd: EtcdConfig, names: Sequence[str], lo
     if names.count(etcd.member) > 1 or (etcd.lists_all and (absent or len(others) != lost_count)):
         listed = ", ".join(sorted(etcd.initial_cluster))
         what = f"its manifest lists the members {listed}; the masters are {', '.join(sorted(names))}"
-        yield block("members", host, what + (f", and {lost_count} left out" if lost_count else ""), _MEMBERS_REMEDY)
+        yield block(Check.MEMBERS, host, what + (f", and {lost_count} left out" if lost_count else ""), _MEMBERS_REMEDY)
     elif etcd.initial_cluster.get(etcd.member) != etcd.peer_urls:
         what = f"its peer URL is {etcd.peer_urls}, but its manifest lists another one"
         if etcd.lists_all:
-            yield block("members", host, what, _MEMBERS_REMEDY)
+            yield block(Check.MEMBERS, host, what, _MEMBERS_REMEDY)
         else:  # etcd ignores the list once it has data
-            yield warn("old-members", host, what, "if it got a new address or name long ago, ignore this")
+            yield warn(Check.OLD_MEMBERS, host, what, "if it got a new address or name long ago, ignore this")
     elif not etcd.lists_all and len(others) > lost_count:
         what = f"its manifest lists {', '.join(sorted(others))}, which no master of the inventory runs"
         yield warn(
-            "old-members", host, what, "if it left the cluster long ago, ignore this; else add it to the inventory"
+            Check.OLD_MEMBERS, host, what, "if it left the cluster long ago, ignore this; else add it to the inventory"
         )
 
 
@@ -86,10 +87,10 @@ def _check_advertised_url(
     listed = listed or set(etcd.initial_cluster.get(etcd.member, etcd.peer_url).split(","))
     remedy = "set its initial-advertise-peer-urls to the URL at which its peers reach it"
     if address == "localhost" and has_peers:
-        yield block("members", facts.host, f"it advertises {etcd.peer_url}, which no peer reaches", remedy)
+        yield block(Check.MEMBERS, facts.host, f"it advertises {etcd.peer_url}, which no peer reaches", remedy)
     elif is_address(address) and own and address not in own and etcd.peer_url not in listed:
         what = f"it advertises {etcd.peer_url}, which is not this host; its peers know it as {min(listed)}"
-        yield block("members", facts.host, what, remedy)
+        yield block(Check.MEMBERS, facts.host, what, remedy)
 
 
 def _check_unknown_members(host: str, live: LiveMember, roster: Roster, names: Collection[str]) -> Iterator[Finding]:
@@ -98,13 +99,13 @@ def _check_unknown_members(host: str, live: LiveMember, roster: Roster, names: C
     unknown = sorted(live.members.keys() - {*matched.values(), *names})
     if gone := [key for key in unknown if roster.is_gone(key, live)]:
         what = f"the running cluster lists {_label(gone, live)}, which is gone: the restored cluster does not have it"
-        yield warn("old-members", host, what, "never start it on its old disk")
+        yield warn(Check.OLD_MEMBERS, host, what, "never start it on its old disk")
     strangers = [key for key in unknown if key not in gone]
     # A lost master may share no name with its member.
     unmatched = [lost for lost in roster.unconfigured if lost.name not in matched]
     if len(strangers) > len(unmatched):
         yield block(
-            "unknown-member",
+            Check.UNKNOWN_MEMBER,
             host,
             f"the running cluster has {pluralize(len(live.members), 'member')}, and no master of the inventory is "
             f"{_label(strangers, live)}",

@@ -9,6 +9,7 @@ from orchestrator.core.hosts.flags import FlagPairs
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import StaticPod
 from orchestrator.core.hosts.replacement import Replacement
+from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, Severity, block, unchecked, warn
 from orchestrator.core.model.settings import Aspect, Difference
 from orchestrator.core.settings.compare import compare
@@ -47,10 +48,10 @@ def _check_peers_agree(new: Replacement, peers: Mapping[str, HostFacts]) -> Iter
         if differences := [one for one in comparison.differences if not _is_kubelet_version(one)]:
             what = f"the other masters disagree: {describe_between(differences, sponsor, name)}"
             remedy = f"make them equal; to take the settings of {sponsor}: --override settings-differ"
-            yield block("settings-differ", "", what, remedy, can_override=True)
+            yield block(Check.SETTINGS_DIFFER, "", what, remedy, can_override=True)
         if comparison.uncompared:
             what = describe_uncompared(comparison.uncompared)
-            yield unchecked("settings-differ", name, what, "compare that yourself after the join")
+            yield unchecked(Check.SETTINGS_DIFFER, name, what, "compare that yourself after the join")
 
 
 def _is_kubelet_version(difference: Difference) -> bool:
@@ -67,21 +68,21 @@ def _report_carried(new: Replacement, expected: Settings) -> Iterator[Finding]:
     if added := compare_peers(expected, replace(expected, components={KUBELET: bare})).differences:
         flags = ", ".join(f"--{one.flag}={one.first}" for one in added)
         what = f"kubelet gets the flags that it has on {sponsor}: {flags}"
-        yield Finding(name="kubeadm-config", severity=Severity.INFO, host=name, what=what)
+        yield Finding(name=Check.KUBEADM_CONFIG, severity=Severity.INFO, host=name, what=what)
     if not new.cluster.rendered:
         what = f"what {sponsor} has beyond kubeadm-config: its kubeadm failed: {printable(new.cluster.render_error)}"
-        yield unchecked("kubeadm-config", name, what, f"the machine gets the manifests of {sponsor} all the same")
+        yield unchecked(Check.KUBEADM_CONFIG, name, what, f"the machine gets the manifests of {sponsor} all the same")
         return
     rendered = Settings(pod_settings(new.cluster.rendered), own_names=model.own_names)
     edits = compare(model, rendered).differences
     if edits:
         listed = "; ".join(describe_difference(edit, "there", "in kubeadm-config") for edit in edits)
         remedy = "add that to the ConfigMap kubeadm-config, or the next `kubeadm upgrade` drops it"
-        yield warn("kubeadm-config", name, f"carried over from {sponsor}: {listed}", remedy)
+        yield warn(Check.KUBEADM_CONFIG, name, f"carried over from {sponsor}: {listed}", remedy)
     images = [model.component(edit.component).image for edit in edits if not edit.flag]
     if images and not new.has_images:
         what = printable(f"it may lack {join_names(images)}, which kubeadm does not pull")
-        yield block("missing-image", name, what, "pull the control plane's images there", can_override=True)
+        yield block(Check.MISSING_IMAGE, name, what, "pull the control plane's images there", can_override=True)
 
 
 def _check_remaining(new: Replacement, expected: Settings) -> Iterator[Finding]:
@@ -91,20 +92,20 @@ def _check_remaining(new: Replacement, expected: Settings) -> Iterator[Finding]:
     etcd = expected.component(ETCD)
     if etcd.values("name") != (new.node,) or etcd.values("initial-cluster-state") != ("existing",):
         what = f"etcd's settings cannot be carried over: {sponsor} has them in a script or a configuration file"
-        yield block("kubeadm-config", name, what, "make them flags in its manifest, or run `kubeadm join` yourself")
+        yield block(Check.KUBEADM_CONFIG, name, what, "make them flags in its manifest, or run `kubeadm join` yourself")
         return
     for difference in remaining_differences(new, expected):
         what = describe_between([difference], sponsor, name)
         if _is_kubelet_version(difference):
-            yield warn("settings-differ", name, what, "install the same version on all masters")
+            yield warn(Check.SETTINGS_DIFFER, name, what, "install the same version on all masters")
         elif difference.aspect is not Aspect.FILE:
             remedy = "make that equal first; kubelet's own flags are in /etc/default/kubelet or /etc/sysconfig/kubelet"
-            yield block("kubeadm-config", name, f"after the join, {what}", remedy, can_override=True)
+            yield block(Check.KUBEADM_CONFIG, name, f"after the join, {what}", remedy, can_override=True)
         elif difference.flag == "encryption-provider-config":
             what += ": Secrets may be unreadable"
-            yield block("encryption-differs", name, what, f"copy it from {sponsor}", can_override=True)
+            yield block(Check.ENCRYPTION_DIFFERS, name, what, f"copy it from {sponsor}", can_override=True)
         elif difference.first not in new.cluster.shared_paths:  # `not-empty` reports those
-            yield block("settings-differ", name, what, f"copy it from {sponsor}", can_override=True)
+            yield block(Check.SETTINGS_DIFFER, name, what, f"copy it from {sponsor}", can_override=True)
 
 
 def _check_swap(new: Replacement, expected: Settings) -> Iterator[Finding]:
@@ -114,16 +115,16 @@ def _check_swap(new: Replacement, expected: Settings) -> Iterator[Finding]:
     if new.machine.has_swap and not allows_swap:
         what = "swap is on, and kubelet would exit: the cluster's kubelet-config lacks `failSwapOn: false`"
         remedy = "run `swapoff -a` there, and remove swap from /etc/fstab"
-        yield block("kubeadm-preflight", new.host.name, what, remedy, can_override=True)
+        yield block(Check.KUBEADM_PREFLIGHT, new.host.name, what, remedy, can_override=True)
 
 
 def _report_marks(new: Replacement) -> Finding:
     marks = new.marks
     if marks is None:
         what = "which labels and taints it needs: no Node is labelled as a master"
-        return unchecked("node-labels", new.host.name, what, "it gets kubeadm's; correct them after the join")
+        return unchecked(Check.NODE_LABELS, new.host.name, what, "it gets kubeadm's; correct them after the join")
     labels = ", ".join(f"{key}={value}".rstrip("=") for key, value in marks.labels.items())
     taints = ", ".join(map(str, marks.taints)) or "none"
     source = f"the old Node {join_names(new.predecessors)}" if new.predecessors else "the other masters"
     what = printable(f"from {source}, it gets the labels {labels}; taints: {taints}")
-    return Finding(name="node-labels", severity=Severity.INFO, host=new.host.name, what=what)
+    return Finding(name=Check.NODE_LABELS, severity=Severity.INFO, host=new.host.name, what=what)

@@ -9,6 +9,7 @@ from orchestrator.core.checks.trust import BAD_CERTIFICATE_REMEDY
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.start_requirements import components_using
 from orchestrator.core.inventory.inventory import Host, Role
+from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, Severity, block, unchecked, warn
 
 _UNAVAILABLE_STATES = ("", "not-found", "masked")
@@ -28,7 +29,7 @@ def check_kubelet_and_runtime(host: Host, facts: HostFacts) -> Iterator[Finding]
     if facts.markers.hold:
         if state != "active":
             what = f"{kubelet} is {state}: run {facts.markers.hold} holds it down"
-            yield warn("kubelet-down", host.name, what, "see `status`; then `resume`, `abort` or `rollback`")
+            yield warn(Check.KUBELET_DOWN, host.name, what, "see `status`; then `resume`, `abort` or `rollback`")
         return
     yield from _check_kubelet(host, facts, kubelet, state)
     yield from _check_runtime(host, facts)
@@ -47,24 +48,26 @@ def _check_kubelet_certificate(host: Host, facts: HostFacts) -> Iterator[Finding
         remedy = "renew it before the restore"
         if host.role is Role.WORKER:
             remedy += f", or skip this worker: --without {host.name}"
-        yield _soften_on_worker(host, block("certificate-expiry", host.name, what, remedy, can_override=True))
+        yield _soften_on_worker(host, block(Check.CERTIFICATE_EXPIRY, host.name, what, remedy, can_override=True))
 
 
 def _check_kubelet(host: Host, facts: HostFacts, unit: str, state: str) -> Iterator[Finding]:
     if state == "masked" and host.role is Role.WORKER:
-        yield warn("kubelet-down", host.name, f"{unit} is masked: it cannot be restarted", f"systemctl unmask {unit}")
+        yield warn(
+            Check.KUBELET_DOWN, host.name, f"{unit} is masked: it cannot be restarted", f"systemctl unmask {unit}"
+        )
     elif state in ("failed", "activating"):
         what = f"{unit} does not stay up ({state}): it would not start the control plane again"
         remedy = f"read why: journalctl -u {unit} -n 50"
-        yield _soften_on_worker(host, block("kubelet-down", host.name, what, remedy, can_override=True))
+        yield _soften_on_worker(host, block(Check.KUBELET_DOWN, host.name, what, remedy, can_override=True))
     elif state not in ("active", *_UNAVAILABLE_STATES):
         what = f"{unit} is {state}: nothing restarts the containers of this host"
         has_no_data = host.role is Role.MASTER and facts.member.config and not facts.volume.members_on_disk
         leave_down = "leave it down until the restore starts it: without data, etcd would start an empty cluster"
-        yield warn("kubelet-down", host.name, what, leave_down if has_no_data else f"systemctl start {unit}")
+        yield warn(Check.KUBELET_DOWN, host.name, what, leave_down if has_no_data else f"systemctl start {unit}")
     elif state == "active" and facts.machine.kubelet_health not in ("", "ok"):
         what = f"{unit} runs, but is unhealthy: {facts.machine.kubelet_health}"
-        yield warn("kubelet-down", host.name, what, f"systemctl restart {unit}")
+        yield warn(Check.KUBELET_DOWN, host.name, what, f"systemctl restart {unit}")
 
 
 def _check_runtime(host: Host, facts: HostFacts) -> Iterator[Finding]:
@@ -72,7 +75,7 @@ def _check_runtime(host: Host, facts: HostFacts) -> Iterator[Finding]:
     for name in facts.machine.hung_runtimes:
         what = f"{name} runs, but does not respond: kubelet can neither stop nor start containers"
         yield _soften_on_worker(
-            host, block("runtime-down", host.name, what, f"systemctl restart {name}", can_override=True)
+            host, block(Check.RUNTIME_DOWN, host.name, what, f"systemctl restart {name}", can_override=True)
         )
     states = {unit: state for unit, state in facts.machine.runtimes.items() if state != "not-found"}
     own = f"{host.units.runtime}.service"
@@ -83,11 +86,11 @@ def _check_runtime(host: Host, facts: HostFacts) -> Iterator[Finding]:
     unit = own if own in states else min(states)
     what = f"{unit} is {states[unit]}: no container can start"
     if unit in facts.machine.units and states[unit] != "masked":  # the restore starts this unit anyway
-        yield warn("runtime-down", host.name, what, f"systemctl start {unit}")
+        yield warn(Check.RUNTIME_DOWN, host.name, what, f"systemctl start {unit}")
     elif unit not in facts.machine.units:
         unmask = f"systemctl unmask {unit} && " if states[unit] == "masked" else ""
         remedy = f"{unmask}systemctl start {unit}"
-        yield _soften_on_worker(host, block("runtime-down", host.name, what, remedy, can_override=True))
+        yield _soften_on_worker(host, block(Check.RUNTIME_DOWN, host.name, what, remedy, can_override=True))
 
 
 def _soften_on_worker(host: Host, finding: Finding) -> Finding:
@@ -103,19 +106,19 @@ def check_start_requirements(host: Host, facts: HostFacts) -> Iterator[Finding]:
     for path in facts.needs.missing_files:
         what = f"{path} does not exist: {components_using(path, facts.pods)} runs, but cannot start again"
         remedy = "copy it from another master, or correct the manifest"
-        yield block("missing-file", host.name, what, remedy, can_override=True)
+        yield block(Check.MISSING_FILE, host.name, what, remedy, can_override=True)
     for image in facts.needs.missing_images:
         what = (
             f"the image {image} of {components_using(image, facts.pods)} is not on this host: kubelet would "
             "have to pull it"
         )
         remedy = f"pull it before the restore, for example: crictl pull {shlex.quote(image)}"
-        yield block("missing-image", host.name, what, remedy, can_override=True)
+        yield block(Check.MISSING_IMAGE, host.name, what, remedy, can_override=True)
     for certificate in facts.needs.certificates:
         if certificate.state == "unread":
             users = components_using(certificate.path, facts.pods)
             what = f"{certificate.path} is not a certificate: {users} runs, but cannot start again"
-            yield block("certificate-unread", host.name, what, BAD_CERTIFICATE_REMEDY, can_override=True)
+            yield block(Check.CERTIFICATE_UNREAD, host.name, what, BAD_CERTIFICATE_REMEDY, can_override=True)
     if facts.needs.unknown_images and not facts.markers.hold:
         what = "whether it has the control plane's images: its container runtime does not list them"
-        yield unchecked("missing-image", host.name, what, "make sure that it has them, or can pull them")
+        yield unchecked(Check.MISSING_IMAGE, host.name, what, "make sure that it has them, or can pull them")

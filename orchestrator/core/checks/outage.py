@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding
 
-OUTAGE_CHECKS = ("quorum-missing", "split-cluster", "quorum-lost", "new-cluster", "member-down")
+OUTAGE_CHECKS = (Check.QUORUM_MISSING, Check.SPLIT_CLUSTER, Check.QUORUM_LOST, Check.NEW_CLUSTER, Check.MEMBER_DOWN)
 """The checks that report an outage and leave its remedy to the diagnosis, starting with the most general."""
 
 

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.roster import Roster, Side
+from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, Severity, block, warn
 from orchestrator.core.text import format_utc, pluralize
 
@@ -19,15 +20,15 @@ def check_quorum(roster: Roster, *, restores: bool) -> Iterator[Finding]:
     for host in roster.inventory.masters:
         if host.name in roster.started_anew:
             what = "etcd has started a new, empty cluster here: the other masters have the real data"
-            yield warn("new-cluster", host.name, what, "")
+            yield warn(Check.NEW_CLUSTER, host.name, what, "")
         elif host.name in roster.down:
             what = f"etcd does not respond; {_describe_last_write(roster.facts[host.name])}"
-            yield warn("member-down", host.name, what, "")
+            yield warn(Check.MEMBER_DOWN, host.name, what, "")
     # A restore replaces every master's data, so the quorum of any side stands against it.
     serving = [side for side in roster.sides if side.serving]
     if any(live.requires_user for side in serving for live in side.serving_views):
         what = "etcd's authentication is enabled: no safety snapshot will be taken before the restore"
-        yield warn("etcd-auth", "", what, "take one first: etcdctl --user root snapshot save FILE")
+        yield warn(Check.ETCD_AUTH, "", what, "take one first: etcdctl --user root snapshot save FILE")
     if serving:
         yield _healthy_quorum_finding(roster, serving[0], restores=restores)
     if roster.configured and not roster.serving:
@@ -51,11 +52,11 @@ def _healthy_quorum_finding(roster: Roster, side: Side, *, restores: bool) -> Fi
         what += f" without {', '.join(down)}"
     what += f", at revision {max(live.revision for live in side.serving_views)}"
     if not restores:
-        return Finding(name="quorum-healthy", severity=Severity.INFO, what=what)
+        return Finding(name=Check.QUORUM_HEALTHY, severity=Severity.INFO, what=what)
     alternative = "`check` says what the member that is down needs" if down else "for one bad member use `join HOST`"
     alternative += "; to get deleted objects back use `recover`"
     return block(
-        "quorum-healthy",
+        Check.QUORUM_HEALTHY,
         "",
         f"{what}: a restore deletes all newer writes",
         f"{alternative}; to restore anyway: --override quorum-healthy",
@@ -65,9 +66,9 @@ def _healthy_quorum_finding(roster: Roster, side: Side, *, restores: bool) -> Fi
 
 def _lost_quorum_finding(roster: Roster) -> Finding:
     if not roster.sides:
-        return warn("quorum-lost", "", "no etcd member responds", "")
+        return warn(Check.QUORUM_LOST, "", "no etcd member responds", "")
     members = len(roster.sides[0].view.members)
     responding = roster.sides[0].masters
     hosts = ", ".join(responding)
     what = f"{len(responding)} of {pluralize(members, 'member')} responding, on {hosts}: there is no quorum"
-    return warn("quorum-lost", "", what, "")
+    return warn(Check.QUORUM_LOST, "", what, "")

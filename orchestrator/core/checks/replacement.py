@@ -20,6 +20,7 @@ from orchestrator.core.hosts.replacement import (
 )
 from orchestrator.core.hosts.roster import Roster
 from orchestrator.core.inventory.inventory import Inventory
+from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, block, unchecked, warn
 from orchestrator.core.text import join_names, printable
 
@@ -61,30 +62,30 @@ def _check_old_machines(new: Replacement, inventory: Inventory) -> Iterator[Find
     for key, url in new.old_members.items():
         if url in new.cluster.answering:
             what = printable(f"it would replace the member {key}, which still responds at {url}")
-            yield block("members", name, what, f"power that machine off, or {remedy}")
+            yield block(Check.MEMBERS, name, what, f"power that machine off, or {remedy}")
     in_use = {host.node for host in (*inventory.masters, *inventory.workers) if host.name != name}
     for node in new.old_nodes:
         is_own = node == new.node and node in (new.host.name, new.host.node)
         if node in in_use or not (is_own or node in new.cluster.master_nodes):
-            yield block("members", name, f"the Node {printable(node)} is not that of a dead master", remedy)
+            yield block(Check.MEMBERS, name, f"the Node {printable(node)} is not that of a dead master", remedy)
     for node in sorted(new.cluster.master_nodes.keys() - {*new.old_nodes, *(host.node for host in inventory.hosts)}):
         what = f"the Node {printable(node)} is of no host in the inventory, and stays"
-        yield warn("old-members", "", what, "if it is gone for good, name it with --gone")
+        yield warn(Check.OLD_MEMBERS, "", what, "if it is gone for good, name it with --gone")
     for unknown in sorted(set(new.gone) - {*new.old_members, *new.old_members.values(), *new.old_nodes}):
-        yield warn("old-members", "", f"no member or Node is named {printable(unknown)}", "check --gone")
+        yield warn(Check.OLD_MEMBERS, "", f"no member or Node is named {printable(unknown)}", "check --gone")
 
 
 def _check_quorum(new: Replacement, inventory: Inventory, peers: Mapping[str, HostFacts]) -> Iterator[Finding]:
     if unexplained := unexplained_members(new, inventory):
         what = printable(f"etcd lists {join_names(unexplained)}, which is down and not in the inventory")
-        yield block("unknown-member", "", what, "if it is gone for good, name it with --gone")
+        yield block(Check.UNKNOWN_MEMBER, "", what, "if it is gone for good, name it with --gone")
         return
     remaining = {name: _without_old_members(facts, new) for name, facts in peers.items()}
     roster = Roster(inventory, {**remaining, new.host.name: new.expected_facts})
     yield from check_join(roster, new.host.name, aided=False)
     if len(peers) == 1 and not new.cluster.adds_learner:
         yield block(
-            "join-votes",
+            Check.JOIN_VOTES,
             "",
             "kubeadm adds the second member with a vote: etcd has no quorum until it runs, and none if it fails",
             "from 1.27 on, enable the feature gate EtcdLearnerMode in kubeadm-config; "
@@ -105,18 +106,18 @@ def _check_address(new: Replacement) -> Iterator[Finding]:
     sponsor = new.sponsor.host
     remedy = "in the inventory, set `advertise_address:` to the IP address at which the other masters reach it"
     if choose_address(new.host, new.facts, new.sponsor, new.routes) is None:
-        yield block("peers", name, f"its address is unknown: it shows no route to etcd on {sponsor}", remedy)
+        yield block(Check.PEERS, name, f"its address is unknown: it shows no route to etcd on {sponsor}", remedy)
     elif new.address not in new.facts.machine.own_addresses:
-        yield block("peers", name, f"{new.address} is none of its own IP addresses", remedy)
+        yield block(Check.PEERS, name, f"{new.address} is none of its own IP addresses", remedy)
     elif unrouted := [address for address in bound_addresses(new.sponsor)[1:] if address not in new.routes]:
         what = f"it shows no route to {join_names(unrouted)}, which the settings of {sponsor} name"
-        yield block("peers", name, what, "give it an address in that network, and install iproute2")
+        yield block(Check.PEERS, name, what, "give it an address in that network, and install iproute2")
 
 
 def _check_disk(new: Replacement, peers: Mapping[str, HostFacts]) -> Iterator[Finding]:
     if new.machine.data_disk is None:
         what = f"the disk for {printable(new.etcd.data)} is not mounted"
-        yield block("data-volume", new.host.name, what, "mount it, or correct /etc/fstab")
+        yield block(Check.DATA_VOLUME, new.host.name, what, "mount it, or correct /etc/fstab")
     # Like an agent, kubeadm needs no copy of etcd's binary, and keeps no old data.
     yield from check_join_disk_space(new.host, {**peers, new.host.name: new.expected_facts}, aided=True)
 
@@ -127,7 +128,7 @@ def _check_endpoint(new: Replacement) -> Iterator[Finding]:
         "set a new controlPlaneEndpoint in kubeadm-config, cluster-info, the API servers' certificates and kubeconfigs"
     )
     if not endpoint:
-        yield block("api-endpoint", "", "kubeadm adds no master to a cluster without an endpoint", change)
+        yield block(Check.API_ENDPOINT, "", "kubeadm adds no master to a cluster without an endpoint", change)
         return
     dead = {new.address, *map(url_host, new.old_members.values())}
     for name, machine, report in ((new.host.name, new.machine, block), (new.sponsor.host, new.sponsor_machine, warn)):
@@ -137,29 +138,33 @@ def _check_endpoint(new: Replacement) -> Iterator[Finding]:
         if own := sorted(machine.endpoint_addresses & dead):
             what += f": {printable(own[0])} was the dead machine's own address"
         remedy = f"make it lead to {new.sponsor.host} (DNS, hosts file, balancer or forwarding), or {change}"
-        yield report("api-endpoint", name, what, remedy)
+        yield report(Check.API_ENDPOINT, name, what, remedy)
 
 
 def _check_packages(new: Replacement) -> Iterator[Finding]:
     name = new.host.name
     wanted = new.cluster.minor
     if wanted < _OLDEST_MINOR:
-        yield block("tools", name, f"kubeadm 1.{wanted} is too old to be run by `join`", "run `kubeadm join` yourself")
+        yield block(
+            Check.TOOLS, name, f"kubeadm 1.{wanted} is too old to be run by `join`", "run `kubeadm join` yourself"
+        )
     for program in ("kubeadm", "kubelet"):
         minor = new.machine.minors.get(program)
         if minor != wanted:
             what = f"{program} is version 1.{minor}" if minor else f"{program} is not installed"
-            yield block("tools", name, what, f"install the cluster's version, 1.{wanted}")
+            yield block(Check.TOOLS, name, what, f"install the cluster's version, 1.{wanted}")
     if new.machine.minors.get("kubeadm") == wanted and not new.machine.was_checked:
         what = "whether kubeadm accepts the machine: its checks did not start"
-        yield unchecked("kubeadm-preflight", name, what, "the run makes them before it changes the cluster")
+        yield unchecked(Check.KUBEADM_PREFLIGHT, name, what, "the run makes them before it changes the cluster")
     for check, text in new.machine.objections.items():
         what = printable(f"kubeadm objects ({check}): {text}")
         if check in new.sponsor_machine.objections and not check.startswith("Port-"):
-            yield warn("kubeadm-preflight", name, what, f"ignored, because {new.sponsor.host} runs with the same fault")
+            yield warn(
+                Check.KUBEADM_PREFLIGHT, name, what, f"ignored, because {new.sponsor.host} runs with the same fault"
+            )
         else:
             remedy = "correct that; otherwise: --override kubeadm-preflight"
-            yield block("kubeadm-preflight", name, what, remedy, can_override=True)
+            yield block(Check.KUBEADM_PREFLIGHT, name, what, remedy, can_override=True)
 
 
 def _check_files(new: Replacement) -> Iterator[Finding]:
@@ -172,15 +177,15 @@ def _check_files(new: Replacement) -> Iterator[Finding]:
     foreign = [path for path in shared if path in present and present[path] != model.get(path)]
     if leftovers := [*(path for path in generated if path in present), *foreign]:
         what = printable(f"it has files of an earlier installation: {', '.join(leftovers)}")
-        yield block("not-empty", name, what, "move them away, or put its manifests back")
+        yield block(Check.NOT_EMPTY, name, what, "move them away, or put its manifests back")
     if absent := [path for path in shared if path not in model]:
         what = printable(f"kubeadm cannot issue certificates without {join_names(absent)}")
-        yield block("missing-file", sponsor, what, "with an external CA, run `kubeadm join` yourself")
+        yield block(Check.MISSING_FILE, sponsor, what, "with an external CA, run `kubeadm join` yourself")
     needed = needed_paths(new.sponsor)
     extras = sorted(needed.keys() - {*shared, *generated})
     if missing := [f"{path} ({needed[path]})" for path in extras if path not in present]:
         what = printable(f"kubeadm does not bring what the control plane needs: {', '.join(missing)}")
-        yield block("missing-file", name, what, f"copy that from {sponsor}", can_override=True)
+        yield block(Check.MISSING_FILE, name, what, f"copy that from {sponsor}", can_override=True)
 
 
 def _check_manifests(new: Replacement) -> Iterator[Finding]:
@@ -191,4 +196,4 @@ def _check_manifests(new: Replacement) -> Iterator[Finding]:
     for pod in new.sponsor.pods:
         if not pod.component and pod.file not in present:
             what = f"kubeadm does not bring {printable(pod.path)}, which {sponsor} runs"
-            yield warn("static-pod-missing", name, what, "if every master needs it, copy and adapt it")
+            yield warn(Check.STATIC_POD_MISSING, name, what, "if every master needs it, copy and adapt it")

@@ -10,6 +10,7 @@ from collections.abc import Collection, Iterator, Mapping
 from orchestrator.core.hosts.distro import Distro
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.inventory import Host, Inventory, Role
+from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, block, unchecked
 from orchestrator.core.settings.old_manifests import sole_pod
 from orchestrator.core.settings.snapshot import SnapshotSettings
@@ -17,7 +18,13 @@ from orchestrator.core.settings.value import API_SERVER, KUBELET, host_settings
 from orchestrator.core.text import join_names, printable
 from orchestrator.etcd.versions import format_version, minor_version
 
-CURED_BY_SETTINGS = ("kubernetes-version", "newer-version", "refused-version", "missing-image", "tool")
+CURED_BY_SETTINGS = (
+    Check.KUBERNETES_VERSION,
+    Check.NEWER_VERSION,
+    Check.REFUSED_VERSION,
+    Check.MISSING_IMAGE,
+    Check.TOOL,
+)
 """The blockers that may come from having other versions than the snapshot."""
 _EDIT_MANIFESTS = "put manifests of the old versions in place yourself, then restore without --with-settings"
 
@@ -40,7 +47,7 @@ def check_kubernetes_version(host: str, data_version: str, server_version: str, 
     what = f"the data is from Kubernetes {data_version}, but {server_version} would serve it: {risk}"
     remedy = remedy or f"install Kubernetes {format_version(data)} first"
     remedy += "; to take the risk: --override kubernetes-version"
-    yield block("kubernetes-version", host, what, remedy, can_override=True)
+    yield block(Check.KUBERNETES_VERSION, host, what, remedy, can_override=True)
 
 
 def check_snapshot_version(
@@ -88,10 +95,10 @@ def check_kubelet_versions(
         if _is_newer(kubelet, server):
             what = f"kubelet {kubelet} would be newer than the API server, {server}, which Kubernetes does not support"
             remedy = f"install kubelet {server} there first; to do that afterwards: --override kubelet-newer"
-            yield block("kubelet-newer", host.name, what, remedy, can_override=True)
+            yield block(Check.KUBELET_NEWER, host.name, what, remedy, can_override=True)
     if unknown:
         what = f"whether kubelet is newer than the API server on {printable(join_names(sorted(unknown)))}"
-        yield unchecked("kubelet-newer", "", what, "afterwards, compare the versions in `kubectl get nodes`")
+        yield unchecked(Check.KUBELET_NEWER, "", what, "afterwards, compare the versions in `kubectl get nodes`")
 
 
 def should_restore_settings(recorded: tuple[str, ...], hosts: Collection[HostFacts]) -> bool:
@@ -118,7 +125,7 @@ def check_mirror_pods(snapshot: SnapshotSettings, host: Host, facts: HostFacts) 
             missing.append(component)
     if missing:
         what = f"the snapshot has no readable mirror pod of {join_names(missing)} for the Node {host.node}"
-        yield block("old-settings", host.name, what, _EDIT_MANIFESTS)
+        yield block(Check.OLD_SETTINGS, host.name, what, _EDIT_MANIFESTS)
 
 
 def check_same_place(today: HostFacts, restored: HostFacts) -> Iterator[Finding]:
@@ -127,7 +134,7 @@ def check_same_place(today: HostFacts, restored: HostFacts) -> Iterator[Finding]
     for name, value in _places(today).items():
         if old.get(name, value) != value:
             what = f"{name} was {old[name] or 'not set'} in the snapshot, but is {value or 'not set'} today"
-            yield block("old-settings", today.host, printable(what), _EDIT_MANIFESTS)
+            yield block(Check.OLD_SETTINGS, today.host, printable(what), _EDIT_MANIFESTS)
 
 
 def _places(facts: HostFacts) -> dict[str, str]:

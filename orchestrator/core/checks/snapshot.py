@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from orchestrator.core.hosts.host_facts import HostFacts, LiveMember
 from orchestrator.core.inventory.inventory import Host, Inventory
+from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, block, unchecked, warn
 from orchestrator.core.text import join_names, shell_line
 from orchestrator.etcd.snapshot import SnapshotFacts
@@ -22,7 +23,7 @@ def check_snapshot_matches(snapshot: SnapshotFacts, masters: Sequence[tuple[Host
     cluster_members = names.union(*(facts.member.config.initial_cluster for _, facts in masters if facts.member.config))
     if names and snapshot_members and not snapshot_members & cluster_members:
         yield block(
-            "other-cluster",
+            Check.OTHER_CLUSTER,
             "",
             f"snapshot of members {', '.join(sorted(snapshot_members))}; the masters are {', '.join(sorted(names))}",
             "take a snapshot of this cluster; if you have renamed the members: --override other-cluster",
@@ -31,7 +32,10 @@ def check_snapshot_matches(snapshot: SnapshotFacts, masters: Sequence[tuple[Host
     elif others := snapshot_members - cluster_members:
         what = f"snapshot with members that are not masters here: {', '.join(sorted(others))}"
         yield warn(
-            "other-members", "", what, "make sure that it is a snapshot of this cluster; members may have changed since"
+            Check.OTHER_MEMBERS,
+            "",
+            what,
+            "make sure that it is a snapshot of this cluster; members may have changed since",
         )
     yield from check_same_kubernetes(snapshot, masters)
     yield from _check_cluster_api(snapshot)
@@ -55,7 +59,7 @@ def check_snapshot_nodes(snapshot: SnapshotFacts, hosts: Iterable[tuple[Host, Ho
             "their kubelets register again when they restart; then delete the Nodes that stay NotReady: "
             "kubectl delete node NAME"
         )
-        yield warn("other-nodes", "", what, remedy)
+        yield warn(Check.OTHER_NODES, "", what, remedy)
 
 
 def check_snapshot_alarms(snapshot: SnapshotFacts) -> Iterator[Finding]:
@@ -70,15 +74,15 @@ def check_snapshot_alarms(snapshot: SnapshotFacts) -> Iterator[Finding]:
             "add --override alarm-auth; when the run waits for the API servers, run this on a master: "
             "etcdctl --user root alarm disarm"
         )
-        yield block("alarm-auth", "", what, remedy, can_override=True)
+        yield block(Check.ALARM_AUTH, "", what, remedy, can_override=True)
     for alarm in snapshot.alarms:
         if alarm.startswith("CORRUPT"):
             what = f"the snapshot has the alarm {alarm}: etcd has found that its members differed"
             remedy = "restore a snapshot from before that; to restore this one anyway: --override corrupt-alarm"
-            yield block("corrupt-alarm", "", what, remedy, can_override=True)
+            yield block(Check.CORRUPT_ALARM, "", what, remedy, can_override=True)
         elif not snapshot.auth_enabled:
             what = f"the snapshot has the alarm {alarm}: the run clears it when the members are proven"
-            yield warn("alarm", "", what, "find out why it was there, or etcd raises it again")
+            yield warn(Check.ALARM, "", what, "find out why it was there, or etcd raises it again")
 
 
 def _check_cluster_api(snapshot: SnapshotFacts) -> Iterator[Finding]:
@@ -87,7 +91,7 @@ def _check_cluster_api(snapshot: SnapshotFacts) -> Iterator[Finding]:
         what = "Cluster API manages these Nodes: unless the Cluster is paused, it replaces masters during the outage"
         pause = ("kubectl", "patch", "cluster", name, "-n", namespace or "default", "--type=merge", "-p")
         remedy = f"in the management cluster, run: {shell_line((*pause, _PAUSE_PATCH))}; set it to false afterwards"
-        yield warn("cluster-api", "", what, remedy)
+        yield warn(Check.CLUSTER_API, "", what, remedy)
 
 
 def check_same_kubernetes(snapshot: SnapshotFacts, masters: Sequence[tuple[Host, HostFacts]]) -> Iterator[Finding]:
@@ -97,12 +101,12 @@ def check_same_kubernetes(snapshot: SnapshotFacts, masters: Sequence[tuple[Host,
     """
     if reason := _why_not_compared(snapshot, [facts.member.live for _, facts in masters if facts.member.live]):
         what = f"whether the snapshot is of this Kubernetes cluster: {reason}"
-        yield unchecked("other-cluster", "", what, "make sure that it is: `snapshot inspect` shows its Nodes")
+        yield unchecked(Check.OTHER_CLUSTER, "", what, "make sure that it is: `snapshot inspect` shows its Nodes")
     for host, facts in masters:
         live_uid = facts.member.live.kube_system_uid if facts.member.live else None
         if live_uid and snapshot.kube_system_uid and live_uid != snapshot.kube_system_uid:
             yield block(
-                "other-cluster",
+                Check.OTHER_CLUSTER,
                 host.name,
                 f"snapshot of another Kubernetes cluster: it has {snapshot.kube_system_uid}, this one {live_uid} "
                 "(the UID of the namespace kube-system)",
@@ -128,7 +132,8 @@ def check_other_machines(inventory: Inventory, contents: Contents) -> Iterator[F
     is_same_machines = any(host.node in contents.nodes or host.address in contents.master_leases for host in hosts)
     if contents.nodes and contents.master_leases and not is_same_machines:
         yield from (
-            warn("other-machines", "", what, remedy) for what, remedy in _old_machine_references(inventory, contents)
+            warn(Check.OTHER_MACHINES, "", what, remedy)
+            for what, remedy in _old_machine_references(inventory, contents)
         )
 
 

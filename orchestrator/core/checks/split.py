@@ -9,13 +9,14 @@ from collections.abc import Iterator
 from itertools import chain
 
 from orchestrator.core.hosts.roster import Groups, Roster
+from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, block, warn
 from orchestrator.core.text import join_names
 
 
 def check_split_cluster(roster: Roster) -> Iterator[Finding]:
     if roster.outsiders or roster.rivals():
-        yield warn("split-cluster", "", _describe(roster.groups()), "")
+        yield warn(Check.SPLIT_CLUSTER, "", _describe(roster.groups()), "")
 
 
 def guard_join(roster: Roster, rivals: Groups, host: str) -> Iterator[Finding]:
@@ -24,16 +25,16 @@ def guard_join(roster: Roster, rivals: Groups, host: str) -> Iterator[Finding]:
         return
     side = roster.working_side(without=host)
     if side is None:
-        yield block("quorum-missing", "", _describe(rivals), "")
+        yield block(Check.QUORUM_MISSING, "", _describe(rivals), "")
         return
     names = join_names(list(side.masters))
     outside = [name for name in chain(*rivals) if name not in (host, *side.masters)]
     if outside and not side.view.kube_system_uid:
         what = f"{names} may be a new, empty cluster: it shows no kube-system, and lacks {join_names(outside)}"
-        yield block("quorum-missing", "", what, "")
+        yield block(Check.QUORUM_MISSING, "", what, "")
     else:
         remedy = f"to give {host} the data of {names}: --override split-cluster"
-        yield block("split-cluster", "", _describe(rivals), remedy, can_override=True)
+        yield block(Check.SPLIT_CLUSTER, "", _describe(rivals), remedy, can_override=True)
 
 
 def guard_backup(roster: Roster, rivals: Groups) -> Iterator[Finding]:
@@ -42,18 +43,18 @@ def guard_backup(roster: Roster, rivals: Groups) -> Iterator[Finding]:
         return
     what = _describe(rivals or roster.groups())
     if side := roster.working_side():
-        yield warn("split-cluster", "", what, f"the backup has only the data of {join_names(list(side.masters))}")
+        yield warn(Check.SPLIT_CLUSTER, "", what, f"the backup has only the data of {join_names(list(side.masters))}")
     else:
-        yield block("split-cluster", "", what, "`check` shows how to save the data of each")
+        yield block(Check.SPLIT_CLUSTER, "", what, "`check` shows how to save the data of each")
 
 
 def guard_salvage(roster: Roster, rivals: Groups, only_host: str) -> Iterator[Finding]:
     """Block the salvage of the members' own data if they serve it, or if it is unclear whose is meant."""
     if rivals and not only_host:
-        yield block("split-cluster", "", _describe(rivals), "choose a master with `salvage --from HOST`")
+        yield block(Check.SPLIT_CLUSTER, "", _describe(rivals), "choose a master with `salvage --from HOST`")
     elif roster.serving and not rivals:
         remedy = "take a backup instead, or name data that was moved aside with --from HOST:DIR"
-        yield block("quorum-healthy", "", "the members have a quorum", remedy)
+        yield block(Check.QUORUM_HEALTHY, "", "the members have a quorum", remedy)
 
 
 def _describe(groups: Groups) -> str:

@@ -12,6 +12,7 @@ from orchestrator.core.checks.settings import check_kubernetes_version
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.stored_data import StoredData
 from orchestrator.core.inventory.inventory import Host, Role
+from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, Severity, unchecked
 from orchestrator.core.model.plan import Plan, PlanKind
 from orchestrator.core.runs.past import PastRun
@@ -47,7 +48,7 @@ def check_all_can_start(
 
 def with_put_back_advice(finding: Finding, runs: Iterable[PastRun]) -> Finding:
     """Name the newest put-back that can be undone: the files that it has set aside may be the ones that fit."""
-    if finding.name != "refused-version" or not finding.checked:
+    if finding.name != Check.REFUSED_VERSION or not finding.checked:
         return finding
     for past in runs:
         if past.plan.kind is PlanKind.PUT_BACK and not past.undone_by and not past.finished_by:
@@ -101,7 +102,7 @@ def check_unread_settings(host: Host, facts: HostFacts, paths: Collection[str]) 
     lacks_etcd = host.role is Role.MASTER and facts.member.config is None
     if lacks_etcd or not set(facts.referenced_files).isdisjoint(paths):
         what = "whether the new units and configuration files fit the data on the host"
-        yield unchecked("quota", host.name, what, "run `check` before you start anything")
+        yield unchecked(Check.QUOTA, host.name, what, "run `check` before you start anything")
 
 
 def _as_warning(finding: Finding) -> Finding:
@@ -114,14 +115,14 @@ def _check_api_version(facts: HostFacts, data: StoredData) -> Iterator[Finding]:
         return  # `check_snapshot_version` knows the version of each master in it
     if not data.kubernetes_version:
         what = f"whether its API server can serve {data.name}, whose version of Kubernetes is unknown"
-        yield unchecked("kubernetes-version", facts.host, what, "make sure that no newer one has served that data")
+        yield unchecked(Check.KUBERNETES_VERSION, facts.host, what, "make sure that no newer one has served that data")
     elif server := _api_version(facts):
         # The database's former revisions and free pages still show an upgrade that was taken back.
         remedy = f"install Kubernetes {data.kubernetes_version} first, unless {server} was the last to serve that data"
         yield from check_kubernetes_version(facts.host, data.kubernetes_version, server, remedy)
     else:
         what = f"whether its API server can serve {data.name}: its version is unknown"
-        yield unchecked("kubernetes-version", facts.host, what, f"compare it with {data.kubernetes_version}")
+        yield unchecked(Check.KUBERNETES_VERSION, facts.host, what, f"compare it with {data.kubernetes_version}")
 
 
 def _api_version(facts: HostFacts) -> str:

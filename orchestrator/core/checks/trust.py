@@ -10,6 +10,7 @@ from orchestrator.core.hosts.network import url_host
 from orchestrator.core.hosts.start_requirements import KUBELET_KUBECONFIG
 from orchestrator.core.hosts.trust import Certificate
 from orchestrator.core.inventory.inventory import Host
+from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, block, on_hosts, unchecked, warn
 from orchestrator.core.model.settings import Aspect, Difference
 from orchestrator.core.settings.compare import compare
@@ -29,7 +30,7 @@ def check_etcd_certificates(host: Host, facts: HostFacts) -> Iterator[Finding]:
     for certificate in facts.member.trust.certificates:
         if certificate.state == "unread":
             what = f"{certificate.path} is not a certificate: etcd runs, but cannot start again"
-            yield block("certificate-unread", host.name, what, BAD_CERTIFICATE_REMEDY, can_override=True)
+            yield block(Check.CERTIFICATE_UNREAD, host.name, what, BAD_CERTIFICATE_REMEDY, can_override=True)
     if facts.member.config is None or facts.member.config.server_files:
         return
     peer = url_host(facts.member.config.peer_url)
@@ -41,7 +42,7 @@ def check_etcd_certificates(host: Host, facts: HostFacts) -> Iterator[Finding]:
         ):
             names = ", ".join(sorted(certificate.names))
             what = f"etcd's certificate {certificate.path} is valid for {names}, not for {peer}"
-            yield warn("certificate-names", host.name, what, f"peers connect to {peer}; {remedy}")
+            yield warn(Check.CERTIFICATE_NAMES, host.name, what, f"peers connect to {peer}; {remedy}")
 
 
 def check_certificate_expiry(facts_by_host: Mapping[str, HostFacts]) -> Iterator[Finding]:
@@ -49,7 +50,7 @@ def check_certificate_expiry(facts_by_host: Mapping[str, HostFacts]) -> Iterator
     without_openssl = [host for host, facts in facts_by_host.items() if "openssl" in facts.machine.missing_tools]
     if without_openssl:
         what = "when its certificates expire: openssl is not installed"
-        yield on_hosts(unchecked("certificate-expiry", "", what, "install openssl"), without_openssl)
+        yield on_hosts(unchecked(Check.CERTIFICATE_EXPIRY, "", what, "install openssl"), without_openssl)
     for state in ("expired", "soon"):
         affected: dict[tuple[str, str], str] = {}
         for host, facts in facts_by_host.items():
@@ -62,9 +63,9 @@ def check_certificate_expiry(facts_by_host: Mapping[str, HostFacts]) -> Iterator
         summary = f"{path} ({ends})" + (f" and {len(affected) - 1} more" if len(affected) > 1 else "")
         remedy = _renewal_remedy(facts_by_host[hosts[0]], {path for _, path in affected})
         if state == "expired":
-            finding = block("certificate-expiry", "", f"expired certificates: {summary}", remedy, can_override=True)
+            finding = block(Check.CERTIFICATE_EXPIRY, "", f"expired certificates: {summary}", remedy, can_override=True)
         else:
-            finding = warn("certificate-expiry", "", f"certificates that expire within 30 days: {summary}", remedy)
+            finding = warn(Check.CERTIFICATE_EXPIRY, "", f"certificates that expire within 30 days: {summary}", remedy)
         yield on_hosts(finding, hosts)
 
 
@@ -119,11 +120,11 @@ def check_shared_credentials(masters: Iterable[tuple[Host, HostFacts]]) -> Itera
     if len(groups := _group_by_files(servers, CLIENT_CA_FLAGS)) > 1:
         what = f"the masters' API servers have different client certificate authorities: {_sides(groups)}"
         remedy = _copy_remedy(groups, api_server_files(hashed[groups[0][0]], CLIENT_CA_FLAGS))
-        yield on_hosts(block("client-ca", "", what, remedy, can_override=True), _minority(groups))
+        yield on_hosts(block(Check.CLIENT_CA, "", what, remedy, can_override=True), _minority(groups))
     if len(groups := _group_by_files(servers, SERVICE_ACCOUNT_FLAGS)) > 1:
         what = f"the masters' API servers have different service account keys: {_sides(groups)}"
         remedy = _copy_remedy(groups, api_server_files(hashed[groups[0][0]], SERVICE_ACCOUNT_FLAGS))
-        yield on_hosts(block("service-account-keys", "", what, remedy, can_override=True), _minority(groups))
+        yield on_hosts(block(Check.SERVICE_ACCOUNT_KEYS, "", what, remedy, can_override=True), _minority(groups))
 
 
 def api_server_files(facts: HostFacts, flags: Sequence[str]) -> list[str]:

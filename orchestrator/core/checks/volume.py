@@ -13,6 +13,7 @@ from orchestrator.core.checks.manual import RestoreMethod
 from orchestrator.core.hosts.etcd_config import EtcdConfig
 from orchestrator.core.hosts.host_facts import Disk, HostFacts
 from orchestrator.core.inventory.inventory import Host
+from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, block, unchecked, warn
 from orchestrator.core.text import shell_line
 from orchestrator.etcd.snapshot import SnapshotFacts
@@ -39,7 +40,7 @@ def check_data_volume(host: Host, facts: HostFacts, method: RestoreMethod) -> It
         and not host.paths.data
     ):
         yield block(
-            "data-volume",
+            Check.DATA_VOLUME,
             host.name,
             f"etcd's data volume is {etcd.data} in the manifest, but "
             f"{facts.member.other_source} says {facts.member.other_data or 'nothing'}",
@@ -47,23 +48,25 @@ def check_data_volume(host: Host, facts: HostFacts, method: RestoreMethod) -> It
         )
     will_be_created = method.joining == host.name and facts.volume.parent_disk is not None
     if facts.volume.data_disk is None and not will_be_created:
-        yield block("data-volume", host.name, f"the data volume {etcd.data} does not exist", "mount the volume")
+        yield block(Check.DATA_VOLUME, host.name, f"the data volume {etcd.data} does not exist", "mount the volume")
     other_paths = [path for path in facts.volume.members_on_disk if path != etcd.member_path]
     if other_paths and etcd.member_path not in facts.volume.members_on_disk:
-        yield block("data-volume", host.name, f"etcd's data is in {other_paths[0]}, not in {etcd.member_path}", remedy)
+        yield block(
+            Check.DATA_VOLUME, host.name, f"etcd's data is in {other_paths[0]}, not in {etcd.member_path}", remedy
+        )
     # If a member runs but its data volume is empty, a path from the inventory is probably wrong. A path from etcd's
     # own settings is still right: the data was deleted while etcd ran, and etcd will use that path at its next start.
     is_misnamed = host.paths.data and facts.member.live and not facts.volume.members_on_disk
     if facts.volume.is_unused or is_misnamed:
         what = f"its member responds, but does not use {etcd.member_path}: a restore would replace the wrong data"
         remedy = "correct `paths.data`; if etcd's next start does use this directory: --override data-unused"
-        yield block("data-unused", host.name, what, remedy, can_override=True)
+        yield block(Check.DATA_UNUSED, host.name, what, remedy, can_override=True)
     if facts.volume.member_links:
         what = f"{facts.volume.member_links[0]} is a symbolic link: its target cannot be kept"
-        yield block("data-volume", host.name, what, "stop etcd, and replace the link by the files")
+        yield block(Check.DATA_VOLUME, host.name, what, "stop etcd, and replace the link by the files")
     if facts.volume.mounts_within:
         what = f"{facts.volume.mounts_within[0]} is a mount point of its own: it cannot be set aside by a rename"
-        yield block("mount-point", host.name, what, "stop etcd, unmount it, and move its files to the volume")
+        yield block(Check.MOUNT_POINT, host.name, what, "stop etcd, unmount it, and move its files to the volume")
     yield from _check_wal_dir(host, etcd, method)
     yield from _check_next_start(host, etcd, facts, method)
 
@@ -77,14 +80,14 @@ def _check_next_start(host: Host, etcd: EtcdConfig, facts: HostFacts, method: Re
     for name in ("command",) if method.takes_over else ("restore.db", "command"):
         if name in facts.volume.data_entries:
             yield block(
-                "armed",
+                Check.ARMED,
                 host.name,
                 f"{etcd.data}/{name} exists: somebody has scheduled an action for the next start of etcd",
                 f"find out who did, then move the file: {shell_line(('mv', f'{etcd.data}/{name}', '/root/'))}",
             )
     if facts.member.missing_certificates:
         yield block(
-            "certificates",
+            Check.CERTIFICATES,
             host.name,
             f"cannot read etcd's certificates: {', '.join(facts.member.missing_certificates)}",
             "set `paths.certificates` for this host in the inventory",
@@ -100,10 +103,12 @@ def _check_wal_dir(host: Host, etcd: EtcdConfig, method: RestoreMethod) -> Itera
     if etcd.wal_dir and method.strategy == "aided":
         what = f"etcd's WAL is outside its data, in {etcd.wal_dir}: an old WAL would corrupt the restored data"
         remedy = "remove --wal-dir from the manifest and move the WAL to the volume, or restore with --strategy manual"
-        yield block("wal-dir", host.name, what, remedy)
+        yield block(Check.WAL_DIR, host.name, what, remedy)
     elif etcd.wal_dir == posixpath.dirname(etcd.member_path) or etcd.wal_dir.startswith(f"{etcd.member_path}/"):
         what = f"etcd's WAL is among its data, in {etcd.wal_dir}: the two cannot be told apart"
-        yield block("wal-dir", host.name, what, "stop etcd, move the WAL to another directory, and set --wal-dir to it")
+        yield block(
+            Check.WAL_DIR, host.name, what, "stop etcd, move the WAL to another directory, and set --wal-dir to it"
+        )
 
 
 def sum_by_filesystem(requirements: Iterable[tuple[Disk, str, int]]) -> Iterator[tuple[Disk, str, int]]:
@@ -136,7 +141,7 @@ def check_disk_space(host: Host, facts: HostFacts, snapshot: SnapshotFacts, meth
     if facts.volume.data_disk is None or facts.member.config is None:
         return  # other checks report both cases
     if facts.machine.state_disk is None:
-        yield unchecked("disk", host.name, f"the free space under {host.paths.state}: df failed", "run df there")
+        yield unchecked(Check.DISK, host.name, f"the free space under {host.paths.state}: df failed", "run df there")
         return
     data_bytes, state_bytes = snapshot.size_bytes, snapshot.size_bytes + (16 << 20)
     state_bytes += facts.volume.database_bytes if facts.member.has_quorum else 0
@@ -155,7 +160,7 @@ def check_disk_space(host: Host, facts: HostFacts, snapshot: SnapshotFacts, meth
             needed = max(needed, add_margin(state_bytes + snapshot.size_bytes))
         if disk.free_bytes < needed:
             yield block(
-                "disk",
+                Check.DISK,
                 host.name,
                 f"the disk under {path} has {disk.free_bytes >> 20} MiB free; {needed >> 20} MiB are needed",
                 "free some space, or set `paths.state` to a larger disk",
@@ -165,7 +170,7 @@ def check_disk_space(host: Host, facts: HostFacts, snapshot: SnapshotFacts, meth
     )
     if facts.volume.free_inodes is not None and facts.volume.free_inodes < 1000:
         yield block(
-            "disk", host.name, f"only {facts.volume.free_inodes} inodes are free", "delete unneeded files there"
+            Check.DISK, host.name, f"only {facts.volume.free_inodes} inodes are free", "delete unneeded files there"
         )
 
 
@@ -185,4 +190,4 @@ def _check_image_gc(host: Host, facts: HostFacts, needed: Mapping[str, int]) -> 
             f"the disk of its images will be {min(percent, 100)} % full; from {threshold} % on, kubelet deletes unused "
             "images, including those of the stopped control plane"
         )
-        yield warn("image-gc", host.name, what, "free some space, or make sure that this host can pull them again")
+        yield warn(Check.IMAGE_GC, host.name, what, "free some space, or make sure that this host can pull them again")

@@ -14,6 +14,7 @@ from orchestrator.core.diagnosis.wording import describe
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.host_commands import suggest_on_host
 from orchestrator.core.inventory.inventory import Inventory
+from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding
 from orchestrator.errors import Change, NextStep, suggest_command, suggest_variant
 from orchestrator.etcd.legacy import lacks_cluster_option
@@ -74,7 +75,7 @@ def _command(verdict: Verdict, state: ClusterState, clues: Clues) -> NextStep | 
             return suggest_command("status", state.open_run)
         case Remedy.JOIN:
             is_serving = state.member(verdict.hosts[0]).serves
-            return suggest_command("join", verdict.hosts[0], override=["member-healthy"] if is_serving else None)
+            return suggest_command("join", verdict.hosts[0], override=[Check.MEMBER_HEALTHY] if is_serving else None)
         case Remedy.FREE_SPACE | Remedy.DISARM | Remedy.REMOVE_MEMBER:
             facts = _etcdctl_master(state, clues)
             return suggest_on_host(facts.host, _etcdctl_commands(verdict, state, facts, clues), clues.inventory)

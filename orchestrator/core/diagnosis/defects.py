@@ -12,6 +12,7 @@ from orchestrator.core.checks import blockers
 from orchestrator.core.checks.trust import CLIENT_CA_FLAGS, SERVICE_ACCOUNT_FLAGS, api_server_files
 from orchestrator.core.diagnosis.clues import Clues
 from orchestrator.core.diagnosis.state import Cause, Data, Defect, Member, Weight
+from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, Severity
 from orchestrator.core.text import shell_line
 
@@ -40,46 +41,46 @@ _WITH_KUBEADM = (
     "make new ones once you have moved the old ones and their keys away"
 )
 _API_SERVERS_DIFFER = _Meaning(Weight.HARMFUL, breaks_etcd=False, compares_masters=True)
-MEANINGS = {
-    "force-new-cluster": _Meaning(Weight.HARMFUL, breaks_kubernetes=False),
-    "static-pod-twice": _Meaning(Weight.HARMFUL),
-    "certificate-unread": _Meaning(Weight.HARMFUL),
-    "missing-file": _Meaning(Weight.HARMFUL, breaks_etcd=False),
-    "client-ca": _API_SERVERS_DIFFER,
-    "service-account-keys": _API_SERVERS_DIFFER,
-    "encryption-differs": _API_SERVERS_DIFFER,
-    "etcd-prefix": _Meaning(
+MEANINGS: dict[str, _Meaning] = {
+    Check.FORCE_NEW_CLUSTER: _Meaning(Weight.HARMFUL, breaks_kubernetes=False),
+    Check.STATIC_POD_TWICE: _Meaning(Weight.HARMFUL),
+    Check.CERTIFICATE_UNREAD: _Meaning(Weight.HARMFUL),
+    Check.MISSING_FILE: _Meaning(Weight.HARMFUL, breaks_etcd=False),
+    Check.CLIENT_CA: _API_SERVERS_DIFFER,
+    Check.SERVICE_ACCOUNT_KEYS: _API_SERVERS_DIFFER,
+    Check.ENCRYPTION_DIFFERS: _API_SERVERS_DIFFER,
+    Check.ETCD_PREFIX: _Meaning(
         Weight.HARMFUL,
         "give them all the prefix of the cluster's data, or list only one cluster's API servers in the inventory",
         breaks_etcd=False,
     ),
-    "static-pod-missing": _Meaning(
+    Check.STATIC_POD_MISSING: _Meaning(
         Weight.HARMFUL, "correct that manifest, or put it back", breaks_etcd=False, as_warning=Weight.HARMFUL
     ),
-    "certificates": _Meaning(
+    Check.CERTIFICATES: _Meaning(
         Weight.HARMFUL, "bring those files back; if they are elsewhere, set `paths.certificates` in the inventory"
     ),
-    "clock": _Meaning(Weight.HARMFUL, as_warning=None),
-    "certificate-names": _Meaning(
+    Check.CLOCK: _Meaning(Weight.HARMFUL, as_warning=None),
+    Check.CERTIFICATE_NAMES: _Meaning(
         Weight.ISOLATING, _OWN_CERTIFICATES, breaks_kubernetes=False, as_warning=Weight.ISOLATING
     ),
-    "member-refuses": _Meaning(Weight.ISOLATING, _OWN_CERTIFICATES),
-    "peers": _Meaning(Weight.ISOLATING, breaks_kubernetes=False),
-    "members": _Meaning(Weight.SUSPECT, breaks_kubernetes=False),
-    "etcd-servers": _Meaning(Weight.SUSPECT, breaks_etcd=False),
-    "static-pod-port": _Meaning(Weight.SUSPECT),
-    "static-pod-path": _Meaning(Weight.SUSPECT),
-    "static-pod-ignored": _Meaning(Weight.SUSPECT),
-    "missing-image": _Meaning(Weight.SUSPECT),
-    "kubelet-down": _Meaning(Weight.SUSPECT),
-    "runtime-down": _Meaning(Weight.SUSPECT),
-    "armed": _Meaning(Weight.SUSPECT, breaks_kubernetes=False),
+    Check.MEMBER_REFUSES: _Meaning(Weight.ISOLATING, _OWN_CERTIFICATES),
+    Check.PEERS: _Meaning(Weight.ISOLATING, breaks_kubernetes=False),
+    Check.MEMBERS: _Meaning(Weight.SUSPECT, breaks_kubernetes=False),
+    Check.ETCD_SERVERS: _Meaning(Weight.SUSPECT, breaks_etcd=False),
+    Check.STATIC_POD_PORT: _Meaning(Weight.SUSPECT),
+    Check.STATIC_POD_PATH: _Meaning(Weight.SUSPECT),
+    Check.STATIC_POD_IGNORED: _Meaning(Weight.SUSPECT),
+    Check.MISSING_IMAGE: _Meaning(Weight.SUSPECT),
+    Check.KUBELET_DOWN: _Meaning(Weight.SUSPECT),
+    Check.RUNTIME_DOWN: _Meaning(Weight.SUSPECT),
+    Check.ARMED: _Meaning(Weight.SUSPECT, breaks_kubernetes=False),
 }
 """By the name of the check, in the order in which to repair them."""
-_FLAGS = {
-    "client-ca": CLIENT_CA_FLAGS,
-    "service-account-keys": SERVICE_ACCOUNT_FLAGS,
-    "encryption-differs": ("encryption-provider-config",),
+_FLAGS: dict[str, tuple[str, ...]] = {
+    Check.CLIENT_CA: CLIENT_CA_FLAGS,
+    Check.SERVICE_ACCOUNT_KEYS: SERVICE_ACCOUNT_FLAGS,
+    Check.ENCRYPTION_DIFFERS: ("encryption-provider-config",),
 }
 
 
@@ -93,7 +94,7 @@ def read_defects(findings: Sequence[Finding], clues: Clues, members: Sequence[Me
         meaning = MEANINGS[finding.name]
         hosts = _affected(finding, in_use)
         weight = _weight(finding, members)
-        if finding.name == "clock" and _are_all_clocks_off(known, in_use):
+        if finding.name == Check.CLOCK and _are_all_clocks_off(known, in_use):
             weight = Weight.SUSPECT  # it may be the laptop's clock that is wrong
         if hosts and weight:
             cause = Cause(finding.what, _remedy(finding, hosts[0], clues), _commands(finding, hosts[0], clues))
@@ -112,19 +113,19 @@ def _weight(finding: Finding, members: Sequence[Member]) -> Weight | None:
     meaning = MEANINGS[finding.name]
     if meaning.compares_masters and any(member.data is Data.FOREIGN for member in members):
         return None
-    if finding.name in ("certificate-names", "peers") and len(members) == 1:
+    if finding.name in (Check.CERTIFICATE_NAMES, Check.PEERS) and len(members) == 1:
         return None  # it has no peers
     return meaning.weight if finding.severity is Severity.BLOCK else meaning.as_warning
 
 
 def _are_all_clocks_off(findings: Sequence[Finding], hosts: Sequence[str]) -> bool:
-    off = {finding.host for finding in blockers(findings) if finding.name == "clock"}
+    off = {finding.host for finding in blockers(findings) if finding.name == Check.CLOCK}
     return off.issuperset(hosts)
 
 
 def _remedy(finding: Finding, host: str, clues: Clues) -> str:
     remedy = MEANINGS[finding.name].remedy or finding.remedy
-    if finding.name in ("certificate-names", "member-refuses") and "kubeadm" in clues.facts[host].renewal:
+    if finding.name in (Check.CERTIFICATE_NAMES, Check.MEMBER_REFUSES) and "kubeadm" in clues.facts[host].renewal:
         return remedy + _WITH_KUBEADM
     return remedy
 
@@ -136,10 +137,10 @@ def _commands(finding: Finding, host: str, clues: Clues) -> tuple[str, ...]:
     if files := api_server_files(facts, _FLAGS.get(finding.name, ())):
         return (shell_line(("ls", "-l", *files)),)
     match finding.name:
-        case "certificate-names" if etcd:
+        case Check.CERTIFICATE_NAMES if etcd:
             return (shell_line(("openssl", "x509", "-noout", "-text", "-in", etcd.peer_tls.cert)),)
-        case "static-pod-twice" | "static-pod-missing":
+        case Check.STATIC_POD_TWICE | Check.STATIC_POD_MISSING:
             return (shell_line(("ls", "-la", clues.inventory.host(host).paths.manifests)),)
-        case "clock":
+        case Check.CLOCK:
             return ("date -u",)
     return ()

@@ -8,6 +8,7 @@ from orchestrator.core.diagnosis.advice import Diagnosis
 from orchestrator.core.diagnosis.state import Cause, ClusterState, Data, Member, Service, ServiceKind
 from orchestrator.core.diagnosis.verdict import Remedy
 from orchestrator.core.diagnosis.wording import instruction, told_causes
+from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, warn
 
 
@@ -17,7 +18,9 @@ def verdict_findings(diagnosis: Diagnosis) -> Iterator[Finding]:
     if state.open_run:
         return
     is_being_followed = diagnosis.verdict.step is Remedy.RESTORE and state.named
-    yield warn("diagnosis", "", diagnosis.summary, "" if is_being_followed else instruction(state, diagnosis.verdict))
+    yield warn(
+        Check.DIAGNOSIS, "", diagnosis.summary, "" if is_being_followed else instruction(state, diagnosis.verdict)
+    )
 
 
 def cause_findings(state: ClusterState) -> Iterator[Finding]:
@@ -59,26 +62,26 @@ def _service_finding(service: Service, cause: Cause) -> Finding | None:
     details = (service.host, cause.what, cause.remedy)
     match service.kind:
         case ServiceKind.DISK:
-            return warn("slow-disk", *details)
+            return warn(Check.SLOW_DISK, *details)
         case ServiceKind.API_SERVER:
-            return warn("api-down", *details)
+            return warn(Check.API_DOWN, *details)
         case ServiceKind.READS:
-            return warn("api-reads", *details)
+            return warn(Check.API_READS, *details)
         case ServiceKind.WRITES:
-            return warn("api-writes", *details)
+            return warn(Check.API_WRITES, *details)
         case ServiceKind.ENDPOINT:
-            return warn("api-endpoint", *details)
+            return warn(Check.API_ENDPOINT, *details)
         case ServiceKind.CONTROLLER_MANAGER | ServiceKind.SCHEDULER:
-            return warn("controller-down", *details)
+            return warn(Check.CONTROLLER_DOWN, *details)
         case ServiceKind.NODE:
-            return warn("node-not-ready", *details)
+            return warn(Check.NODE_NOT_READY, *details)
         case ServiceKind.CERTIFICATES | ServiceKind.KUBELET:  # the checks report these
             return None
 
 
 def _member_finding(member: Member, cause: Cause) -> Finding:
     if member.reaches_peers is False:
-        return warn("peer-port", member.host, cause.what, cause.remedy)
+        return warn(Check.PEER_PORT, member.host, cause.what, cause.remedy)
     if member.serves:
-        return warn("data-detached", member.host, cause.what, "take a backup, and do not restart etcd")
-    return warn("etcd-down", member.host, cause.what, cause.remedy)
+        return warn(Check.DATA_DETACHED, member.host, cause.what, "take a backup, and do not restart etcd")
+    return warn(Check.ETCD_DOWN, member.host, cause.what, cause.remedy)

@@ -13,6 +13,7 @@ from orchestrator.core.diagnosis.clues import Clues
 from orchestrator.core.diagnosis.state import Cause, DataLoss, Source, SourceKind
 from orchestrator.core.hosts.host_facts import HostFacts, LiveMember
 from orchestrator.core.hosts.new_cluster import NEW_CLUSTER_S, is_established
+from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import warn
 from orchestrator.core.text import format_duration, pluralize
 
@@ -56,7 +57,7 @@ def find_data_loss(
     if is_new_member and host:
         what = f"{age}, because etcd has started empty while the disk {traces[host].unmounted} was not mounted"
         remedy = f"on {host}, stop etcd and the API server, mount the disk, and start them again"
-        return DataLoss(warn("cluster-replaced", host, what, remedy), repair=Cause(what, remedy, ("lsblk -f",))), []
+        return DataLoss(warn(Check.CLUSTER_REPLACED, host, what, remedy), repair=Cause(what, remedy, ("lsblk -f",))), []
 
     backups = _backups_before(clues, sources, live)
     # Without a UID, a plain copy of the live data looks like earlier data.
@@ -66,7 +67,7 @@ def find_data_loss(
     if copies or follows_backups:
         what = f"{age}, because etcd has started empty"
         remedy = "restore the earlier data, unless this was intended"
-        return DataLoss(warn("cluster-replaced", "", what, remedy)), [*copies, *backups]
+        return DataLoss(warn(Check.CLUSTER_REPLACED, "", what, remedy)), [*copies, *backups]
 
     is_late = (live.kube_system_revision or live.revision) > _LATE_REVISION
     is_late = is_late and 0 < started_s < (live.kube_system_created_s or clues.now_s) - _LATE_S
@@ -78,7 +79,7 @@ def find_data_loss(
 
 def _deletion(what: str, at: str) -> DataLoss:
     remedy = "restore an earlier backup, before etcd purges its WAL"
-    return DataLoss(warn("data-deleted", "", what, remedy), at)
+    return DataLoss(warn(Check.DATA_DELETED, "", what, remedy), at)
 
 
 def _backups_before(clues: Clues, sources: Sequence[Source], live: LiveMember, deleted_at: int = 0) -> list[Source]:

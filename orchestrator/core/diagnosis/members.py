@@ -18,10 +18,11 @@ from orchestrator.core.hosts.replacement import can_sponsor, is_empty
 from orchestrator.core.hosts.roster import Groups, Roster
 from orchestrator.core.hosts.symptoms import Symptoms
 from orchestrator.core.hosts.vitals import Vitals
+from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.outcome import Failure
 from orchestrator.core.text import shell_line
 
-SETTINGS_CHECKS = ("static-pod-ignored", "etcd-ambiguous", "static-pod-path", "manifest")
+SETTINGS_CHECKS = (Check.STATIC_POD_IGNORED, Check.ETCD_AMBIGUOUS, Check.STATIC_POD_PATH, Check.MANIFEST)
 """The checks that explain why a member's settings cannot be read, starting with the most telling."""
 
 
@@ -140,7 +141,7 @@ def _without_settings(facts: HostFacts, clues: Clues, *, is_running: bool) -> tu
     symptoms = clues.etcd_symptoms(facts.host)
     faults = [fault for fault in facts.faults if fault.name in SETTINGS_CHECKS]
     faults.sort(key=lambda fault: SETTINGS_CHECKS.index(fault.name))
-    has_unusable_manifest = any(fault.name != "manifest" for fault in faults)
+    has_unusable_manifest = any(fault.name != Check.MANIFEST for fault in faults)
     has_traces = is_running or has_unusable_manifest or not is_empty(facts)
     lacks_data = symptoms and not (symptoms.has_database or symptoms.wal)
     if lacks_data and not has_traces:

@@ -20,6 +20,7 @@ from orchestrator.core.hosts.start_requirements import KUBELET_KUBECONFIG
 from orchestrator.core.hosts.symptoms import Symptoms, is_set_up, pod_of
 from orchestrator.core.hosts.vitals import Endpoint, Vitals
 from orchestrator.core.inventory.inventory import Host, Role
+from orchestrator.core.model.check_name import Check
 from orchestrator.core.text import shell_line
 
 COMPONENTS = {
@@ -31,7 +32,7 @@ COMPONENTS = {
     ServiceKind.SCHEDULER: ControlPlaneComponent.SCHEDULER,
     ServiceKind.NODE: ControlPlaneComponent.API_SERVER,
 }
-_MANIFEST_CHECKS = ("static-pod-ignored", "static-pod-missing")
+_MANIFEST_CHECKS = (Check.STATIC_POD_IGNORED, Check.STATIC_POD_MISSING)
 _SLOW_SYNC_S = 0.5
 """Half of etcd's default election timeout."""
 
@@ -105,7 +106,7 @@ class _HostServices:
         return any(pod.component for pod in self.facts.pods)
 
     def _is_expected(self, component: ControlPlaneComponent) -> bool:
-        is_missing = any(fault.name == "static-pod-missing" for fault in self.facts.faults)
+        is_missing = any(fault.name == Check.STATIC_POD_MISSING for fault in self.facts.faults)
         is_installed = component is ControlPlaneComponent.API_SERVER and self.facts.api.is_installed
         return is_missing or is_installed or is_set_up(self.host, self.facts, component)
 

@@ -29,6 +29,7 @@ from orchestrator.core.diagnosis.state import (
     SourceKind,
     Weight,
 )
+from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding
 
 
@@ -318,9 +319,9 @@ def _requested_restore(state: ClusterState) -> Restore | None:
 def _restore_from(source: Source, left_out: tuple[str, ...], state: ClusterState) -> Restore:
     overrides = []
     if state.loss:
-        overrides.append("other-cluster")
+        overrides.append(Check.OTHER_CLUSTER)
     if state.has_quorum or state.rivals:
-        overrides.append("quorum-healthy")
+        overrides.append(Check.QUORUM_HEALTHY)
     standing = [finding for finding in state.blockers if finding.name not in overrides]
     blockers = tuple(finding for finding in standing if _still_blocks(finding, source, left_out))
     return Restore(source, left_out, _point(source, state), tuple(overrides), blockers)
@@ -331,7 +332,7 @@ def _still_blocks(finding: Finding, source: Source, left_out: tuple[str, ...]) -
         return False
     if source.needs_settings and finding.name in CURED_BY_SETTINGS:
         return False
-    if finding.name == "left-out":  # without a host, it only asks for the manual strategy
+    if finding.name == Check.LEFT_OUT:  # without a host, it only asks for the manual strategy
         return bool(finding.host)
     return finding.host not in left_out
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from enum import StrEnum
 
+from orchestrator.core.model.check_name import Check
 from orchestrator.frozen import Frozen
 
 
@@ -30,7 +31,7 @@ class Finding(Frozen):
         hosts: The affected hosts. This is set instead of ``host`` if one cause affects several hosts.
     """
 
-    name: str
+    name: str  # not a `Check`: a stored plan may come from a release with other checks
     severity: Severity
     host: str = ""
     what: str
@@ -41,17 +42,17 @@ class Finding(Frozen):
     hosts: tuple[str, ...] = ()
 
 
-def block(name: str, host: str, what: str, remedy: str, *, can_override: bool = False) -> Finding:
+def block(name: Check, host: str, what: str, remedy: str, *, can_override: bool = False) -> Finding:
     """Return a finding that prevents a plan. With ``can_override``, `--override NAME` allows the plan anyway."""
     return Finding(name=name, severity=Severity.BLOCK, host=host, what=what, remedy=remedy, can_override=can_override)
 
 
-def warn(name: str, host: str, what: str, remedy: str) -> Finding:
+def warn(name: Check, host: str, what: str, remedy: str) -> Finding:
     """Return a finding that is shown with the plan but does not prevent it."""
     return Finding(name=name, severity=Severity.WARN, host=host, what=what, remedy=remedy)
 
 
-def unchecked(name: str, host: str, what: str, remedy: str) -> Finding:
+def unchecked(name: Check, host: str, what: str, remedy: str) -> Finding:
     """Return a warning that a check could not run. ``what`` says what is unknown and why."""
     return warn(name, host, f"not checked: {what}", remedy).model_copy(update={"checked": False})
 

@@ -15,6 +15,7 @@ from pydantic_core import CoreSchema, core_schema
 
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.call import Call, Exec, Script
+from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.cost import Cost
 from orchestrator.core.model.finding import Finding
 from orchestrator.core.model.hooks import Hook, LocalHook
@@ -420,7 +421,7 @@ class Plan(Frozen):
         """Whether the cluster had a quorum when the plan was made."""
         safeguard = self.phase(PhaseName.SAFEGUARD)
         takes_snapshot = safeguard is not None and bool(safeguard.steps)
-        return takes_snapshot or any(finding.name == "quorum-healthy" for finding in self.findings)
+        return takes_snapshot or any(finding.name == Check.QUORUM_HEALTHY for finding in self.findings)
 
     @property
     def loses_savable_writes(self) -> bool:

@@ -14,6 +14,7 @@ from orchestrator.core.diagnosis.findings import told_findings
 from orchestrator.core.diagnosis.state import Evidence, ServiceKind
 from orchestrator.core.diagnosis.verdict import Question, Remedy, is_healthy
 from orchestrator.core.diagnosis.wording import told_causes
+from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, Severity
 from orchestrator.core.report.cluster_state import StateEntry, state_json
 from orchestrator.core.report.findings import findings_footer
@@ -21,12 +22,36 @@ from orchestrator.core.report.output import Suggesting
 from orchestrator.errors import LoginError, OrchestratorError, RefusedError, UnreachableError
 from orchestrator.frozen import Document, Frozen
 
-_IN_TABLE = ("quorum-healthy", "quorum-lost", "member-down", "client-port", "new-cluster", "split-cluster")
-_IN_ERROR = ("no-answer", "slow-host")
+_IN_TABLE = (
+    Check.QUORUM_HEALTHY,
+    Check.QUORUM_LOST,
+    Check.MEMBER_DOWN,
+    Check.CLIENT_PORT,
+    Check.NEW_CLUSTER,
+    Check.SPLIT_CLUSTER,
+)
+_IN_ERROR = (Check.NO_ANSWER, Check.SLOW_HOST)
 _ONLY_FOR_A_RESTORE = (
-    *("blind-pods", "cluster-api", "etcd-auth", "etcd-overrides", "image-gc", "learner", "missing-image", "no-bump"),
-    *("old-api-server", "old-host", "old-members", "other-clients", "second-etcd", "selinux", "sudo-log"),
-    "unknown-api-server",
+    *(
+        Check.BLIND_PODS,
+        Check.CLUSTER_API,
+        Check.ETCD_AUTH,
+        Check.ETCD_OVERRIDES,
+        Check.IMAGE_GC,
+        Check.LEARNER,
+        Check.MISSING_IMAGE,
+        Check.NO_BUMP,
+    ),
+    *(
+        Check.OLD_API_SERVER,
+        Check.OLD_HOST,
+        Check.OLD_MEMBERS,
+        Check.OTHER_CLIENTS,
+        Check.SECOND_ETCD,
+        Check.SELINUX,
+        Check.SUDO_LOG,
+    ),
+    Check.UNKNOWN_API_SERVER,
 )
 """The checks whose warnings say nothing about a cluster that is left running."""
 
@@ -73,7 +98,7 @@ class CheckResult(Suggesting):
     @property
     def has_state(self) -> bool:
         """Whether any host was examined. If none was, the fault is more likely the laptop's."""
-        silent = {finding.host for finding in self.findings if finding.name in (*_IN_ERROR, "worker-silent")}
+        silent = {finding.host for finding in self.findings if finding.name in (*_IN_ERROR, Check.WORKER_SILENT)}
         return not silent.issuperset(self.hosts)
 
     @property
@@ -88,11 +113,11 @@ class CheckResult(Suggesting):
         if finding.name in _IN_ERROR:
             return is_blocker and isinstance(self.error, UnreachableError | LoginError)
         if is_blocker:
-            is_of_certificates = finding.name in ("certificate-expiry", "kubelet-down")
+            is_of_certificates = finding.name in (Check.CERTIFICATE_EXPIRY, Check.KUBELET_DOWN)
             return is_of_certificates and self._is_told(ServiceKind.CERTIFICATES, finding)
-        if finding.name in ("kubelet-down", "runtime-down"):
+        if finding.name in (Check.KUBELET_DOWN, Check.RUNTIME_DOWN):
             return self._is_told(ServiceKind.KUBELET, finding)
-        if finding.name == "static-pod-missing":
+        if finding.name == Check.STATIC_POD_MISSING:
             return any(member.is_empty and member.host == finding.host for member in self.diagnosis.state.members)
         if finding.name in _ONLY_FOR_A_RESTORE:
             return not is_restore_in_view(self.diagnosis)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.plan import Plan
 from orchestrator.errors import Change, Exactly
 
@@ -33,7 +34,7 @@ def with_choices_of(restore: Plan, abort: Plan) -> Plan:
 
 def with_overrides_of(restore: Plan, undo: Plan) -> Plan:
     """Return the undo with the overrides and settings that the restore needs again, to take over from the undo."""
-    overrides = tuple(name for name in restore.overrides if name != "quorum-healthy")
+    overrides = tuple(name for name in restore.overrides if name != Check.QUORUM_HEALTHY)
     return undo.model_copy(update={"overrides": overrides, "settings": restore.settings})
 
 

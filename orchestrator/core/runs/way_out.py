@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 
+from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.hooks import Hook, LocalHook
 from orchestrator.core.model.outcome import ProbeAnswer, ProbeVerdict
 from orchestrator.core.model.plan import Phase, Plan, PlanKind, Push
@@ -60,9 +61,13 @@ def take_over_command(plan: Plan, phase: PhaseName, avoid: Collection[str] = ())
     choices = restore_choices(plan) | {"take_over": plan.run}
     if is_staged:  # the copy is already rolled forward
         choices |= {"snapshot": snapshot, "at": None, "wal": None}
-    overrides = set(plan.overrides) - {"old-quorum", "superseded", "refused-version"}  # only an undo takes these
+    overrides = set(plan.overrides) - {
+        Check.OLD_QUORUM,
+        Check.SUPERSEDED,
+        Check.REFUSED_VERSION,
+    }  # only an undo takes these
     if phase is PhaseName.START:  # the members that did start may be a quorum
-        overrides.add("quorum-healthy")
+        overrides.add(Check.QUORUM_HEALTHY)
     choices["override"] = sorted(overrides)
     # Restore with etcdutl. The distribution's agent (the aided strategy) may just have failed, and needs a majority of
     # masters.

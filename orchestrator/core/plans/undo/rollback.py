@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
+from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, block
 from orchestrator.core.model.plan import Phase, Plan, PlanKind, Probe, Step
 from orchestrator.core.model.step_name import PhaseName, StepName
@@ -64,13 +65,13 @@ def check_rollback(plan: Plan, superseded_by: Sequence[str]) -> Iterator[Finding
             "and etcd would stay down"
         )
         remedy = "restore another snapshot instead; if the old data is good: --override old-quorum"
-        yield block("old-quorum", "", problem, remedy, can_override=True)
+        yield block(Check.OLD_QUORUM, "", problem, remedy, can_override=True)
     if superseded_by:
         problem = (
             f"later restores have superseded run {plan.run}: {join_names(superseded_by)}; their data would be replaced"
         )
         remedy = f"roll back run {superseded_by[-1]} first; to go back in one step: --override superseded"
-        yield block("superseded", "", problem, remedy, can_override=True)
+        yield block(Check.SUPERSEDED, "", problem, remedy, can_override=True)
 
 
 def _require_old_quorum(target: UndoTarget) -> None:
