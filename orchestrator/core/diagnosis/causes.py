@@ -41,9 +41,11 @@ def find_etcd_cause(host: Host, facts: HostFacts, symptoms: Symptoms, earlier: E
     return replace(certain, quote=subject.log.fatal) if certain else _why_down(subject)
 
 
-def find_unserving_cause(host: Host, facts: HostFacts, symptoms: Symptoms) -> Cause:
+def find_unserving_cause(host: Host, facts: HostFacts, symptoms: Symptoms, slow_sync_s: float = 0) -> Cause:
     """Return why a member that runs and has enough peers does not serve."""
     subject = Subject(ControlPlaneComponent.ETCD, host, facts, symptoms)
+    if slow_sync_s:
+        return slow_disk(subject, slow_sync_s)
     if cause := _first(subject, lost_address, full_disk, find_damage, _slow_disk, _from_complaints):
         return cause
     summary = "etcd runs, but does not serve" if facts.member.live else "etcd runs, but does not respond"

@@ -230,7 +230,8 @@ def _explain_unserving(member: Member, members: list[Member], clues: Clues) -> M
     only_waits = facts.member.live and 2 * present <= len(voters)
     if only_waits or (symptoms := clues.etcd_symptoms(member.host)) is None:
         return member
-    cause = find_unserving_cause(clues.inventory.host(member.host), facts, symptoms)
+    slow_sync_s = clues.vitals.get(member.host, Vitals()).slow_sync_s
+    cause = find_unserving_cause(clues.inventory.host(member.host), facts, symptoms, slow_sync_s)
     if cause.outlook in (Outlook.REJECTED, Outlook.LOST):
         return replace(member, data=Data.DAMAGED, fault=cause)
     return replace(member, fault=cause)

@@ -33,8 +33,6 @@ COMPONENTS = {
     ServiceKind.NODE: ControlPlaneComponent.API_SERVER,
 }
 _MANIFEST_CHECKS = (Check.STATIC_POD_IGNORED, Check.STATIC_POD_MISSING)
-_SLOW_SYNC_S = 0.5
-"""Half of etcd's default election timeout."""
 
 
 def read_services(clues: Clues, serving: Mapping[str, HostFacts]) -> tuple[Service, ...]:
@@ -70,9 +68,9 @@ class _HostServices:
         yield certificates
         if self._has_kubelet():
             yield _needing(self._kubelet(), has_etcd, certificates.works)
-        is_disk_slow = self.vitals.sync_s >= _SLOW_SYNC_S
+        is_disk_slow = self.vitals.slow_sync_s > 0
         if is_disk_slow:
-            cause = slow_disk(self._subject(ControlPlaneComponent.ETCD), self.vitals.sync_s)
+            cause = slow_disk(self._subject(ControlPlaneComponent.ETCD), self.vitals.slow_sync_s)
             yield Service(ServiceKind.DISK, self.host.name, False, cause)
         if self._is_expected(ControlPlaneComponent.API_SERVER):
             yield from (_needing(service, has_etcd, not is_disk_slow) for service in self._control_plane())

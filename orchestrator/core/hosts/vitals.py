@@ -26,6 +26,8 @@ from orchestrator.kubernetes.nodes import read_lease_expiry
 _MAX_LINES = 100
 _MIN_SLOW_SYNCS = 2
 _STALL_S = 2
+_SLOW_SYNC_S = 0.5
+"""Half of etcd's default election timeout."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,6 +73,12 @@ class Vitals:
     processes: frozenset[str] = frozenset()
     has_wal: bool | None = None
     sync_s: float = 0
+
+    @property
+    def slow_sync_s(self) -> float:
+        """``sync_s`` if that is too slow for etcd, or else 0."""
+        return self.sync_s if self.sync_s >= _SLOW_SYNC_S else 0
+
     configured_version: str = ""
 
 

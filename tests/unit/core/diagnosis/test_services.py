@@ -98,6 +98,13 @@ def test_member_that_reads_but_stores_nothing_has_its_wal_read(wal_index, data):
     assert assemble_state(replace(idle, symptoms={key: read})).members[0].data == data
 
 
+def test_member_that_its_disk_keeps_from_serving_has_one_cause():
+    (facts,) = masters(1, quorum=True).values()
+    stalled = {facts.host: altered(facts, live=replace(facts.member.live, has_quorum=False))}
+    state = assemble_state(clues(stalled, vitals=vitals(stalled, sync_s=2.5)))
+    assert [part.fault for part in state.services if part.fault] == [state.members[0].fault]
+
+
 def test_slow_disk_is_blamed_instead_of_the_api_server():
     sync_s = read_vitals({"sync_times": "9000 10 50000\n9002 12 55000\n"}).sync_s
     assert faults(sync_s=sync_s, is_api_ready=False) == ["disk"]
