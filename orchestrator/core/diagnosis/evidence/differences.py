@@ -132,7 +132,9 @@ def compare_with_past(host: str, traces: Traces) -> Iterator[Lead]:
         shared = compare(today, past).differences if traces.working else ()
         for difference in compare_over_time(today, past):
             if difference not in shared:
-                yield _setting_lead(host, difference, source, traces)
+                lead = _setting_lead(host, difference, source, traces)
+                # Every intended edit differs from the past too, so a later change is the better suspect.
+                yield replace(lead, rank=max(lead.rank, Rank.CHANGE))
 
 
 def _pods_before_change(host: str, traces: Traces) -> Iterator[StaticPod]:

@@ -27,11 +27,18 @@ def weigh_evidence(traces: Traces, said: str, *, has_cause: bool) -> tuple[Evide
     """
     groups = _merge_hosts(sorted(_all_leads(traces), key=lambda lead: (lead.rank, lead.age_s)))
     if has_cause:
-        recent = [group for group in groups if group[0].rank <= Rank.CHANGE]
-        return tuple(map(_word, recent[:_MAX_BESIDE_CAUSE]))
+        return tuple(map(_word, _beside_cause(groups)))
     chosen = _varied(groups)[:_MAX_LEADS]
     complaints = _merge_hosts(_complaints(traces, said))[:1]
     return (*map(_word, chosen + complaints), *map(Evidence, traces.gaps))
+
+
+def _beside_cause(groups: list[list[Lead]]) -> list[list[Lead]]:
+    """Return the first differences, and the last change if none of them is as new."""
+    differences = [group for group in groups if group[0].rank is Rank.DIFFERENCE][:_MAX_BESIDE_CAUSE]
+    newest_s = min((group[0].age_s for group in differences), default=math.inf)
+    changes = [group for group in groups if group[0].rank is Rank.CHANGE]
+    return differences + [group for group in changes[:1] if group[0].age_s < newest_s]
 
 
 def _all_leads(traces: Traces) -> Iterator[Lead]:
@@ -85,7 +92,7 @@ def _when(lead: Lead) -> str:
     if math.isinf(lead.age_s):
         return ""
     age = format_duration(lead.age_s) if lead.age_s < 2 * _DAY_S else pluralize(int(lead.age_s // _DAY_S), "day")
-    if lead.rank not in (Rank.DIFFERENCE, Rank.OLD_DIFFERENCE):
+    if not lead.is_difference:
         return f" {age} ago"
     if lead.path in lead.what:
         return f" (changed {age} ago)"

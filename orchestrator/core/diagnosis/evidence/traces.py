@@ -54,6 +54,11 @@ class Lead:
     undo: NextStep | None = None
     setting: str = ""
 
+    @property
+    def is_difference(self) -> bool:
+        """Whether it says how something differs, and not only that it has changed."""
+        return bool(self.setting) or self.rank in (Rank.DIFFERENCE, Rank.OLD_DIFFERENCE)
+
 
 class MirroredPod(NamedTuple):
     """``seen_s`` is when kubelet read the manifest, by the host's clock."""

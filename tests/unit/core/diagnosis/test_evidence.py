@@ -79,6 +79,15 @@ def test_every_lost_flag_comes_first_even_if_the_broken_manifest_was_mirrored(br
         assert not needs_backup(traces)
 
 
+def test_earlier_edit_of_all_masters_ranks_below_a_later_action():
+    traces = replace(cluster(*HOSTS), actions=[Lead(Rank.CHANGE, "", "a role was deleted", age_s=5)])
+    for host in HOSTS:
+        edit(traces, host, "- --name", "- --debug\n    - --name")
+    first, second = shown(traces)
+    assert first == "In the cluster, a role was deleted 5s ago."
+    assert "--debug" in second
+
+
 def test_backup_stands_in_for_mirror_pods():
     traces = replace(cluster(*HOSTS), mirrored={})
     for host in HOSTS:
