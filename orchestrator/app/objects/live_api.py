@@ -10,11 +10,24 @@ from urllib.parse import quote
 from orchestrator.core.hosts.api_calls import BATCH_SIZE, ApiRequest, ApiResponse
 from orchestrator.core.objects.compare import changes_nothing, decide_action
 from orchestrator.core.objects.dependencies import WEBHOOK_RESOURCES, describe_webhook_failure
-from orchestrator.core.objects.immutable import differing_parts, rejects_fields, with_part
+from orchestrator.core.objects.immutable import (
+    AcceptedPart,
+    differing_parts,
+    rejects_an_immutable_field,
+    rejects_fields,
+    with_part,
+)
 from orchestrator.core.objects.owners import Owner, discovery_request, live_uid, owner_request
 from orchestrator.core.objects.recovery import ObjectsByKey, RecoveryAction, RecoveryItem
-from orchestrator.core.objects.requests import failed_webhook, get_object_request, rejection_message, write_request
+from orchestrator.core.objects.requests import (
+    failed_webhook,
+    get_object_request,
+    is_write_conflict,
+    rejection_message,
+    write_request,
+)
 from orchestrator.core.objects.served_versions import api_group, convert_crd_to_v1, group_versions, served_version
+from orchestrator.core.objects.shapes import OpenApi, Shape, schema_requests
 from orchestrator.core.text import pluralize
 from orchestrator.core.timeouts import THROTTLED_S
 from orchestrator.errors import RefusedError, suggest_retry
@@ -24,6 +37,7 @@ from orchestrator.ports import ApiClient, Clock, Reporter
 Json = Any
 
 _PAGE_SIZE = 200
+_DRY_RUN_ATTEMPTS = 10
 _PROGRESS_INTERVAL_S = 2.0
 
 
@@ -36,6 +50,7 @@ class LiveApi:
     reporter: Reporter
     failed_webhooks: dict[ObjectKey, str] = field(default_factory=dict)  # by the object that each last rejected
     webhook_configurations: dict[str, list[Json]] = field(default_factory=dict)
+    _schemas: dict[str, OpenApi] = field(default_factory=dict)
     _reported_s: float | None = None
 
     async def send_batched(self, requests: Sequence[ApiRequest], verb: str = "") -> list[ApiResponse]:
@@ -91,24 +106,49 @@ class LiveApi:
         pairs = zip(items, responses, strict=True)
         return same | {item.key for item, response in pairs if changes_nothing(response, live[item.key])}
 
-    async def accepted_part(self, item: RecoveryItem, live: ApiResponse) -> tuple[Json, ApiResponse] | None:
-        """Return the live object with as much of a rejected replacement as dry runs accept, and the last one's result.
+    async def shape_of(self, value: Mapping[str, Json]) -> Shape | None:
+        """Return None if the API server gives no schema for the object's kind."""
+        for request in schema_requests(value["apiVersion"]):
+            if request.path not in self._schemas:
+                (response,) = await self.send_batched([request])
+                self._schemas[request.path] = OpenApi.parse(response.body)
+            if shape := self._schemas[request.path].shape_of(value):
+                return shape
+        return None
+
+    async def dry_run(self, item: RecoveryItem) -> ApiResponse:
+        """Have a replacement validated, even if the object has been written since it was read, as in a rollout."""
+        for _ in range(_DRY_RUN_ATTEMPTS):
+            (response,) = await self.send_batched([write_request(item, dry_run_namespace="")])
+            if not is_write_conflict(response):
+                break
+            (fresh,) = await self.send_batched([get_object_request(item.key, item.value["apiVersion"])])
+            if not live_uid(fresh):
+                break
+            item = replace(item, value=with_part(item.value, fresh.body, ("metadata", "resourceVersion")))
+        return response
+
+    async def accepted_part(self, item: RecoveryItem, live: ApiResponse) -> AcceptedPart | None:
+        """Find out with dry runs how much of a rejected replacement can be written.
 
         Whole parts are tried before their fields, because some fields are valid only together. Return None if a dry
         run fails for another reason than its fields.
         """
-        accepted, result, paths = live.body, live, differing_parts(live.body, item.value, ())
+        part = AcceptedPart(live.body, live, ())
+        paths = differing_parts(live.body, item.value, ())
         while paths:
             path = paths.pop(0)
-            attempt = replace(item, value=with_part(accepted, item.value, path))
-            (response,) = await self.send_batched([write_request(attempt, dry_run_namespace="")])
+            value = with_part(part.value, item.value, path)
+            response = await self.dry_run(replace(item, value=value))
             if response.is_success:
-                accepted, result = dict(attempt.value), response
-            elif rejects_fields(response):
-                paths += differing_parts(accepted, item.value, path)
-            else:
+                part = replace(part, value=value, dry_run=response)
+            elif not rejects_fields(response):
                 return None
-        return accepted, result
+            elif smaller := differing_parts(part.value, item.value, path):
+                paths += smaller
+            elif rejects_an_immutable_field(response):
+                part = replace(part, immutable_paths=(*part.immutable_paths, path))
+        return part
 
     async def list_all(self, path: str) -> list[Json] | None:
         """List a collection page by page. Return None if a request is refused."""

@@ -10,6 +10,7 @@ from dataclasses import dataclass, field, replace
 from itertools import groupby
 
 from orchestrator.app.objects.live_api import LiveApi
+from orchestrator.app.objects.recovery_reverts import rebase_revert
 from orchestrator.app.objects.recovery_webhooks import find_deadlocked
 from orchestrator.core.hosts.api_calls import BATCH_SIZE, ApiResponse
 from orchestrator.core.objects.dependencies import runs_pods
@@ -24,7 +25,7 @@ from orchestrator.core.objects.requests import (
     write_request,
 )
 from orchestrator.core.objects.resource_names import kubectl_name
-from orchestrator.core.objects.revert import ignored_fields, rebase
+from orchestrator.core.objects.revert import ignored_fields
 from orchestrator.core.objects.service_addresses import without_rejected_address
 from orchestrator.core.text import join_names, pluralize
 from orchestrator.core.timeouts import DEPENDENCY_POLL_S, DEPENDENCY_WAIT_S, WEBHOOK_S
@@ -132,7 +133,7 @@ class _RecoveryWriter:
             if not is_write_conflict(response):
                 break
             (fresh,) = await self.live.send_batched([get_object_request(item.key, item.value["apiVersion"])])
-            item = rebase(item, fresh)
+            item = await rebase_revert(self.live, item, fresh)
             if item.action is RecoveryAction.CONFLICT:
                 break
             (response,) = await self.live.send_batched([write_request(item)])

@@ -11,6 +11,8 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from orchestrator.app.objects.live_api import LiveApi, require_conclusive_response
+from orchestrator.app.objects.recovery_dry_run import DryRun
+from orchestrator.app.objects.recovery_reverts import plan_edited
 from orchestrator.app.objects.recovery_source import RecoveryRequest, RecoverySource, Selection
 from orchestrator.core.hosts.api_calls import ApiResponse
 from orchestrator.core.objects.blockers import check_not_being_deleted, check_same_cluster
@@ -23,7 +25,6 @@ from orchestrator.core.objects.dependencies import (
 )
 from orchestrator.core.objects.derived import SOURCE_VERSIONS, is_derived_from, presumed_source
 from orchestrator.core.objects.displaced_claims import displaced_volumes, plan_displaced_claim
-from orchestrator.core.objects.immutable import plan_partial_replacement, rejects_fields
 from orchestrator.core.objects.owners import (
     distinct_owners,
     live_uid,
@@ -44,14 +45,14 @@ from orchestrator.core.objects.recovery import (
     prerequisite_keys,
     sort_for_writing,
 )
-from orchestrator.core.objects.requests import get_object_request, is_retryable, is_write_conflict, write_request
+from orchestrator.core.objects.requests import get_object_request
 from orchestrator.core.objects.resource_names import kubectl_name
 from orchestrator.core.objects.revert import (
     ONLY_BY_NAME,
+    EditedObject,
     guard_doubtful_write,
     guard_unnamed_write,
     guard_whole_write,
-    plan_revert,
 )
 from orchestrator.core.objects.sanitize import changed_fields
 from orchestrator.core.objects.served_versions import has_inline_status
@@ -59,7 +60,6 @@ from orchestrator.core.objects.service_addresses import (
     SERVICES,
     services_by_address,
     with_old_addresses,
-    without_rejected_address,
 )
 from orchestrator.core.objects.skip_rules import is_generated, objects_to_skip
 from orchestrator.core.objects.volumes import (
@@ -76,8 +76,6 @@ from orchestrator.kubernetes.registry import ObjectKey
 
 _NOT_FOUND = ApiResponse(404)
 _KUBE_SYSTEM = ObjectKey(NAMESPACES, "", "kube-system")
-_DRY_RUN_NAMESPACE = "default"
-"""The namespace in which an object is tested with a dry run if its own namespace does not exist yet."""
 _NAMED_OBJECT_REMARKS = {
     RecoveryAction.FINISHED: "it had finished, and may run again",
     RecoveryAction.RECREATED_BY_CONTROLLER: "a controller manages it, and may replace it",
@@ -108,6 +106,7 @@ class _RecoveryPlanner:
         stored: The snapshot's objects, converted to API versions that the live cluster supports.
         responses: The API server's response to a GET of each object.
         absent_namespaces: The namespaces that do not exist in the live cluster yet.
+        edited: The objects that an undo reverts field by field.
         live_owners: See ``LiveApi.owner_uids``.
     """
 
@@ -117,6 +116,7 @@ class _RecoveryPlanner:
     stored: dict[ObjectKey, Mapping[str, Any]] = field(default_factory=dict)
     responses: dict[ObjectKey, ApiResponse] = field(default_factory=dict)
     absent_namespaces: set[str] = field(default_factory=set)
+    edited: dict[ObjectKey, EditedObject] = field(default_factory=dict)
     live_owners: Mapping[tuple[str, str], str] = field(default_factory=dict)
 
     async def plan(self, selection: Selection) -> RecoveryPlan:
@@ -240,16 +240,14 @@ class _RecoveryPlanner:
     async def _compare(self, values: ObjectsByKey, parent_objects: ObjectsByKey) -> list[RecoveryItem]:
         """Compare each object with its live counterpart, and return an item with the action to take."""
         await self._fetch_live(values)
-        edited = self._edited(values)
-        whole = {key: self.stored[key] for key in values if key not in edited}
+        self._record_edited(values)
+        whole = {key: self.stored[key] for key in values if key not in self.edited}
         unchanged = await self.live.unchanged_by(whole, self.responses)
         targets = self.request.undo or {}
-        owner_uids = set(self.live_owners.values())
         items = []
         for key in values:
-            if key in edited:
-                live = self.responses[key].body
-                item = plan_revert(key, targets[key], live, owner_uids, overwrites=self.request.replaces)
+            if key in self.edited:
+                item = await plan_edited(self.live, self.edited[key], overwrites=self.request.replaces)
             elif key in unchanged:
                 item = RecoveryItem(key, RecoveryAction.SAME)
             else:
@@ -260,10 +258,11 @@ class _RecoveryPlanner:
             items.append(replace(item, snapshot_uid=uid, was_encrypted=key in self.source.encrypted))
         return items
 
-    def _edited(self, keys: Collection[ObjectKey]) -> set[ObjectKey]:
-        """Return the objects that an undo reverts field by field."""
-        targets = self.request.undo or {}
-        return {key for key in keys if key in targets and targets[key].steps and live_uid(self.responses[key])}
+    def _record_edited(self, keys: Collection[ObjectKey]) -> None:
+        owner_uids = set(self.live_owners.values())
+        for key, target in (self.request.undo or {}).items():
+            if key in keys and target.steps and live_uid(self.responses[key]):
+                self.edited[key] = EditedObject(key, target, self.responses[key].body, owner_uids)
 
     def _plan_whole(self, key: ObjectKey, definition: Mapping[str, Any] | None) -> RecoveryItem:
         value = self.stored[key]
@@ -278,11 +277,10 @@ class _RecoveryPlanner:
         return replace(item, managed_fields=managed_fields_to_restore(value) if item.action in WRITE_ACTIONS else ())
 
     async def _with_displaced_claims(self, items: list[RecoveryItem]) -> list[RecoveryItem]:
-        edited = self._edited([item.key for item in items])
         volumes = {
             item.key: [ObjectKey(VOLUMES, "", name) for name in names]
             for item in items
-            if item.key not in edited
+            if item.key not in self.edited
             if (names := displaced_volumes(item.key, self.stored[item.key], self.responses[item.key]))
         }
         live = await self.live.get_core_objects(key for keys in volumes.values() for key in keys)
@@ -318,10 +316,9 @@ class _RecoveryPlanner:
     def _with_owners(self, items: list[RecoveryItem]) -> list[RecoveryItem]:
         """Return the items with owner references that fit the live cluster, and with dependents before owners."""
         uids_to_create = {item.snapshot_uid for item in items if item.action is RecoveryAction.CREATE}
-        edited = self._edited([item.key for item in items])
         return order_dependents_first(
             item
-            if item.key in edited
+            if item.key in self.edited
             else with_owner_references(
                 item, self.stored[item.key], self.responses[item.key], self.live_owners, uids_to_create
             )
@@ -349,64 +346,15 @@ class _RecoveryPlanner:
         address_holders = services_by_address(await self.live.list_all("/api/v1/services") or ()) if is_needed else {}
         return [
             with_old_addresses(item, self.stored[item.key], address_holders)
-            if item.key.resource == SERVICES and not self._edited([item.key])
+            if item.key.resource == SERVICES and item.key not in self.edited
             else item
             for item in items
         ]
 
     async def _dry_run(self, items: Sequence[RecoveryItem]) -> tuple[list[RecoveryItem], dict[ObjectKey, str]]:
-        """Test each write with a server-side dry run.
-
-        If the API server rejects a Service's address, the Service is tried again without that address. Return the
-        amended items, and for each object that was rejected for another cause, the reason.
-        """
-        new_definitions = {
-            item.key.name for item in items if item.action is RecoveryAction.CREATE and item.key.resource == CRDS
-        }
-        replaced = {item.key for item in items if item.action is RecoveryAction.REPLACE}
-        pending = [item for item in items if item.action in WRITE_ACTIONS and item.key.resource not in new_definitions]
-        amended, refused = dict[ObjectKey, RecoveryItem](), dict[ObjectKey, str]()
-        while pending:
-            requests = [
-                write_request(
-                    item, dry_run_namespace=_DRY_RUN_NAMESPACE if item.key.namespace in self.absent_namespaces else ""
-                )
-                for item in pending
-            ]
-            responses = await self.live.send_batched(requests, "tried")
-            pairs, pending = zip(pending, responses, strict=True), []
-            for item, response in pairs:
-                if changed := without_rejected_address(item, response):
-                    amended[item.key] = changed
-                    pending.append(changed)
-                elif ObjectKey(CRDS, "", item.key.resource) not in replaced and (  # the old CRD may have other rules
-                    partial := await self._partial_replacement(item, response)
-                ):
-                    amended[item.key] = partial
-                    if partial.action is RecoveryAction.CONFLICT:
-                        refused[item.key] = await self.live.explain_rejection(item, response)
-                elif not (
-                    response.is_success
-                    or response.status == 429
-                    or is_retryable(item, response)
-                    or is_write_conflict(response)
-                    or "dry run" in response.message
-                ):
-                    reason = await self.live.explain_rejection(item, response)
-                    if item.key.namespace in self.absent_namespaces:  # its own namespace may have other policies
-                        remark = f"not checked: its namespace is gone, and `{_DRY_RUN_NAMESPACE}` refuses it: {reason}"
-                        amended[item.key] = item.with_remark(remark)
-                    else:
-                        refused[item.key] = reason
-        return [amended.get(item.key, item) for item in items], refused
-
-    async def _partial_replacement(self, item: RecoveryItem, response: ApiResponse) -> RecoveryItem | None:
-        """Return what becomes of a replacement that the dry run rejected only for some of its fields."""
-        if item.action is not RecoveryAction.REPLACE or not rejects_fields(response):
-            return None
-        live = self.responses[item.key]
-        part = await self.live.accepted_part(item, live)
-        return plan_partial_replacement(item, *part, live, is_allowed=self.request.keeps_immutable) if part else None
+        """Return the amended items, and the API server's reason for each write that it rejects."""
+        dry_run = DryRun(self.live, self.request, self.responses, self.edited, self.absent_namespaces)
+        return await dry_run.amend(items), dry_run.rejections
 
     def _with_changed_fields(self, item: RecoveryItem) -> RecoveryItem:
         if item.action is not RecoveryAction.CREATE:
@@ -429,7 +377,7 @@ class _RecoveryPlanner:
 
     def _omitted_custom_resources(self, chosen: ObjectsByKey) -> tuple[str, ...]:
         """Return the custom resources for which only the CRD is chosen, although the snapshot also has objects."""
-        whole = chosen.keys() - self._edited(chosen)
+        whole = chosen.keys() - self.edited.keys()
         defined = {key.name for key in whole if key.resource == CRDS} - {key.resource for key in chosen}
         return tuple(sorted(defined & {resource for resource, _ in self.source.store.counts}))
 

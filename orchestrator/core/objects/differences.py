@@ -32,18 +32,33 @@ def diff_fields(old: Json, new: Json, path: str = "") -> Iterator[FieldChange]:
         return
     if isinstance(old, Mapping) and isinstance(new, Mapping):
         for name in sorted(old.keys() | new.keys()):
-            yield from diff_fields(old.get(name), new.get(name), f"{path}.{name}" if path else name)
+            yield from diff_fields(old.get(name), new.get(name), field_path(path, name))
     elif isinstance(old, list) and isinstance(new, list) and len(old) == len(new):
         for index, (old_item, new_item) in enumerate(zip(old, new, strict=True)):
             yield from diff_fields(old_item, new_item, f"{path}[{index}]")
-    elif _without_nulls(old) != _without_nulls(new):
+    elif not is_same(old, new):
         yield FieldChange(path=path, old=old, new=new)
 
 
-def _without_nulls(value: Json) -> Json:
-    if isinstance(value, Mapping):
-        return {name: _without_nulls(item) for name, item in value.items() if item is not None}
-    return [_without_nulls(item) for item in value] if isinstance(value, list) else value
+def field_path(parent: str, name: str) -> str:
+    return f"{parent}.{name}" if parent else name
+
+
+def is_same(one: Json, other: Json) -> bool:
+    """Compare two values. A missing field equals a null field."""
+    if one == other:
+        return True
+    if isinstance(one, Mapping) and isinstance(other, Mapping):
+        return all(is_same(one.get(name), other.get(name)) for name in one.keys() | other.keys())
+    if isinstance(one, list) and isinstance(other, list):
+        return len(one) == len(other) and all(map(is_same, one, other))
+    return False
+
+
+def is_same_order(one: Mapping[str, Json], other: Mapping[str, Json]) -> bool:
+    """Return whether the keys that both have are in the same order."""
+    shared = [key for key in one if key in other]
+    return shared == [key for key in other if key in one]
 
 
 def diff_for_display(
@@ -63,30 +78,41 @@ def diff_for_reading(old: Json, new: Json, path: str = "") -> Iterator[FieldChan
     """Yield the changed values, with the items of a list by name if they have one: `spec.containers[web].image`."""
     if old == new:
         return
-    # A new map is shown by its keys, but a list's new item as a whole.
-    maps = [isinstance(value, Mapping) or (value is None and not path.endswith("]")) for value in (old, new)]
-    old_items, new_items = _by_name(old), _by_name(new)
-    if all(maps):
-        for name in sorted((old or {}).keys() | (new or {}).keys()):
-            yield from diff_for_reading(
-                (old or {}).get(name), (new or {}).get(name), f"{path}.{name}" if path else name
-            )
-    elif old_items is not None and new_items is not None and old_items != new_items:
-        for name in old_items | new_items:
-            yield from diff_for_reading(old_items.get(name), new_items.get(name), f"{path}[{name}]")
-    else:
+    if _is_shown_by_keys(old, new, path):
+        old = old or {}
+        new = new or {}
+        for name in sorted(old.keys() | new.keys()):
+            yield from diff_for_reading(old.get(name), new.get(name), field_path(path, name))
+        return
+    old_items = _by_name(old)
+    new_items = _by_name(new)
+    if old_items is None or new_items is None or not (old_items | new_items):
         yield from diff_fields(old, new, path)
+        return
+    if not is_same_order(old_items, new_items):
+        yield FieldChange(path=f"{path} (order)", old=list(old_items), new=list(new_items))
+    for name in old_items | new_items:
+        yield from diff_for_reading(old_items.get(name), new_items.get(name), f"{path}[{name}]")
+
+
+def _is_shown_by_keys(old: Json, new: Json, path: str) -> bool:
+    """Show a new map by its keys, unless it is a list's item or has none, like `emptyDir: {}`."""
+    if old is not None and new is not None:
+        return isinstance(old, Mapping) and isinstance(new, Mapping)
+    present = new if old is None else old
+    return isinstance(present, Mapping) and bool(present) and not path.endswith("]")
 
 
 def _by_name(items: Json) -> dict[str, Json] | None:
-    if not isinstance(items := items or [], list) or not all(isinstance(item, Mapping) for item in items):
+    if items is None:
+        return {}
+    if not isinstance(items, list) or not all(isinstance(item, Mapping) for item in items):
         return None
     named = {str(item["name"]): item for item in items if "name" in item}
     return named if len(named) == len(items) else None
 
 
 def without_bookkeeping(value: Mapping[str, Json]) -> dict[str, Json]:
-    metadata = {
-        name: content for name, content in (value.get("metadata") or {}).items() if name not in _BOOKKEEPING_FIELDS
-    }
+    stored = value.get("metadata") or {}
+    metadata = {name: content for name, content in stored.items() if name not in _BOOKKEEPING_FIELDS}
     return {**value, "metadata": metadata}

@@ -5,8 +5,9 @@ Each kind has its own rules for what may change, and a rejection often names onl
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
-from dataclasses import replace
+from dataclasses import dataclass, field, replace
 from typing import Any
 
 from orchestrator.core.hosts.api_calls import ApiResponse
@@ -14,27 +15,72 @@ from orchestrator.core.objects.compare import has_same_content
 from orchestrator.core.objects.differences import diff_fields
 from orchestrator.core.objects.recovery import RecoveryAction, RecoveryItem
 from orchestrator.core.objects.sanitize import manifest_for_apply
-from orchestrator.core.objects.three_way import revert
+from orchestrator.core.objects.shapes import Shape
+from orchestrator.core.objects.three_way import field_reverts, revert
 
 Json = Any
 FieldPath = tuple[str | int, ...]
 _STATELESS = ("daemonsets", "deployments", "replicasets")
 """Workloads that own no lasting volume claims."""
+_IMMUTABLE = re.compile(
+    r"immutable|not (be )?(chang|updat|modif)|updates? to .* forbidden|self ?== ?oldSelf|oldSelf ?== ?self",
+    re.IGNORECASE,
+)
+"""No error code means "immutable". This is the wording of Kubernetes' pkg/apis/*/validation, and of CEL rules."""
+_QUOTED = re.compile(r'"(?:[^"\\]|\\.)*"')
+
+
+@dataclass(frozen=True, slots=True)
+class AcceptedPart:
+    """The live object with as much of a replacement as the API server accepts, and the dry run of that."""
+
+    value: Json = field(repr=False)
+    dry_run: ApiResponse
+    immutable_paths: tuple[FieldPath, ...]
 
 
 def rejects_fields(response: ApiResponse) -> bool:
     """Return whether validation rejected a write. An admission policy's denial has the same status, but no field."""
-    causes = (response.body.get("details") or {}).get("causes") if response.status == 422 else None
-    return bool(causes) and all(cause.get("field") for cause in causes or ())
+    causes = _causes(response)
+    return bool(causes) and all(cause.get("field") for cause in causes)
+
+
+def rejects_an_immutable_field(response: ApiResponse) -> bool:
+    return any(map(_says_immutable, _causes(response)))
+
+
+def rejects_only_immutable_fields(response: ApiResponse) -> bool:
+    return rejects_fields(response) and all(map(_says_immutable, _causes(response)))
+
+
+def rejects_mixture(item: RecoveryItem, response: ApiResponse) -> bool:
+    """Return whether validation, a policy or a webhook rejected a merge of earlier and later values."""
+    if item.reversal is None or not item.reversal.mixtures:
+        return False
+    return response.status in (400, 403, 422) and not rejects_only_immutable_fields(response)
+
+
+def _causes(response: ApiResponse) -> list[Json]:
+    if response.status != 422:
+        return []
+    details = response.body.get("details") or {}
+    return details.get("causes") or []
+
+
+def _says_immutable(cause: Mapping[str, Json]) -> bool:
+    without_values = _QUOTED.sub("", str(cause.get("message")))
+    return _IMMUTABLE.search(without_values) is not None
 
 
 def differing_parts(live: Json, desired: Json, path: FieldPath) -> list[FieldPath]:
     """Return the paths one level below ``path`` that differ. Lists are split only if their items correspond."""
-    old, new = _value_at(live, path), _value_at(desired, path)
+    old = _value_at(live, path)
+    new = _value_at(desired, path)
     if isinstance(old, Mapping) and isinstance(new, Mapping):
         return [(*path, name) for name in sorted(old.keys() | new.keys()) if old.get(name) != new.get(name)]
     if isinstance(old, list) and isinstance(new, list) and _names(old) == _names(new):
-        return [(*path, index) for index, item in enumerate(old) if item != new[index] and isinstance(item, Mapping)]
+        indexes = [index for index, item in enumerate(old) if isinstance(item, Mapping)]
+        return [(*path, index) for index in indexes if old[index] != new[index]]
     return []
 
 
@@ -42,7 +88,8 @@ def with_part(value: Json, desired: Json, path: FieldPath) -> Json:
     """Return a copy of ``value`` that equals ``desired`` at the path."""
     if not path:
         return desired
-    step, copy = path[0], value.copy()
+    step = path[0]
+    copy = value.copy()
     copy[step] = with_part(_value_at(value, (step,)), _value_at(desired, (step,)), path[1:])
     if copy[step] is None:
         del copy[step]
@@ -50,29 +97,56 @@ def with_part(value: Json, desired: Json, path: FieldPath) -> Json:
 
 
 def plan_partial_replacement(
-    item: RecoveryItem, accepted: Mapping[str, Json], dry_run: ApiResponse, live: ApiResponse, *, is_allowed: bool
+    item: RecoveryItem, part: AcceptedPart, live: ApiResponse, shape: Shape, *, is_allowed: bool
 ) -> RecoveryItem:
-    """Decide about a rejected replacement, given the part that the API server ``accepted`` and its answer to that."""
-    kept = ", ".join(
-        change.path for change in diff_fields(manifest_for_apply(item.value), manifest_for_apply(accepted))
-    )
-    if not kept:  # only what the cluster assigned was in the way, such as a pod's node
-        return replace(item, value=accepted)
-    if has_same_content(dry_run.body, live.body):
+    """Decide about a rejected replacement. ``is_allowed`` stands for `--keep-immutable`."""
+    if has_same_content(item.value, part.value):  # only what the cluster assigned was in the way, such as a pod's node
+        return replace(item, value=part.value)
+    immutable, invalid = _kept_fields(item, part)
+    causes = {"immutable": immutable, "rejected by the API server": invalid}
+    reason = "; ".join(f"{cause}: {paths}" for cause, paths in causes.items() if paths)
+    may_skip_invalid = is_allowed and item.reversal is None  # such as the size of a claim that has grown since
+    if not immutable and not may_skip_invalid:
+        return RecoveryItem(item.key, RecoveryAction.CONFLICT, reason)
+    if has_same_content(part.dry_run.body, live.body):
         action = RecoveryAction.DIFFERS if is_allowed else RecoveryAction.CONFLICT
-        reason = f"it differs only in what is immutable: {kept}"
+        reason = f"it differs only in what is {reason}"
         if item.reversal and item.key.resource in _STATELESS:
             reason += "; delete it, which stops its pods, and undo again with --replace"
         return RecoveryItem(item.key, action, reason, obstacle=item.obstacle)
+    if item.reversal and _splits_atomic_value(item, part, live, shape):
+        return RecoveryItem(item.key, RecoveryAction.CONFLICT, reason)
     if not is_allowed:
-        reason = f"immutable: {kept}; --keep-immutable restores the rest"
+        reason += "; --keep-immutable restores the rest"
         return RecoveryItem(item.key, RecoveryAction.CONFLICT, reason, obstacle="immutable")
-    if item.reversal:
-        _, written = revert(accepted, live.body, live.body)
-        paths = {one.path for one in (*written, *item.reversal.conflicts)}
-        fields = tuple(one for one in item.reversal.fields if one.path in paths)
-        item = replace(item, reversal=replace(item.reversal, fields=fields))
-    return replace(item.with_remark(f"not restored, because immutable: {kept}"), value=accepted)
+    return _with_only(item, part).with_remark(f"not restored, because {reason}")
+
+
+def _kept_fields(item: RecoveryItem, part: AcceptedPart) -> tuple[str, str]:
+    """Name the rejected fields that are immutable, and the other rejected fields."""
+    with_immutable = part.value
+    for path in part.immutable_paths:
+        with_immutable = with_part(with_immutable, item.value, path)
+    return _differing_fields(part.value, with_immutable), _differing_fields(with_immutable, item.value)
+
+
+def _differing_fields(one: Json, other: Json) -> str:
+    return ", ".join(change.path for change in diff_fields(manifest_for_apply(one), manifest_for_apply(other)))
+
+
+def _splits_atomic_value(item: RecoveryItem, part: AcceptedPart, live: ApiResponse, shape: Shape) -> bool:
+    """Return whether the part has an atomic value that is neither the live nor the desired one."""
+    present, accepted, desired = map(manifest_for_apply, (live.body, part.value, item.value))
+    return bool(revert(present, accepted, desired, shape).conflicts)
+
+
+def _with_only(item: RecoveryItem, part: AcceptedPart) -> RecoveryItem:
+    if item.reversal is None:
+        return replace(item, value=part.value)
+    unwritten = {one.path for one in field_reverts(part.value, item.value)}
+    fields = tuple(one for one in item.reversal.fields if one.path not in unwritten)
+    reversal = replace(item.reversal, fields=fields)
+    return replace(item, value=part.value, reason="a combination that never existed", reversal=reversal)
 
 
 def _value_at(value: Json, path: FieldPath) -> Json:

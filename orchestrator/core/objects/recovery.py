@@ -57,16 +57,13 @@ BEING_DELETED_REASON = "it is being deleted"
 
 @dataclass(frozen=True, slots=True)
 class Reversal:
-    """The fields that an undo changes in the live object ``base``."""
+    """The fields that an undo changes in the live object ``base``. `Merge` explains the paths."""
 
     base: Mapping[str, Json] = field(repr=False)
     fields: tuple[FieldRevert, ...]
     overwrites: bool
-
-    @property
-    def conflicts(self) -> tuple[FieldRevert, ...]:
-        """The fields that keep their live value."""
-        return tuple(one for one in self.fields if one.is_conflict and not self.overwrites)
+    conflicts: tuple[str, ...] = ()
+    mixtures: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -86,7 +83,7 @@ class RecoveryItem:
         volumes_to_retain: For a displaced claim that can get its old volume back, those of its two volumes whose
             reclaim policy would destroy their data. None for any other object.
         can_move_back: Whether this is a Service on a new address, whose old address is free.
-        obstacle: The cause of a conflict, if a command can overcome it. An undo still writes the other fields.
+        obstacle: The cause of a conflict, if a command can overcome it.
     """
 
     key: ObjectKey

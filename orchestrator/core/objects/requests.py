@@ -67,11 +67,20 @@ def metadata_patch_request(key: ObjectKey, api_version: str, metadata: Mapping[s
 
 def is_retryable(item: RecoveryItem, response: ApiResponse) -> bool:
     """Return whether a write was rejected only because a dependency is not ready yet."""
-    if response.status == 404 or (
-        response.status == 403 and any(text in response.message for text in _RETRYABLE_MESSAGES)
-    ):
+    if response.status == 404:
+        return True
+    if response.status == 403 and any(text in response.message for text in _RETRYABLE_MESSAGES):
         return True
     return item.action is RecoveryAction.CREATE and response.body.get("reason") == "Conflict"
+
+
+def is_lasting_rejection(item: RecoveryItem, dry_run: ApiResponse) -> bool:
+    """Return whether a dry run shows that the real write would fail."""
+    if dry_run.is_success or dry_run.status == 429:
+        return False
+    if "dry run" in dry_run.message:  # a webhook with side effects refuses every dry run
+        return False
+    return not is_retryable(item, dry_run) and not is_write_conflict(dry_run)
 
 
 def failed_webhook(response: ApiResponse) -> str:

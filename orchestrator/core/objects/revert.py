@@ -2,23 +2,24 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
 from orchestrator.core.hosts.api_calls import ApiResponse
+from orchestrator.core.objects.apply_records import managers_of, reverted_managers, with_last_applied
 from orchestrator.core.objects.compare import volume_conflict
 from orchestrator.core.objects.owners import live_uid, owner_references
 from orchestrator.core.objects.recovery import VOLUMES, WRITE_ACTIONS, RecoveryAction, RecoveryItem, Reversal
 from orchestrator.core.objects.sanitize import (
-    LAST_APPLIED_ANNOTATION,
     SYSTEM_ANNOTATIONS,
+    annotations_of,
     manifest_for_apply,
     manifest_for_create,
 )
 from orchestrator.core.objects.served_versions import convert_crd_to_v1
-from orchestrator.core.objects.three_way import FieldRevert, revert
+from orchestrator.core.objects.shapes import Shape
+from orchestrator.core.objects.three_way import FieldRevert, field_reverts, revert
 from orchestrator.core.text import truncate_list
 from orchestrator.kubernetes.registry import ObjectKey
 
@@ -26,6 +27,8 @@ Json = Any
 Object = Mapping[str, Json]
 Step = tuple[Object, Object]
 """An object before and after a write."""
+_REVERTED_METADATA = ("annotations", "finalizers", "labels", "ownerReferences")
+_UNREVERTED_PARTS = ("apiVersion", "status")
 ONLY_BY_NAME = {
     RecoveryAction.FINISHED: "it had finished and would run again, so it is recovered only by name",
     RecoveryAction.EXCLUDED: "its kind is recovered only by name",
@@ -50,35 +53,57 @@ class UndoTarget:
     is_direct: bool = False
 
 
-def plan_revert(
-    key: ObjectKey, target: UndoTarget, live: Object, owner_uids: Collection[str], *, overwrites: bool
-) -> RecoveryItem:
-    """Plan the undo of an edit. ``owner_uids`` has those of the object's earlier owners that still exist."""
-    first = target.steps[0][0]
-    last = target.steps[-1][1]
-    value, fields = revert(*_net_change(target.steps), live, overwrites=overwrites)
-    value = _with_last_applied(value, first, last)
-    reversal = Reversal(live, fields, overwrites)
-    item = RecoveryItem(key, RecoveryAction.REPLACE, value=value, reversal=reversal)
-    if reversal.conflicts:
-        later = f" ({target.later_edit})" if target.later_edit else ""
-        reason = f"changed again: {_paths(reversal.conflicts)}{later}; --replace overwrites that"
-        item = replace(item, reason=reason, obstacle="later-change")
-        if reversal.conflicts == fields:
-            return replace(item, action=RecoveryAction.CONFLICT)
+@dataclass(frozen=True, slots=True)
+class EditedObject:
+    """A live object that the action edited. ``owner_uids`` has those of its earlier owners that still exist."""
+
+    key: ObjectKey
+    target: UndoTarget
+    live: Object = field(repr=False)
+    owner_uids: Collection[str]
+
+
+def plan_revert(edited: EditedObject, shape: Shape, atomic_path: str | None = None) -> RecoveryItem:
+    """Plan the undo of an edit as `--replace` would write it. Without that option, `guard_conflict` must follow."""
+    live = edited.live
+    first = edited.target.steps[0][0]
+    last = edited.target.steps[-1][1]
+    before, lost_between = _without_steps(edited.target.steps, shape)
+    merge = revert(before, _content(last), _content(live), shape, atomic_path=atomic_path)
+    value = _with_content(live, merge.value) if merge.fields else live
+    value = with_last_applied(value, first, last, shape)
     if value == live:
-        return RecoveryItem(key, RecoveryAction.SAME)
-    if harm := _harm(key, value, live, owner_uids):
-        return RecoveryItem(key, RecoveryAction.CONFLICT, harm)
-    return replace(item, managed_fields=_reverted_managers(_managers(first), _managers(last), _managers(live)))
+        return RecoveryItem(edited.key, RecoveryAction.SAME)
+    fields = {one.path: one for one in (*merge.fields, *lost_between)}
+    conflicts = (*merge.conflicts, *(one.path for one in lost_between))
+    reversal = Reversal(live, tuple(fields.values()), True, conflicts, tuple(merge.mixtures))
+    if harm := _harm(edited.key, value, live, edited.owner_uids):
+        return RecoveryItem(edited.key, RecoveryAction.CONFLICT, harm, reversal=replace(reversal, fields=()))
+    managers = reverted_managers(managers_of(first), managers_of(last), managers_of(live))
+    item = RecoveryItem(edited.key, RecoveryAction.REPLACE, value=value, managed_fields=managers, reversal=reversal)
+    kept = [one.path for one in field_reverts(_content(first), merge.value)]
+    if kept and merge.fields:
+        return item.with_remark(f"a combination that never existed; it keeps later changes to {_listed(kept)}")
+    return item
+
+
+def guard_conflict(item: RecoveryItem, target: UndoTarget) -> RecoveryItem:
+    """Leave the whole object as it is if its revert would overwrite a later change."""
+    if item.reversal is None or item.action is not RecoveryAction.REPLACE:
+        return item
+    conflicts = item.reversal.conflicts
+    item = replace(item, reversal=replace(item.reversal, overwrites=False))
+    if not conflicts:
+        return item
+    later = f" ({target.later_edit})" if target.later_edit else ""
+    reason = f"changed again: {_listed(conflicts)}{later}; --replace overwrites that"
+    return replace(item, action=RecoveryAction.CONFLICT, reason=reason, obstacle="later-change")
 
 
 def guard_whole_write(item: RecoveryItem, target: UndoTarget, live: ApiResponse, *, overwrites: bool) -> RecoveryItem:
     """Turn the write of a whole object into a conflict if someone has created or deleted it since the action."""
     if item.action is RecoveryAction.REPLACE:
-        present = manifest_for_apply(live.body)
-        _, fields = revert(manifest_for_apply(item.value), present, present)
-        conflicts = tuple(replace(one, is_conflict=True) for one in fields)
+        conflicts = field_reverts(manifest_for_apply(live.body), manifest_for_apply(item.value), is_conflict=True)
         item = replace(item, reason="created again since", reversal=Reversal(live.body, conflicts, overwrites))
     elif item.action is RecoveryAction.CREATE and not target.was_deleted:
         item = replace(item, reason="deleted since")
@@ -103,20 +128,24 @@ def guard_unnamed_write(item: RecoveryItem, skip: RecoveryAction | None) -> Reco
     return item
 
 
-def rebase(item: RecoveryItem, fresh: ApiResponse) -> RecoveryItem:
+def rebase(item: RecoveryItem, fresh: ApiResponse, shape: Shape) -> RecoveryItem:
     """Move a planned revert onto a fresh read of its object. It becomes a conflict if one of its fields has moved."""
     assert item.reversal is not None
     base = item.reversal.base
     if live_uid(fresh) != base["metadata"].get("uid"):
         reason = "deleted since the plan was made" if fresh.is_success else fresh.message
         return RecoveryItem(item.key, RecoveryAction.CONFLICT, reason)
-    value, fields = revert(_content(item.value), _content(base), fresh.body, overwrites=item.reversal.overwrites)
-    if conflicts := replace(item.reversal, fields=fields).conflicts:
-        return RecoveryItem(item.key, RecoveryAction.CONFLICT, f"changed since the plan was made: {_paths(conflicts)}")
+    merge = revert(_content(item.value), _content(base), _content(fresh.body), shape)
+    if merge.conflicts:  # `--replace` covers only what the plan showed
+        reason = f"changed since the plan was made: {_listed(merge.conflicts)}"
+        return RecoveryItem(item.key, RecoveryAction.CONFLICT, reason)
+    value = _with_content(fresh.body, merge.value)
     if item.key.resource == VOLUMES and (harm := volume_conflict(value, fresh.body)):
         return RecoveryItem(item.key, RecoveryAction.CONFLICT, harm)
-    managers = item.managed_fields and _reverted_managers(item.managed_fields, _managers(base), _managers(fresh.body))
-    value = _with_last_applied(value, item.value, base)
+    managers = item.managed_fields and reverted_managers(
+        item.managed_fields, managers_of(base), managers_of(fresh.body)
+    )
+    value = with_last_applied(value, item.value, base, shape)
     return replace(item, value=value, managed_fields=managers, reversal=replace(item.reversal, base=fresh.body))
 
 
@@ -124,13 +153,16 @@ def ignored_fields(item: RecoveryItem, written: ApiResponse) -> str:
     """Name the fields that an accepted revert has not moved, as when a mutating webhook sets them."""
     if item.reversal is None:
         return ""
-    planned = {one.path for one in item.reversal.fields}
-    _, remaining = revert(_content(item.value), _content(item.reversal.base), written.body)
-    return _paths([one for one in remaining if one.path in planned and not one.is_conflict])
+    versions = (item.reversal.base, item.value, written.body)
+    base, wanted, result = (_content(manifest_for_create(value)) for value in versions)
+    remaining = field_reverts(result, wanted)
+    if not remaining:
+        return ""
+    return _listed([one.path for one in field_reverts(base, wanted) if one in remaining])
 
 
-def _paths(fields: Sequence[FieldRevert]) -> str:
-    return ", ".join(truncate_list([one.path for one in fields]))
+def _listed(paths: Sequence[str]) -> str:
+    return ", ".join(truncate_list([path or "the object" for path in paths]))
 
 
 def _harm(key: ObjectKey, value: Object, live: Object, owner_uids: Collection[str]) -> str:
@@ -141,59 +173,35 @@ def _harm(key: ObjectKey, value: Object, live: Object, owner_uids: Collection[st
     return volume_conflict(value, live) if key.resource == VOLUMES else ""
 
 
-def _net_change(steps: Sequence[Step]) -> Step:
-    """Return one difference that has all the steps, and nothing that others wrote between them."""
-    after = _content(steps[-1][1])
-    before = after
+def _without_steps(steps: Sequence[Step], shape: Shape) -> tuple[Object, list[FieldRevert]]:
+    """Return the content after the last step with all steps reverted, and what that loses of writes between them."""
+    content = _content(steps[-1][1])
+    lost: list[FieldRevert] = []
     for step in reversed(steps):
         is_recreated = step[0]["metadata"].get("uid") != step[1]["metadata"].get("uid")
         old, new = map(manifest_for_create, step) if is_recreated else step  # what the cluster assigned stays
-        before, _ = revert(_content(old), _content(new), before, overwrites=True)
-    return before, after
+        merge = revert(_content(old), _content(new), content, shape)
+        content = merge.value
+        if merge.conflicts:
+            own_paths = {one.path for one in field_reverts(_content(new), _content(old))}
+            overwritten = [one for one in merge.fields if one.is_conflict]
+            lost += [one for one in overwritten if one.path not in own_paths]
+    return content, lost
 
 
 def _content(value: Object) -> Object:
     """Return the fields that an undo reverts."""
-    metadata = {name: value["metadata"].get(name) or None for name in ("labels", "finalizers", "ownerReferences")}
-    annotations = {name: text for name, text in _annotations(value).items() if name not in SYSTEM_ANNOTATIONS}
-    parts = {name: part for name, part in convert_crd_to_v1(value).items() if name not in ("apiVersion", "status")}
+    metadata = {name: value["metadata"].get(name) or None for name in _REVERTED_METADATA}
+    annotations = {name: text for name, text in annotations_of(value).items() if name not in SYSTEM_ANNOTATIONS}
+    parts = {name: part for name, part in convert_crd_to_v1(value).items() if name not in _UNREVERTED_PARTS}
     return parts | {"metadata": metadata | {"annotations": annotations or None}}
 
 
-def _annotations(value: Object) -> dict[str, str]:
-    return dict(value["metadata"].get("annotations") or {})
-
-
-def _with_last_applied(value: Object, before: Object, after: Object) -> Object:
-    """Revert kubectl's copy of the manifest too: the next `kubectl apply` removes a field only if the copy has it."""
-    old, new, live = (_annotations(one).get(LAST_APPLIED_ANNOTATION, "") for one in (before, after, value))
-    if old in (new, live):
-        return value
-    text = old
-    if live != new:
-        try:
-            merged, _ = revert(json.loads(old), json.loads(new), json.loads(live))
-        except ValueError:
-            return value
-        if merged == json.loads(live):
-            return value
-        text = json.dumps(merged, separators=(",", ":"), sort_keys=True) + "\n"
-    annotations = _annotations(value) | {LAST_APPLIED_ANNOTATION: text}
-    if not text:
-        del annotations[LAST_APPLIED_ANNOTATION]
-    return {**value, "metadata": {**value["metadata"], "annotations": annotations}}
-
-
-def _managers(value: Object) -> Sequence[Object]:
-    return value["metadata"].get("managedFields") or ()
-
-
-def _reverted_managers(*versions: Sequence[Object]) -> tuple[Object, ...]:
-    """Return the `managedFields` with which the next server-side apply does not conflict with the undo."""
-    before, after, live = (
-        {f"{one.get('manager')} {one.get('operation')} {one.get('subresource') or ''}": one for one in entries}
-        for entries in versions
-    )
-    owned, _ = revert(*({name: one.get("fieldsV1") for name, one in by.items()} for by in (before, after, live)))
-    entries = tuple({**(before | live)[name], "fieldsV1": fields} for name, fields in owned.items() if fields)
-    return entries if any(entry.get("operation") == "Apply" for entry in entries) else ()
+def _with_content(live: Object, content: Object) -> Object:
+    """Return the live object with other values for the fields that an undo reverts."""
+    generated = {name: text for name, text in annotations_of(live).items() if name in SYSTEM_ANNOTATIONS}
+    reverted = {**content["metadata"], "annotations": generated | annotations_of(content)}
+    metadata = {name: part for name, part in live["metadata"].items() if name not in _REVERTED_METADATA}
+    metadata |= {name: part for name, part in reverted.items() if part}
+    parts = {name: live[name] for name in _UNREVERTED_PARTS if name in live}
+    return {**content, **parts, "metadata": metadata}

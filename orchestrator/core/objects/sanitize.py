@@ -61,6 +61,10 @@ def built_in_kind(value: Mapping[str, Json]) -> str:
     return "" if "." in str(value.get("apiVersion", "")) else str(value.get("kind", ""))
 
 
+def annotations_of(value: Mapping[str, Json]) -> dict[str, str]:
+    return dict(value["metadata"].get("annotations") or {})
+
+
 def is_generated_token(name: str, account: str) -> bool:
     """Return whether a Secret's name shows that Kubernetes generated it as a token for the service account.
 

@@ -12,6 +12,7 @@ import pytest
 
 from orchestrator.core.objects.sanitize import LAST_APPLIED_ANNOTATION
 from tests.e2e.loopback.recover.cluster import PASSWORD, changes, create, get, orchestrator
+from tests.e2e.loopback.recover.rival_edits import DEFINITIONS, SUBJECTS
 from tests.e2e.real.loopback import NAME
 from tests.support.snapshots import ETCDCTL
 from tests.support.watching import wait_until
@@ -246,7 +247,7 @@ def test_action_in_an_old_and_busy_cluster_is_undone_and_nothing_else(plane, old
     etcdctl(plane, "compact", str(revision(plane)))
     last = dump(plane, namespace)
     conflicts = changed & differing(after, last)
-    if conflicts:  # the Deployment has no other change, so it is not written, and keeps kubectl's copy
+    if conflicts:  # the Deployment is not written, and keeps kubectl's copy
         conflicts.add(("Deployment/shop/web", "metadata", "annotations", LAST_APPLIED_ANNOTATION))
 
     listed = actions(plane, "-n", namespace, "--snapshot", backup, wal=wal)
@@ -263,6 +264,74 @@ def test_action_in_an_old_and_busy_cluster_is_undone_and_nothing_else(plane, old
         assert not differing(last | {path: before.get(path) for path in changed}, dump(plane, namespace))
     elif "apply" in mistake:
         apply(plane, namespace, *application(4), command=mistake)  # the undo has not taken over the fields
+
+
+def edit_twice(plane, namespace, before, after, later):
+    """Write three versions of some objects, and return the action that wrote the second."""
+    apply(plane, namespace, *before, command="create")
+    start = revision(plane)
+    apply(plane, namespace, *after, command="replace --field-manager=first")
+    end = revision(plane)
+    apply(plane, namespace, *later, command="replace --field-manager=second")
+    source = f"--wal {plane.folder}/etcd --encryption-config={plane.folder}/encryption.yml"
+    return {"undo": f"orchestrator recover {source} -n {namespace} --undo {start + 1}-{end}"}
+
+
+@pytest.mark.parametrize("seed", SEEDS[1:5])
+def test_second_persons_edits_of_the_same_objects_never_lead_to_an_invented_value(plane, seed):
+    generator = random.Random(seed)
+    namespace = f"undo-rivals-{seed}"
+    plane.kubectl("create", "namespace", namespace)
+    apply(plane, namespace, *DEFINITIONS)
+    plane.kubectl("wait", "--for=condition=Established", *(f"crd/{one['metadata']['name']}" for one in DEFINITIONS))
+    subjects = {f"o{number}": subject for number, subject in enumerate(SUBJECTS * 6)}
+    versions = {name: subject.versions(generator) for name, subject in subjects.items()}
+    manifests = [[subjects[name].manifest(name, versions[name][age]) for name in subjects] for age in range(3)]
+    action = edit_twice(plane, namespace, *manifests)
+
+    def read():
+        items = get(plane, ",".join(subject.resource for subject in SUBJECTS), namespace)["items"]
+        by_name = {item["metadata"]["name"]: item for item in items}
+        return {name: subject.read(by_name[name]) for name, subject in subjects.items()}
+
+    reverted = {}
+    untouched = {}
+    for name, (before, after, later) in versions.items():
+        changed = differing(before, after)
+        reverted[name] = later | {path: before[path] for path in changed}
+        if any(later[path] not in (before[path], after[path]) for path in changed):
+            untouched[name] = later
+    ended = undo(plane, action, "--json")
+    assert read() == reverted | untouched, ended
+    assert ended.code == PARTLY_DONE, ended
+    announced = {entry["name"] for entry in json.loads(ended.out)["objects"] if "never existed" in entry["why"]}
+    assert announced == {name for name in reverted.keys() - untouched.keys() if reverted[name] not in versions[name]}
+
+    ended = undo(plane, action, "--replace")
+    assert read() == reverted, ended
+    assert ended.code == 0, ended
+
+
+@pytest.mark.full
+def test_invalid_merge_is_a_conflict_that_replace_resolves(plane, namespace):
+    def sized(request, limit, image):
+        value = deployment(image)
+        container(value)["resources"] = {"requests": {"cpu": request}, "limits": {"cpu": limit}}
+        return [value]
+
+    def container(value):
+        return value["spec"]["template"]["spec"]["containers"][0]
+
+    action = edit_twice(plane, namespace, sized("1", "2", "web:1"), sized("1", "8", "web:1"), sized("4", "8", "web:2"))
+    with status_writes(plane, namespace):
+        ended = undo(plane, action)
+        assert ended.code == REFUSED, ended
+        assert "immutable" not in ended.out + ended.err
+        ended = undo(plane, action, "--replace")
+    assert ended.code == 0, ended
+    result = container(get(plane, "deploy/web", namespace))
+    assert result["resources"] == {"requests": {"cpu": "1"}, "limits": {"cpu": "2"}}
+    assert result["image"] == "web:2"
 
 
 @pytest.mark.full
