@@ -67,8 +67,10 @@ class LiveApi:
 
     async def _send_patiently(self, requests: Sequence[ApiRequest]) -> list[ApiResponse]:
         """Repeat the requests that a busy API server turns away, until it has taken none for ``THROTTLED_S``."""
-        responses, waited_s = list(await self.api.send_requests(requests)), 0
-        while throttled := [index for index, response in enumerate(responses) if response.status == 429]:
+        responses = list(await self.api.send_requests(requests))
+        waited_s = 0
+        while any(response.status == 429 for response in responses):
+            throttled = [index for index, response in enumerate(responses) if response.status == 429]
             pause_s = max(1, *(responses[index].retry_after_s for index in throttled))
             waited_s += pause_s
             if waited_s > THROTTLED_S:
@@ -152,7 +154,8 @@ class LiveApi:
 
     async def list_all(self, path: str) -> list[Json] | None:
         """List a collection page by page. Return None if a request is refused."""
-        items, token = list[Json](), ""
+        items: list[Json] = []
+        token = ""
         while True:
             (response,) = await self.send_batched(
                 [ApiRequest("GET", f"{path}?limit={_PAGE_SIZE}&continue={quote(token, safe='')}")]
@@ -192,17 +195,17 @@ class LiveApi:
         served = [
             owner._replace(api_version=served_version(owner.api_version, owner.kind, resources)) for owner in owners
         ]
-        requests = {
-            owner: request for owner in served if (request := owner_request(owner, resources[owner.api_version]))
-        }
+        requests = {}
+        for owner in served:
+            if request := owner_request(owner, resources[owner.api_version]):
+                requests[owner] = request
         responses = dict(zip(requests, await self.send_batched(list(requests.values()), "compared"), strict=True))
         for owner in served:
             require_conclusive_response(
                 f"the owner {owner.kind} {owner.name}", responses.get(owner, resources[owner.api_version])
             )
-        return {
-            (owner.namespace, owner.uid): uid for owner, response in responses.items() if (uid := live_uid(response))
-        }
+        uids = {owner: live_uid(response) for owner, response in responses.items()}
+        return {(owner.namespace, owner.uid): uid for owner, uid in uids.items() if uid}
 
     async def explain_rejection(self, item: RecoveryItem, response: ApiResponse) -> str:
         """Explain why the API server rejected an object. If an admission webhook is down, name its configuration."""

@@ -50,6 +50,7 @@ from orchestrator.core.objects.resource_names import kubectl_name
 from orchestrator.core.objects.revert import (
     ONLY_BY_NAME,
     EditedObject,
+    UndoTarget,
     guard_doubtful_write,
     guard_unnamed_write,
     guard_whole_write,
@@ -119,6 +120,10 @@ class _RecoveryPlanner:
     edited: dict[ObjectKey, EditedObject] = field(default_factory=dict)
     live_owners: Mapping[tuple[str, str], str] = field(default_factory=dict)
 
+    @property
+    def _targets(self) -> Mapping[ObjectKey, UndoTarget]:
+        return self.request.undo or {}
+
     async def plan(self, selection: Selection) -> RecoveryPlan:
         """Plan the recovery of the selected objects, and of the namespaces and CRDs that those objects need."""
         parent_objects = await self.source.read_supporting(prerequisite_keys(selection.values))
@@ -126,7 +131,7 @@ class _RecoveryPlanner:
         self.live_owners = await self.live.owner_uids(distinct_owners({**parent_objects, **selection.values}))
         skip_reasons = await self._skip_reasons(selection.values)
         skips = {key: action for key, action in skip_reasons.items() if key not in selection.named}
-        direct = [key for key, target in (self.request.undo or {}).items() if target.is_direct]
+        direct = [key for key, target in self._targets.items() if target.is_direct]
         unnamed = {key: skips.pop(key) for key in direct if skips.get(key) in ONLY_BY_NAME}
         chosen = {key: value for key, value in selection.values.items() if key not in skips}
         needed, requested = self._parents(chosen, parent_objects)
@@ -147,7 +152,7 @@ class _RecoveryPlanner:
             (*map(self._with_changed_fields, items), *unreadable, *map(RecoveryItem, skips, skips.values()))
         )
         written_keys = (item.key for item in ordered if item.action in (RecoveryAction.CREATE, RecoveryAction.REPLACE))
-        unknown = {key: paths for key in written_keys if (paths := self.source.unknown_fields.get(key))}
+        unknown = {key: self.source.unknown_fields[key] for key in written_keys if self.source.unknown_fields.get(key)}
         missing = await self._missing_dependencies(chosen, {item.key for item in items})
         return RecoveryPlan(
             ordered,
@@ -164,19 +169,17 @@ class _RecoveryPlanner:
         skips = objects_to_skip(values, self.live_owners)
         if self.request.undo is None:
             return skips
-        generated = {
-            key: values[key]
-            for key in skips
-            if is_generated(key, values[key]) and ObjectKey(NAMESPACES, "", key.namespace) not in values
-        }
+        in_live_namespaces = [key for key in skips if ObjectKey(NAMESPACES, "", key.namespace) not in values]
+        generated = {key: values[key] for key in in_live_namespaces if is_generated(key, values[key])}
         await self._fetch_live(generated)
-        return {key: action for key, action in skips.items() if key not in generated or self.responses[key].is_success}
+        still_gone = {key for key in generated if not self.responses[key].is_success}
+        return {key: action for key, action in skips.items() if key not in still_gone}
 
     async def _plan_unreadable(self, selection: Selection) -> list[RecoveryItem]:
         """Skip each deleted object of an undo that is derived from one that is in the cluster, or comes back."""
-        targets = self.request.undo or {}
-        lost = [item.key for item in selection.unreadable if item.key in targets and targets[item.key].was_deleted]
-        sources = {key: source for key in lost if (source := presumed_source(key))}
+        deleted = {key for key, target in self._targets.items() if target.was_deleted}
+        presumed = {item.key: presumed_source(item.key) for item in selection.unreadable if item.key in deleted}
+        sources = {key: source for key, source in presumed.items() if source}
         requests = {source: get_object_request(source, SOURCE_VERSIONS[source.resource]) for source in sources.values()}
         responses = zip(requests, await self.live.send_batched(list(requests.values())), strict=True)
         values = {**{key: response.body for key, response in responses if live_uid(response)}, **selection.values}
@@ -194,17 +197,17 @@ class _RecoveryPlanner:
             requested = {ObjectKey(NAMESPACES, "", name) for name in request.namespaces if selects_everything}
             return {*prerequisite_keys(chosen), *requested} - chosen.keys(), requested
         # An object that the action only changed is a conflict if it is gone, so its namespace stays gone too.
-        deleted = {key for key in chosen if request.undo[key].was_deleted or request.replaces}
+        deleted = {key for key in chosen if request.undo[key].was_deleted}
+        if request.replaces:
+            deleted = set(chosen)
         requested = deleted & parent_objects.keys()
         return {*prerequisite_keys(deleted)} - chosen.keys() | requested, requested
 
     async def _plan_parents(self, needed: ObjectsByKey, requested: Collection[ObjectKey]) -> list[RecoveryItem]:
         """Return the items for namespaces and custom resource definitions that are missing or were requested."""
         items = await self._compare(needed, {})
-        self.absent_namespaces = {
-            item.key.name for item in items if item.key.resource == NAMESPACES and item.action is RecoveryAction.CREATE
-        }
         absent = {item.key for item in items if item.action is RecoveryAction.CREATE}
+        self.absent_namespaces = {key.name for key in absent if key.resource == NAMESPACES}
         leaving = {item.key for item in items if item.reason == BEING_DELETED_REASON}
         return [item for item in items if item.key in {*absent, *leaving, *requested}]
 
@@ -243,7 +246,6 @@ class _RecoveryPlanner:
         self._record_edited(values)
         whole = {key: self.stored[key] for key in values if key not in self.edited}
         unchanged = await self.live.unchanged_by(whole, self.responses)
-        targets = self.request.undo or {}
         items = []
         for key in values:
             if key in self.edited:
@@ -252,22 +254,22 @@ class _RecoveryPlanner:
                 item = RecoveryItem(key, RecoveryAction.SAME)
             else:
                 item = self._plan_whole(key, parent_objects.get(ObjectKey(CRDS, "", key.resource)))
-            if key in targets:
-                item = guard_doubtful_write(item, targets[key])
+            if key in self._targets:
+                item = guard_doubtful_write(item, self._targets[key])
             uid = self.stored[key]["metadata"].get("uid", "")
             items.append(replace(item, snapshot_uid=uid, was_encrypted=key in self.source.encrypted))
         return items
 
     def _record_edited(self, keys: Collection[ObjectKey]) -> None:
         owner_uids = set(self.live_owners.values())
-        for key, target in (self.request.undo or {}).items():
+        for key, target in self._targets.items():
             if key in keys and target.steps and live_uid(self.responses[key]):
                 self.edited[key] = EditedObject(key, target, self.responses[key].body, owner_uids)
 
     def _plan_whole(self, key: ObjectKey, definition: Mapping[str, Any] | None) -> RecoveryItem:
         value = self.stored[key]
         live = self.responses[key]
-        target = (self.request.undo or {}).get(key)
+        target = self._targets.get(key)
         with_status = definition is not None and has_inline_status(definition, value["apiVersion"])
         # An undo never replaces a namespace or a CRD that its objects only need.
         replaces = self.request.replaces if self.request.undo is None else target is not None
@@ -277,14 +279,14 @@ class _RecoveryPlanner:
         return replace(item, managed_fields=managed_fields_to_restore(value) if item.action in WRITE_ACTIONS else ())
 
     async def _with_displaced_claims(self, items: list[RecoveryItem]) -> list[RecoveryItem]:
-        volumes = {
-            item.key: [ObjectKey(VOLUMES, "", name) for name in names]
-            for item in items
-            if item.key not in self.edited
-            if (names := displaced_volumes(item.key, self.stored[item.key], self.responses[item.key]))
-        }
+        volumes = {}
+        for item in items:
+            names = displaced_volumes(item.key, self.stored[item.key], self.responses[item.key])
+            if names and item.key not in self.edited:
+                volumes[item.key] = [ObjectKey(VOLUMES, "", name) for name in names]
         live = await self.live.get_core_objects(key for keys in volumes.values() for key in keys)
-        stored, empty = await self.source.read_supporting(live), self.request.empty_volumes
+        stored = await self.source.read_supporting(live)
+        empty = self.request.empty_volumes
         displaced = {
             claim: plan_displaced_claim(
                 claim, {key.name: live[key] for key in keys}, stored.get(keys[0]), allow_empty=empty
@@ -294,21 +296,23 @@ class _RecoveryPlanner:
         return [displaced.get(item.key, item) for item in items]
 
     async def _with_live_claims(self, items: list[RecoveryItem]) -> list[RecoveryItem]:
-        claims = {item.key: claim for item in items if (claim := claim_of(item))}
-        live = await self.live.get_core_objects(claims.values())
-        return [with_live_claim(item, live[claims[item.key]]) if claim_of(item) else item for item in items]
+        claims = [claim_of(item) for item in items]
+        live = await self.live.get_core_objects(filter(None, claims))
+        pairs = zip(items, claims, strict=True)
+        return [with_live_claim(item, live[claim]) if claim else item for item, claim in pairs]
 
     async def _rebindings(self, items: Sequence[RecoveryItem]) -> list[RecoveryItem]:
         """Return the repairs of broken bindings whose volume is not written anyway."""
         left_alone = (RecoveryAction.SAME, RecoveryAction.DIFFERS)
-        excluded = {item.key for item in items if item.key.resource == VOLUMES and item.action not in left_alone}
-        bindings = {
-            pair
-            for item in items
-            if item.key not in excluded and item.action is not RecoveryAction.CONFLICT
-            if (pair := stored_binding(item.key, self.stored[item.key], self.responses[item.key]))
-            if pair[0] not in excluded
-        }
+        volumes = [item for item in items if item.key.resource == VOLUMES]
+        excluded = {item.key for item in volumes if item.action not in left_alone}
+        bindings = set()
+        for item in items:
+            if item.key in excluded or item.action is RecoveryAction.CONFLICT:
+                continue
+            binding = stored_binding(item.key, self.stored[item.key], self.responses[item.key])
+            if binding and binding[0] not in excluded:
+                bindings.add(binding)
         live = await self.live.get_core_objects(key for pair in bindings for key in pair)
         repairs = (plan_rebinding(volume, live[volume], claim, live[claim]) for volume, claim in bindings)
         return [repair for repair in repairs if repair]
@@ -327,27 +331,26 @@ class _RecoveryPlanner:
 
     async def _with_volumes(self, items: list[RecoveryItem]) -> list[RecoveryItem]:
         """Add the changes to PersistentVolumes that are needed to bind each recreated PVC to its old data."""
-        keys = {name: ObjectKey(VOLUMES, "", name) for item in items if (name := requested_volume(item))}
-        live, stored = await self.live.get_core_objects(keys.values()), await self.source.read_supporting(keys.values())
+        keys = {name: ObjectKey(VOLUMES, "", name) for name in map(requested_volume, items) if name}
+        live = await self.live.get_core_objects(keys.values())
+        stored = await self.source.read_supporting(keys.values())
         self.stored |= stored
         planned: list[RecoveryItem] = []
         for item in items:
-            name, empty = requested_volume(item), self.request.empty_volumes
-            planned += (
-                plan_volume_binding(item, live[keys[name]], stored.get(keys[name]), allow_empty=empty)
-                if name
-                else (item,)
-            )
+            if name := requested_volume(item):
+                key = keys[name]
+                planned += plan_volume_binding(item, live[key], stored.get(key), allow_empty=self.request.empty_volumes)
+            else:
+                planned.append(item)
         return planned
 
     async def _with_addresses(self, items: list[RecoveryItem]) -> list[RecoveryItem]:
         """Give each recreated Service its old IP addresses and node ports, unless another Service has taken them."""
         is_needed = any(item.key.resource == SERVICES and item.action is RecoveryAction.CREATE for item in items)
         address_holders = services_by_address(await self.live.list_all("/api/v1/services") or ()) if is_needed else {}
+        services = {item.key for item in items if item.key.resource == SERVICES} - self.edited.keys()
         return [
-            with_old_addresses(item, self.stored[item.key], address_holders)
-            if item.key.resource == SERVICES and item.key not in self.edited
-            else item
+            with_old_addresses(item, self.stored[item.key], address_holders) if item.key in services else item
             for item in items
         ]
 
@@ -378,7 +381,8 @@ class _RecoveryPlanner:
     def _omitted_custom_resources(self, chosen: ObjectsByKey) -> tuple[str, ...]:
         """Return the custom resources for which only the CRD is chosen, although the snapshot also has objects."""
         whole = chosen.keys() - self.edited.keys()
-        defined = {key.name for key in whole if key.resource == CRDS} - {key.resource for key in chosen}
+        defined = {key.name for key in whole if key.resource == CRDS}
+        defined -= {key.resource for key in chosen}
         return tuple(sorted(defined & {resource for resource, _ in self.source.store.counts}))
 
 

@@ -10,12 +10,13 @@ from orchestrator.core.objects.differences import diff_fields
 from orchestrator.core.objects.recovery import BEING_DELETED_REASON, RecoveryAction, RecoveryItem
 from orchestrator.core.objects.sanitize import (
     LAST_APPLIED_ANNOTATION,
-    SYSTEM_ANNOTATIONS,
+    annotations_of,
     built_in_kind,
     is_generated_job_label,
     is_generated_token,
     manifest_for_apply,
     manifest_for_create,
+    system_annotations,
 )
 from orchestrator.core.objects.volumes import is_retained, reserved_claim
 from orchestrator.kubernetes.registry import ObjectKey
@@ -49,7 +50,8 @@ def has_same_content(one: Mapping[str, Json] | None, other: Mapping[str, Json] |
 
 
 def _compare(key: ObjectKey, value: Mapping[str, Json], live: Mapping[str, Json], *, replaces: bool) -> RecoveryItem:
-    desired, metadata = manifest_for_apply(value), live["metadata"]
+    desired = manifest_for_apply(value)
+    metadata = live["metadata"]
     if metadata.get("deletionTimestamp"):
         return RecoveryItem(key, RecoveryAction.CONFLICT, BEING_DELETED_REASON)
     changed_paths = tuple(change.path for change in diff_fields(desired, manifest_for_apply(live)))
@@ -61,7 +63,7 @@ def _compare(key: ObjectKey, value: Mapping[str, Json], live: Mapping[str, Json]
     if built_in_kind(live) == "PersistentVolume" and (conflict := volume_conflict(desired, live)):
         return RecoveryItem(key, RecoveryAction.CONFLICT, conflict)
     # The next `kubectl apply` removes a field only if this annotation has it.
-    if last_applied := (value["metadata"].get("annotations") or {}).get(LAST_APPLIED_ANNOTATION):
+    if last_applied := annotations_of(value).get(LAST_APPLIED_ANNOTATION):
         annotations = {**desired["metadata"].get("annotations", {}), LAST_APPLIED_ANNOTATION: last_applied}
         desired["metadata"] = {**desired["metadata"], "annotations": annotations}
     return RecoveryItem(key, RecoveryAction.REPLACE, reason, _replacement(desired, live))
@@ -79,7 +81,8 @@ def volume_conflict(desired: Mapping[str, Json], live: Mapping[str, Json]) -> st
         return ""
     if claim != reserved_claim(desired):
         return f"it belongs to {claim.full_name}, which would lose it"
-    if (live.get("status") or {}).get("phase") != "Bound" and is_retained(live) and not is_retained(desired):
+    phase = (live.get("status") or {}).get("phase")
+    if phase != "Bound" and is_retained(live) and not is_retained(desired):
         return f"its old reclaim policy would delete its data: recover the claim {claim.full_name} first"
     return ""
 
@@ -87,7 +90,8 @@ def volume_conflict(desired: Mapping[str, Json], live: Mapping[str, Json]) -> st
 def _describe_last_write(metadata: Mapping[str, Json]) -> str:
     """Return a message suffix that says when and by whom the live object was last written, if that is recorded."""
     entries = metadata.get("managedFields") or ()
-    writes = [entry for entry in entries if entry.get("time") and entry.get("subresource") != "status"]
+    dated = [entry for entry in entries if entry.get("time")]
+    writes = [entry for entry in dated if entry.get("subresource") != "status"]
     if not writes:
         return ""
     last = max(writes, key=lambda entry: str(entry["time"]))
@@ -103,8 +107,8 @@ def _replacement(desired: Mapping[str, Json], live: Mapping[str, Json]) -> dict[
     kept_fields = ("uid", "resourceVersion", "finalizers", "ownerReferences")
     metadata = {name: live["metadata"][name] for name in kept_fields if live["metadata"].get(name)}
     body = {**desired, "metadata": {**desired["metadata"], **metadata}}
-    live_annotations = live["metadata"].get("annotations") or {}
-    if generated := {name: text for name, text in live_annotations.items() if name in SYSTEM_ANNOTATIONS}:
+    generated = system_annotations(live)
+    if generated:
         body["metadata"]["annotations"] = generated | body["metadata"].get("annotations", {})
     if "status" in live and not built_in_kind(live):  # without a status subresource, a PUT writes the status too
         body["status"] = live["status"]
@@ -113,13 +117,16 @@ def _replacement(desired: Mapping[str, Json], live: Mapping[str, Json]) -> dict[
         body["spec"] = {**body["spec"], "claimRef": live["spec"]["claimRef"]}
     if built_in_kind(live) == "Job" and not live["spec"].get("manualSelector"):
         # The selector and its labels are generated only on creation, and are immutable.
-        template, live_labels = body["spec"]["template"], live["spec"]["template"]["metadata"].get("labels") or {}
+        template = body["spec"]["template"]
+        live_labels = live["spec"]["template"]["metadata"].get("labels") or {}
         labels = {name: text for name, text in live_labels.items() if is_generated_job_label(name)}
         labels |= template["metadata"]["labels"]
         template = {**template, "metadata": {**template["metadata"], "labels": labels}}
         body["spec"] = {**body["spec"], "selector": live["spec"].get("selector"), "template": template}
     if live.get("kind") == "ServiceAccount":
         name = live["metadata"]["name"]
-        if tokens := [ref for ref in live.get("secrets") or () if is_generated_token(ref.get("name", ""), name)]:
+        secrets = live.get("secrets") or ()
+        tokens = [secret for secret in secrets if is_generated_token(secret.get("name", ""), name)]
+        if tokens:
             body["secrets"] = [*desired.get("secrets", ()), *tokens]
     return body

@@ -35,7 +35,8 @@ def write_request(item: RecoveryItem, *, dry_run_namespace: str | None = None) -
     the object's own namespace. Any other value is the namespace to use for the dry run instead, which is needed if the
     object's own namespace does not exist yet.
     """
-    key, value = item.key, item.value
+    key = item.key
+    value = item.value
     if dry_run_namespace and key.namespace:
         key = key._replace(namespace=dry_run_namespace)
         value = {**value, "metadata": {**value["metadata"], "namespace": dry_run_namespace}}

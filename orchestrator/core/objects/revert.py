@@ -16,6 +16,7 @@ from orchestrator.core.objects.sanitize import (
     annotations_of,
     manifest_for_apply,
     manifest_for_create,
+    system_annotations,
 )
 from orchestrator.core.objects.served_versions import convert_crd_to_v1
 from orchestrator.core.objects.shapes import Shape
@@ -76,8 +77,11 @@ def plan_revert(edited: EditedObject, shape: Shape, atomic_path: str | None = No
         return RecoveryItem(edited.key, RecoveryAction.SAME)
     fields = {one.path: one for one in (*merge.fields, *lost_between)}
     conflicts = (*merge.conflicts, *(one.path for one in lost_between))
-    reversal = Reversal(live, tuple(fields.values()), True, conflicts, tuple(merge.mixtures))
+    reversal = Reversal(
+        live, tuple(fields.values()), overwrites=True, conflicts=conflicts, mixtures=tuple(merge.mixtures)
+    )
     if harm := _harm(edited.key, value, live, edited.owner_uids):
+        # The conflicts are kept, because a merge with the schema may do no harm.
         return RecoveryItem(edited.key, RecoveryAction.CONFLICT, harm, reversal=replace(reversal, fields=()))
     managers = reverted_managers(managers_of(first), managers_of(last), managers_of(live))
     item = RecoveryItem(edited.key, RecoveryAction.REPLACE, value=value, managed_fields=managers, reversal=reversal)
@@ -199,8 +203,7 @@ def _content(value: Object) -> Object:
 
 def _with_content(live: Object, content: Object) -> Object:
     """Return the live object with other values for the fields that an undo reverts."""
-    generated = {name: text for name, text in annotations_of(live).items() if name in SYSTEM_ANNOTATIONS}
-    reverted = {**content["metadata"], "annotations": generated | annotations_of(content)}
+    reverted = {**content["metadata"], "annotations": system_annotations(live) | annotations_of(content)}
     metadata = {name: part for name, part in live["metadata"].items() if name not in _REVERTED_METADATA}
     metadata |= {name: part for name, part in reverted.items() if part}
     parts = {name: live[name] for name in _UNREVERTED_PARTS if name in live}

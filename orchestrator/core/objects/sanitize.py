@@ -65,6 +65,10 @@ def annotations_of(value: Mapping[str, Json]) -> dict[str, str]:
     return dict(value["metadata"].get("annotations") or {})
 
 
+def system_annotations(value: Mapping[str, Json]) -> dict[str, str]:
+    return {name: text for name, text in annotations_of(value).items() if name in SYSTEM_ANNOTATIONS}
+
+
 def is_generated_token(name: str, account: str) -> bool:
     """Return whether a Secret's name shows that Kubernetes generated it as a token for the service account.
 
@@ -105,9 +109,10 @@ def manifest_for_apply(value: Mapping[str, Json]) -> dict[str, Json]:
         case "PersistentVolume" if spec.get("claimRef"):
             spec["claimRef"] = _without(spec["claimRef"], "uid", "resourceVersion")
         case "ServiceAccount":
-            account, secrets = stored_metadata["name"], manifest.get("secrets") or ()
+            account = stored_metadata["name"]
+            secrets = manifest.get("secrets") or ()
             secrets = [secret for secret in secrets if not is_generated_token(secret.get("name", ""), account)]
-            manifest = _without(manifest, "secrets") | ({"secrets": secrets} if secrets else {})
+            manifest = _with_list(manifest, "secrets", secrets)
         case "Secret" if value.get("type") == ACCOUNT_CREDENTIAL_TYPE:
             manifest = _without(manifest, "data")  # the cluster writes a new token
     return manifest | {"spec": spec} if spec else _without(manifest, "spec")
@@ -119,12 +124,13 @@ def manifest_for_create(value: Mapping[str, Json], *, with_status: bool = False)
     The last-applied annotation is kept because the next `kubectl apply` needs it. Finalizers are kept so that
     a Kubernetes operator can still clean up when the object is deleted. ``with_status`` also keeps the status.
     """
-    manifest, stored_metadata = manifest_for_apply(value), value["metadata"]
+    manifest = manifest_for_apply(value)
+    stored_metadata = value["metadata"]
     metadata = dict(manifest["metadata"])
-    if last_applied := (stored_metadata.get("annotations") or {}).get(LAST_APPLIED_ANNOTATION):
+    if last_applied := annotations_of(value).get(LAST_APPLIED_ANNOTATION):
         metadata["annotations"] = {**metadata.get("annotations", {}), LAST_APPLIED_ANNOTATION: last_applied}
-    if finalizers := [name for name in stored_metadata.get("finalizers") or () if name not in _TRANSIENT_FINALIZERS]:
-        metadata["finalizers"] = finalizers
+    finalizers = stored_metadata.get("finalizers") or ()
+    metadata = _with_list(metadata, "finalizers", [name for name in finalizers if name not in _TRANSIENT_FINALIZERS])
     if stored_metadata.get("generateName"):
         metadata["generateName"] = stored_metadata["generateName"]
     status = {"status": value["status"]} if with_status and value.get("status") else {}
@@ -163,13 +169,11 @@ def _clean_pod_spec(spec: Mapping[str, Json]) -> dict[str, Json]:
     The scheduler and the admission controllers set the node, the priority and the token volume again.
     """
     containers = [*(spec.get("initContainers") or ()), *(spec.get("containers") or ())]
-    mounts = [mount for container in containers for mount in container.get("volumeMounts") or ()]
+    mounts = [mount for container in containers for mount in _mounts(container)]
     token_volumes = {mount["name"] for mount in mounts if mount["mountPath"] == _ACCOUNT_MOUNT_PATH}
     cleaned = _without(spec, "nodeName", "priority", "ephemeralContainers")
-    if volumes := [volume for volume in spec.get("volumes") or () if volume["name"] not in token_volumes]:
-        cleaned["volumes"] = volumes
-    else:
-        cleaned.pop("volumes", None)
+    volumes = spec.get("volumes") or ()
+    cleaned = _with_list(cleaned, "volumes", [volume for volume in volumes if volume["name"] not in token_volumes])
     for field in ("initContainers", "containers"):
         if cleaned.get(field):
             cleaned[field] = [_without_mounts(container, token_volumes) for container in cleaned[field]]
@@ -177,8 +181,17 @@ def _clean_pod_spec(spec: Mapping[str, Json]) -> dict[str, Json]:
 
 
 def _without_mounts(container: Mapping[str, Json], volumes: Collection[str]) -> dict[str, Json]:
-    mounts = [mount for mount in container.get("volumeMounts") or () if mount["name"] not in volumes]
-    return _without(container, "volumeMounts") | ({"volumeMounts": mounts} if mounts else {})
+    mounts = [mount for mount in _mounts(container) if mount["name"] not in volumes]
+    return _with_list(container, "volumeMounts", mounts)
+
+
+def _mounts(container: Mapping[str, Json]) -> list[Json]:
+    return container.get("volumeMounts") or []
+
+
+def _with_list(mapping: Mapping[str, Json], name: str, items: list[Json]) -> dict[str, Json]:
+    """Set a list, or omit it if it is empty, as the API server does."""
+    return {**mapping, name: items} if items else _without(mapping, name)
 
 
 def _without(mapping: Mapping[str, Json], *names: str) -> dict[str, Json]:
