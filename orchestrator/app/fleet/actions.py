@@ -29,6 +29,7 @@ from orchestrator.core.backups.inspection import verification_lines
 from orchestrator.core.backups.locations import Location, parse_destination
 from orchestrator.core.checks import blockers
 from orchestrator.core.diagnosis.verdict import Question, is_healthy
+from orchestrator.core.diagnosis.wording import instruction
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.report.check import CheckResult
 from orchestrator.core.report.findings import restore_warnings
@@ -139,8 +140,9 @@ async def _check(task: ClusterTask, session: Session) -> ClusterOutcome:
 def check_outcome(result: CheckResult) -> ClusterOutcome:
     diagnosis = result.diagnosis
     is_well = is_healthy(diagnosis.state)
-    # Without a cause, only the further sentences say what is wrong.
-    summary = diagnosis.summary if is_well or diagnosis.verdict.cause else diagnosis.text
+    summary = diagnosis.summary
+    if not (is_well or diagnosis.verdict.cause):  # then only the instruction says what is wrong
+        summary += f" {instruction(diagnosis.state, diagnosis.verdict)}"
     if error := result.error:
         if isinstance(error, RefusedError):  # it only names the blockers, and a fleet shows no findings
             error.message = "; ".join(restore_warnings(blockers(result.findings))) or error.message

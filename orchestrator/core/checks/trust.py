@@ -26,7 +26,7 @@ BAD_CERTIFICATE_REMEDY = "renew the certificate, or copy the file from a backup"
 
 def check_etcd_certificates(host: Host, facts: HostFacts) -> Iterator[Finding]:
     """Check that etcd's certificates are readable, and that the peer certificate covers the host in the peer URL."""
-    remedy = "renew the certificate before the restore"
+    remedy = "issue a certificate for this host"
     for certificate in facts.member.trust.certificates:
         if certificate.state == "unread":
             what = f"{certificate.path} is not a certificate: etcd runs, but cannot start again"

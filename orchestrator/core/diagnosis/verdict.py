@@ -196,11 +196,11 @@ def _is_behind(defect: Defect, part: Member | Service) -> bool:
     """Rank a defect above a restart, which it would spoil, but below a cause that the part itself shows."""
     if part.fault is None or not defect.bears_on(part):
         return False
-    if part.fault.outlook is Outlook.REPAIRABLE:
-        return False
-    if defect.weight is Weight.ISOLATING:
-        return isinstance(part, Member) and bool(part.running)
-    return defect.weight is Weight.HARMFUL
+    has_own_cause = part.fault.outlook is Outlook.REPAIRABLE
+    if defect.weight is Weight.ISOLATING and isinstance(part, Member):
+        is_from_log = bool(part.fault.quote)  # a running member's complaint says less than its files do
+        return bool(part.running) and (is_from_log or not has_own_cause)
+    return defect.weight is Weight.HARMFUL and not has_own_cause
 
 
 def _unexplained(state: ClusterState, parts: Iterable[Member | Service]) -> Iterator[Verdict]:

@@ -136,8 +136,9 @@ class CheckResult(Suggesting):
 
     @property
     def footer(self) -> str:
-        """Counts the further findings. Hosts are called fine only in a cluster that is."""
-        return findings_footer(self.further_findings, self.hosts if self.diagnosis.verdict.step is Remedy.NONE else ())
+        """Counts every blocker, and the other further findings. Hosts are called fine only in a cluster that is."""
+        counted = (*blockers(self.findings), *self.further_findings)
+        return findings_footer(counted, self.hosts if self.diagnosis.verdict.step is Remedy.NONE else ())
 
     def document(self) -> CheckDocument:
         diagnosis = self.diagnosis

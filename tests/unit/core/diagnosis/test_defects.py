@@ -9,7 +9,7 @@ from orchestrator.core.model.finding import apply_overrides, block
 from tests.support.builders import altered, masters
 from tests.support.clues import clues
 from tests.unit.core.checks.test_checks import with_trust_files
-from tests.unit.core.diagnosis.test_diagnosis import diagnosis, hash_findings, without_quorum
+from tests.unit.core.diagnosis.test_diagnosis import diagnosis, hash_findings, logged, without_quorum
 
 
 def blocker(name, host="master-2"):
@@ -57,12 +57,13 @@ def test_master_with_its_own_service_account_key_is_named():
     assert command.endswith("/pki/sa.key")
 
 
-def test_copied_certificates_are_the_cause_of_a_lost_quorum():
+@pytest.mark.parametrize("log", ["", '{"level":"warn","msg":"prober","error":"x509: certificate is valid for a"}'])
+def test_copied_certificates_are_the_cause_of_a_lost_quorum(log):
     facts = without_quorum()
     for name in ("master-2", "master-3"):
         copy = Certificate(facts[name].member.config.peer_tls.cert, "valid", "", frozenset({"master-1"}))
         facts[name] = altered(facts[name], trust=Trust(certificates=(copy,)), refusal="https://x: wrong name")
-    text, command, _ = diagnosis(facts)
+    text, command, _ = diagnosis(facts, symptoms=logged(log))
     assert "is valid for master-1, not for" in text
     assert "openssl x509" in command
 
