@@ -42,7 +42,7 @@ async def gather_evidence(
 ) -> tuple[Evidence, ...]:
     """``named`` has the settings of the operator's `--snapshot`."""
     traces = Traces(clues, diagnosis.state, backup=named)
-    if clues.open_run or not traces.suffering:
+    if not queries.needs_evidence(traces, diagnosis.verdict):
         return ()
     cluster = await session.cluster(needs=())
     cluster.reporter.note("looking for what differs and what has changed")

@@ -6,8 +6,8 @@ from collections.abc import Iterator
 
 from orchestrator.core.diagnosis.evidence.differences import compare_with_past
 from orchestrator.core.diagnosis.evidence.traces import Traces
-from orchestrator.core.diagnosis.state import ClusterState
-from orchestrator.core.diagnosis.verdict import Question, Verdict
+from orchestrator.core.diagnosis.state import ClusterState, ServiceKind
+from orchestrator.core.diagnosis.verdict import Question, Remedy, Verdict
 from orchestrator.core.hosts.file_states import file_states_query
 from orchestrator.core.hosts.stored_pods import stored_pods_query
 from orchestrator.core.model.call import Script
@@ -23,6 +23,13 @@ _KEY_FLAGS = {
     "cluster-signing-cert-file": "cluster-signing-key-file",
 }
 """The flag that names the key, by the flag that names its certificate."""
+_SELF_EXPLAINING = (Remedy.CONTINUE_RUN, Remedy.FREE_SPACE, Remedy.DISARM, Remedy.COMPARE_DATA)
+
+
+def needs_evidence(traces: Traces, verdict: Verdict) -> bool:
+    """Return False where no file or flag can add anything: for an open run, an alarm or a disk measured as slow."""
+    slow = {service.host for service in traces.state.services if service.kind is ServiceKind.DISK and service.fault}
+    return verdict.step not in _SELF_EXPLAINING and not slow.issuperset(traces.suffering)
 
 
 def has_proven_cause(state: ClusterState, verdict: Verdict) -> bool:
