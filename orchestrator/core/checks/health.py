@@ -68,15 +68,15 @@ def etcdctl_command(facts: HostFacts, *arguments: str, endpoints: Sequence[str] 
 def _etcdctl_program(facts: HostFacts) -> str:
     """Name an etcdctl in etcd's container without the process id, which a restart changes.
 
-    Unlike `crictl exec`, this works with every runtime, and takes the host's paths. Any user can name a process etcd,
-    so only those of root and of the data's owner count.
+    Unlike `crictl exec`, this works with every runtime, and takes the host's paths. Any user or pod can name a process
+    etcd, so only those in the host's network count, and only if they are root's or those of the data's owner.
     """
     in_container = re.fullmatch(r"/proc/\d+(/root/.+)", facts.member.etcdctl)
     if not in_container:
         return shell_line((facts.member.etcdctl or "etcdctl",))
     owner = to_int(facts.volume.owner.partition(":")[0])
     users = f"root,{owner}" if owner else "root"
-    return f"/proc/$(pgrep -xo -u {users} etcd){shell_line((in_container[1],))}"
+    return f"/proc/$(pgrep -xo --ns 1 --nslist net -u {users} etcd){shell_line((in_container[1],))}"
 
 
 def explain_failed_snapshot(facts: HostFacts, reason: str) -> str:

@@ -25,7 +25,7 @@ def judge_reads(server: Subject, trial: ApiTrial, all_trials: Sequence[ApiTrial]
 
 def judge_writes(host: str, trial: ApiTrial, is_lease_held: Answer) -> Service:
     """Tell an outage from a policy or a role that only refuses us: then the cluster still renews its leases."""
-    if failures := [reply for reply in trial.writes if _is_failure(reply)]:
+    if failures := list(filter(_is_failure, trial.writes)):
         return _failed_write(host, failures[0])
     if any(reply.is_success for reply in trial.writes):
         return Service(ServiceKind.WRITES, host, True)

@@ -67,9 +67,8 @@ class Clues:
         return self.symptoms.get((host, ControlPlaneComponent.ETCD))
 
     def with_vitals(self, vitals: Mapping[str, Vitals]) -> Clues:
-        with_etcdctl = {
-            name: replace(known, member=replace(known.member, etcdctl=vitals[name].etcdctl))
-            for name, known in self.facts.items()
-            if name in vitals and vitals[name].etcdctl
-        }
-        return replace(self, facts={**self.facts, **with_etcdctl}, vitals=vitals)
+        facts = dict(self.facts)
+        for name, found in vitals.items():
+            if found.etcdctl:
+                facts[name] = replace(facts[name], member=replace(facts[name].member, etcdctl=found.etcdctl))
+        return replace(self, facts=facts, vitals=vitals)

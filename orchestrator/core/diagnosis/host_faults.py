@@ -8,6 +8,7 @@ from dataclasses import replace
 from orchestrator.core.checks.volume import WAL_BYTES
 from orchestrator.core.diagnosis.state import Cause, Outlook
 from orchestrator.core.diagnosis.subject import Subject
+from orchestrator.core.hosts.kubelet import StaticPod
 from orchestrator.core.hosts.network import is_address, is_loopback, url_host
 from orchestrator.core.hosts.symptoms import pod_of, stopped_runtime
 from orchestrator.core.text import format_size, join_names, shell_line
@@ -40,7 +41,8 @@ def lost_address(subject: Subject) -> Cause | None:
         return None
     # The inventory's address may be that of a NAT gateway, which a member can advertise but not listen on.
     used = (etcd.address, etcd.client_address, *({url_host(etcd.peer_url)} - {subject.host.address}))
-    lost = [address for address in used if is_address(address) and not is_loopback(address) and address not in own]
+    external = [address for address in filter(is_address, used) if not is_loopback(address)]
+    lost = [address for address in external if address not in own]
     return address_cause(subject, lost[0]) if lost else None
 
 
@@ -67,7 +69,9 @@ def full_disk(subject: Subject, *, is_logged: bool = False) -> Cause | None:
             summary = f"the disk is full: {path} has {format_size(disk.free_bytes)} free"
             remedy = f"free at least {format_size(WAL_BYTES)} there, but delete none of etcd's files"
             return subject.repair(summary, remedy, f"du -xk -d 3 {mount_point} | sort -n | tail -n 20")
-    if subject.is_etcd and volume.free_inodes is not None and volume.free_inodes < (100 if is_logged else 1):
+    needed_inodes = 100 if is_logged else 1
+    lacks_inodes = volume.free_inodes is not None and volume.free_inodes < needed_inodes
+    if subject.is_etcd and lacks_inodes:
         summary = f"the disk is out of inodes: {subject.directory} has {volume.free_inodes} free"
         command = shell_line(("df", "-i", subject.directory))
         return subject.repair(summary, "delete unneeded files there, but none of etcd's", command)
@@ -75,14 +79,16 @@ def full_disk(subject: Subject, *, is_logged: bool = False) -> Cause | None:
 
 
 def missing_file(subject: Subject) -> Cause | None:
-    pod, facts = pod_of(subject.facts, subject.component), subject.facts
-    missing = [path for path in facts.needs.missing_files if pod and path in pod.files]
+    facts = subject.facts
+    pod = pod_of(facts, subject.component) or StaticPod("")  # a unit lists neither files nor images
+    missing = [path for path in facts.needs.missing_files if path in pod.files]
     if subject.is_etcd:
         missing += [path for path in facts.member.missing_certificates if path]
     if missing:
         remedy = file_remedy(subject, is_certificate=missing[0].endswith((".crt", ".key")))
         return subject.repair(f"{missing[0]} is missing", remedy, subject.show_settings)
-    if images := [image for image in facts.needs.missing_images if pod and image in pod.images]:
+    images = [image for image in facts.needs.missing_images if image in pod.images]
+    if images:
         remedy = f"pull it, or correct its name in {subject.settings}"
         return subject.repair(f"the image {images[0]} is not on the host", remedy, subject.show_settings)
     return None

@@ -130,7 +130,8 @@ def _file_fault(subject: Subject, message: str) -> Cause | None:
     name = subject.component
     if not _says(message, "no such file|Failed (at step|to locate|to exec)"):
         return None
-    if path := next((path for path in subject.symptoms.existing_files if path in message), ""):
+    path = next((path for path in subject.symptoms.existing_files if path in message), None)
+    if path:
         way = "add a hostPath volume and its volumeMount" if pod_of(subject.facts, name) else "make it visible"
         summary = f"{path} exists on the host, but is not mounted for {name}"
         return subject.repair(summary, f"{way} in {subject.settings}", subject.show_settings)
@@ -169,11 +170,11 @@ def _names_serving_etcd(facts: HostFacts) -> bool:
         return True
     own_hosts = {"localhost", url_host(etcd.client_url), *facts.machine.own_addresses}
     own_ports = etcd.client_ports | {url_port(etcd.client_url)}
-    return any(
-        url in facts.member.live.client_urls
-        or (url_ports(url) & own_ports and any(f"/{host}:" in url for host in own_hosts))
-        for url in facts.api.etcd_servers
-    )
+    for url in facts.api.etcd_servers:
+        is_local = any(f"/{host}:" in url for host in own_hosts)
+        if is_local and url_ports(url) & own_ports:
+            return True
+    return any(url in facts.member.live.client_urls for url in facts.api.etcd_servers)
 
 
 def _settings_fault(subject: Subject, message: str) -> Cause | None:

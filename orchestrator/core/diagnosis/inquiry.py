@@ -54,19 +54,18 @@ def earlier_data_queries(clues: Clues) -> dict[str, Script]:
     serving = clues.roster.serving
 
     def is_needed(facts: HostFacts) -> bool:
+        if facts.member.config is None:
+            return False
         if facts.member.live:
             return facts.host in serving and may_be_new(facts, clues.now_s)
         return not facts.volume.members_on_disk or not (serving or clues.snapshot)
 
-    return {
-        name: earlier_data_query(facts)
-        for name, facts in clues.masters.items()
-        if facts.member.config and is_needed(facts)
-    }
+    return {name: earlier_data_query(facts) for name, facts in clues.masters.items() if is_needed(facts)}
 
 
 def service_queries(clues: Clues, state: ClusterState) -> ComponentQueries:
-    down = [(part.host, COMPONENTS[part.kind]) for part in state.services if part.fault and part.kind in COMPONENTS]
+    faulty = [part for part in state.services if part.fault]
+    down = [(part.host, COMPONENTS[part.kind]) for part in faulty if part.kind in COMPONENTS]
     return {
         (name, component): symptoms_query(clues.inventory.host(name), clues.facts[name], component)
         for name, component in down
@@ -90,6 +89,6 @@ def members_to_read(clues: Clues, state: ClusterState) -> list[str]:
 def may_need_backup(clues: Clues, state: ClusterState) -> bool:
     if not state.has_quorum:
         return bool(clues.masters) and not clues.snapshot
-    return state.data_agrees is False or any(
-        member.host in clues.earlier or member.data is Data.ABSENT for member in state.serving
-    )
+    if state.data_agrees is False:
+        return True
+    return any(member.host in clues.earlier or member.data is Data.ABSENT for member in state.serving)

@@ -148,7 +148,8 @@ def _steps_with_quorum(state: ClusterState) -> Iterator[Verdict]:
     yield from _repair_defects_behind(state, state.own_services)
     yield from _repairs(state.own_services)
     yield from _ask_about_members(state, kept)
-    if lost := _hosts(member for member in state.members if member.is_lost):
+    lost = _hosts(member for member in state.members if member.is_lost)
+    if lost:
         yield Verdict(Question.WHICH_NEW_MACHINE, lost)
     yield from _unexplained(state, state.own_services)
     yield from _repair_harmful(state.defects)

@@ -105,7 +105,9 @@ def told_causes(state: ClusterState, verdict: Verdict) -> list[dict[str, Cause]]
     members = list(state.members)
     if state.rivals:  # nothing shows which side is the foreign one
         members = [member for member in members if member.data is not Data.FOREIGN]
-    parts: tuple[Member | Service, ...] = (*members, *state.own_services)
+    parts: list[Member | Service] = list(members)
+    if verdict.step is not Remedy.FREE_SPACE:  # every service that writes fails until then
+        parts += state.own_services
     groups: dict[str, dict[str, Cause]] = {}
     for part in parts:
         if part.fault:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 import shlex
 from collections.abc import Sequence
 from dataclasses import replace
@@ -12,27 +11,15 @@ from orchestrator.core.inventory.ssh_command import SshRoute
 from orchestrator.core.text import quote_readably
 from orchestrator.errors import NextStep, suggest_external
 
-_LITERAL = re.compile(r"""'[^']*'|"[^"$`\\]*\"""")
-_NEEDS_NO_ROOT = re.compile(r"\|\| true$|(?<!\|)\| (head|tail|sort|grep)\b|\$\([\w ,-]+\)")
-_NEEDS_A_SHELL = re.compile(r"[;&|<>*?~$`(\\]|^\w+=")
-
 
 def suggest_on_host(name: str, commands: Sequence[str], inventory: Inventory) -> NextStep | None:
     if not commands:
         return None
     host = inventory.host(name)
-    if host.user != "root":
-        commands = [_with_sudo(command) for command in commands]
+    if host.user != "root":  # sudoers need not allow any other program than sh
+        commands = [f"sudo sh -c {quote_readably(command)}" for command in commands]
     login = suggest_external(*SshRoute.to(host, inventory).argv("-t"))
     return replace(login, commands=tuple(map(_for_ssh, commands)))
-
-
-def _with_sudo(command: str) -> str:
-    """Add a shell only if needed: `sudo` alone covers no second program, redirection or glob."""
-    syntax = _NEEDS_NO_ROOT.sub("", _LITERAL.sub("", command))
-    if _NEEDS_A_SHELL.search(syntax):
-        return f"sudo sh -c {quote_readably(command)}"
-    return f"sudo {command}"
 
 
 def _for_ssh(command: str) -> str:

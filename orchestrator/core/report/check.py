@@ -32,25 +32,21 @@ _IN_TABLE = (
 )
 _IN_ERROR = (Check.NO_ANSWER, Check.SLOW_HOST)
 _ONLY_FOR_A_RESTORE = (
-    *(
-        Check.BLIND_PODS,
-        Check.CLUSTER_API,
-        Check.ETCD_AUTH,
-        Check.ETCD_OVERRIDES,
-        Check.IMAGE_GC,
-        Check.LEARNER,
-        Check.MISSING_IMAGE,
-        Check.NO_BUMP,
-    ),
-    *(
-        Check.OLD_API_SERVER,
-        Check.OLD_HOST,
-        Check.OLD_MEMBERS,
-        Check.OTHER_CLIENTS,
-        Check.SECOND_ETCD,
-        Check.SELINUX,
-        Check.SUDO_LOG,
-    ),
+    Check.BLIND_PODS,
+    Check.CLUSTER_API,
+    Check.ETCD_AUTH,
+    Check.ETCD_OVERRIDES,
+    Check.IMAGE_GC,
+    Check.LEARNER,
+    Check.MISSING_IMAGE,
+    Check.NO_BUMP,
+    Check.OLD_API_SERVER,
+    Check.OLD_HOST,
+    Check.OLD_MEMBERS,
+    Check.OTHER_CLIENTS,
+    Check.SECOND_ETCD,
+    Check.SELINUX,
+    Check.SUDO_LOG,
     Check.UNKNOWN_API_SERVER,
 )
 """The checks whose warnings say nothing about a cluster that is left running."""
@@ -119,6 +115,8 @@ class CheckResult(Suggesting):
             return self._is_told(ServiceKind.KUBELET, finding)
         if finding.name == Check.STATIC_POD_MISSING:
             return any(member.is_empty and member.host == finding.host for member in self.diagnosis.state.members)
+        if finding.name == Check.CONTROLLER_DOWN:  # a full etcd keeps them from renewing their leases
+            return self.diagnosis.verdict.step is Remedy.FREE_SPACE
         if finding.name in _ONLY_FOR_A_RESTORE:
             return not is_restore_in_view(self.diagnosis)
         return finding.name in _IN_TABLE

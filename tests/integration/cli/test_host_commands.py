@@ -20,7 +20,7 @@ from tests.support.next_steps import render_after
 
 PROGRAMS = {
     "ssh": 'until [ "$1" != "${1#*@}" ]; do shift; done; export AS="${1%@*}"; shift; exec sh -c "$*"',
-    "sudo": 'AS=root exec "$@"',
+    "sudo": '[ "$1" = sh ] && AS=root exec "$@"',
     "pgrep": "echo self",
     "show": 'printf "[%s]" "$AS" "$@"; echo',
 }

@@ -54,7 +54,7 @@ def test_master_with_its_own_service_account_key_is_named():
     }
     text, command, _ = diagnosis(facts)
     assert "/pki/sa.key from master-1 to master-2" in text
-    assert command.endswith("/pki/sa.key")
+    assert command.endswith("/pki/sa.key'\"")
 
 
 @pytest.mark.parametrize("log", ["", '{"level":"warn","msg":"prober","error":"x509: certificate is valid for a"}'])
