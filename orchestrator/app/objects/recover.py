@@ -88,12 +88,11 @@ async def recover_objects(request: RecoverRequest, session: Session) -> Recovery
         next_step = suggest_retry(keep_immutable=True)
     if not next_step and result.undo:
         next_step = result.undo.next_step(result.plan)
-    return replace(
-        result,
-        error=recovery_error(
-            result.plan, result.outcome or RecoveryOutcome({}), next_step, has_steps=bool(result.steps or claim_steps)
-        ),
-    )
+    has_steps = bool(result.steps or claim_steps)
+    failure = recovery_error(result.plan, result.outcome or RecoveryOutcome({}), next_step, has_steps=has_steps)
+    if failure is None and result.undo:
+        failure = result.undo.unfinished_error()
+    return replace(result, error=failure)
 
 
 async def export_manifests(request: RecoverRequest, session: Session) -> Export:

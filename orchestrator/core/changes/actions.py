@@ -51,8 +51,8 @@ class Action:
 
     @property
     def is_unclassified(self) -> bool:
-        """Whether nothing tells if a person or a controller did this."""
-        return self.helm_record is None and {edit.origin for edit in self.edits} == {Origin.UNCLASSIFIED}
+        """Whether nothing tells if a person or a controller did this, or a part of it."""
+        return self.helm_record is None and any(edit.origin is Origin.UNCLASSIFIED for edit in self.edits)
 
     @property
     def span(self) -> tuple[Edit, Edit]:

@@ -6,7 +6,7 @@ deliberate deletion. So an action with the same cause is not undone unasked, but
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from itertools import islice
 from typing import NamedTuple
 
@@ -74,33 +74,47 @@ def _chain(start: Writes, candidates: Iterable[Writes], reader: ObjectReader) ->
     nearest = start
     for writes in filter(None, candidates):
         earlier, later = sorted((nearest, writes), key=lambda part: part[0].revision)
-        if not is_near(earlier[-1], later[0], _MOMENT_S):
+        if not is_near(earlier[-1], later[0], _MOMENT_S) or not _have_same_cause(start, writes, reader):
             continue
-        is_repeat = any(edit.key in keys for edit in writes)  # one command writes each object once
-        if not is_repeat and _have_same_cause(earlier, later, reader):
-            keys.update(edit.key for edit in writes)
-            nearest = writes
-            yield writes
+        if any(edit.key in keys for edit in writes):  # one command writes each object once
+            continue
+        keys.update(edit.key for edit in writes)
+        nearest = writes
+        yield writes
 
 
-def _have_same_cause(earlier: Writes, later: Writes, reader: ObjectReader) -> bool:
-    if earlier[-1].verb.is_deletion and later[0].verb.is_deletion:
+def _have_same_cause(one: Writes, other: Writes, reader: ObjectReader) -> bool:
+    if not _causes(one).isdisjoint(_causes(other)):
         return True
-    if not _authors(earlier).isdisjoint(_authors(later)):
-        return True
-    return _is_removal_by(_authors(earlier), later, reader) or _is_removal_by(_authors(later), earlier, reader)
+    return _is_pruned_by(one, other, reader) or _is_pruned_by(other, one, reader)
 
 
-def _authors(writes: Writes) -> set[str]:
-    return {edit.author.name for edit in writes if not edit.verb.is_deletion}
+def _causes(writes: Writes) -> set[Hashable]:
+    """Return the authors. A write that only removes something has none, and is known by what it does."""
+    causes: set[Hashable] = set()
+    for edit in writes:
+        if edit.verb.is_deletion:
+            causes.add(ChangeVerb.DELETED)
+        else:
+            causes.add(edit.author.name or (edit.verb, edit.key.resource))
+    return causes
 
 
-def _is_removal_by(tools: set[str], writes: Writes, reader: ObjectReader) -> bool:
-    """Return whether the tools may have pruned these objects or fields. They prune only what they have applied."""
-    if not any(tools) or any(_authors(writes)):
+def _is_pruned_by(removals: Writes, applied: Writes, reader: ObjectReader) -> bool:
+    """Return whether a tool may have removed these objects or fields. It prunes only what it has applied."""
+    tools = {edit.author.name for edit in applied if _can_prune(edit.author.name)}
+    if not tools:
         return False
-    values = (reader.read(edit.old, edit.write.key, only_metadata=True) for edit in writes)
+    if any(edit.author.name or edit.verb is ChangeVerb.CREATED for edit in removals):
+        return False
+    values = (reader.read(edit.old, edit.write.key, only_metadata=True) for edit in removals)
     return any(value is None or tools & managers_of(value) for value in values)
+
+
+def _can_prune(tool: str) -> bool:
+    if tool.startswith("kubectl-"):  # a server-side apply writes as plain `kubectl`
+        return tool.endswith("-apply")
+    return tool not in ("", "orchestrator")
 
 
 def _only_deletes(writes: Writes) -> bool:

@@ -96,12 +96,12 @@ def field_lines(item: RecoveryItem) -> Iterator[str]:
     remark = " (overwrites a later change)" if item.reversal and item.reversal.overwrites else " (conflict: stays)"
     for one in reverted_fields(item):
         ending = remark if one.is_conflict else ""
-        live, restored = contrast_values(one.live, one.restored, _TEXT_COLUMNS - len("  -> "))
+        live, restored = contrast_values(one.live, one.restored, _TEXT_COLUMNS - len("from "))
         line = f"~ {one.path}: {live} -> {restored}{ending}"
         if len(line) <= _TEXT_COLUMNS:
             yield line
         else:
-            yield from (f"~ {one.path}{ending}:", f"     {live}", f"  -> {restored}")
+            yield from (f"~ {one.path}{ending}:", f"from {live}", f"to {restored}")
 
 
 @dataclass(frozen=True, slots=True)
@@ -137,7 +137,8 @@ class UndoReport:
             yield "not deleted", f"to delete {count} that the action created in {cluster}:"
             yield from (("", command) for command in commands)
         for further in self._further_undos(render):
-            yield "not back", f"{', '.join(truncate_list(further.objects))}: {further.why}:"
+            names = ", ".join(truncate_list(further.objects))
+            yield "not back", f"{names}: {further.why}:" if is_plan else f"{names}; that takes another undo:"
             yield "", further.undo
 
     def _scope_lines(self, render: Render) -> Iterator[tuple[str, str]]:

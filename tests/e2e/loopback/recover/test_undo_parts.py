@@ -38,7 +38,7 @@ def test_undo_of_an_apply_ends_with_the_command_for_what_it_pruned(plane):
 
 def test_scaling_an_operators_workload_to_zero_is_listed_and_undone(plane):
     plane.kubectl("create", "namespace", "operated")
-    owner = create(plane, "ConfigMap", "database", namespace="operated")
+    owner = create(plane, "ConfigMap", "database", namespace="operated", data={"size": "2"})
     pod = {"metadata": {"labels": {"app": "db"}}, "spec": {"containers": [{"name": "db", "image": "db"}]}}
     spec = {"replicas": 2, "selector": {"matchLabels": {"app": "db"}}, "template": pod}
     create(plane, "apps/v1/StatefulSet", "db", owner, "operated", spec=spec)
