@@ -69,12 +69,14 @@ def force_new_cluster(real: RealCluster, host: str) -> None:
     def is_alone() -> bool:
         return len(real.etcdctl("member", "list", host=host)["members"]) == 1
 
+    block_peer_port(real, host)  # a member exits if another forced one tells it that it was removed
     real.machines.shell(host, f"sed -i -E 's/^( *- )etcd$/&\\n\\1--force-new-cluster/' {manifest}")
     real.machines.shell(host, "systemctl start kubelet")
     real.wait(is_alone, f"cluster of {host} alone")
     stop_kubelet_and_etcd(real, host)
     real.machines.shell(host, f"sed -i /--force-new-cluster/d {manifest} && systemctl start kubelet")
     real.wait(is_alone, f"restart of etcd on {host}")
+    open_peer_port(real, host)
 
 
 def add_audit_policy(real: RealCluster, host: str) -> None:
