@@ -54,8 +54,9 @@ class HostApiClient:
                 return await self.send_batch(batch)
 
         results = await asyncio.gather(*map(send, batch_requests(requests)))
-        if fault := next((result.fault for result in results if result.fault), ""):
-            raise UnreachableError(f"{self.host}: {fault}", suggest_command("check"))
+        for result in results:
+            if result.fault:
+                raise UnreachableError(f"{self.host}: {result.fault}", suggest_command("check"))
         return tuple(response for result in results for response in result.responses)
 
     async def send_batch(self, requests: Sequence[ApiRequest]) -> ResponseBatch:

@@ -92,9 +92,8 @@ def build_queries(
     for resource in resolve_kinds(word, seen, lambda: read_definitions(store, keys)) if text else ("",):
         # As in kubectl, -n does not apply to a cluster-wide resource.
         is_cluster_wide = (resource, "") in store.counts
-        queries += [
-            ObjectQuery(resource, namespace, name) for namespace in ([] if is_cluster_wide else namespaces) or ("",)
-        ]
+        scopes = ("",) if is_cluster_wide or not namespaces else namespaces
+        queries += [ObjectQuery(resource, namespace, name) for namespace in scopes]
     return queries
 
 
@@ -109,11 +108,12 @@ def find_objects(store: ObjectStore, *query_groups: Sequence[ObjectQuery]) -> li
 
     Raises UsageError if any group of queries matches no object.
     """
-    matches = sorted(store.find(*(query for group in query_groups for query in group)), key=lambda stored: stored.key)
+    queries = [query for group in query_groups for query in group]
+    matches = sorted(store.find(*queries), key=lambda stored: stored.key)
     for group in query_groups:
         if not any(query.matches(stored.key) for stored in matches for query in group):
             resources = " or ".join(dict.fromkeys(query.resource for query in group))
-            description = "/".join(part for part in (resources, group[0].name) if part) or "object"
+            description = "/".join(filter(None, (resources, group[0].name))) or "object"
             namespaces = " or ".join(dict.fromkeys(query.namespace for query in group if query.namespace))
             raise UsageError(
                 f"the snapshot has no {description}{f' in the namespace {namespaces}' if namespaces else ''}"
@@ -157,9 +157,8 @@ def prepare_for_apply(objects: Iterable[SnapshotObject], *, is_named: bool) -> I
     them by name.
     """
     objects = tuple(objects)
-    skips = (
-        {} if is_named else objects_to_skip({decoded.key: decoded.value for decoded in objects if not decoded.fault})
-    )
+    readable = {decoded.key: decoded.value for decoded in objects if not decoded.fault}
+    skips = {} if is_named else objects_to_skip(readable)
     for decoded in objects:
         if decoded.fault:
             yield decoded

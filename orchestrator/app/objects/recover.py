@@ -20,7 +20,7 @@ from orchestrator.app.objects.browse import show_replay
 from orchestrator.app.objects.live_api import LiveApi
 from orchestrator.app.objects.reading import open_intact_store
 from orchestrator.app.objects.recovery_apply import apply_recovery, recovery_error
-from orchestrator.app.objects.recovery_blocks import find_deletions, find_way_out, list_steps, review_addresses
+from orchestrator.app.objects.recovery_blocks import find_deletions, find_way_out, list_steps, review_assigned
 from orchestrator.app.objects.recovery_claims import find_claim_steps, wait_for_claims
 from orchestrator.app.objects.recovery_created import review_created
 from orchestrator.app.objects.recovery_plan import plan_recovery
@@ -138,7 +138,7 @@ async def _plan(request: RecoverRequest, session: Session) -> tuple[RecoveryResu
     store = open_intact_store(snapshot.path, session.reporter, allow_unhashed="unhashed" in request.selection.overrides)
     live = LiveApi(api, SystemClock(), session.reporter)
     plan = await plan_recovery(live, RecoverySource(store, keys.fetch), selection)
-    plan = await review_addresses(live, plan, selection)
+    plan = await review_assigned(live, plan, selection)
     deletions = await find_deletions(live, plan)
     plan = replace(plan, items=explain_deletions(plan.items, deletions))
     check_unproven(unproven, plan, selection.overrides, session, dry_run=request.dry_run)

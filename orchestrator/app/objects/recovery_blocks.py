@@ -13,7 +13,7 @@ from orchestrator.app.objects.recovery_webhooks import find_deadlocked, find_unr
 from orchestrator.core.objects.blockers import BEING_DELETED_OVERRIDE, OTHER_CLUSTER_OVERRIDE
 from orchestrator.core.objects.claim_users import stop_users
 from orchestrator.core.objects.deletions import Deletions, find_dependents, is_being_deleted, volumes_of
-from orchestrator.core.objects.moved_services import lost_addresses, move_back, plan_moved_service, review_new_address
+from orchestrator.core.objects.moved_services import lost_addresses, move_back, plan_moved_service
 from orchestrator.core.objects.recovery import (
     CRDS,
     NAMESPACES,
@@ -25,6 +25,7 @@ from orchestrator.core.objects.recovery import (
     RecoveryPlan,
 )
 from orchestrator.core.objects.service_addresses import services_by_address
+from orchestrator.core.objects.shortfalls import mark_shortfall
 from orchestrator.core.objects.volumes import reserved_claim
 from orchestrator.core.objects.way_out import Instruction, WayOut, targets_by_namespace
 from orchestrator.core.objects.webhooks import bypass
@@ -42,7 +43,9 @@ async def find_deletions(live: LiveApi, plan: RecoveryPlan) -> Deletions:
     claims = [reserved_claim(value) for key, value in held.items() if key.resource == VOLUMES]
     held |= _being_deleted(await _read(live, list(filter(None, claims))))
     contents = await _find_contents(live, held)
-    doomed = dict(held)
+    # A namespace's deletion may have removed a claim whose volume is still there.
+    doomed = {key: value for key, value in plan.stored.items() if ObjectKey(NAMESPACES, "", key.namespace) in held}
+    doomed |= held
     for values in contents.values():
         doomed |= values
     return Deletions(held, contents, await _read(live, volumes_of(doomed)))
@@ -80,8 +83,8 @@ async def _find_contents(live: LiveApi, held: ObjectsByKey) -> dict[ObjectKey, O
     return {key: values for key, values in contents.items() if values is not None}
 
 
-async def review_addresses(live: LiveApi, plan: RecoveryPlan, request: RecoveryRequest) -> RecoveryPlan:
-    """Mark the Services that will not be at their old addresses."""
+async def review_assigned(live: LiveApi, plan: RecoveryPlan, request: RecoveryRequest) -> RecoveryPlan:
+    """Mark the objects that will lack their old address, volume or token. A comparison of manifests misses those."""
     if OTHER_CLUSTER_OVERRIDE in request.overrides:
         return plan
     lost = lost_addresses(plan, request.undo or {})
@@ -94,10 +97,10 @@ async def review_addresses(live: LiveApi, plan: RecoveryPlan, request: RecoveryR
             items.append(
                 plan_moved_service(item, plan, lost[item.key], taken, insists=insists, accepts=request.keeps_immutable)
             )
-        elif plan.is_undo and not request.keeps_immutable:
-            items.append(review_new_address(item, plan))
         else:
-            items.append(item)
+            items.append(
+                mark_shortfall(item, plan, keeps_immutable=request.keeps_immutable, empty_volumes=request.empty_volumes)
+            )
     return replace(plan, items=tuple(items))
 
 
@@ -141,9 +144,9 @@ def list_steps(
     # A volume comes back before its claim, whose recovery would otherwise take the disk for deleted.
     volumes = [key for key in way.removed if key.resource == VOLUMES]
     others = [key for key in way.removed if key not in repeated.union(volumes)]
-    recoveries = [*_recover(volumes, request, options), *_recover(others, request, options)]
     if {item.key for item in plan.items} <= repeated.intersection(volumes):
-        recoveries = _recover(others, request, options)
+        volumes = []  # the repeated command does no more than that
+    recoveries = [*_recover(volumes, request, options), *_recover(others, request, options)]
     return (*way.before, "then recover:", *recoveries, repeat, *way.after)
 
 
@@ -152,7 +155,7 @@ def _recover(keys: list[ObjectKey], request: RecoveryRequest, options: Mapping[s
     commands = []
     for namespace, names in targets_by_namespace(key for key in keys if key in targets).items():
         # Without --replace, an undo does not create an object that its action has only changed.
-        undo = suggest_variant("recover", *names, namespace=namespace, replace=True)
+        undo = suggest_variant("recover", *names, namespace=namespace, selector=None, replace=True)
         commands.append(undo.with_options(confirm=options.get("confirm")))
     for namespace, names in targets_by_namespace(key for key in keys if key not in targets).items():
         # The deletion of a volume may have begun long before that of its claim.

@@ -19,9 +19,13 @@ from orchestrator.errors import Change
 
 async def wait_for_claims(live: LiveApi, recovery: RecoveryPlan, outcome: RecoveryOutcome) -> RecoveryOutcome:
     """Return the outcome, in which an object has failed if its claim did not become Bound."""
-    written = (item for item in recovery.items_to_write if item.key not in outcome.failed)
-    claims = {item.key: claim for item in written if (claim := claim_to_bind(item))}
-    unbound, started_s = dict.fromkeys(claims, ""), live.clock.monotonic()
+    claims = {}
+    for item in recovery.items_to_write:
+        claim = claim_to_bind(item)
+        if claim and item.key not in outcome.failed:
+            claims[item.key] = claim
+    unbound = dict.fromkeys(claims, "")
+    started_s = live.clock.monotonic()
     while unbound:
         responses = await live.send_batched([get_object_request(claims[key], "v1") for key in unbound])
         phases = [r.body.get("status", {}).get("phase") if r.is_success else "unreadable" for r in responses]

@@ -112,20 +112,20 @@ class RecoverySource:
         if request.undo is None:
             words = request.resources or ("",)
             groups = [reading.build_queries(self.store, word, request.namespaces, keys) for word in words]
-            queries, found = [query for group in groups for query in group], reading.find_objects(self.store, *groups)
+            queries = [query for group in groups for query in group]
+            found = reading.find_objects(self.store, *groups)
         else:
             directories = {ObjectQuery(key.resource, key.namespace) for key in request.undo}
-            found = sorted(
-                (entry for entry in self.store.find(*directories) if entry.key in request.undo),
-                key=lambda entry: entry.key,
-            )
+            found = [entry for entry in self.store.find(*directories) if entry.key in request.undo]
+            found.sort(key=lambda entry: entry.key)
             # A changed object counts as named: nothing but this recovery would change it back.
             names = {word.partition("/")[2] for word in request.resources}
-            queries = [
-                ObjectQuery(*key) for key, target in request.undo.items() if key.name in names or not target.was_deleted
-            ]
-        resources, exact = {query.resource for query in queries}, {*queries}
-        values, unreadable = dict[ObjectKey, dict[str, Any]](), list[RecoveryItem]()
+            queries = [ObjectQuery(*key) for key in request.undo if key.name in names]
+            queries += [ObjectQuery(*key) for key, target in request.undo.items() if not target.was_deleted]
+        resources = {query.resource for query in queries}
+        exact = set(queries)
+        values: dict[ObjectKey, dict[str, Any]] = {}
+        unreadable: list[RecoveryItem] = []
         for decoded in await self._decode(found):
             is_selected = decoded.fault or matches(decoded.value["metadata"].get("labels") or {})
             if not is_selected or decoded.key.resource in NOT_SERVED - resources:
@@ -136,7 +136,8 @@ class RecoverySource:
                 )
             else:
                 values[decoded.key] = decoded.value
-        if not values and not unreadable and (request.undo is None or request.labels):
+        must_match = request.undo is None or request.labels
+        if must_match and not values and not unreadable:
             raise UsageError(f"the snapshot has no such object with the labels {request.labels}")
         named = frozenset(key for key in values if {ObjectQuery(*key), ObjectQuery(key.resource, "", key.name)} & exact)
         return Selection(values, named, tuple(unreadable))
@@ -153,6 +154,7 @@ class RecoverySource:
         """Decode objects and record their unknown fields. Fields in `status` are ignored: it is never recovered."""
         objects = list(reading.decode_objects(stored, await self._keys_for(stored), secrets=True))
         for decoded in objects:
-            if paths := tuple(path for path, _ in decoded.unknown if not path.startswith("status.")):
+            paths = tuple(path for path, _ in decoded.unknown if not path.startswith("status."))
+            if paths:
                 self.unknown_fields[decoded.key] = paths
         return objects

@@ -45,11 +45,10 @@ def check_not_being_deleted(values: ObjectsByKey, overrides: Collection[str]) ->
 
     Raises RefusedError if one was, unless the check is overridden.
     """
-    deletion_times = {
-        key: str(deleted_at)
-        for key, value in values.items()
-        if (deleted_at := value["metadata"].get("deletionTimestamp"))
-    }
+    deletion_times = {}
+    for key, value in values.items():
+        if deleted_at := value["metadata"].get("deletionTimestamp"):
+            deletion_times[key] = str(deleted_at)
     if not deletion_times or BEING_DELETED_OVERRIDE in overrides:
         return
     names = ", ".join(truncate_list([kubectl_name(key) for key in deletion_times]))

@@ -59,9 +59,6 @@ def reason_to_keep_container(contents: ObjectsByKey | None, deletable_uids: Coll
         has_service = key.resource == "endpoints" and key._replace(resource="services") in contents
         return is_owned or has_service or is_generated(key, value)
 
-    others = [
-        kubectl_name(key)
-        for key, value in contents.items()
-        if value["metadata"].get("uid") not in deletable_uids and not is_derived(key, value)
-    ]
+    kept = {key: value for key, value in contents.items() if value["metadata"].get("uid") not in deletable_uids}
+    others = [kubectl_name(key) for key, value in kept.items() if not is_derived(key, value)]
     return f"it holds {', '.join(truncate_list(others))}" if others else ""

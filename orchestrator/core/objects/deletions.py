@@ -138,8 +138,9 @@ class Deletions:
     def way_out(self, stop_pods: WayOut) -> WayOut:
         """``stop_pods`` stops the pods that hold up the claims, and starts them again."""
         way = WayOut(removed=list(self.held))
-        if unprotected := [key for key, volume in self.volumes.items() if not is_retained(volume)]:
-            way.before += ["keep the data first (the policy Retain can stay):", *retain(unprotected)]
+        unprotected = [key for key, volume in self.volumes.items() if not is_retained(volume)]
+        if unprotected:
+            way.before += ["first keep the data:", *retain(unprotected)]
         way.before += self._skip_cleanup()
         if others := self._other_holders():
             way.before.append(f"recover or release what else holds up the deletion: {join_names(others)}")

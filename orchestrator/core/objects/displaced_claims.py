@@ -45,11 +45,14 @@ def plan_displaced_claim(
     exists = live.is_success and not live.body["metadata"].get("deletionTimestamp")
     if not live.is_success and live.status != 404:
         return RecoveryItem(key, RecoveryAction.CONFLICT, f"{reason}, which cannot be read: {live.message}")
-    if exists and (other := reserved_claim(live.body)) and other != key:
+    other = reserved_claim(live.body) if exists else None
+    has_left_disk = live.status == 404 and is_retained(stored_volume or {})
+    if other and other != key:
         reason += f", which belongs to {other.full_name}"
-    elif exists or (live.status == 404 and stored_volume and is_retained(stored_volume)):
+    elif exists or has_left_disk:
         reason += "" if exists else ", whose disk must still exist"
-        unprotected = tuple(name for name, got in volumes.items() if got.status != 404 and not is_retained(got.body))
+        present = [name for name, response in volumes.items() if response.status != 404]
+        unprotected = tuple(name for name in present if not is_retained(volumes[name].body))
         return RecoveryItem(key, RecoveryAction.CONFLICT, reason, volumes_to_retain=unprotected)
     else:
         reason += ", which is gone"

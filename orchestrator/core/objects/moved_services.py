@@ -12,7 +12,7 @@ from typing import Any
 from orchestrator.core.objects.owners import live_uid
 from orchestrator.core.objects.recovery import RecoveryAction, RecoveryItem, RecoveryPlan
 from orchestrator.core.objects.revert import UndoTarget
-from orchestrator.core.objects.service_addresses import SERVICES, cluster_ips, services_by_address
+from orchestrator.core.objects.service_addresses import SERVICES, cluster_ips
 from orchestrator.core.objects.way_out import WayOut, kubectl
 from orchestrator.kubernetes.registry import ObjectKey
 
@@ -82,14 +82,6 @@ def plan_moved_service(
     if item.action is RecoveryAction.SAME:
         item = replace(item, action=RecoveryAction.DIFFERS)
     return item.with_remark(reason)
-
-
-def review_new_address(item: RecoveryItem, plan: RecoveryPlan) -> RecoveryItem:
-    """Mark a Service that is created without one of its old addresses or node ports."""
-    if item.key.resource != SERVICES or item.action is not RecoveryAction.CREATE:
-        return item
-    is_complete = services_by_address([plan.stored[item.key]]).keys() <= services_by_address([item.value]).keys()
-    return replace(item, is_waiting=not is_complete)
 
 
 def move_back(plan: RecoveryPlan) -> WayOut:

@@ -63,7 +63,9 @@ def owner_request(owner: Owner, resources: ApiResponse) -> ApiRequest | None:
 def live_uid(response: ApiResponse) -> str:
     """Return the UID of the object in a response, or an empty string if it was not returned or is being deleted."""
     metadata = response.body.get("metadata") or {}
-    return str(metadata.get("uid") or "") if response.is_success and not metadata.get("deletionTimestamp") else ""
+    if not response.is_success or metadata.get("deletionTimestamp"):
+        return ""
+    return str(metadata.get("uid") or "")
 
 
 def with_owner_references(
@@ -87,19 +89,24 @@ def with_owner_references(
     """
     if item.action is RecoveryAction.CONFLICT:
         return item
-    namespace, is_new = item.key.namespace, item.action is RecoveryAction.CREATE
+    namespace = item.key.namespace
+    is_new = item.action is RecoveryAction.CREATE
     live_refs = [] if is_new else owner_references(live.body)
     referenced = {ref["uid"] for ref in live_refs}
-    stale = {uid for uid in referenced if uid in pending_uids or live_uids.get((namespace, uid), uid) != uid}
+    recreated = {uid for uid in referenced if live_uids.get((namespace, uid), uid) != uid}
+    stale = recreated | {uid for uid in referenced if uid in pending_uids}
     if not stale and (live_refs or item.action is RecoveryAction.DIFFERS):
         return item
-    lost_refs = [ref for ref in owner_references(stored) if not live_refs or ref["uid"] in stale]
+    lost_refs = owner_references(stored)
+    if live_refs:
+        lost_refs = [ref for ref in lost_refs if ref["uid"] in stale]
     restored = [
         {**ref, "uid": live_uids[namespace, ref["uid"]]} for ref in lost_refs if (namespace, ref["uid"]) in live_uids
     ]
     absent = [ref for ref in lost_refs if (namespace, ref["uid"]) not in live_uids]
     pending = [ref for ref in absent if ref["uid"] in pending_uids]
-    if is_new and (gone := [ref for ref in absent if ref not in pending]):
+    gone = [ref for ref in absent if ref not in pending]
+    if is_new and gone:
         item = item.with_remark(f"without its owner {_format_owners(gone)}, which is gone or cannot be read")
     if not (restored or pending):
         return item

@@ -84,11 +84,11 @@ def resolve_kinds(
 
 
 def _in_category(word: str, definitions: Iterable[Mapping[str, Any]]) -> list[str]:
-    return [
-        definition["metadata"]["name"]
-        for definition in definitions
-        if word in (definition["spec"]["names"].get("categories") or ())
-    ]
+    names = []
+    for definition in definitions:
+        if word in (definition["spec"]["names"].get("categories") or ()):
+            names.append(definition["metadata"]["name"])
+    return names
 
 
 def _split_group(word: str) -> tuple[str, str]:
@@ -105,7 +105,8 @@ def resolve_resource(word: str, resources: Collection[str]) -> str:
     """
     kind, group = _split_group(word)
     base_name = RESOURCE_ALIASES.get(kind, kind)
-    in_group = sorted(name for name in resources if not group or api_resource(name).startswith(f"{group}/"))
+    prefix = f"{group}/" if group else ""
+    in_group = sorted(name for name in resources if api_resource(name).startswith(prefix))
     for plural in (base_name, f"{base_name}s", f"{base_name}es", f"{base_name.removesuffix('y')}ies"):
         matches = [name for name in in_group if name.partition(".")[0] in (plural, RESOURCE_ALIASES.get(plural))]
         built_in = [name for name in matches if "." not in name]

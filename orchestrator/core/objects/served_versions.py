@@ -35,17 +35,17 @@ def served_version(api_version: str, kind: str, discovery: Mapping[str, ApiRespo
     ``discovery`` has the resources of each version. A group lists a version as long as any of its kinds has it. If two
     versions have different fields, the API server rejects the unknown ones when the object is written.
     """
-    if (own := discovery.get(api_version)) and not own.is_success and own.status != 404:
+    own = discovery.get(api_version)
+    if own and not own.is_success and own.status != 404:
         return api_version
-    versions = [
-        version
-        for version, response in discovery.items()
-        if api_group(version) == api_group(api_version)
-        and any(
-            entry.get("kind") == kind and "/" not in entry["name"] for entry in response.body.get("resources") or ()
-        )
-    ]
+    in_group = [version for version in discovery if api_group(version) == api_group(api_version)]
+    versions = [version for version in in_group if _serves(discovery[version], kind)]
     return versions[0] if versions and api_version not in versions else api_version
+
+
+def _serves(discovery: ApiResponse, kind: str) -> bool:
+    resources = discovery.body.get("resources") or ()
+    return any(entry.get("kind") == kind and "/" not in entry["name"] for entry in resources)
 
 
 def convert_crd_to_v1(value: Mapping[str, Json]) -> dict[str, Json]:
@@ -58,8 +58,12 @@ def convert_crd_to_v1(value: Mapping[str, Json]) -> dict[str, Json]:
     if value.get("apiVersion") != _CRD_V1BETA1 or value.get("kind") != "CustomResourceDefinition":
         return dict(value)
     spec = dict(value["spec"])
-    shared = {new: setting for old, new in _PER_VERSION_FIELDS.items() if (setting := spec.pop(old, None))}
-    columns, version = spec.pop(_COLUMNS, None), spec.pop("version", None)
+    shared = {}
+    for old, new in _PER_VERSION_FIELDS.items():
+        if setting := spec.pop(old, None):
+            shared[new] = setting
+    columns = spec.pop(_COLUMNS, None)
+    version = spec.pop("version", None)
     versions = spec.get("versions") or [{"name": version, "served": True, "storage": True}]
     if columns:
         shared[_COLUMNS] = columns
@@ -74,10 +78,10 @@ def convert_crd_to_v1(value: Mapping[str, Json]) -> dict[str, Json]:
 
 
 def _convert_columns(version: Mapping[str, Json]) -> dict[str, Json]:
-    columns = [
-        {("jsonPath" if name == "JSONPath" else name): value for name, value in column.items()}
-        for column in version.get(_COLUMNS) or ()
-    ]
+    columns = [dict(column) for column in version.get(_COLUMNS) or ()]
+    for column in columns:
+        if "JSONPath" in column:
+            column["jsonPath"] = column.pop("JSONPath")
     return {**version, _COLUMNS: columns} if columns else dict(version)
 
 
@@ -88,4 +92,7 @@ def has_inline_status(definition: Mapping[str, Json], api_version: str) -> bool:
     """
     versions = convert_crd_to_v1(definition)["spec"]["versions"]
     name = api_version.rpartition("/")[2]
-    return any(entry["name"] == name and (entry.get("subresources") or {}).get("status") is None for entry in versions)
+    for entry in versions:
+        if entry["name"] == name:
+            return (entry.get("subresources") or {}).get("status") is None
+    return False

@@ -13,7 +13,8 @@ from orchestrator.core.objects.recovery import RecoveryAction, RecoveryItem
 Json = Any
 
 SERVICES = "services"
-_IPS_FIELD, _HEALTH_PORT_FIELD = "spec.clusterIPs", "spec.healthCheckNodePort"
+_IPS_FIELD = "spec.clusterIPs"
+_HEALTH_PORT_FIELD = "spec.healthCheckNodePort"
 _ADDRESS_FIELD = re.compile(r"spec\.(?:(clusterIPs?)(?:\[\d+\])?|ports\[\d+\]\.nodePort|healthCheckNodePort)")
 
 
@@ -40,11 +41,11 @@ def services_by_address(services: Iterable[Mapping[str, Json]]) -> dict[str, str
 
     The keys are descriptions such as `address 10.96.0.10` and `node port 30080`.
     """
-    return {
-        address: f"{service['metadata'].get('namespace')}/{service['metadata'].get('name')}"
-        for service in services
-        for _, address in _allocations(service.get("spec") or {})
-    }
+    holders = {}
+    for service in services:
+        for _, address in _allocations(service.get("spec") or {}):
+            holders[address] = f"{service['metadata'].get('namespace')}/{service['metadata'].get('name')}"
+    return holders
 
 
 def with_old_addresses(item: RecoveryItem, stored: Mapping[str, Json], taken: Mapping[str, str]) -> RecoveryItem:
@@ -74,7 +75,10 @@ def without_rejected_address(item: RecoveryItem, response: ApiResponse) -> Recov
     allocations = dict(_allocations(item.value["spec"]))
     for cause in (response.body.get("details") or {}).get("causes") or ():
         match = _ADDRESS_FIELD.fullmatch(str(cause.get("field")))
-        if match and (field := _IPS_FIELD if match[1] else match[0]) in allocations:
+        if not match:
+            continue
+        field = _IPS_FIELD if match[1] else match[0]
+        if field in allocations:
             return _drop_address(item, field, f"{allocations[field]} is taken or out of range")
     return None
 
@@ -87,8 +91,8 @@ def _drop_address(item: RecoveryItem, field: str, reason: str) -> RecoveryItem:
     spec_keys = {_IPS_FIELD: ("clusterIP", "clusterIPs"), _HEALTH_PORT_FIELD: ("healthCheckNodePort",)}.get(field, ())
     spec = {name: value for name, value in item.value["spec"].items() if name not in spec_keys}
     if not spec_keys:
-        spec["ports"] = [
-            {name: value for name, value in port.items() if f"spec.ports[{index}].{name}" != field}
-            for index, port in enumerate(spec["ports"])
-        ]
+        spec["ports"] = [dict(port) for port in spec["ports"]]
+        for index, port in enumerate(spec["ports"]):
+            if field == f"spec.ports[{index}].nodePort":
+                port.pop("nodePort", None)
     return replace(item, value={**item.value, "spec": spec}, write_order=1).with_remark(f"{reason}: it gets a new one")

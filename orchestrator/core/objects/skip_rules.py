@@ -72,26 +72,19 @@ def objects_to_skip(
     snapshot. If ``live_owners`` is None, all owners are assumed to exist.
     """
     uids = {value["metadata"].get("uid") for value in values.values()}
-    paused_uids = {
-        value["metadata"].get("uid")
-        for key, value in values.items()
-        if key.resource == "deployments" and _is_paused(value)
-    }
-    services_with_selector = {
-        (key.namespace, key.name)
-        for key, value in values.items()
-        if key.resource == "services" and (value.get("spec") or {}).get("selector")
-    }
+    deployments = [value for key, value in values.items() if key.resource == "deployments"]
+    paused_uids = {value["metadata"].get("uid") for value in deployments if _is_paused(value)}
     skipped_objects: dict[ObjectKey, RecoveryAction] = {}
     for key, value in values.items():
         uid = recreating_owner(key.resource, value).get("uid")
-        has_controller = uid and (live_owners is None or uid in uids or (key.namespace, uid) in live_owners)
-        has_service = key.resource == "endpoints" and (key.namespace, key.name) in services_with_selector
+        owner_exists = live_owners is None or uid in uids or (key.namespace, uid) in live_owners
+        has_controller = uid and owner_exists and uid not in paused_uids
+        has_service = key.resource == "endpoints" and _has_selector(values.get(key._replace(resource="services"), {}))
         if is_finished_work(value):
             skipped_objects[key] = RecoveryAction.FINISHED
         elif key.resource in _EXCLUDED_RESOURCES:
             skipped_objects[key] = RecoveryAction.EXCLUDED
-        elif (has_controller and uid not in paused_uids) or has_service or is_generated(key, value):
+        elif has_controller or has_service or is_generated(key, value):
             skipped_objects[key] = RecoveryAction.RECREATED_BY_CONTROLLER
     return skipped_objects
 
@@ -103,6 +96,10 @@ def recreating_owner(resource: str, value: Mapping[str, Json]) -> Mapping[str, J
         if owner.get("controller") and resource in _RECREATES.get(built_in_kind(owner), ()):
             return owner
     return {}
+
+
+def _has_selector(service: Mapping[str, Json]) -> bool:
+    return bool((service.get("spec") or {}).get("selector"))
 
 
 def _is_paused(deployment: Mapping[str, Json]) -> bool:

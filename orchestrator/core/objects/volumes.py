@@ -30,11 +30,9 @@ def unbound_volume(item: RecoveryItem, live: ApiResponse) -> str:
 
     ``live`` is the API server's response to a GET for the PVC.
     """
-    if (
-        item.key.resource != VOLUME_CLAIMS
-        or not live.is_success
-        or (live.body.get("status") or {}).get("phase") == "Bound"
-    ):
+    if item.key.resource != VOLUME_CLAIMS or not live.is_success:
+        return ""
+    if (live.body.get("status") or {}).get("phase") == "Bound":
         return ""
     return str((live.body.get("spec") or {}).get("volumeName") or "")
 

@@ -33,8 +33,10 @@ def unresponsive_webhooks(names: Collection[str], configurations: Mapping[str, I
     for resource, listed in configurations.items():
         for configuration in listed:
             webhooks += _strict_webhooks(resource, configuration)
-    services = {webhook.service for webhook in webhooks if webhook.name in names} - {None}
-    return [webhook for webhook in webhooks if webhook.name in names or webhook.service in services]
+    failed = [webhook for webhook in webhooks if webhook.name in names]
+    services = {webhook.service for webhook in failed if webhook.service}
+    siblings = [webhook for webhook in webhooks if webhook.service in services]
+    return list(dict.fromkeys(failed + siblings))
 
 
 def _strict_webhooks(resource: str, configuration: Object) -> Iterable[Webhook]:

@@ -255,10 +255,11 @@ def recovery_json(
         )
         for item in recovery.items
     )
+    written = None if outcome is None else len(recovery.items_to_write) - len(outcome.failed)
     return RecoveryDocument(
         snapshot=snapshot,
         cluster=cluster,
-        written=None if outcome is None else len(recovery.items_to_write) - len(outcome.failed),
+        written=written,
         objects=tuple(rows),
         cluster_check=recovery.cluster_check,
         bound_claims=tuple(key.full_name for key in result.bound_claims),
