@@ -10,7 +10,7 @@ from orchestrator.app.objects.live_api import LiveApi
 from orchestrator.app.objects.recovery_claims import list_claim_users
 from orchestrator.app.objects.recovery_source import RecoveryRequest
 from orchestrator.app.objects.recovery_webhooks import find_deadlocked, find_unresponsive
-from orchestrator.core.objects.blockers import BEING_DELETED_OVERRIDE, OTHER_CLUSTER_OVERRIDE
+from orchestrator.core.objects.blockers import OTHER_CLUSTER_OVERRIDE
 from orchestrator.core.objects.claim_users import stop_users
 from orchestrator.core.objects.deletions import Deletions, find_dependents, is_being_deleted, volumes_of
 from orchestrator.core.objects.moved_services import lost_addresses, move_back, plan_moved_service
@@ -27,9 +27,9 @@ from orchestrator.core.objects.recovery import (
 from orchestrator.core.objects.service_addresses import services_by_address
 from orchestrator.core.objects.shortfalls import mark_shortfall
 from orchestrator.core.objects.volumes import reserved_claim
-from orchestrator.core.objects.way_out import Instruction, WayOut, targets_by_namespace
+from orchestrator.core.objects.way_out import Instruction, WayOut, recover_only
 from orchestrator.core.objects.webhooks import bypass
-from orchestrator.errors import Change, NextStep, suggest_command, suggest_retry, suggest_variant
+from orchestrator.errors import Change, suggest_retry
 from orchestrator.kubernetes.registry import ObjectKey
 
 
@@ -48,7 +48,8 @@ async def find_deletions(live: LiveApi, plan: RecoveryPlan) -> Deletions:
     doomed |= held
     for values in contents.values():
         doomed |= values
-    return Deletions(held, contents, await _read(live, volumes_of(doomed)))
+    partners = tuple(sorted(held.keys() - planned))
+    return Deletions(held, contents, await _read(live, volumes_of(doomed)), partners)
 
 
 def _being_deleted(values: ObjectsByKey) -> dict[ObjectKey, Mapping[str, object]]:
@@ -136,29 +137,12 @@ def list_steps(
     if not way.before:
         return ()
     repeat = suggest_retry(dry_run=False)
-    if request.undo is None:
+    if not plan.is_undo:
         repeat = repeat.with_options(**options)
-        repeated = set(plan.responses)
-    else:
-        repeated = {key for key, target in request.undo.items() if target.was_deleted}
-    # A volume comes back before its claim, whose recovery would otherwise take the disk for deleted.
-    volumes = [key for key in way.removed if key.resource == VOLUMES]
-    others = [key for key in way.removed if key not in repeated.union(volumes)]
-    if {item.key for item in plan.items} <= repeated.intersection(volumes):
-        volumes = []  # the repeated command does no more than that
-    recoveries = [*_recover(volumes, request, options), *_recover(others, request, options)]
+    edited = {key for key, target in (request.undo or {}).items() if not target.was_deleted}
+    first = [key for key in way.removed if key in edited]
+    if any(key.resource == VOLUME_CLAIMS for key in plan.stored):
+        # A volume comes back before its claim, whose recovery would otherwise take the disk for deleted.
+        first = [key for key in way.removed if key.resource == VOLUMES] + first
+    recoveries = recover_only(dict.fromkeys(first), options, is_undo=plan.is_undo)
     return (*way.before, "then recover:", *recoveries, repeat, *way.after)
-
-
-def _recover(keys: list[ObjectKey], request: RecoveryRequest, options: Mapping[str, Change]) -> list[NextStep]:
-    targets = request.undo or {}
-    commands = []
-    for namespace, names in targets_by_namespace(key for key in keys if key in targets).items():
-        # Without --replace, an undo does not create an object that its action has only changed.
-        undo = suggest_variant("recover", *names, namespace=namespace, selector=None, replace=True)
-        commands.append(undo.with_options(confirm=options.get("confirm")))
-    for namespace, names in targets_by_namespace(key for key in keys if key not in targets).items():
-        # The deletion of a volume may have begun long before that of its claim.
-        recovery = suggest_command("recover", *names, namespace=namespace, **options)
-        commands.append(recovery.with_options(override=(*request.overrides, BEING_DELETED_OVERRIDE)))
-    return commands

@@ -48,7 +48,8 @@ async def find_claim_steps(
     displaced.sort(key=lambda item: item.key)
     found = []
     for namespace, claims in groupby(displaced, key=lambda item: item.key.namespace):
-        found.append(claim_steps(list(claims), await list_claim_users(live, namespace), recover_options))
+        users = await list_claim_users(live, namespace)
+        found.append(claim_steps(list(claims), users, recover_options, is_undo=recovery.is_undo))
     return tuple(found)
 
 

@@ -27,6 +27,7 @@ from orchestrator.core.objects.resource_names import kubectl_name, singular_name
 from orchestrator.core.objects.volumes import is_retained, reserved_claim
 from orchestrator.core.objects.way_out import Instruction, WayOut, kubectl, patch, retain
 from orchestrator.core.text import join_names
+from orchestrator.errors import suggest_external
 from orchestrator.kubernetes.registry import ObjectKey
 
 Object = Mapping[str, Any]
@@ -94,11 +95,13 @@ class Deletions:
         held: The live objects that are being deleted.
         contents: What is deleted with each of them. The entry is missing if that could not be listed.
         volumes: The volumes among all these objects, and those of their claims. An unreadable volume is empty.
+        partners: The held volumes of selected claims, and the held claims of selected volumes, unless selected too.
     """
 
     held: ObjectsByKey = field(default_factory=dict, repr=False)
     contents: Mapping[ObjectKey, ObjectsByKey] = field(default_factory=dict, repr=False)
     volumes: ObjectsByKey = field(default_factory=dict, repr=False)
+    partners: tuple[ObjectKey, ...] = ()
 
     def describe(self, key: ObjectKey) -> str:
         reason = BEING_DELETED_REASON
@@ -137,17 +140,27 @@ class Deletions:
 
     def way_out(self, stop_pods: WayOut) -> WayOut:
         """``stop_pods`` stops the pods that hold up the claims, and starts them again."""
-        way = WayOut(removed=list(self.held))
+        way = WayOut(removed=[key for key in self.held if key not in self.partners])
         unprotected = [key for key, volume in self.volumes.items() if not is_retained(volume)]
         if unprotected:
             way.before += ["first keep the data:", *retain(unprotected)]
+        # The recovery may not have a partner's value, so kubectl carries it across the deletion.
+        files = {key: "_".join(filter(None, key)) + ".yaml" for key in self.partners}
+        for key, file in files.items():
+            (get,) = kubectl("get", [key], "-o", "yaml")
+            way.before.append(get.with_options(output_file=file))
+        way.before += self._release_volumes()
         way.before += self._skip_cleanup()
+        if self.needing_cleanup():
+            way.after.append("start any controller that you stopped")
         if others := self._other_holders():
             way.before.append(f"recover or release what else holds up the deletion: {join_names(others)}")
         way.before.append("let the deletion end:")
         way.extend(stop_pods)
-        way.before += self._release_volumes()
-        way.before += kubectl("wait", self.held, "--for=delete", _TIMEOUT)
+        # kubectl cannot ask for an object whose CRD is gone.
+        outermost = [key for key in self.held if prerequisite_keys([key]).isdisjoint(self.held)]
+        way.before += kubectl("wait", outermost, "--for=delete", _TIMEOUT)
+        way.before += [suggest_external("kubectl", "create", "-f", file) for file in files.values()]
         return way
 
     def needing_cleanup(self) -> list[ObjectKey]:
@@ -179,11 +192,15 @@ class Deletions:
 
     def _release_volumes(self) -> list[Instruction]:
         steps: list[Instruction] = []
-        for key, volume in self.held.items():
-            # Kubernetes holds a volume for as long as its claim exists. The claim is Lost until the volume is back.
-            if key.resource == VOLUMES and reserved_claim(volume) not in self.held:
+        for key in sorted(self.held.keys() & self.volumes.keys()):
+            volume = self.held[key]
+            if reserved_claim(volume) not in self.held:
+                # Kubernetes holds a volume for as long as its claim exists. The claim is Lost until it is back.
                 steps += patch([key], {"metadata": {"finalizers": []}}, "--type=merge")
-        return steps
+            elif skipped := cleanup_finalizers(volume):
+                kept = [name for name in _finalizers(volume) if name not in skipped]
+                steps += patch([key], {"metadata": {"finalizers": kept}}, "--type=merge")
+        return ["release the volume, whose disk stays:", *steps] if steps else []
 
     def _other_holders(self) -> list[str]:
         """Name what keeps a namespace or a CRD, but is not selected. Nothing would bring it back, so it is left."""

@@ -13,8 +13,8 @@ from orchestrator.core.hosts.api_calls import ApiResponse
 from orchestrator.core.objects.claim_users import ClaimUsers, stop_users
 from orchestrator.core.objects.recovery import VOLUME_CLAIMS, VOLUMES, RecoveryAction, RecoveryItem
 from orchestrator.core.objects.volumes import is_retained, reserved_claim
-from orchestrator.core.objects.way_out import Instruction, retain
-from orchestrator.errors import Change, NextStep, suggest_command, suggest_external
+from orchestrator.core.objects.way_out import Instruction, kubectl, recover_only, retain
+from orchestrator.errors import Change, NextStep
 from orchestrator.kubernetes.registry import ObjectKey
 
 Json = Any
@@ -61,18 +61,20 @@ def plan_displaced_claim(
     return RecoveryItem(key, RecoveryAction.CONFLICT, f"{reason}; --empty-volumes accepts that")
 
 
-def claim_steps(claims: Sequence[RecoveryItem], users: ClaimUsers, recover_options: Mapping[str, Change]) -> ClaimSteps:
+def claim_steps(
+    claims: Sequence[RecoveryItem], users: ClaimUsers, recover_options: Mapping[str, Change], *, is_undo: bool = False
+) -> ClaimSteps:
     """Return the steps for displaced claims of one namespace. They delete no volume, and no other claim."""
     namespace = claims[0].key.namespace
     names = [claim.key.name for claim in claims]
-    targets = [f"pvc/{name}" for name in names]
+    keys = [claim.key for claim in claims]
     pods = stop_users(namespace, names, users)
     steps: list[Instruction] = []
     for claim in claims:
         steps += retain(ObjectKey(VOLUMES, "", name) for name in claim.volumes_to_retain or ())
     steps += pods.before
-    steps.append(suggest_external("kubectl", "delete", "-n", namespace, *targets))
-    steps.append(suggest_command("recover", *targets, namespace=namespace, **recover_options))
+    steps += kubectl("delete", keys)
+    steps += recover_only(keys, recover_options, is_undo=is_undo)
     steps += pods.after
     commands = tuple(step for step in steps if isinstance(step, NextStep))
     return ClaimSteps(commands, tuple(step for step in steps if isinstance(step, str)))

@@ -86,7 +86,8 @@ def resolve_kinds(
 def _in_category(word: str, definitions: Iterable[Mapping[str, Any]]) -> list[str]:
     names = []
     for definition in definitions:
-        if word in (definition["spec"]["names"].get("categories") or ()):
+        categories = definition["spec"]["names"].get("categories") or ()
+        if word in categories:
             names.append(definition["metadata"]["name"])
     return names
 

@@ -8,12 +8,14 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
+from orchestrator.core.objects.recovery import CRDS, VOLUME_CLAIMS, VOLUMES
 from orchestrator.core.objects.resource_names import kubectl_resource
-from orchestrator.errors import NextStep, suggest_external
+from orchestrator.errors import Change, NextStep, suggest_command, suggest_external, suggest_variant
 from orchestrator.kubernetes.registry import ObjectKey
 
 Instruction = NextStep | str
 """A command, or a sentence about the commands after it."""
+_SHORT_NAMES = {CRDS: "crd", VOLUME_CLAIMS: "pvc", VOLUMES: "pv"}
 
 
 @dataclass(slots=True)
@@ -34,18 +36,19 @@ class WayOut:
         self.after += other.after
 
 
-def targets_by_namespace(keys: Iterable[ObjectKey]) -> dict[str, list[str]]:
+def _targets_by_namespace(keys: Iterable[ObjectKey]) -> dict[str, list[str]]:
     """Return the objects as `RESOURCE/NAME` arguments."""
     targets = defaultdict(list)
     for key in keys:
-        targets[key.namespace].append(f"{kubectl_resource(key)}/{key.name}")
+        resource = _SHORT_NAMES.get(key.resource, kubectl_resource(key))
+        targets[key.namespace].append(f"{resource}/{key.name}")
     return targets
 
 
 def kubectl(verb: str, keys: Iterable[ObjectKey], *options: str) -> list[NextStep]:
     """Return a command for each namespace. The report adds the options that lead to the cluster."""
     commands = []
-    for namespace, targets in targets_by_namespace(keys).items():
+    for namespace, targets in _targets_by_namespace(keys).items():
         scope = ("-n", namespace) if namespace else ()
         commands.append(suggest_external("kubectl", verb, *scope, *targets, *options))
     return commands
@@ -53,6 +56,19 @@ def kubectl(verb: str, keys: Iterable[ObjectKey], *options: str) -> list[NextSte
 
 def patch(keys: Iterable[ObjectKey], change: Mapping[str, Any], *options: str) -> list[NextStep]:
     return kubectl("patch", keys, *options, "-p", json.dumps(change, separators=(",", ":")))
+
+
+def recover_only(keys: Iterable[ObjectKey], options: Mapping[str, Change], *, is_undo: bool) -> list[NextStep]:
+    """Narrow the typed recovery to objects that the steps have removed. ``options`` lead to the same snapshot."""
+    commands = []
+    for namespace, targets in _targets_by_namespace(keys).items():
+        if is_undo:
+            # Without --replace, an undo does not create an object that its action has only changed.
+            undo = suggest_variant("recover", *targets, namespace=namespace, selector=None, replace=True)
+            commands.append(undo.with_options(confirm=options.get("confirm")))
+        else:
+            commands.append(suggest_command("recover", *targets, namespace=namespace, **options))
+    return commands
 
 
 def retain(volumes: Iterable[ObjectKey]) -> list[NextStep]:

@@ -75,7 +75,7 @@ def bypass(webhooks: Sequence[Webhook]) -> WayOut:
         return WayOut()
     names = join_names(sorted({webhook.name for webhook in webhooks}))
     way = WayOut()
-    way.before.append(f"let all writes pass unchecked while {names} is down:")
+    way.before.append(f"let all writes pass unchecked while there is no response from {names}:")
     way.after.append("when the webhook's pods are ready, or if you give up, enforce it again:")
     for key in sorted({webhook.configuration for webhook in webhooks}):
         entries = [webhook.name for webhook in webhooks if webhook.configuration == key]

@@ -324,7 +324,9 @@ class RecoveryResult(Summary, Suggesting):
     def _text(self, step: Instruction) -> str:
         if isinstance(step, str):
             return step
-        return self.kubectl.line(*step.arguments) if step.command == "kubectl" else self.render(step)
+        if step.command != "kubectl":
+            return self.render(step)
+        return self.kubectl.line(*step.arguments, output_file=str(step.options.get("output_file", "")))
 
     def _claim_lines(self) -> Iterator[tuple[str, str]]:
         for steps in self.claim_steps:

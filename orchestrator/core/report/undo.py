@@ -111,8 +111,10 @@ class KubectlCommand:
     options: tuple[str, ...]
     route: SshRoute | None = None
 
-    def line(self, *words: str) -> str:
+    def line(self, *words: str, output_file: str = "") -> str:
         command = shlex.join(("kubectl", *self.options, *words))
+        if output_file:
+            command += f" > {shlex.quote(output_file)}"
         if self.route is None:
             return command
         return shlex.join((*self.route.argv("-t"), command if self.route.user == "root" else f"sudo {command}"))

@@ -131,7 +131,7 @@ def test_api_server_rejection_is_reported_and_retry_succeeds(plane: ControlPlane
     ended = recover(plane, "cm/settings", "-n", "shop", "--confirm", NAME)
     assert ended.code == 3, ended
     assert "the API server would refuse 1 object" in ended.err
-    assert "exceeded quota" in ended.error
+    assert (ended.err + ended.out).count("exceeded quota") == 1
 
     plane.kubectl("delete", "quota/none", "--namespace=shop")
     assert recover(plane, "cm/settings", "-n", "shop", "--confirm", NAME).code == 0
@@ -214,7 +214,7 @@ def test_namespace_object_is_compared_and_token_needs_its_service_account(plane:
     plane.kubectl("label", "namespace/meshed", "injection-")
     plane.kubectl("delete", "secret/ci", "serviceaccount/ci", "--namespace=meshed")
     words = ("-n", "meshed", "--confirm", NAME)
-    assert "recover serviceaccounts/ci with it" in recover(plane, "secrets", *words, snapshot="meshed.db").err
+    assert "recover serviceaccounts/ci with it" in recover(plane, "secrets", *words, snapshot="meshed.db").out
     ended = recover(plane, *words, "--replace", snapshot="meshed.db")
     assert (ended.code, "namespaces meshed: metadata.labels.injection" in ended.err) == (0, True), ended
     assert get(plane, "namespace/meshed")["metadata"]["labels"]["injection"] == "on"
@@ -246,7 +246,7 @@ def test_missing_cluster_scoped_objects_are_reported_with_recovery_command(plane
 
     for _ in range(2):
         ended = recover(plane, "pvc/copy", "-n", "needy", "--confirm", NAME, snapshot="needy.db")
-        assert (ended.code != 0, "its volume needy is gone" in ended.err) == (True, True), ended
+        assert (ended.code != 0, "its volume needy is gone" in ended.err + ended.out) == (True, True), ended
     plane.kubectl("delete", "pvc/copy", "--namespace=needy")
     ended = recover(plane, "-n", "needy", "--empty-volumes", "--confirm", NAME, snapshot="needy.db")
     assert (ended.code, "still lack something" in ended.error) == (10, True), ended

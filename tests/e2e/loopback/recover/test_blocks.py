@@ -1,0 +1,197 @@
+"""A recovery that is blocked prints steps. They run as printed, and keep the data."""
+
+import json
+import re
+import shlex
+import subprocess
+import time
+
+import pytest
+
+from orchestrator.core.timeouts import DEPENDENCY_WAIT_S
+from tests.e2e.loopback.recover.cluster import create, get, orchestrator
+from tests.e2e.real.loopback import NAME
+from tests.support.watching import wait_until
+
+pytestmark = pytest.mark.full
+
+REFUSED = 3
+PARTLY_DONE = 10
+BOTH = "pv/{} pvc/data"
+FINALIZER = "example.org/drop-database"
+
+
+@pytest.fixture
+def namespace(plane, tmp_path):
+    name = tmp_path.name.replace("_", "-").lower()
+    plane.kubectl("create", "namespace", name)
+    wait_until(lambda: get(plane, "sa/default", name))
+    return name
+
+
+def access(plane):
+    return "--kubeconfig", plane.kubeconfig, "--confirm", NAME
+
+
+def undo_deletion(plane, *selection):
+    source = ("--wal", plane.folder / "etcd", f"--encryption-config={plane.folder}/encryption.yml")
+    listed = json.loads(orchestrator(plane, "changes", *source, *selection, "--deleted", "--json").out)
+    return orchestrator(plane, *shlex.split(listed["actions"][-1]["undo"])[1:], *access(plane))
+
+
+def recover(plane, snapshot, *selection):
+    keys = f"--encryption-config={plane.folder}/encryption.yml"
+    return orchestrator(plane, "recover", "--snapshot", snapshot, keys, *selection, *access(plane))
+
+
+def follow_steps(plane, ended):
+    assert "No command is known" not in ended.err, ended
+    for line in re.findall(r"^ +((?:kubectl|orchestrator) .*)", ended.out.split("way out")[1], re.MULTILINE):
+        program, *words = shlex.split(line)
+        if program == "kubectl":
+            path = {"PATH": str(plane.programs["kubectl"].parent)}
+            subprocess.run(["/bin/sh", "-c", line], check=True, cwd=plane.folder, env=path, timeout=120)
+        else:
+            repeated = orchestrator(plane, *words)
+            assert repeated.code == 0, repeated
+
+
+def create_claim(plane, namespace, owner=None):
+    """Bind a claim to a volume whose directory the controller manager really deletes, as it does below /tmp."""
+    data = plane.folder / namespace / "data"
+    data.parent.mkdir()
+    data.touch()
+    disk = {"accessModes": ["ReadWriteOnce"], "storageClassName": ""}
+    size = {"storage": "1Gi"}
+    spec = {"capacity": size, "hostPath": {"path": str(data.parent)}, "persistentVolumeReclaimPolicy": "Delete"}
+    create(plane, "PersistentVolume", namespace, spec=disk | spec)
+    spec = {"resources": {"requests": size}, "volumeName": namespace}
+    create(plane, "PersistentVolumeClaim", "data", owner, namespace, spec=disk | spec)
+    wait_until(lambda: get(plane, "pvc/data", namespace)["status"]["phase"] == "Bound")
+    return data
+
+
+def assert_bound(plane, namespace):
+    for name in ("pvc/data", f"pv/{namespace}"):
+        value = get(plane, name, namespace)
+        assert value["status"]["phase"] == "Bound"
+        assert "deletionTimestamp" not in value["metadata"]
+
+
+def hold(plane, namespace, name):
+    plane.kubectl(
+        "patch", "-n", namespace, name, "--type=merge", "-p", json.dumps({"metadata": {"finalizers": [FINALIZER]}})
+    )
+
+
+@pytest.mark.parametrize(
+    ("deleted", "undone"), [("pv/{}", "pv"), ("pvc/data", "pvc"), (BOTH, "pv"), (BOTH, "pvc"), (BOTH, "pv,pvc")]
+)
+def test_volume_in_use_keeps_its_data(plane, namespace, deleted, undone):
+    data = create_claim(plane, namespace)
+    # Only a pod on a node holds a claim. Without a grace period, it can end without a kubelet.
+    create(plane, "Node", namespace)
+    pod = {
+        "nodeName": namespace,
+        "terminationGracePeriodSeconds": 0,
+        "containers": [{"name": "db", "image": "db"}],
+        "volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}],
+    }
+    labels = {"app": "db"}
+    spec = {"selector": {"matchLabels": labels}, "template": {"metadata": {"labels": labels}, "spec": pod}}
+    create(plane, "apps/v1/Deployment", "db", namespace=namespace, spec=spec)
+    wait_until(lambda: get(plane, "pods", namespace))
+    finalizers = {"metadata": {"finalizers": ["external-provisioner.volume.kubernetes.io/finalizer"]}}
+    plane.kubectl("patch", f"pv/{namespace}", "-p", json.dumps(finalizers))
+    names = deleted.format(namespace).split()
+    plane.kubectl("delete", "-n", namespace, *names, "--wait=false")
+
+    ended = undo_deletion(plane, undone)
+    assert ended.code == REFUSED, ended
+    assert "-protection" in ended.out
+    assert f"that will destroy the data on volume {namespace}" in ended.out
+    follow_steps(plane, ended)
+    assert_bound(plane, namespace)
+    assert data.exists()
+    assert get(plane, "deploy/db", namespace)["spec"]["replicas"] == 1
+    plane.kubectl("delete", "-n", namespace, "deploy/db", f"node/{namespace}")
+
+
+def test_operator_comes_back_while_its_crd_is_held(plane, namespace):
+    crd = "databases.held.example.org"
+    schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
+    versions = [{"name": "v1", "served": True, "storage": True, "schema": schema}]
+    names = {"kind": "Database", "plural": "databases"}
+    spec = {"group": "held.example.org", "scope": "Namespaced", "names": names, "versions": versions}
+    create(plane, "apiextensions.k8s.io/v1/CustomResourceDefinition", crd, spec=spec)
+    plane.kubectl("wait", "--for=condition=Established", f"crd/{crd}")
+    plane.kubectl("create", "deployment", "operator", "--image=none", "-n", namespace)
+    create(plane, "held.example.org/v1/Database", "spare", namespace=namespace)
+    database = create(plane, "held.example.org/v1/Database", "main", namespace=namespace)
+    hold(plane, namespace, f"{crd}/main")
+    data = create_claim(plane, namespace, database)
+    plane.kubectl("delete", "-n", namespace, "deploy/operator", f"crd/{crd}", "--wait=false")
+    wait_until(lambda: not get(plane, f"{crd}/spare", namespace))
+
+    ended = undo_deletion(plane)
+    assert ended.code == PARTLY_DONE, ended
+    assert get(plane, "deploy/operator", namespace)
+    assert f"{FINALIZER}; that will destroy the data on volume" in ended.err
+    follow_steps(plane, ended)
+    assert len(get(plane, crd, namespace)["items"]) == 2
+    assert_bound(plane, namespace)
+    assert data.exists()
+
+
+def test_namespace_that_is_held_comes_back(plane, namespace):
+    data = create_claim(plane, namespace)
+    create(plane, "ConfigMap", "gone", namespace=namespace)
+    hold(plane, namespace, "pvc/data")
+    snapshot = plane.snapshot(plane.folder / f"{namespace}.db")
+    plane.kubectl("delete", "namespace", namespace, "--wait=false")
+    wait_until(lambda: get(plane, f"namespace/{namespace}")["status"].get("conditions"))
+
+    follow_steps(plane, recover(plane, snapshot, "-n", namespace))
+    assert get(plane, "cm/gone", namespace)
+    assert_bound(plane, namespace)
+    assert data.exists()
+
+
+def test_service_gets_its_address_back(plane, namespace):
+    old = create(plane, "Service", "dns", namespace=namespace, spec={"ports": [{"port": 53}]})
+    spare = create(plane, "Service", "spare", namespace=namespace, spec={"ports": [{"port": 53}]})
+    plane.kubectl("delete", "-n", namespace, "service/spare", "service/dns")
+    create(plane, "Service", "dns", namespace=namespace, spec=spare["spec"])
+
+    ended = undo_deletion(plane, "service/dns")
+    assert ended.code == REFUSED, ended
+    follow_steps(plane, ended)
+    assert get(plane, "service/dns", namespace)["spec"] == old["spec"]
+
+
+def test_webhook_that_blocks_its_own_service(plane, namespace):
+    # The API server cannot route to a headless Service, so it opens no connection.
+    plane.kubectl("create", "service", "clusterip", "hook", "--clusterip=None", "-n", namespace)
+    plane.kubectl("create", "deployment", "hook", "--image=none", "-n", namespace)
+    webhook = {
+        "clientConfig": {"service": {"namespace": namespace, "name": "hook"}},
+        "rules": [{"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["services"]}],
+        "namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": namespace}},
+        "admissionReviewVersions": ["v1"],
+        "sideEffects": "None",
+    }
+    before = {}
+    for verb in ("Mutating", "Validating"):
+        kind = f"{verb}WebhookConfiguration"
+        webhooks = [webhook | {"name": f"{verb.lower()}.example.org"}]
+        before[f"{kind}/own"] = create(plane, f"admissionregistration.k8s.io/v1/{kind}", "own", webhooks=webhooks)
+    plane.kubectl("delete", "-n", namespace, "service/hook", "deploy/hook")
+
+    started_s = time.monotonic()
+    ended = undo_deletion(plane, "-n", namespace)
+    assert time.monotonic() - started_s < DEPENDENCY_WAIT_S
+    follow_steps(plane, ended)
+    assert get(plane, "service/hook", namespace)
+    for name, value in before.items():
+        assert get(plane, name)["webhooks"] == value["webhooks"]
+    plane.kubectl("delete", *before)
