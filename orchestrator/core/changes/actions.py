@@ -153,8 +153,11 @@ class ActionFinder:
         return next(filter(None, causes), None)
 
     def _cause_of_write(self, edit: Edit) -> Action | None:
-        related = filter(None, map(self._by_uid.get, (edit.uid, *edit.owners)))
-        recent = [action for action in related if _is_within(action, edit, _FOLLOW_S)]
+        recent = []
+        for uid in (edit.uid, *edit.owners):
+            action = self._by_uid.get(uid)
+            if action and _is_within(action, edit, _FOLLOW_S):
+                recent.append(action)
         if recent:
             return max(recent, key=lambda action: action.edits[-1].revision)
         if self._deleting and (deletion := self._deleting.get(ObjectKey(NAMESPACES, "", edit.key.namespace))):

@@ -27,7 +27,10 @@ class ChangeVerb(StrEnum):
 
     @property
     def is_deletion(self) -> bool:
-        return self in (ChangeVerb.DELETING, ChangeVerb.DELETED)
+        return self in _DELETION_VERBS
+
+
+_DELETION_VERBS = frozenset((ChangeVerb.DELETING, ChangeVerb.DELETED))
 
 
 @dataclass(slots=True)

@@ -14,7 +14,14 @@ from orchestrator.core.changes.inference import LoggedWrite
 from orchestrator.core.changes.origin import DISPOSABLE, Origin, content, find_origin, metadata_texts, owners_of
 from orchestrator.core.objects.authors import Author, find_author, time_within
 from orchestrator.core.objects.derived import USUALLY_DERIVED
-from orchestrator.kubernetes.fields import Decrypt, ObjectError, is_being_deleted, without_deletion_mark, without_keys
+from orchestrator.kubernetes.fields import (
+    ENCRYPTED_PREFIX,
+    Decrypt,
+    ObjectError,
+    is_being_deleted,
+    without_deletion_mark,
+    without_keys,
+)
 from orchestrator.kubernetes.registry import ObjectKey, parse_key
 from orchestrator.kubernetes.schema import Schema
 from orchestrator.kubernetes.status_updates import read_status_update
@@ -22,18 +29,24 @@ from orchestrator.kubernetes.status_updates import read_status_update
 Json = Any
 Object = Mapping[str, Json]
 
+_RECENT_VALUES = 32
+"""The value that a write replaces was often decoded a moment ago, as the result of the write before it."""
+
 
 @dataclass(frozen=True, slots=True)
 class ObjectReader:
     schema: Schema
     decrypt: Decrypt = without_keys
 
+    def plaintext(self, value: bytes, etcd_key: bytes) -> bytes:
+        return self.decrypt(value, etcd_key) if value.startswith(ENCRYPTED_PREFIX) else value
+
     def read(self, value: bytes | None, etcd_key: bytes, *, only_metadata: bool = False) -> Object | None:
         """Return the object, or None if there is no value, or it cannot be decrypted or decoded."""
         if not value:
             return None
         try:
-            decoded, _ = self.schema.decode(self.decrypt(value, etcd_key), only_metadata=only_metadata)
+            decoded, _ = self.schema.decode(self.plaintext(value, etcd_key), only_metadata=only_metadata)
         except ObjectError:
             return None
         return decoded if isinstance(decoded.get("metadata"), dict) else None
@@ -100,6 +113,7 @@ def find_edits(
     """
     values: dict[bytes, bytes | None] = dict(earlier)
     key_of = lru_cache(maxsize=1 << 14)(partial(parse_key, prefix))  # few objects get most of the writes
+    read = lru_cache(maxsize=_RECENT_VALUES)(reader.read)
     doubtful: dict[tuple[bytes, int], bytes | None] = {}
     for write in writes:
         if write.is_doubtful:
@@ -111,7 +125,7 @@ def find_edits(
         old = None if write.is_creation else values.get(write.key)
         values[write.key] = write.value
         if write.revision >= first or key.resource.partition(".")[0] in ("namespaces", "customresourcedefinitions"):
-            yield _describe(key, write, old, reader)
+            yield _describe(key, write, old, reader, read)
 
 
 def by_object(edits: Iterable[Edit]) -> dict[ObjectKey, list[Edit]]:
@@ -121,14 +135,16 @@ def by_object(edits: Iterable[Edit]) -> dict[ObjectKey, list[Edit]]:
     return writes
 
 
-def _describe(key: ObjectKey, write: LoggedWrite, old: bytes | None, reader: ObjectReader) -> Edit:
-    plain = reader.decrypt(write.value, write.key) if write.value else b""
-    if old and (same := read_status_update(reader.decrypt(old, write.key), plain, reader.schema)):
+def _describe(
+    key: ObjectKey, write: LoggedWrite, old: bytes | None, reader: ObjectReader, read: Callable[..., Object | None]
+) -> Edit:
+    plain = reader.plaintext(write.value, write.key) if write.value else b""
+    if old and (same := read_status_update(reader.plaintext(old, write.key), plain, reader.schema)):
         uid, owners = same
         return Edit(key, ChangeVerb.UPDATED, write, old, is_substantial=False, uid=uid, owners=owners)
     only_metadata = not (old and plain) and key.resource != "persistentvolumes"  # `find_origin` reads a volume's spec
-    before = reader.read(old, write.key, only_metadata=only_metadata)
-    after = reader.read(write.value, write.key, only_metadata=only_metadata)
+    before = read(old, write.key, only_metadata=only_metadata) if old else None
+    after = read(write.value, write.key, only_metadata=only_metadata) if write.value else None
     edit = Edit(key, ChangeVerb.UPDATED, write, old)
     if write.value is None or (after["metadata"].get("deletionTimestamp") if after else is_being_deleted(plain)):
         edit.verb = ChangeVerb.DELETED if write.value is None else ChangeVerb.DELETING

@@ -135,10 +135,12 @@ def content(value: Object) -> dict[str, Json]:
 
 
 def owners_of(value: Object) -> list[Object]:
-    references = value["metadata"].get("ownerReferences") or ()
+    references = value["metadata"].get("ownerReferences")
+    if not references:
+        return []
     return [owner for owner in references if isinstance(owner, Mapping)]
 
 
 def metadata_texts(value: Object, part: str) -> Mapping[str, Json]:
     texts = value["metadata"].get(part)
-    return texts if isinstance(texts, Mapping) else {}
+    return texts if texts and isinstance(texts, Mapping) else {}

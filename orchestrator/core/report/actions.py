@@ -101,6 +101,8 @@ class ActionFormat:
         for value, decoded in ((edit.old, old), (stored, new)):
             if value and decoded is None:
                 note = "encrypted at rest, and no key fits" if encryption_key_name(value) else "cannot be decoded"
+        if self.write_yaml is None and not (old and new):  # nothing of a created or deleted value is shown
+            old = new = None
         old = _for_reading(old)
         new = _for_reading(new)
         if edit.key.resource == "secrets" and not self.show_secrets:
