@@ -48,9 +48,11 @@ def _has_lost_file(directory: str, states: FileStates) -> bool:
 
 def find_actions(actions: Sequence[Action], now_s: float) -> list[Lead]:
     """Return a lead for the last thing that each person or tool has done to the same objects."""
+    last_verbs = {edit.key: edit.verb for action in actions for edit in action.edits}
     series: dict[object, list[Action]] = {}
     for action in actions:
-        if action.edits:
+        # An action no longer matters if somebody has since deleted what it wrote, or brought back what it deleted.
+        if any(edit.verb.is_deletion == last_verbs[edit.key].is_deletion for edit in action.edits):
             objects = frozenset(edit.key for edit in action.edits)
             series.setdefault((action.author, objects), []).append(action)
     return [_action_lead(alike[-1], now_s) for alike in series.values() if not _is_routine(alike)]
@@ -64,7 +66,9 @@ def _is_routine(series: Sequence[Action]) -> bool:
 def _rank(edit: Edit, age_s: float) -> Rank:
     """Rank an edit by how much it can break."""
     is_consulted = any(word in edit.key.resource for word in _CONSULTED_RESOURCES)
-    if is_consulted and not edit.verb.is_deletion and age_s < _JUST_NOW_S:
+    if is_consulted and edit.verb.is_deletion:
+        return Rank.MINOR_CHANGE
+    if is_consulted and age_s < _JUST_NOW_S:
         return Rank.GATEKEEPER_CHANGE
     # Without an author, it may be a controller that has only removed a field, such as a Node's taint.
     may_be_automatic = edit.verb is ChangeVerb.UPDATED and not edit.author.name

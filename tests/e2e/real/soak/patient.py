@@ -19,7 +19,7 @@ from tests.e2e.real.soak.faults import COMPONENTS, KUBELET_FILES, Fault
 _RESTARTS_WITHIN_S = 25
 _NODE_GRACE_S = 55
 """Kubernetes calls a silent Node Ready for this long."""
-_HEALS_WITHIN_S = 45
+_HEALS_WITHIN_S = 30
 _LEASES = "/apis/coordination.k8s.io/v1/namespaces"
 _CONTROLLERS = ("kube-controller-manager", "kube-scheduler")
 _FAILURES = (OSError, HTTPException, LabError, KeyError)
@@ -57,7 +57,7 @@ class Patient:
         self._write(fault.path, {host: self.files[host][fault.path] for host in fault.texts}, readers)
         if self._ailments_after(_HEALS_WITHIN_S):
             each(self._masters, lambda host: self._restart(host, COMPONENTS))
-            if ailments := self._ailments_after(3 * _HEALS_WITHIN_S):
+            if ailments := self._ailments_after(6 * _HEALS_WITHIN_S):
                 raise LabError(f"not healed after `{fault}`: {', '.join(ailments)}")
 
     def _write(self, path: str, texts: Mapping[str, str | None], readers: Iterable[str]) -> None:

@@ -336,3 +336,12 @@ def test_evidence_ranks_a_webhook_above_later_actions_and_omits_heartbeats():
     assert [lead.what.split()[1] for lead in leads] == ["gate", "view", "pay/web"]
     revision = actions[0].span[0].revision
     assert leads[0].undo.options == {"undo": f"{revision}-{revision}"}
+
+
+def test_evidence_omits_the_creation_of_what_is_gone_again():
+    cluster = Cluster()
+    cluster.put("validatingwebhookconfigurations/gate")
+    cluster.pause()
+    cluster.write("validatingwebhookconfigurations/gate", None)
+    (lead,) = find_actions(cluster.found().actions, 0)
+    assert lead.what.endswith("gate was deleted")
