@@ -108,7 +108,10 @@ class Deletions:
         if finalizers := _finalizers(self.held[key]):
             reason += f", held by the finalizer {', '.join(finalizers)}"
         if losses := self._losses(key):
-            reason += f"; that will destroy {', and '.join(losses)}"
+            # Without its provisioner's finalizer, a deleted volume may be gone before its disk is reclaimed.
+            is_race = key.resource == VOLUMES and not cleanup_finalizers(self.held[key])
+            verb = "may" if is_race else "will"
+            reason += f"; that {verb} destroy {', and '.join(losses)}"
         elif key.resource in (VOLUMES, VOLUME_CLAIMS):
             reason += "; that destroys no data"
         return reason
