@@ -139,7 +139,8 @@ def list_steps(
     repeat = suggest_retry(dry_run=False)
     if not plan.is_undo:
         repeat = repeat.with_options(**options)
-    edited = {key for key, target in (request.undo or {}).items() if not target.was_deleted}
+    targets = request.undo or {}
+    edited = {key for key, target in targets.items() if not target.was_deleted}
     first = [key for key in way.removed if key in edited]
     if any(key.resource == VOLUME_CLAIMS for key in plan.stored):
         # A volume comes back before its claim, whose recovery would otherwise take the disk for deleted.
