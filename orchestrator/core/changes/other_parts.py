@@ -56,7 +56,7 @@ def find_other_parts(
     latest = {edit.key: edit for edit in edits if edit.is_substantial}
 
     def lasting_part(writes: Writes) -> OtherPart | None:
-        lasting = [edit.key for edit in writes if not _is_undone(edit, latest[edit.key], reader)]
+        lasting = [edit.key for edit in writes if not _needs_no_undo(edit, latest[edit.key], reader)]
         keys = tuple(filter(selects, dict.fromkeys(lasting)))
         span = RevisionRange(writes[0].revision, writes[-1].revision)
         return OtherPart(span, _only_deletes(writes), keys) if keys else None
@@ -121,9 +121,9 @@ def _only_deletes(writes: Writes) -> bool:
     return all(edit.verb.is_deletion for edit in writes)
 
 
-def _is_undone(edit: Edit, latest: Edit, reader: ObjectReader) -> bool:
-    if edit.verb is ChangeVerb.CREATED:
-        return latest.verb.is_deletion
+def _needs_no_undo(edit: Edit, latest: Edit, reader: ObjectReader) -> bool:
+    if edit.verb is ChangeVerb.CREATED:  # it has taken nothing away
+        return True
     if edit.verb.is_deletion:
         return not latest.verb.is_deletion
     if latest is edit:

@@ -8,11 +8,13 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
-from typing import Any, Literal
+from typing import TYPE_CHECKING, Any, Literal
 
 from orchestrator.core.hosts.api_calls import ApiResponse
-from orchestrator.core.objects.three_way import FieldRevert
 from orchestrator.kubernetes.registry import ObjectKey
+
+if TYPE_CHECKING:  # `changes` loads this module, and merges nothing
+    from orchestrator.core.objects.three_way import FieldRevert
 
 Json = Any
 ObjectsByKey = Mapping[ObjectKey, Mapping[str, Json]]

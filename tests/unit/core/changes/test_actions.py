@@ -173,6 +173,13 @@ def test_deletion_is_no_part_of_an_apply_if_it_is_undone_late_or_of_another_tool
         assert not cluster.undo(revision, revision).other_parts
 
 
+def test_creation_before_a_deletion_is_not_offered_as_its_other_part():
+    cluster = Cluster([(b"/registry/configmaps/pay/old", b"{}")])
+    cluster.put("configmaps/pay/new")
+    cluster.delete("configmaps/pay/old")
+    assert not cluster.undo_last().other_parts
+
+
 def test_joint_range_names_the_objects_whose_creation_it_includes():
     cluster = Cluster()
     _, second, third = [cluster.put("configmaps/pay/conf", data={"mode": mode}) for mode in "abc"]
