@@ -10,6 +10,7 @@ lock=.upload.lock.$uploader last=.upload.last.$uploader ledger=.upload.done.$upl
 {% include "units/begin.sh" %}
 {% include "units/catalog.sh" %}
 {% include "host/lib/etcd/wal_archive.sh" %}
+{% include "host/lib/run/upload_shell.sh" %}
 upload_command={{ upload }}
 required_ending='{{ ".age" if recipients else "" }}' # Plaintext from before --encrypt-to stays on this host.
 archives_wal='{{ "yes" if wal else "" }}'
@@ -48,7 +49,9 @@ upload() ( # NAME: prints the reason for a failure. The command's output may sho
     size=$(stat -L -c %s -- "$1") || exit 1
     limit_s=$((grace_s + size / slowest_bytes_per_s))
     started=$(date +%s)
-    FILE=$folder/$1 NAME=$1 timeout -s KILL "$limit_s" sh -ec "$upload_command" </dev/null >&2 8>&-
+    shell=$(upload_shell "$upload_command") || { echo "a pipeline needs bash, which is not installed"; exit 1; }
+    # shellcheck disable=SC2086 # The shell's options are separate words.
+    FILE=$folder/$1 NAME=$1 timeout -s KILL "$limit_s" $shell -ec "$upload_command" </dev/null >&2 8>&-
     code=$?
     [ "$code" != 0 ] || exit 0
     if [ $(($(date +%s) - started)) -ge "$limit_s" ]; then echo "timed out after $limit_s s"; else echo "exit $code"; fi
@@ -57,6 +60,8 @@ upload() ( # NAME: prints the reason for a failure. The command's output may sho
 
 # Forget the files that retention has deleted. Another command may have another destination, and so gets every file.
 checksum=$(echo "$upload_command" | sha256sum)
+# What a pipeline has uploaded without pipefail, as in 0.4.0, may be empty.
+if has_pipeline "$upload_command"; then checksum="$checksum pipefail"; fi
 if [ "$(head -n 1 "$ledger" 2>/dev/null)" != "$checksum" ]; then
     rm -f ".upload.good.$uploader"
     write_status "$ledger" "$checksum" || exit 1

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 
+from orchestrator.core.backups.upload_command import find_hidden_failure, has_secret
 from orchestrator.core.text import format_duration, format_utc, pluralize, printable, to_int
 from orchestrator.core.timeouts import MAX_CLOCK_AHEAD_S
 from orchestrator.core.times import HOUR_S
@@ -14,18 +15,16 @@ from orchestrator.frozen import Frozen
 _OVERDUE_S = HOUR_S
 """The uploads are overdue if they have not caught up for this long. That is enough for 8 GB at 20 Mbit/s."""
 _EXAMPLE = """in single quotes, as in --upload 'rclone copyto "$FILE" "store:etcd/$NAME"'"""
-_CREDENTIAL = re.compile(
-    r"""://[^/\s:@]+:[^/\s@$]+@|(secret[\w-]*key|account[_-]key|password|token|\bsig|\bsignature)=["']?[\w%+]""",
-    re.IGNORECASE,
-)
 
 
 def validate_upload_command(text: str, *, with_wal: bool) -> str:
     """Return the command, or raise UsageError. No error quotes it, because it may contain a secret."""
     if not text.isprintable():
         raise UsageError("--upload: the command must be one line; put a longer one into a script on the masters")
-    if _CREDENTIAL.search(text):
+    if has_secret(text):
         raise UsageError("--upload: plans and logs show the command, so keep its credentials in a file on the masters")
+    if problem := find_hidden_failure(text):
+        raise UsageError(f"--upload: {problem}")
     variables = set(re.findall(r"\$\{?(FILE|NAME)\b", text))
     if not variables:
         raise UsageError(f"--upload: the command uses neither $FILE nor $NAME; write it {_EXAMPLE}")

@@ -7,6 +7,7 @@
 #   program      the program that it starts with, if that is known
 #   recipients   pairs of `-r` and a public key; none if backups are not encrypted
 {% include "host/lib/run/is_trusted.sh" %}
+{% include "host/lib/run/upload_shell.sh" %}
 is_private "$folder" || exit 1
 if [ -n "$on_failure" ]; then
     loaded=$(systemctl show --property=LoadState -- "$on_failure" 2>&1)
@@ -21,6 +22,10 @@ if [ -n "$wal" ]; then
 fi
 if [ -n "$upload" ]; then
     error=$(sh -nc "$upload" 2>&1) || { echo "sh cannot parse the command of --upload: $error"; exit 1; }
+    if ! upload_shell "$upload" >/dev/null; then
+        echo "the program bash is not installed, and sh would miss a failure in the pipeline of --upload"
+        exit 1
+    fi
 fi
 if [ -n "$program" ]; then
     path=$(command -v "$program") || { echo "the program $program is not installed, which --upload needs"; exit 1; }

@@ -92,6 +92,16 @@ def test_copy_has_a_gap_only_if_a_closed_segment_is_missing(master: Master) -> N
     assert listed_words() == {"gap"}
 
 
+@pytest.mark.every_shell
+def test_pipeline_fails_if_its_first_command_does(master: Master) -> None:
+    backup = master.install(upload=f"encrypt | {STORE}").add_backup(None)
+    master.host.program("encrypt", "exit 2")
+    assert upload(master, 1) == [backup.name]
+    assert "exit 2" in status(master).failure
+    master.host.program("encrypt", "true")
+    assert upload(master) == files_of(backup)
+
+
 def test_dead_destination_is_tried_three_times(master: Master) -> None:
     for age_s in range(0, 300, 60):
         master.add_backup(None, age_s)

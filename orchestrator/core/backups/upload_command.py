@@ -1,0 +1,110 @@
+"""Find what is unsafe in the command of `--upload`: a secret in its text, or a failure that its exit code hides.
+
+This catches the usual mistakes. It cannot see into a script, nor know the options of every program.
+"""
+
+from __future__ import annotations
+
+import posixpath
+import re
+import shlex
+from collections.abc import Iterator, Sequence
+from itertools import pairwise
+
+_CREDENTIAL_NAME = (
+    r"(secret|password2?|passwd|passphrase|(?<![a-z])pass|sshpass|token|bearer|\bsig|signature"
+    r"|(secret|access|account|api|application|storage|customer|encryption|sse-c|b2|swift|azureblob|\bst)[_-]?key)"
+)
+_LITERAL = r"(?!\$|`|(file|env|fd):)[^\s\"']"
+"""The start of a value that is written out, rather than read on the master."""
+_SECRET_OPTION = re.compile(rf"--?(?!no-|ask-)[\w-]*{_CREDENTIAL_NAME}", re.IGNORECASE)
+_SECRET_IN_WORD = re.compile(
+    rf"""://[^/\s:@]*:{_LITERAL}[^\s@/]*@
+    | {_CREDENTIAL_NAME}=["']?{_LITERAL}
+    | ^(-H|--header=)?[\w-]*(-token|-key|cookie):\s*{_LITERAL}
+    | authorization:\s*(\w+\s+)?+{_LITERAL}""",
+    re.IGNORECASE | re.VERBOSE,
+)
+_SECRET_ARGUMENTS = {
+    "curl": r"(-[a-zA-Z]*[uU] ?|--(proxy-)?user[ =])[^\s:]*:",
+    "lftp": r"-u ?[^\s,]*,",
+    "smbclient": r"(-U ?|--user[ =])[^\s%]*%",
+    "ncftpput": r"-p ?",
+    "openssl": r"-[kK] ",
+    "swift": r"(-K ?|--key[ =])",
+    "zip": r"-P ?",
+    "7z": r"-p",
+}
+"""What precedes a secret, for the programs whose option's name does not show it."""
+_SSHPASS = re.compile(rf"\bsshpass (-v )?-p ?{_LITERAL}")
+_SEPARATORS = frozenset(("|", "||", "&&", ";", "&"))
+_SHELLS = frozenset(("sh", "ash", "dash", "bash", "ksh", "zsh", "su", "runuser", "flock"))
+"""The programs that start another shell for the argument of their `-c`."""
+
+
+def has_secret(command: str) -> bool:
+    words = _split(command)
+    if any(_SECRET_IN_WORD.search(word) for word in words):
+        return True
+    if any(_has_secret_argument(simple) for simple in _simple_commands(words)):
+        return True
+    # A quoted word can be a command for ssh or for another shell.
+    return any(has_secret(word) for word in words if " " in word and word != command)
+
+
+def find_hidden_failure(command: str) -> str | None:
+    """Say how a part of the command could fail unnoticed, although it runs with `-e` and `-o pipefail`."""
+    words = _split(command)
+    if "&" in words or "<(" in words or ">(" in words:
+        return "a command in the background could fail unnoticed; do without `&`, `<(…)` and `>(…)`"
+    if _discards_and_list(words):
+        return "in `A && B; C`, a failure of A goes unnoticed; write `A; B; C`, which stops at the first failure"
+    for simple in _simple_commands(words):
+        if _has_inner_pipeline(simple) and "pipefail" not in " ".join(simple):
+            return "a pipeline in an inner shell could fail unnoticed; start it with `bash -e -o pipefail -c`"
+    return None
+
+
+def _has_secret_argument(words: Sequence[str]) -> bool:
+    for option, value in pairwise(words):
+        if _SECRET_OPTION.fullmatch(option) and re.match(_LITERAL, value) and not value.startswith("--"):
+            return True
+    text = " ".join(words)
+    programs = _SECRET_ARGUMENTS.keys() & map(posixpath.basename, words)
+    if any(re.search(f" {_SECRET_ARGUMENTS[program]}{_LITERAL}", text) for program in programs):
+        return True
+    return bool(_SSHPASS.search(text))
+
+
+def _discards_and_list(words: Sequence[str]) -> bool:
+    """`sh -e` goes on after a failure to the left of `&&`."""
+    last_separator: str | None = None
+    for word, following in pairwise(words):
+        ends_and_list = last_separator == "&&" and word == ";"
+        if ends_and_list and following not in ("then", "else", "fi", "do", "done", "}"):
+            return True
+        if word in ("&&", "||", ";"):
+            last_separator = word
+    return False
+
+
+def _has_inner_pipeline(words: Sequence[str]) -> bool:
+    if _SHELLS.isdisjoint(map(posixpath.basename, words)):
+        return False
+    return any(re.fullmatch(r"-[a-z]*c", option) and "|" in _split(script) for option, script in pairwise(words))
+
+
+def _simple_commands(words: Sequence[str]) -> Iterator[Sequence[str]]:
+    ends = [index for index, word in enumerate(words) if word in _SEPARATORS]
+    for before, end in pairwise((-1, *ends, len(words))):
+        yield words[before + 1 : end]
+
+
+def _split(command: str) -> list[str]:
+    lexer = shlex.shlex(command, posix=True, punctuation_chars=True)
+    lexer.whitespace_split = True
+    lexer.commenters = ""
+    try:
+        return list(lexer)
+    except ValueError:  # the master's own shell judges the syntax
+        return command.split()
