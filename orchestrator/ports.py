@@ -15,6 +15,7 @@ from orchestrator.core.model.outcome import MAX_OUTPUT_BYTES, Output
 
 if TYPE_CHECKING:
     from orchestrator.core.backups.catalog import BackupMetadata, FileFingerprint, StoredBackup
+    from orchestrator.core.backups.foreign import ListedFile
     from orchestrator.core.hosts.api_calls import ApiRequest, ApiResponse
     from orchestrator.core.model.outcome import ActionOutcome, Command, SettleResult
     from orchestrator.core.transfer.chains import Chain
@@ -78,6 +79,16 @@ class BackupStore(Protocol):
     async def remove(self, file: str) -> None:
         """Delete a backup file, and then its metadata file and its secrets archive."""
         ...
+
+
+class ReadableDirectory(Protocol):
+    """A directory with files of any kind. Both methods raise OrchestratorError."""
+
+    async def list_files(self) -> list[ListedFile]:
+        """Return the regular files, and the links to them."""
+
+    async def read_head(self, name: str, size_bytes: int) -> bytes:
+        """Return the first bytes of a file."""
 
 
 class StoredSnapshot(Protocol):

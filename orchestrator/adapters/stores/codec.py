@@ -5,6 +5,7 @@ from __future__ import annotations
 import bz2
 import gzip
 import hashlib
+import io
 import lzma
 import os
 import shutil
@@ -27,6 +28,7 @@ from orchestrator.adapters.stores.file_type import (
     ZIP,
     ZSTANDARD,
     ZSTANDARD_SKIPPABLE,
+    needs_unpacking,
 )
 from orchestrator.adapters.stores.spool import cannot_write_error, create_private_file
 from orchestrator.adapters.zstandard import zstd
@@ -152,6 +154,18 @@ def unpack(source: Path, target: Path, name: str) -> None:
                 raise UsageError(f"{name} contains no etcd snapshot")
     except _UNPACK_ERRORS as error:
         raise _to_usage_error(error, target, f"{name} cannot be unpacked") from error
+
+
+def contains_snapshot(head: bytes, *, is_whole: bool) -> bool | None:
+    """Return whether a file that starts with these bytes is or contains a snapshot; None if they do not show it."""
+    if head.startswith(age.MAGIC_PREFIXES):
+        return None
+    try:
+        if any(_find_snapshots(io.BytesIO(head))):
+            return True
+    except _UNPACK_ERRORS:
+        return None
+    return None if needs_unpacking(head) and not is_whole else False
 
 
 def _to_usage_error(error: Exception, target: Path, context: str) -> UsageError:

@@ -26,6 +26,7 @@ from orchestrator.core.backups.catalog import (
     is_backup_of,
     metadata_path_for,
 )
+from orchestrator.core.backups.foreign import ListedFile
 from orchestrator.errors import UsageError
 from orchestrator.ports import Progress
 
@@ -104,6 +105,16 @@ class BackupDirectory:
     async def list_backups(self, cluster: str = "") -> tuple[StoredBackup, ...]:
         return list_local_backups(self.path, cluster)
 
+    async def list_files(self) -> list[ListedFile]:
+        with _read_errors(self.path):
+            stats = {path.name: path.stat() for path in self.path.iterdir() if path.is_file()}
+        return [ListedFile(name, stat.st_size, stat.st_mtime) for name, stat in stats.items()]
+
+    async def read_head(self, name: str, size_bytes: int) -> bytes:
+        path = self.path / name
+        with _read_errors(path), path.open("rb") as file:
+            return file.read(size_bytes)
+
     async def remove(self, file: str) -> None:
         """Delete a backup file, its metadata file and its secrets archive."""
         for name in backup_file_names(file):
@@ -134,11 +145,11 @@ class LocalSnapshot:
         self._path = path
 
     async def size_bytes(self) -> int:
-        with self._translated_errors():
+        with _read_errors(self._path):
             return self._path.stat().st_size
 
     async def chunks(self) -> AsyncIterator[bytes]:
-        with self._translated_errors(), self._path.open("rb") as file:
+        with _read_errors(self._path), self._path.open("rb") as file:
             while chunk := file.read(_CHUNK_BYTES):
                 yield chunk
 
@@ -147,12 +158,13 @@ class LocalSnapshot:
         name = metadata_path_for(str(self._path))
         return _read_metadata_file(Path(name)) if name else b""
 
-    @contextlib.contextmanager
-    def _translated_errors(self) -> Iterator[None]:
-        try:
-            yield
-        except OSError as error:
-            raise UsageError(f"cannot read {self._path}: {error.strerror}") from error
+
+@contextlib.contextmanager
+def _read_errors(path: Path) -> Iterator[None]:
+    try:
+        yield
+    except OSError as error:
+        raise UsageError(f"cannot read {path}: {error.strerror}") from error
 
 
 def _read_metadata_file(path: Path) -> bytes:

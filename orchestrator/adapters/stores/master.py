@@ -5,6 +5,8 @@ Throughout this module, ``scripts`` maps the name of each shell script in `templ
 
 from __future__ import annotations
 
+import posixpath
+import re
 from collections.abc import AsyncIterator, Mapping
 
 from orchestrator.core.backups.catalog import (
@@ -16,6 +18,7 @@ from orchestrator.core.backups.catalog import (
     is_backup_of,
     metadata_path_for,
 )
+from orchestrator.core.backups.foreign import ListedFile
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.outcome import Output
 from orchestrator.core.text import to_int
@@ -40,6 +43,32 @@ async def list_master_backups(
         for size, name, metadata in lines
     )
     return tuple(backup for backup in backups if is_backup_of(backup.file, cluster))
+
+
+class MasterDirectory:
+    """A directory on a master, read as root; implements ``ports.ReadableDirectory``."""
+
+    def __init__(self, remote: Remote, path: str, scripts: Mapping[str, str]) -> None:
+        self._remote = remote
+        self._path = path
+        self._scripts = scripts
+
+    async def list_files(self) -> list[ListedFile]:
+        output = await self._query(Script(file="observe/directory.sh", values={"folder": self._path}))
+        rows = re.findall(r"^([0-9]+) ([0-9]+) \./([^/\n]+)$", output.text, re.MULTILINE)
+        return [ListedFile(name, to_int(size), to_int(modified)) for size, modified, name in rows]
+
+    async def read_head(self, name: str, size_bytes: int) -> bytes:
+        path = posixpath.join(self._path, name)
+        output = await self._query(Script(file="observe/head.sh", values={"path": path, "bytes": str(size_bytes)}))
+        return output.stdout
+
+    async def _query(self, script: Script) -> Output:
+        output = await self._remote.query(script.command(self._scripts[script.file]))
+        if output.exit_code != 0:
+            reason = output.detail or output.stderr.decode("utf-8", "replace").strip()
+            raise UsageError(f"{self._remote.name}: cannot read {self._path}: {reason}")
+        return output
 
 
 class MasterSnapshot:

@@ -43,6 +43,7 @@ from orchestrator.core.backups.catalog import (
     is_backup_of,
     metadata_path_for,
 )
+from orchestrator.core.backups.foreign import ListedFile
 from orchestrator.core.backups.locations import ObjectStoreLocation
 from orchestrator.errors import LoginError, OrchestratorError, UsageError, suggest_retry
 from orchestrator.etcd.snapshot import SnapshotFacts
@@ -202,6 +203,18 @@ class ObjectStoreFiles:
             return bytes(await response.bytes_async()) if response.meta["size"] <= MAX_METADATA_BYTES else b""
         except FileNotFoundError:
             return b""
+
+    async def list_files(self) -> list[ListedFile]:
+        with self._translated_errors(f"cannot list the backups in {self._location}"):
+            listing = await obstore.list_with_delimiter_async(self._store, self._location.key or None)
+        return [
+            ListedFile(posixpath.basename(entry["path"]), entry["size"], entry["last_modified"].timestamp())
+            for entry in listing["objects"]
+        ]
+
+    async def read_head(self, name: str, size_bytes: int) -> bytes:
+        with self._translated_errors(f"cannot read {self._location.child(name)}"):
+            return bytes(await obstore.get_range_async(self._store, self._key(name), start=0, end=size_bytes))
 
     async def remove(self, file: str) -> None:
         with self._translated_errors(f"cannot remove {self._location.child(file)}"):

@@ -31,6 +31,7 @@ from orchestrator.core.backups.catalog import (
     is_backup_of,
     metadata_path_for,
 )
+from orchestrator.core.backups.foreign import ListedFile
 from orchestrator.core.backups.locations import SftpLocation
 from orchestrator.core.model.outcome import Failure
 from orchestrator.errors import (
@@ -185,6 +186,25 @@ class SftpFiles:
                 content = await file.read(MAX_METADATA_BYTES)
         except asyncssh.SFTPNoSuchFile:
             return b""
+        assert isinstance(content, bytes)
+        return content
+
+    async def list_files(self) -> list[ListedFile]:
+        files = []
+        with self._translated_errors(f"{self._location}: cannot list the backups"):
+            for entry in await self._client.readdir(self._base_path):
+                name = _decode_name(entry.filename)
+                attributes = entry.attrs
+                if stat.S_ISLNK(attributes.permissions or 0) and await self._client.isfile(self._path(name)):
+                    attributes = await self._client.stat(self._path(name))
+                if stat.S_ISREG(attributes.permissions or stat.S_IFREG):
+                    files.append(ListedFile(name, attributes.size or 0, attributes.mtime or 0))
+        return files
+
+    async def read_head(self, name: str, size_bytes: int) -> bytes:
+        with self._translated_errors(f"cannot read {self._location.child(name)}"):
+            async with self._client.open(self._path(name), "rb") as file:
+                content = await file.read(size_bytes)
         assert isinstance(content, bytes)
         return content
 

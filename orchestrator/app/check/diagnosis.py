@@ -4,15 +4,12 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Mapping, Sequence
-from contextlib import suppress
 from dataclasses import replace
-from pathlib import Path
 from typing import TypeVar
 
-from orchestrator.adapters.stores.directory import list_local_backups
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.health import compare_members
-from orchestrator.app.sources.catalog import list_scheduled_backups
+from orchestrator.app.sources.catalog import find_local_backups, list_scheduled_backups
 from orchestrator.core.backups.catalog import StoredBackup
 from orchestrator.core.checks import check_all
 from orchestrator.core.diagnosis import inquiry
@@ -31,13 +28,10 @@ from orchestrator.core.model.finding import Finding
 from orchestrator.core.settings.upgrade import Versions
 from orchestrator.core.timeouts import MAX_CLOCK_AHEAD_S
 from orchestrator.engine.observe import Observation
-from orchestrator.errors import OrchestratorError, UsageError
+from orchestrator.errors import OrchestratorError
 
 _Key = TypeVar("_Key", bound=str | tuple[str, str])
 _Answer = TypeVar("_Answer")
-
-_LOCAL_BACKUP_DIRECTORIES = (Path(), Path("backups"))
-"""Where `check` and the documentation tell the operator to store backups."""
 
 
 def first_clues(
@@ -147,9 +141,6 @@ async def find_backups(cluster: Cluster) -> dict[str, StoredBackup]:
             found |= {str(location.child(backup.file)): backup for backup in backups}
     except OrchestratorError as error:
         cluster.reporter.note(f"cannot list the masters' backups: {error.message}")
-    for directory in _LOCAL_BACKUP_DIRECTORIES:
-        with suppress(UsageError):
-            local = list_local_backups(directory, cluster.inventory.cluster)
-            found |= {str(directory / backup.file): backup for backup in local}
+    found |= {str(path): backup for path, backup in find_local_backups(cluster.inventory.cluster).items()}
     latest_s = cluster.clock.time() + MAX_CLOCK_AHEAD_S
     return {address: backup for address, backup in found.items() if backup.good and backup.taken_at_s <= latest_s}

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import posixpath
+from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from pathlib import Path
 
@@ -16,10 +17,11 @@ from orchestrator.app.session.ids import new_run_id
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.session import Session
 from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
+from orchestrator.app.sources.catalog import find_local_backups
 from orchestrator.app.sources.fetch import locate_snapshot
 from orchestrator.app.sources.remote_snapshot import SnapshotJobError, remote_snapshot_job
 from orchestrator.core import timeouts
-from orchestrator.core.backups.locations import HostLocation, LatestScheduled
+from orchestrator.core.backups.locations import HostLocation, LatestScheduled, LocalLocation, NewestInDirectory
 from orchestrator.core.backups.salvage import (
     SalvageCandidate,
     salvage_values,
@@ -60,8 +62,17 @@ class Bases:
         await self._try_other_data()
         if self.request.backup:
             await self._try_backups(self.request.backup, is_named=True)
-        if self.remains.masters and self._needs_scheduled_backups():
-            await self._try_backups(SnapshotRequest(LatestScheduled(), self.request.identity), is_named=False)
+        for backups in self._usual_backups():
+            if self.remains.masters and self._needs_more_backups():
+                await self._try_backups(backups, is_named=False)
+
+    def _usual_backups(self) -> Iterator[SnapshotRequest]:
+        """Yield the places where `check` finds backups, first those that need no download."""
+        local = find_local_backups(self.cluster.inventory.cluster)
+        for directory in dict.fromkeys(path.parent for path in local):
+            location = NewestInDirectory(LocalLocation(str(directory)))
+            yield SnapshotRequest(location, self.request.identity, typed=f"{directory}/")
+        yield SnapshotRequest(LatestScheduled(), self.request.identity)
 
     async def _try_wanted_data(self) -> None:
         for database in self.remains.databases:
@@ -80,7 +91,7 @@ class Bases:
             if not (self.request.wants(source) or source.kept_by):
                 await self._try_empty_database(source)
 
-    def _needs_scheduled_backups(self) -> bool:
+    def _needs_more_backups(self) -> bool:
         if not self.search.is_complete:
             return True
         inventory = self.cluster.inventory
@@ -214,6 +225,8 @@ class Bases:
                     raise
                 self.search.rejected[name] = error.message
             else:
+                if self.search.best and self.search.best.reach.base == file.address:  # both named and found
+                    return
                 host = location.host if isinstance(location, HostLocation) else ""
                 taken_s = choice.chosen.taken_at_s if choice.chosen else 0
                 base = Base(file, host, taken_s, is_backup=True, allow_unhashed=self.request.allow_unhashed)

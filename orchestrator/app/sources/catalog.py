@@ -5,7 +5,8 @@ from __future__ import annotations
 import asyncio
 import sys
 from collections.abc import Iterable, Sequence
-from contextlib import nullcontext
+from contextlib import nullcontext, suppress
+from dataclasses import replace
 from pathlib import Path
 
 from orchestrator.adapters.clock import SystemClock
@@ -14,31 +15,45 @@ from orchestrator.adapters.stores.master import list_master_backups
 from orchestrator.adapters.stores.wal_archive import list_local_archive, list_master_archive
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.session import Session
+from orchestrator.app.sources.foreign import find_foreign_snapshots
 from orchestrator.app.sources.local_paths import resolve_local
 from orchestrator.app.sources.locations import master_connection, open_external_storage
 from orchestrator.core.backups.catalog import (
     BackupPicker,
     StoredBackup,
-    lone_snapshot,
     newer_faulty_backups,
     newest_good_backup,
     wal_coverages,
 )
+from orchestrator.core.backups.foreign import has_own_backups
 from orchestrator.core.backups.locations import (
     HostLocation,
     LatestScheduled,
     LocalLocation,
     Location,
     NewestInDirectory,
+    ObjectStoreLocation,
 )
 from orchestrator.core.backups.schedule_status import MasterSchedule, read_schedule
 from orchestrator.core.backups.schedules import backup_directory, schedule_file_paths
 from orchestrator.core.backups.wal_archive import WalCoverage
 from orchestrator.core.plans.steps import query_script
 from orchestrator.core.text import format_utc, group_reasons, join_names, printable
-from orchestrator.errors import UsageError, suggest_command
+from orchestrator.errors import UsageError, suggest_command, suggest_retry
 from orchestrator.formats import FormatError
 from orchestrator.ports import Reporter
+
+_LOCAL_BACKUP_DIRECTORIES = (Path(), Path("backups"))
+"""Where `check` and the documentation tell the operator to store backups."""
+
+
+def find_local_backups(cluster_name: str) -> dict[Path, StoredBackup]:
+    """Return the cluster's backups that `check` and `salvage` find on the laptop without being told where."""
+    found: dict[Path, StoredBackup] = {}
+    for directory in _LOCAL_BACKUP_DIRECTORIES:
+        with suppress(UsageError):
+            found |= {directory / backup.file: backup for backup in list_local_backups(directory, cluster_name)}
+    return found
 
 
 async def list_backups_at(
@@ -124,10 +139,28 @@ async def _newest_in_directory(directory: Location, session: Session, pick: Back
         name = session.inventory.cluster if session.has_inventory or cluster else await _only_cluster_in(directory)
         return _announce_choice(session, *await newest_backup_at(directory, name, cluster, pick, session.reporter))
     except UsageError:
-        if not (only_snapshot := lone_snapshot(await list_backups_at(directory, cluster))):
+        if has_own_backups(await list_backups_at(directory, cluster)):
             raise
-    session.reporter.note(f"snapshot: {only_snapshot.file}, the only one in {directory}")
-    return directory.child(only_snapshot.file)
+        snapshots, undecided = await find_foreign_snapshots(directory, cluster)
+        if not snapshots and not undecided:
+            raise
+    chosen = _require_only_snapshot(directory, snapshots or undecided)
+    if snapshots and undecided:
+        _warn_skipped(session.reporter, [f"{join_names(undecided)}, which may contain a snapshot too"])
+    session.reporter.note(f"snapshot: {printable(chosen)}, the only one in {directory}")
+    return directory.child(chosen)
+
+
+def _require_only_snapshot(directory: Location, names: Sequence[str]) -> str:
+    """Leave a choice to the operator: copying changes a file's time, and the files may be of several clusters."""
+    if len(names) == 1:
+        return names[0]
+    typed = str(directory.child("") if isinstance(directory, ObjectStoreLocation) else directory)
+    raise UsageError(
+        f"{directory} has several backups without metadata, so name one; "
+        f"the last modified is {printable(names[0])}, and before it {printable(names[1])}",
+        replace(suggest_retry(), replaced_value=(typed, str(directory.child(names[0])))),
+    )
 
 
 async def _only_cluster_in(directory: Location) -> str:

@@ -247,18 +247,6 @@ def _timestamp(text: str) -> float | None:
         return None
 
 
-def lone_snapshot(backups: Iterable[StoredBackup]) -> StoredBackup | None:
-    """Return a directory's only snapshot if that snapshot has no metadata and no time in its name, or else None.
-
-    OpenShift stores each backup in such a directory. A file with a time in its name but no metadata does not qualify,
-    because it is an incomplete backup by this program.
-    """
-    match tuple(backups):
-        case (StoredBackup(metadata=None, taken_at_s=0.0) as lone,):
-            return lone
-    return None
-
-
 def newest_good_backup(
     backups: Iterable[StoredBackup], cluster: str, location: str, list_command: NextStep, now_s: float
 ) -> StoredBackup:

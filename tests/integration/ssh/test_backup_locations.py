@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import gzip
 import hashlib
 import json
 import os
@@ -57,6 +58,7 @@ from tests.integration.ssh.swift import Swift
 from tests.support.age_keys import CORPUS, make_age_key
 from tests.support.builders import masters, snapshot_facts
 from tests.support.snapshots import make_snapshot
+from tests.support.wal import base_buckets, snapshot_bytes
 
 CLUSTER = "prod-1"
 FIRST, SECOND = (make_backup_name(CLUSTER, f"2026-11-2{day}T03:00:07Z") for day in (2, 3))
@@ -253,8 +255,31 @@ async def test_newest_backup_in_master_directory_is_chosen(home: Path, sshd: Ssh
         assert str(await locate_snapshot(parse_snapshot(f"{only_snapshot.parent}/"), Session.on(cluster))) == str(
             only_snapshot
         )
+        only_snapshot.rename(only_snapshot.with_name("notes"))
+        only_snapshot.with_name("etcd monday").write_bytes(snapshot_bytes(base_buckets()))
+        place = f"master-1:{only_snapshot.parent}/"
+        assert str(await locate_snapshot(parse_snapshot(place), Session.on(cluster))) == f"{place}etcd monday"
         with pytest.raises(UsageError, match="master-1: cannot list /none"):
             await list_backups_at(parse_location("master-1:/none"), cluster)
+
+
+async def test_snapshots_of_other_tools_are_recognised_by_content(site: BackupSite) -> None:
+    async def add_file(name: str, content: bytes) -> None:
+        fingerprint = FileFingerprint(size_bytes=len(content), sha256=hashlib.sha256(content).hexdigest())
+        async with open_backup_store(parse_destination(site.address)) as (store, spool):
+            await spool.receive(name, chunks(content), lambda _: None)
+            await store.store_companion(name, spool.part_path(name), fingerprint, lambda _: None)
+
+    place = f"{site.address}/"
+    snapshot = snapshot_bytes(base_buckets())
+    await add_file("etcd-1", gzip.compress(snapshot))
+    await add_file("log.gz", gzip.compress(b"saved"))
+    assert str(await locate_snapshot(parse_snapshot(place), Session(None, needs_hosts=False))) == f"{place}etcd-1"
+    await add_file("etcd-2.snap", snapshot)
+    with pytest.raises(UsageError, match="several backups") as raised:
+        await locate_snapshot(parse_snapshot(place), Session(None, needs_hosts=False))
+    assert raised.value.next_step
+    assert raised.value.next_step.replaced_value == (place, f"{place}etcd-2.snap")
 
 
 async def test_altered_upload_is_discarded(site: BackupSite) -> None:

@@ -22,11 +22,11 @@ from orchestrator.core.backups.catalog import (
     describe_stored_backup,
     format_metadata,
     is_backup_of,
-    lone_snapshot,
     make_backup_name,
     metadata_path_for,
     newest_good_backup,
 )
+from orchestrator.core.backups.foreign import has_own_backups
 from orchestrator.core.checks.backup_metadata import check_changes_since_backup
 from orchestrator.core.model.finding import Severity
 from orchestrator.core.report.backups import BackupList, BackupResult, backup_rows, describe_backup_checks
@@ -209,12 +209,12 @@ def test_backups_of_an_empty_cluster_do_not_evict_older_ones() -> None:
     assert backups_to_remove(backups, max_count=2, max_age_days=None, now_s=LATER_S) == ("prod-1-20261123t030007z",)
 
 
-def test_only_a_single_third_party_snapshot_is_selected_without_metadata() -> None:
+def test_incomplete_backup_is_not_taken_for_a_third_party_snapshot() -> None:
     lone, incomplete = (
         describe_stored_backup(name, 5, b"") for name in ("snapshot_2026-11-23_030007.db", "prod-1-20261123t030007z.db")
     )
-    assert lone_snapshot([lone]) == lone
-    assert lone_snapshot([incomplete]) is lone_snapshot([lone, lone]) is lone_snapshot([]) is None
+    assert not has_own_backups([lone])
+    assert has_own_backups([lone, incomplete])
 
 
 def test_future_dated_backups_evict_nothing() -> None:
