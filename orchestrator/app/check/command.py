@@ -53,6 +53,7 @@ async def check_cluster(request: CheckRequest, session: Session) -> CheckResult:
     observation = preflight.observation
     if source and scan:
         clues = first_clues(cluster, observation, source.address, scan.versions(source.metadata))
+        clues = replace(clues, snapshot_facts=scan.facts)
     else:
         clues = first_clues(cluster, observation)
     clues = await examine_and_compare(cluster, clues, even_if_large=request.compare_data)

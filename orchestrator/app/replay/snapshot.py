@@ -11,7 +11,7 @@ from pathlib import Path
 
 from orchestrator.adapters.replay.files import RequestRecorder, open_scratch, write_snapshot
 from orchestrator.adapters.stores.snapshot_file import open_snapshot
-from orchestrator.adapters.stores.spool import Spool
+from orchestrator.adapters.stores.spool import Spool, private_spool
 from orchestrator.app.replay.checks import check_replay
 from orchestrator.app.replay.histories import require_newest_history
 from orchestrator.app.replay.real_etcd import RealEtcd, find_real_etcd
@@ -21,10 +21,10 @@ from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.local_snapshot import ReadableSnapshot, reading_progress
 from orchestrator.core.backups.catalog import read_backup_metadata
 from orchestrator.core.model.replay import UNCONFIRMED_TRANSACTION, ReplayCheck, ReplayFacts
-from orchestrator.core.replay.point import AtRevision, BeforeDeletion, describe_point
+from orchestrator.core.replay.point import AtEnd, AtRevision, BeforeDeletion, describe_point
 from orchestrator.core.replay.reading import WalSequence
 from orchestrator.core.replay.replay import Replay
-from orchestrator.core.replay.sources import SourceKind
+from orchestrator.core.replay.sources import SourceKind, WalSource
 from orchestrator.core.replay.state import ReplayPosition, locate, snapshot_buckets, too_new_base_error
 from orchestrator.core.replay.stopping import StopRule
 from orchestrator.core.text import format_utc
@@ -61,6 +61,18 @@ async def replay_snapshot(
             await require_newest_history(point, replay, sequence, prefix, wal, spool)
         position = locate(replay, point, prefix, replayed.stop_reason, wal.decrypt)
         return await write_replayed(source, replayed, position, request, real_etcd, wal, spool)
+
+
+async def find_end(source: ReadableSnapshot, wal: WalAccess) -> tuple[int, WalSource] | None:
+    """Return the revision that `--at end` reaches, and in which WAL; None if it adds nothing or is refused."""
+    base, prefix = _open_base(source, wal.reporter, allow_unhashed=True)
+    with private_spool() as spool:
+        async with _replay_wal(source, base, wal, spool, StopRule(AtEnd()), records_requests=False) as replayed:
+            try:
+                revision = locate(replayed.replay, AtEnd(), prefix, replayed.stop_reason).revision
+            except RefusedError:
+                return None
+            return (revision, replayed.sequence.used[-1]) if revision > base.facts.revision else None
 
 
 async def write_replayed(

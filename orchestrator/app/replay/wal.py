@@ -41,6 +41,7 @@ class WalAccess:
         facts_by_host: The facts of the masters that responded.
         unread: For each master whose WALs could not be listed, the reason.
         decrypt: For values that are encrypted at rest.
+        deadline_s: The event loop's time after which ``read`` fetches no more, and raises TimeoutError.
     """
 
     sources: Sequence[WalSource]
@@ -50,6 +51,7 @@ class WalAccess:
     unread: Mapping[str, str] = field(default_factory=dict)
     identity: Path | None = None
     decrypt: Decrypt = without_keys
+    deadline_s: float | None = None
 
     @property
     def unread_note(self) -> str:
@@ -72,7 +74,7 @@ class WalAccess:
         while step := sequence.next_segment():
             self.reporter.note(f"reading {step[0]}/{step[1].file}")
             try:
-                await asyncio.to_thread(sequence.feed, await self.fetch(*step))
+                await asyncio.to_thread(sequence.feed, await self._fetch_in_time(*step))
             except WalError as error:
                 sequence.fail(f"{step[1].file}: {error}")
             except UsageError as error:
@@ -80,6 +82,10 @@ class WalAccess:
                     raise
                 sequence.fail(error.message)
         return sequence
+
+    async def _fetch_in_time(self, source: WalSource, segment: Segment) -> memoryview:
+        async with asyncio.timeout_at(self.deadline_s):
+            return await self.fetch(source, segment)
 
     async def fetch(self, source: WalSource, segment: Segment) -> memoryview:
         """Return a segment's content. Raises WalError, or UsageError if a secret key is missing.

@@ -9,6 +9,7 @@ from pathlib import Path
 
 from orchestrator.adapters.listing import suggest_listing
 from orchestrator.adapters.tool_version import tool_version
+from orchestrator.app.replay.hint import describe_at_end
 from orchestrator.app.restore.cost import compute_cost
 from orchestrator.app.restore.relay_links import discover_links_and_wals
 from orchestrator.app.restore.settings import find_old_settings
@@ -43,7 +44,6 @@ from orchestrator.core.plans.summary import (
     left_out_warnings,
     restored_members,
 )
-from orchestrator.core.replay.sources import describe_roll_forward
 from orchestrator.core.report.plan import PlanPreview
 from orchestrator.core.settings.since_snapshot import compare_with_snapshot
 from orchestrator.core.settings.upgrade import Versions, has_upgrade_begun
@@ -121,7 +121,7 @@ async def make_plan(request: PlanRequest, source: ReadableSnapshot, cluster: Clu
     # With --with-settings, these facts already have the old manifests.
     undoes_upgrade = settings.are_restored or has_upgrade_begun(versions, hosts, wal_images)
     if not has_used_wal and not undoes_upgrade:
-        fields["wal_hint"] = describe_roll_forward(scan.facts, wals, live_revision)
+        fields["wal_hint"] = await describe_at_end(source, scan.facts, wals, live_revision, cluster)
     plan = plan.model_copy(update=fields)
     return PlanPreview(plan, costing.rows, lists_objects=request.lists_objects)
 

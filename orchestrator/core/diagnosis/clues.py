@@ -17,6 +17,7 @@ from orchestrator.core.inventory.inventory import Host, Inventory
 from orchestrator.core.model.finding import Finding
 from orchestrator.core.model.outcome import Output
 from orchestrator.core.settings.upgrade import Versions
+from orchestrator.etcd.snapshot import SnapshotFacts
 
 
 @dataclass(frozen=True)
@@ -29,6 +30,7 @@ class Clues:
         backups: The good backups that were found, by the value of `--snapshot` that names each.
         snapshot: The value of `--snapshot` that the operator has typed, if any.
         snapshot_versions: The versions that this snapshot records.
+        snapshot_facts: Its facts, which show whether a WAL can continue it.
         can_restore_settings: Whether `--with-settings` works on the distribution.
         is_aided: Whether the distribution's agent restores by default.
     """
@@ -43,6 +45,7 @@ class Clues:
     backups: Mapping[str, StoredBackup] = field(default_factory=dict)
     snapshot: str = ""
     snapshot_versions: Versions = field(default_factory=Versions)
+    snapshot_facts: SnapshotFacts | None = None
     can_restore_settings: bool = False
     is_aided: bool = False
     now_s: float = 0.0

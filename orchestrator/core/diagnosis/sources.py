@@ -12,7 +12,9 @@ from orchestrator.core.diagnosis.clues import Clues
 from orchestrator.core.diagnosis.state import Answer, Data, Member, Outlook, Source, SourceKind
 from orchestrator.core.hosts.new_cluster import NEW_CLUSTER_S
 from orchestrator.core.hosts.symptoms import Symptoms, WalFiles
+from orchestrator.core.replay.forecast import began_later, snapshot_time_s
 from orchestrator.core.settings.upgrade import Versions, has_upgrade_begun
+from orchestrator.etcd.snapshot import SnapshotFacts
 
 
 def member_sources(clues: Clues, members: Sequence[Member]) -> Iterator[Source]:
@@ -53,7 +55,8 @@ def copy_sources(clues: Clues) -> Iterator[Source]:
 def backup_sources(clues: Clues, members: Sequence[Member]) -> Iterator[Source]:
     has_quorum = any(member.serves for member in members)
     for address, backup in clues.backups.items():
-        until_s = _wal_until(clues, members, backup.taken_at_s, is_archived=backup.has_wal_base)
+        facts = backup.metadata.snapshot if isinstance(backup.metadata, BackupMetadata) else None
+        until_s = _wal_until(clues, members, facts, backup.taken_at_s, is_archived=backup.has_wal_base)
         is_ours = is_our_backup(clues, backup)
         if is_ours and not has_quorum and _may_be_of_emptied_cluster(clues, backup):
             is_ours = None
@@ -86,7 +89,11 @@ def named_source(clues: Clues, members: Sequence[Member]) -> Source | None:
     if not clues.snapshot:
         return None
     is_archived = any(facts.wal_archivers.strip() for facts in clues.masters.values())
-    until_s = _wal_until(clues, members, math.inf, is_archived=False) or (clues.now_s if is_archived else 0)
+    facts = clues.snapshot_facts
+    taken_s = snapshot_time_s(facts) if facts else None
+    until_s = _wal_until(clues, members, facts, taken_s or math.inf, is_archived=False) or (
+        clues.now_s if is_archived else 0
+    )
     has_quorum = any(member.serves for member in members)
     source = Source(SourceKind.BACKUP, clues.snapshot, None, 0, 0 if has_quorum else until_s)
     return _stop_before_upgrade(source, clues.snapshot_versions, clues, members)
@@ -117,11 +124,17 @@ def _has_lost_wal(symptoms: Symptoms) -> bool:
     return reading.wal_index < reading.applied_index
 
 
-def _wal_until(clues: Clues, members: Sequence[Member], taken_s: float, *, is_archived: bool) -> float:
+def _wal_until(
+    clues: Clues, members: Sequence[Member], facts: SnapshotFacts | None, taken_s: float, *, is_archived: bool
+) -> float:
     """Return how far the WALs can continue a backup; 0 if they begin after it. The replay checks this exactly."""
     if any(member.serves for member in members):
         return 0  # these WALs lead to the very state that is to be replaced
     wals = _wals(clues, members)
     if is_archived:
-        return max((wal.written_s for wal in wals), default=taken_s)
-    return max((wal.written_s for wal in wals if wal.begun_s <= taken_s), default=0)
+        # The archive makes up for purged segments, but does not lead to a WAL that has begun anew.
+        continuing = [wal for wal in wals if not (wal.is_whole and began_later(wal.begun_s, taken_s))]
+        return max((wal.written_s for wal in continuing), default=taken_s)
+    if facts and facts.consistent_index:
+        wals = [wal for wal in wals if wal.first_index <= facts.consistent_index + 1]
+    return max((wal.written_s for wal in wals if not began_later(wal.begun_s, taken_s)), default=0)

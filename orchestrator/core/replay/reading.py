@@ -182,11 +182,7 @@ class WalSequence:
 
     def _can_continue(self, source: WalSource) -> bool:
         segments, last_read = source.segments_from(self._consumer.index), self._last_read.get(source)
-        if (
-            not segments
-            or (last_read and segments[0] <= last_read)
-            or (source.end and source.end[1] < self._consumer.index)
-        ):
+        if not source.can_continue(self._consumer.index) or (last_read and segments[0] <= last_read):
             return False
         if self.used and not self._may_be_same_cluster(source):
             return False

@@ -16,9 +16,8 @@ from enum import IntEnum
 from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.hosts.queries import decompress_output
 from orchestrator.core.inventory.values import is_host_path
-from orchestrator.core.text import format_utc, pluralize, to_int
+from orchestrator.core.text import to_int
 from orchestrator.etcd.members import ResponseError
-from orchestrator.etcd.snapshot import SnapshotFacts
 from orchestrator.etcd.wal import segment_position
 from orchestrator.etcd.wal_reader import WalOwner, read_last_position, read_owner
 
@@ -57,6 +56,7 @@ class WalSource:
         end: The term and index of the last entry; None if they are unknown.
         written_s: When the last segment was last written, in seconds since 1970.
         images: The images of the control plane's mirror pods in it, if they were asked for.
+        begun_s: When the first segment was created; 0 if the filesystem does not say.
     """
 
     host: str
@@ -67,6 +67,7 @@ class WalSource:
     end: tuple[int, int] | None = None
     written_s: int = 0
     images: tuple[str, ...] = ()
+    begun_s: int = 0
 
     def __str__(self) -> str:
         return f"{self.host}:{self.directory}" if self.host else self.directory
@@ -89,6 +90,10 @@ class WalSource:
             if earlier := [number for number, segment in enumerate(self.segments) if segment.first_index <= wanted]:
                 return self.segments[earlier[-1] :]
         return ()
+
+    def can_continue(self, index: int) -> bool:
+        """Return whether this copy neither begins too late nor ends too early for a state with this last entry."""
+        return bool(self.segments_from(index)) and not (self.end and self.end[1] < index)
 
     def starting_at(self, index: int) -> WalSource:
         """Return this copy without the segments before the one with this entry."""
@@ -120,8 +125,9 @@ def parse_wal_listing(host: str, text: str) -> list[WalSource]:
             owner = read_owner(_decode(facts.get(f"wal_head_{number}", "")))
             end = read_last_position(_decode(facts.get(f"wal_tail_{number}", "")))
             images = tuple(facts.get(f"wal_images_{number}", "")[:10_000].split())
+            begun_s = to_int(facts.get(f"wal_begun_{number}", "").strip())
             sources.append(
-                WalSource(host, directory, SourceKind[kind], segments, owner, end, to_int(written_s), images)
+                WalSource(host, directory, SourceKind[kind], segments, owner, end, to_int(written_s), images, begun_s)
             )
     return sources
 
@@ -147,27 +153,6 @@ def would_win_election(source: WalSource, sources: Sequence[WalSource], is_quoru
     """
     ends = {peer.owner.member_id: peer.end for peer in sources if peer.is_peer_of(source) and peer.owner and peer.end}
     return is_quorum(ends.keys()) and source.end == max(ends.values())
-
-
-def describe_roll_forward(snapshot: SnapshotFacts, sources: Sequence[WalSource], live_revision: int | None) -> str:
-    """Describe what `--at end` would save, judging by the WALs' file names and last entries; empty if nothing."""
-    index, members = snapshot.consistent_index or 0, {member.id for member in snapshot.members}
-    is_archived = any(source.kind is SourceKind.ARCHIVE and source.segments_from(index) for source in sources)
-    for source in in_order_of_preference(sources):
-        if not (source.owner and source.end and source.owner.member_id in members):
-            continue
-        term, last_index = source.end
-        if term < (snapshot.term or 0) or last_index <= index or not (is_archived or source.segments_from(index)):
-            continue
-        if source.kind is SourceKind.LIVE and live_revision:
-            amount = (
-                pluralize(live_revision - snapshot.revision, "revision") if live_revision > snapshot.revision else ""
-            )
-        else:
-            amount = f"up to {pluralize(last_index - index, 'write')}"
-        until = format_utc(source.written_s)
-        return amount and f"`--at end` would save {amount}, until {until}, from the WAL in {source}"
-    return ""
 
 
 def is_within(path: str, directory: str) -> bool:

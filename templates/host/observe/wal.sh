@@ -34,14 +34,15 @@ is_wanted() { # SEGMENT: its second record has the member's id (etcd 3.5, server
 }
 number=0
 describe() { # KIND DIRECTORY
-    last=
+    oldest='' last=''
     for file in "$2"/*.wal "$2"/*.wal.gz "$2"/*.wal.gz.age; do
-        if [ -f "$file" ]; then last=$file; fi
+        if [ -f "$file" ]; then oldest=${oldest:-$file} last=$file; fi
     done
     [ -n "$last" ] || return 0
     echo "$1 $(stat -c %Y "$last") $2" | fact "wal_directory_$number"
     for file in "$2"/*.wal*; do echo "${file##*/}"; done | fact "wal_files_$number"
     if [ "$1" != ARCHIVE ] && is_wanted "$last"; then
+        stat -c %W "$oldest" | fact "wal_begun_$number"
         head -c 256 "$last" | base64 | fact "wal_head_$number"
         last_data "$last" | quick_gzip | base64 | fact "wal_tail_$number"
         if [ -n "$owners" ]; then fact "wal_images_$number" mirrored_images "$2"/*.wal; fi

@@ -88,8 +88,10 @@ def test_a_plain_restore_starts_with_its_engine_and_no_other_feature(tmp_path: P
     # These parse the options, and let the plan say what `--at end` would save.
     assert ours(modules, "app.backups.", "app.salvage.", "app.replay.", "core.replay.") == {
         "app.salvage.request",
+        "app.replay.hint",
         "app.replay.locations",
         "app.replay.request",
+        "core.replay.forecast",
         "core.replay.point",
         "core.replay.sources",
     }

@@ -13,9 +13,12 @@ import pytest
 from orchestrator.adapters.screen.reporters import QuietReporter
 from orchestrator.adapters.stores.directory import BackupDirectory
 from orchestrator.adapters.stores.snapshot_file import open_snapshot, verify_snapshot
+from orchestrator.app.replay.hint import describe_at_end
+from orchestrator.app.restore.relay_links import discover_links_and_wals
 from orchestrator.app.salvage.command import salvage
 from orchestrator.app.salvage.request import SalvageRequest
 from orchestrator.app.session.cluster import open_cluster
+from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.session import Session
 from orchestrator.app.snapshots import SnapshotRequest
 from orchestrator.core.backups.catalog import describe_backup
@@ -233,6 +236,37 @@ async def test_backup_from_before_a_restore_is_only_suggested(scene: Scene) -> N
         "--snapshot",
         str(scene.history.backup),
     ]
+
+
+@pytest.mark.parametrize(("directory", "named"), [(".", None), pytest.param("backups", "backups/", marks=full)])
+async def test_local_backup_is_found_as_check_finds_it(
+    scene: Scene, directory: str, named: str | None, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.chdir(scene.root)
+    part = Path(shutil.copy(scene.history.backup.with_name("last.db"), "part"))
+    facts = open_snapshot(part).facts
+    metadata = describe_backup("contract", "2024-01-01T00:00:00Z", builders.masters()["master-1"], facts)
+    await BackupDirectory(Path(directory)).store("contract-20240101t000000z", part, metadata, lambda _: None)
+    shutil.rmtree(scene.member())
+    shutil.copytree(scene.history.early / "member", scene.member())
+    scene.assert_complete(await scene.salvage(named))
+
+
+async def test_hint_counts_only_the_revisions_before_a_restore(scene: Scene) -> None:
+    data = scene.member().parent
+    scene.member().rename(data / ".kr-1")
+    scene.start_again(80, restored=True)
+    facts = builders.masters(1)["master-1"]
+    etcd = replace(builders.etcd_of(facts), data=str(data), member_path=str(scene.member()))
+    masters = {"master-1": replace(facts, member=replace(facts.member, config=etcd))}
+    base = ReadableSnapshot(scene.history.backup, "backup.db")
+    snapshot = open_snapshot(base.path).facts
+    master = host(scene.sshd, state=scene.root / "state", name="master-1")
+    async with open_cluster(inventory(master), QuietReporter()) as cluster:
+        _, wals = await discover_links_and_wals(cluster, masters, snapshot)
+        hint = await describe_at_end(base, snapshot, wals, EARLY + 80, cluster)
+    assert f"would save {LAST - EARLY} revisions" in hint
+    assert hint.endswith(".kr-1/wal")
 
 
 async def test_no_command_is_suggested_if_no_remedy_is_known(scene: Scene) -> None:

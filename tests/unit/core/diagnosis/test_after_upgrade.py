@@ -11,6 +11,7 @@ from orchestrator.core.hosts.kubelet import ControlPlaneComponent
 from orchestrator.core.hosts.symptoms import read_symptoms
 from orchestrator.core.model.finding import block
 from orchestrator.core.settings.upgrade import Versions, has_upgrade_begun
+from orchestrator.core.text import format_utc
 from tests.support.builders import masters, snapshot_facts
 from tests.support.clues import NOW_S, clues
 from tests.support.next_steps import render_after
@@ -32,9 +33,10 @@ def backup(version, age_s=7200):
     return StoredBackup("prod-1-a", NOW_S - age_s, True, metadata=metadata)
 
 
-def advice(facts, wal_images="", findings=(), **changes):
+def advice(facts, wal_images="", findings=(), wal_begun_s=0, **changes):
     """Return the options of the restore that is advised when all databases are damaged."""
-    damaged = read_symptoms({"database_headless": "yes", "wal_span": f"7-9.wal 0 {NOW_S}", "wal_images": wal_images})
+    span = f"7-9.wal {wal_begun_s} {NOW_S}"
+    damaged = read_symptoms({"database_headless": "yes", "wal_span": span, "wal_images": wal_images})
     symptoms = {(host, ControlPlaneComponent.ETCD): damaged for host in facts}
     found = clues(facts, symptoms=symptoms, can_restore_settings=True, backups={"a.db": backup(OLD)})
     step = diagnose(replace(found, **changes), findings).next_step
@@ -91,3 +93,10 @@ def test_point_before_a_deletion_may_lie_after_the_upgrade(today, has_point):
     result = diagnose(clues(running(today, quorum=True), earlier=earlier, backups={"a.db": backup(OLD)}))
     assert ("--at" in render_after("check -i i.yml")(result.next_step)) == has_point
     assert ("up to the deletion" in result.text) == has_point
+
+
+@pytest.mark.parametrize(("wal_age_s", "options"), [(900, "b.db --at end"), (300, "b.db")])
+def test_wal_that_began_after_the_named_snapshot_is_not_promised(wal_age_s, options):
+    facts = snapshot_facts().model_copy(update={"newest_renewal_utc": format_utc(NOW_S - 600)})
+    named = {"snapshot": "b.db", "snapshot_facts": facts, "backups": {}}
+    assert advice(running(OLD, OLD, OLD), wal_begun_s=NOW_S - wal_age_s, **named) == options

@@ -8,10 +8,10 @@ import pytest
 
 from orchestrator.core.model.replay import ReplayCheck, ReplayFacts
 from orchestrator.core.replay.confirmation import parse_logged_hashes
+from orchestrator.core.replay.forecast import UNCERTAIN_HINT, forecast_end
 from orchestrator.core.replay.sources import (
     SourceKind,
     WalSource,
-    describe_roll_forward,
     list_segments,
     parse_wal_listing,
 )
@@ -23,12 +23,14 @@ from tests.support.wal import START_S, base_snapshot, committed, encode_segments
 LIVE = WalSource(
     "m1", "/wal", SourceKind.LIVE, list_segments([segment_name()]), WalOwner("1", "c1"), (2, 30), int(START_S)
 )
+IN_USE = replace(LIVE, begun_s=int(START_S) - 7200)
 PURGED = replace(LIVE, segments=list_segments([segment_name(1, 20)]))
 ARCHIVE = replace(LIVE, directory="/archive", kind=SourceKind.ARCHIVE, owner=None, end=None)
 
 
 def hint(*sources, live_revision=None):
-    return describe_roll_forward(base_snapshot([(b"k", b"v")]).facts, sources, live_revision)
+    facts = base_snapshot([(b"k", b"v")]).facts.model_copy(update={"newest_renewal_utc": "2030-01-31T13:00:00+00:00"})
+    return forecast_end(facts, sources, live_revision)
 
 
 def test_segments_are_sorted_and_the_plain_copy_wins():
@@ -46,11 +48,11 @@ def test_listing_skips_incomplete_directories():
 
 
 def test_hint_counts_revisions_if_a_member_runs_and_otherwise_entries():
-    assert hint(LIVE, live_revision=9) == (
+    assert hint(IN_USE, live_revision=9) == (
         "`--at end` would save 7 revisions, until 2030-01-31T14:00:00Z, from the WAL in m1:/wal"
     )
-    assert "up to 20 writes" in hint(LIVE)
-    assert "up to 20 writes" in hint(PURGED, ARCHIVE)
+    assert "may save up to 20 writes" in hint(LIVE)
+    assert hint(PURGED, ARCHIVE) == UNCERTAIN_HINT
     assert hint(LIVE, live_revision=2) == ""
 
 
@@ -60,6 +62,14 @@ def test_hint_counts_revisions_if_a_member_runs_and_otherwise_entries():
 )
 def test_no_hint_if_the_wal_does_not_continue_the_snapshot(source):
     assert hint(source) == ""
+
+
+def test_replay_is_asked_if_a_restore_may_lie_in_between():
+    kept = replace(IN_USE, directory="/data.kr-1/wal", kind=SourceKind.KEPT)
+    assert hint(replace(LIVE, begun_s=int(START_S) - 60), live_revision=1225) is None
+    assert hint(LIVE, kept, live_revision=1225) is None
+    assert "7 revisions" in hint(IN_USE, kept, live_revision=9)
+    assert "up to 20 writes" in hint(replace(LIVE, owner=WalOwner("9", "c2")), kept, live_revision=1225)
 
 
 def test_logged_hashes():
