@@ -159,6 +159,9 @@ SSH_CONFIG_S = 120.0
 CONNECT_S = 10.0
 """One SSH login, which is tried up to three times. Even a host behind two bastions on a bad link needs only seconds."""
 
+DNS_S = 20.0
+"""Resolving a host's name. The resolver waits 5 s for each name server that is down, and knows up to three."""
+
 SILENT_S = 8.0
 """Waiting for a needed host to accept the TCP connection. The request is sent at least four times: after 0, 1, 3 and
 7 s (RFC 6298). A host that accepts it is slow, not dead, and gets all its tries of CONNECT_S."""

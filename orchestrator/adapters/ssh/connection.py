@@ -24,7 +24,9 @@ from tenacity import (
     wait_random_exponential,
 )
 
+from orchestrator.adapters.ssh.algorithms import describe_mismatch
 from orchestrator.adapters.ssh.arguments import connect_arguments
+from orchestrator.adapters.ssh.dns import NameLookup, is_dns_name
 from orchestrator.adapters.ssh.identities import offered_keys
 from orchestrator.adapters.ssh.known_hosts import HostKeyCheck, fingerprint, is_revoked
 from orchestrator.adapters.ssh.proxy import ProxyProcess
@@ -35,6 +37,7 @@ from orchestrator.core.timeouts import (
     ACTION_POLL_S,
     BRIEFLY_SILENT_S,
     CONNECT_S,
+    DNS_S,
     HEARTBEAT_S,
     RECONNECT_S,
     SILENT_S,
@@ -45,7 +48,7 @@ from orchestrator.reasons import CONNECTION_LOST, reason_for
 
 log = logging.getLogger(__name__)
 
-_ALGORITHM_OPTIONS = {"key exchange": "KexAlgorithms", "encryption": "Ciphers", "MAC": "MACs"}
+_HANG_UPS = (asyncssh.KeyExchangeFailed, asyncssh.ConnectionLost, ConnectionResetError, BrokenPipeError)
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,6 +58,7 @@ class Timeouts:
     Attributes:
         connect_timeout_s: How long connecting, logging in or opening a session may take.
         connect_tries: How many times the first connection to a host is tried.
+        dns_s: How long the look-up of a host's name may take.
         silent_s: How long a command waits for the first sign of life from a host that it needs.
         briefly_silent_s: The same for a host that it can do without.
         reconnect_s: How long to keep trying to reconnect to a host that was reachable before.
@@ -67,6 +71,7 @@ class Timeouts:
 
     connect_timeout_s: float = CONNECT_S
     connect_tries: int = 3
+    dns_s: float = DNS_S
     silent_s: float = SILENT_S
     briefly_silent_s: float = BRIEFLY_SILENT_S
     reconnect_s: float = RECONNECT_S
@@ -84,6 +89,7 @@ class Timeouts:
         """
         return cls(
             connect_timeout_s=factor * CONNECT_S,
+            dns_s=factor * DNS_S,
             silent_s=factor * SILENT_S,
             briefly_silent_s=factor * BRIEFLY_SILENT_S,
             reconnect_s=factor * RECONNECT_S,
@@ -138,6 +144,12 @@ class Connection:
         self._lock = asyncio.Lock()
         self._connection: asyncssh.SSHClientConnection | None = None
         self._proxy: ProxyProcess | None = None
+        self._lookup = NameLookup(endpoint.settings, timeouts.dns_s) if _needs_lookup(endpoint) else None
+
+    def start_lookup(self) -> None:
+        """Start to resolve the host's name, ahead of the login."""
+        if self._lookup and self._connection is None:
+            self._lookup.start()
 
     @property
     def silent_hop(self) -> Connection | None:
@@ -249,6 +261,7 @@ class Connection:
         endpoint, settings, timeouts = self.endpoint, self.endpoint.settings, self._timeouts
         # The ssh_config's ConnectTimeout may only extend our timeout: OpenSSH applies it to just a part of the login.
         timeout_s = max(timeouts.connect_timeout_s, settings.connect_timeout)
+        resolved = await self._lookup.resolve() if self._lookup else None
         async with asyncio.timeout(2 * timeout_s), contextlib.AsyncExitStack() as stack:
             sock = None
             if proxy:
@@ -265,7 +278,7 @@ class Connection:
                 config=None,
                 known_hosts=check.revoked_keys_only,
                 server_host_key_algs=check.algorithms,
-                tunnel=tunnel,
+                tunnel=tunnel or resolved,
                 sock=sock,
                 proxy_command=None,
                 client_keys=keys or None,
@@ -285,6 +298,14 @@ class Connection:
             )
 
 
+def _needs_lookup(endpoint: Endpoint) -> bool:
+    """Return whether the host has a name that is not left to a bastion, a ProxyCommand or asyncssh to resolve."""
+    if endpoint.via or endpoint.proxy_command:
+        return False
+    # Without OpenSSH, it is asyncssh that tries the CanonicalDomains.
+    return is_dns_name(endpoint.settings.hostname) and not endpoint.settings.canonical_domains
+
+
 def _classify_login_error(error: Exception, check: HostKeyCheck) -> tuple[Failure, str]:
     """Return the kind of failure and a message for a failed login.
 
@@ -299,7 +320,7 @@ def _classify_login_error(error: Exception, check: HostKeyCheck) -> tuple[Failur
         return Failure.HOST_KEY, check.untrusted_key_message()
     if isinstance(error, asyncssh.KeyExchangeFailed) and "host key" in text:
         return Failure.HOST_KEY, check.untrusted_key_message()
-    if isinstance(error, asyncssh.KeyExchangeFailed) and (mismatch := _describe_algorithm_mismatch(text)):
+    if isinstance(error, _HANG_UPS) and (mismatch := describe_mismatch(check.connection)):
         return Failure.HOST_KEY, mismatch  # the host cannot prove its key, and no retry or other login helps
     if isinstance(error, asyncssh.PermissionDenied) and check.required_auth_method:
         return Failure.LOGIN, f"login refused: {check.second_factor_message()}"
@@ -314,22 +335,10 @@ def _classify_login_error(error: Exception, check: HostKeyCheck) -> tuple[Failur
     return Failure.UNREACHABLE, _describe_network_error(error) or text
 
 
-def _describe_algorithm_mismatch(text: str) -> str:
-    """Reword asyncssh's message, which lists all of our algorithms first. Return "" for any other message."""
-    match = re.match(r"No matching (.+) algorithm found, sent \S+ and received (\S+)", text)
-    if match is None or match[1] not in _ALGORITHM_OPTIONS:
-        return ""
-    offered = [name for name in match[2].split(",") if not name.startswith(("ext-info-", "kex-strict-"))]
-    return (
-        f"no {match[1]} algorithm is shared: the host offers {', '.join(offered)}; "
-        f"extend {_ALGORITHM_OPTIONS[match[1]]} in its sshd_config or in your ssh_config"
-    )
-
-
 def _describe_network_error(error: Exception) -> str:
     """Turn asyncio's "[Errno 113] Connect call failed (...)" into a message such as `no route to host`."""
     if isinstance(error, socket.gaierror):
-        return f"cannot resolve the address: {error.strerror}"
+        return f"cannot resolve the address: {error.strerror} (DNS on this laptop)"
     numbers = dict.fromkeys(re.findall(r"\[Errno (\d+)\]", str(error)))  # one per address that the name resolves to
     return ", ".join(os.strerror(int(number)).lower() for number in numbers)
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 
 from orchestrator.adapters.ssh.connection import Connection, SshError
+from orchestrator.adapters.ssh.dns import is_dns_name
 from orchestrator.core.timeouts import CONNECT_S
 
 MAX_LOGIN_SLOT_S = CONNECT_S / 2
@@ -40,9 +41,12 @@ class Login:
     def describe_silence(self) -> str:
         silent = self._connection.silent_hop or self._connection
         reason = "no response in time" if self.is_overdue(is_needed=True) else "silent so far, and not waited for"
+        if silent.endpoint.via and is_dns_name(silent.endpoint.settings.hostname):
+            reason += f" (or DNS is slow on {silent.endpoint.via.name})"
         return silent.last_error or f"{silent.endpoint.name} ({silent.endpoint}): {reason}"
 
     async def _log_in(self, slots: asyncio.Semaphore) -> SshError | None:
+        self._connection.start_lookup()
         async with asyncio.TaskGroup() as tasks:
             async with slots:
                 opening = tasks.create_task(self._open())

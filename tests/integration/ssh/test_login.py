@@ -177,12 +177,8 @@ async def test_unfit_certificate_falls_back_to_the_plain_key_as_in_ssh(
 
 
 @asynccontextmanager
-async def never_hanging_up(server: Sshd) -> AsyncIterator[Sshd]:
-    """Yield the server behind a relay that leaves it to the client to close the connection.
-
-    asyncssh handles the server's offer in a task. If the end of the stream arrives with the offer,
-    it reports only "Connection lost".
-    """
+async def hanging_up_with_its_offer(server: Sshd) -> AsyncIterator[Sshd]:
+    """Yield the server behind a relay that delivers its offer and the end of the stream together."""
 
     async def copy(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         with suppress(ConnectionError):
@@ -192,7 +188,11 @@ async def never_hanging_up(server: Sshd) -> AsyncIterator[Sshd]:
     async def relay(from_client: asyncio.StreamReader, to_client: asyncio.StreamWriter) -> None:
         from_server, to_server = await asyncio.open_connection(server.address, server.port)
         with closing(to_client), closing(to_server):
-            await asyncio.gather(copy(from_client, to_server), copy(from_server, to_client))
+            forwarding = asyncio.create_task(copy(from_client, to_server))
+            to_client.write(await from_server.readline())
+            to_client.write(await from_server.read())
+            to_client.write_eof()
+            await forwarding
 
     relayed = Sshd(server.directory, free_port())
     relayed.write_known_hosts()
@@ -202,7 +202,12 @@ async def never_hanging_up(server: Sshd) -> AsyncIterator[Sshd]:
 
 @pytest.mark.parametrize(
     ("option", "ours", "theirs"),
-    [("KexAlgorithms", "ecdh-sha2-nistp256", "curve25519-sha256"), ("Ciphers", "aes128-ctr", "aes256-ctr")],
+    [
+        ("KexAlgorithms", "ecdh-sha2-nistp256", "curve25519-sha256"),
+        ("Ciphers", "aes128-ctr", "aes256-ctr"),
+        ("MACs", "hmac-sha2-256\nCiphers aes128-ctr", "hmac-sha2-512"),
+        ("HostKeyAlgorithms", "rsa-sha2-512", "ssh-ed25519"),
+    ],
 )
 async def test_lack_of_a_shared_algorithm_is_named(
     server: Sshd, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, option: str, ours: str, theirs: str
@@ -211,7 +216,7 @@ async def test_lack_of_a_shared_algorithm_is_named(
     server.stop()
     server.start()
     (tmp_path / "config").write_text(f"{option} {ours}\n")
-    async with never_hanging_up(server) as relayed:
+    async with hanging_up_with_its_offer(server) as relayed:
         output = await connection_failure(host(relayed, config=str(tmp_path / "config")))
     assert f"algorithm is shared: the host offers {theirs}; extend {option}" in output.detail
 

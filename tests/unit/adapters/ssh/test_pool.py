@@ -100,6 +100,7 @@ def inventory(names: Sequence[str], *, sudo: Sudo = Sudo.NEVER, jump: str | None
 
 def install_network(monkeypatch: pytest.MonkeyPatch, network: Network) -> Network:
     monkeypatch.setattr(asyncssh, "connect", network.connect)
+    monkeypatch.setattr(ssh_line, "is_dns_name", lambda _: False)  # on this network, a name is an address
     return network
 
 
