@@ -5,10 +5,10 @@ These files are `group_vars`, `host_vars` and ansible.cfg.
 
 from __future__ import annotations
 
-import codecs
 import configparser
 import json
 import os
+import re
 import shutil
 import subprocess
 from collections.abc import Iterator
@@ -23,6 +23,7 @@ from orchestrator.errors import UsageError
 from orchestrator.reasons import InvalidValueError, reason_for
 
 _SUFFIXES = ("", ".yml", ".yaml", ".json")
+_QUOTED = re.compile(r""""[^"]*"|'[^']*'""")
 _CONFIG_SETTINGS = {
     "ansible_user": ("defaults", "remote_user", "ANSIBLE_REMOTE_USER"),
     "ansible_port": ("defaults", "remote_port", "ANSIBLE_REMOTE_PORT"),
@@ -40,15 +41,16 @@ _STRICT_ENV = {"ANSIBLE_INVENTORY_ENABLED": "yaml,ini", "ANSIBLE_INVENTORY_ANY_U
 def run_ansible_inventory(path: Path) -> object:
     """Return the parsed output of `ansible-inventory --list`.
 
-    Return None if Ansible is not installed, if the path is not a regular file, or if the file has a byte order mark,
-    which Ansible misreads. Raises ValueError if the command fails, for example because it cannot open a vault.
+    Return None if Ansible is not installed, if the path is not a regular file, or if the file has a byte order mark
+    or unusual whitespace, which Ansible misreads. Raises ValueError if the command fails, for example because it
+    cannot open a vault.
     """
     binary = shutil.which("ansible-inventory")
     if not binary or not path.is_file():
         return None
     argv = [binary, "--list", "--inventory", str(path.absolute())]
     try:
-        if read_file(path).startswith((codecs.BOM_UTF8, codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
+        if read_file(path).replace(b"\r\n", b"\n") != read_text(path).encode():
             return None
         process = subprocess.run(
             argv,
@@ -124,6 +126,8 @@ def add_ansible_cfg_defaults(inventory: AnsibleInventory, directory: Path) -> li
         warnings.append(f"{path}: cannot be read")
     for name, (section, key, variable) in _CONFIG_SETTINGS.items():
         value = parser.get(section, key, fallback="")
+        if quoted := _QUOTED.fullmatch(value):
+            value = quoted[0][1:-1]
         if path and value and key == "private_key_file" and not value.startswith("~"):
             value = str(path.absolute().parent / value)
         if value := os.environ.get(variable, value):

@@ -10,6 +10,31 @@ from orchestrator.adapters.user_file import MAX_FILE_BYTES, MAX_GENERATED_BYTES,
 from orchestrator.core.inventory.document import Fault, Mark, faults_error
 from orchestrator.errors import UsageError, suggest_external
 
+_QUOTED_OR_SPACES = re.compile(r"""(?<!\w)(?:"[^"]*"|'[^']*')|(?P<spaces>\s+)""")
+_UNUSUAL_SPACE = re.compile("[\xa0\u2000-\u200a\u202f\u205f\u3000]")
+_SYNTAX_AFTER_SPACE = re.compile(r"[#;:,=\[\]{}]|[\w-]+=|$")
+
+
+def normalize_whitespace(text: str) -> str:
+    """Return YAML or INI with LF line ends, and with plain spaces wherever a space is part of the syntax.
+
+    Text that was copied from a web page or a chat has no-break spaces. Those within a value are kept: a path may
+    really have one.
+    """
+    lines = re.split(r"\r\n?|\n", text)
+    if _UNUSUAL_SPACE.search(text):
+        lines = [_QUOTED_OR_SPACES.sub(_plain_if_syntax, line) for line in lines]
+    return "\n".join(lines)
+
+
+def _plain_if_syntax(match: re.Match[str]) -> str:
+    if not match["spaces"]:
+        return match[0]
+    follows_syntax = match.start() == 0 or match.string[match.start() - 1] in "-:,=[{"
+    if follows_syntax or _SYNTAX_AFTER_SPACE.match(match.string, match.end()):
+        return _UNUSUAL_SPACE.sub(" ", match[0])
+    return match[0]
+
 
 def detect_encoding(content: bytes) -> str:
     """Return the codec's name: UTF-16 if the content has a UTF-16 byte order mark (from PowerShell), or else UTF-8."""
@@ -26,12 +51,13 @@ def decode_text(content: bytes) -> str:
 
 def read_lines(path: Path) -> list[str]:
     """Return a file's decoded lines. Raises OSError."""
+    text = decode_text(read_file(path, MAX_GENERATED_BYTES))
     # `splitlines` would also split at characters that a comment may contain, such as U+2028.
-    return re.split(r"\r?\n", decode_text(read_file(path, MAX_GENERATED_BYTES)))
+    return re.split(r"\r?\n" if "\n" in text else "\r", text)
 
 
 def read_text(path: Path, description: str = "inventory") -> str:
-    """Return the text of a file without its byte order mark. The file may be UTF-8, or UTF-16 as from PowerShell.
+    """Return the normalized text of a YAML or INI file. The file may be UTF-8, or UTF-16 as from PowerShell.
 
     ``description`` names the kind of file in error messages. Raises UsageError.
     """
@@ -49,7 +75,7 @@ def read_text(path: Path, description: str = "inventory") -> str:
             ) from error
         raise UsageError(f"cannot read the {description} {path}: {error.strerror}", suggest_listing(path)) from error
     try:
-        return content.decode(detect_encoding(content))
+        return normalize_whitespace(content.decode(detect_encoding(content)))
     except UnicodeDecodeError as error:
         valid_prefix = content[: error.start]
         mark = Mark(valid_prefix.count(b"\n") + 1, error.start - valid_prefix.rfind(b"\n"))

@@ -23,6 +23,7 @@ _TOO_DEEP = f"exceeds the limit of {_MAX_DEPTH} levels; check for an alias insid
 _MAX_REPARSE_CHARACTERS = 100_000
 _FAST_LOADER = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 _EMPTY = "the file is empty; start with a copy of inventories/kublr-minimal.yml"
+_INVISIBLE = re.compile("[\xa0\u2000-\u200f\u202f\u205f\u2060\u3000\ufeff]")
 _NEEDS_QUOTES = re.compile(r"^([-+._]*[0-9].*|[yn]|[-+]?\.(inf|nan))\Z|[\x85\u2028\u2029]", re.IGNORECASE)
 """Matches strings that PyYAML may leave unquoted, but that kubectl would then misread.
 
@@ -50,7 +51,7 @@ def read_yaml(text: str, *, as_ansible: bool = False) -> MarkedDocument:
     except _LimitError as error:
         return _failed_document(Mark(1, 1), str(error))
     except yaml.MarkedYAMLError as error:
-        return _failed_document(_mark(error.problem_mark or error.context_mark), _describe_error(error))
+        return _failed_document(_mark(error.problem_mark or error.context_mark), _describe_error(error, text))
     except yaml.reader.ReaderError as error:
         before = text[: error.position]
         mark = Mark(before.count("\n") + 1, error.position - (before.rfind("\n") + 1) + 1)
@@ -183,10 +184,15 @@ def _mark(mark: yaml.Mark | None) -> Mark:
     return Mark(mark.line + 1, mark.column + 1) if mark else Mark(1, 1)
 
 
-def _describe_error(error: yaml.MarkedYAMLError) -> str:
+def _describe_error(error: yaml.MarkedYAMLError, text: str) -> str:
     if error.problem == "but found another document":
         return "second document: the file must be one document"
     hint = "; indent with spaces, not with a tab" if r"'\t'" in (error.problem or "") else ""
+    last = _mark(error.problem_mark).line
+    first = max(1, last - 1)  # the parser often notices a fault only on the next line
+    for number, line in enumerate(text.split("\n")[first - 1 : last], first):
+        if found := _INVISIBLE.search(line):
+            hint += f"; line {number} has the invisible character U+{ord(found[0]):04X}: type that line again"
     return "not YAML: " + ", ".join(part for part in (error.context, error.problem) if part) + hint
 
 

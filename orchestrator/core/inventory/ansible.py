@@ -220,7 +220,7 @@ class _HostReader:
 
     def _split_arguments(self, name: str) -> list[str]:
         try:
-            return shlex.split(self._value(name))
+            return shlex.split(re.sub(r"\s", " ", self._value(name)))  # shlex does not split at a no-break space
         except ValueError:
             self.left_out[name] = "a quote is not closed"
             return []
@@ -254,9 +254,14 @@ class _HostReader:
             reason = "host keys are always checked" if is_check else "set it in your ssh_config"
             self.left_out[f"the ssh option {option}"] = reason
         for name in self._variables:
-            if not name.startswith("ansible_") or name in self._used_variables or _IRRELEVANT_VARIABLE.fullmatch(name):
+            proper_name = name.lower().replace("-", "_")
+            if name in self._used_variables or _IRRELEVANT_VARIABLE.fullmatch(proper_name):
                 continue
-            if re.search(r"_pass(word|phrase)?$", name):
+            if proper_name in self._used_variables:
+                self.left_out[name] = f"Ansible ignores this spelling too; write {proper_name}"
+            elif not proper_name.startswith("ansible_"):
+                continue
+            elif re.search(r"_pass(word|phrase)?$", proper_name):
                 self.left_out[name] = "an inventory holds no passwords"
-            elif self._variables[name] not in _SUPPORTED_VALUES.get(name, ()):
+            elif self._variables[name] not in _SUPPORTED_VALUES.get(proper_name, ()):
                 self.left_out[name] = "an inventory has no such setting"

@@ -10,7 +10,7 @@ from typing import Annotated, Literal
 from pydantic import BeforeValidator, Field, ValidationError
 
 from orchestrator.core.inventory.document import MarkedDocument, as_whole_number, faults_error, model_faults
-from orchestrator.core.inventory.values import LaptopPaths, Name, Period, SingleLine, SingleLines, WholeNumber
+from orchestrator.core.inventory.values import LaptopPaths, Name, Seconds, SingleLine, SingleLines, WholeNumber
 from orchestrator.errors import UsageError
 from orchestrator.frozen import Frozen
 
@@ -26,7 +26,7 @@ class BackupPolicy(Frozen):
     keep: WholeNumber | None = Field(None, ge=1, description="Number of backups of each cluster to keep. Default: all.")
     compress: Literal["zstd", "gzip"] | None = Field(None, description="Compression of new backups.")
     encrypt_to: SingleLines = Field((), description="Public keys (age or SSH) that can decrypt new backups.")
-    max_age: Period = Field(
+    max_age: Seconds = Field(
         86400, description="Age at which `fleet status` reports the newest backup as too old. Default: 1d."
     )
 

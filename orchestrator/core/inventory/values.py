@@ -154,19 +154,15 @@ def _validate_boolean(value: object) -> object:
     return value
 
 
-def _validate_period(value: object) -> object:
-    """Accept a period such as 12h, or an already parsed number of seconds. Raises ValueError."""
-    if isinstance(value, int):
-        return value
+def _validate_seconds(value: object) -> object:
+    """Accept a number of seconds, or a period such as 12h. Raises ValueError."""
+    has_unit = isinstance(value, str) and value.rstrip()[-1:].isalpha()
+    if not has_unit:
+        return as_whole_number(value)
     try:
         return parse_period(str(value))
     except UsageError as error:
         raise ValueError(error.message) from error
-
-
-def _validate_seconds(value: object) -> object:
-    has_unit = isinstance(value, str) and value[-1:].isalpha()
-    return _validate_period(value) if has_unit else as_whole_number(value)
 
 
 def _validate_executable(argv: tuple[str, ...]) -> tuple[str, ...]:
@@ -240,8 +236,6 @@ SingleLines = Annotated[tuple[SingleLine, ...], BeforeValidator(_as_list), _ONE_
 """A list of single-line texts. One text may be written without the list."""
 LaptopPaths = Annotated[tuple[LaptopPath, ...], Field(min_length=1), BeforeValidator(_as_list), _ONE_OR_MANY]
 """One or more paths on the laptop. One path may be written without the list."""
-Period = Annotated[int, BeforeValidator(_validate_period), WithJsonSchema({"type": "string"})]
-"""A period, which is written with a unit (such as `12h`) and parsed into seconds."""
 Seconds = Annotated[
     int,
     Field(strict=True, ge=1),

@@ -109,3 +109,9 @@ def test_any_encoding_crlf_and_scalar_lists_are_accepted(tmp_path: Path, encodin
     file.write_text(file.read_text(), encoding, newline="\r\n")
     (cluster,) = load_fleet(file)
     assert (cluster.inventory, cluster.policy.encrypt_to) == (str(tmp_path / "lab/x.yml"), ("age1abc",))
+
+
+@pytest.mark.parametrize("period", ["3600", "'3600'", "1h", "hourly"])
+def test_max_age_is_seconds_or_a_period(tmp_path: Path, period: str) -> None:
+    (cluster,) = load_fleet(write_fleet(tmp_path, f"  - {{inventories: lab, max_age: {period}}}\n"))
+    assert cluster.policy.max_age == 3600
