@@ -15,7 +15,8 @@ commands = typer.Typer()
 
 @commands.command()
 def rehearse(
-    file: options.SnapshotFile,
+    place: options.SnapshotArgument = None,
+    snapshot: options.SnapshotOption = None,
     on: Annotated[
         str | None, typer.Option("--on", metavar="HOST", help="Rehearse on HOST, using its etcd binary.")
     ] = None,
@@ -53,8 +54,9 @@ def rehearse(
     from orchestrator.app.snapshots import SnapshotRequest
     from orchestrator.cli.exit import run_command, show
 
+    typed = options.required_snapshot("rehearse", snapshot, place)
     binaries = RehearsalBinaries(etcd, kube_apiserver, tuple(image or ()), encryption_config or "", api)
-    request = RehearseRequest(SnapshotRequest.parse(file, identity), binaries, on, report)
+    request = RehearseRequest(SnapshotRequest.parse(typed, identity), binaries, on, report)
     path = inventory or (Path(DEFAULT_INVENTORY) if on else None)
     session = Session.for_files(path, host_timeout=host_timeout, quiet=quiet)
     show(run_command(rehearse_backup, request, session), session, as_json)
