@@ -5,9 +5,9 @@ from __future__ import annotations
 import asyncio
 import os
 import shlex
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import partial
 from importlib import import_module
 from pathlib import Path
@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING
 
 from orchestrator.adapters.fleet.local_processes import LocalProcesses
 from orchestrator.app.fleet.actions import execute_task
+from orchestrator.app.fleet.advice import name_commands
 from orchestrator.app.fleet.task import ClusterTask
 from orchestrator.app.session.session import Session
 from orchestrator.core.inventory.fleet import FleetCluster
@@ -61,6 +62,7 @@ class FleetRequest:
     junit: Path | None = None
     render: Render = render_nothing  # unlike the session's, it can be pickled for a spawned process
     require_healthy: bool = False
+    command_by_option: Mapping[str, str] = field(default_factory=dict)  # for the options that `fleet` lacks
 
 
 async def run_fleet(request: FleetRequest, session: Session) -> FleetResult:
@@ -78,6 +80,9 @@ async def run_fleet(request: FleetRequest, session: Session) -> FleetResult:
             preload(task)
     tasks = tuple(task.model_copy(update={"require_healthy": request.require_healthy}) for task in tasks)
     results = await run_tasks(tasks, executor, jobs, request.limit_s, session.reporter)
+    results = [
+        result.model_copy(update={"what": name_commands(result.what, request.command_by_option)}) for result in results
+    ]
     clusters = sort_worst_last(results)
     junit_error = _write_junit(request.junit, junit_xml(request.action, clusters)) if request.junit else None
     return FleetResult(request.action, clusters, junit_error or fleet_error(results))
