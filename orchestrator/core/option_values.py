@@ -33,6 +33,7 @@ OVERRIDABLE = (
     "service-account-keys",
     "settings-differ",
     "split-cluster",
+    "state-in-memory",
     "static-pod-port",
     "static-pod-twice",
     "superseded",

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 import shlex
 import shutil
+import subprocess
 import tempfile
 from pathlib import Path
 
@@ -21,13 +22,21 @@ def create_hosts_directory(directory: Path, *, isolated: bool) -> None:
     """Create ``directory/hosts``, as a symlink to a private temporary directory if the hosts cannot use that path.
 
     Without namespaces, this path is part of every path on a host, and the inventory allows no blanks or quotes there.
+    A plan also refuses hosts whose state directory is in memory, as /tmp is on many systems.
     """
     hosts = directory / "hosts"
-    if isolated or is_plain(hosts):
+    if (isolated or is_plain(hosts)) and _is_on_disk(directory):
         hosts.mkdir()
         return
-    parent = tempfile.gettempdir() if is_plain(Path(tempfile.gettempdir())) else "/tmp"
+    parent = Path(tempfile.gettempdir())
+    if not (is_plain(parent) and _is_on_disk(parent)):
+        parent = Path("/var/tmp")
     hosts.symlink_to(tempfile.mkdtemp(prefix=TEMPORARY_PREFIX, dir=parent))
+
+
+def _is_on_disk(directory: Path) -> bool:
+    filesystem = subprocess.check_output(["stat", "-f", "-c", "%T", directory], text=True)
+    return filesystem.strip() not in ("tmpfs", "ramfs")
 
 
 def is_plain(path: Path) -> bool:

@@ -35,9 +35,8 @@ def with_restart_policy(cluster: Cluster, policy: str) -> Cluster:
 
 async def plan_workers(cluster: Cluster) -> Plan:
     """Build a plan that only restarts the workers."""
-    preflight = await checking.run_preflight(
-        cluster, None, frozenset((Check.QUORUM_HEALTHY, Check.VOLUMES_POLICY)), checking.method_without_tool(cluster)
-    )
+    overrides = frozenset((Check.QUORUM_HEALTHY, Check.VOLUMES_POLICY, Check.STATE_IN_MEMORY))  # no master stops
+    preflight = await checking.run_preflight(cluster, None, overrides, checking.method_without_tool(cluster))
     refusals.refuse_claimed(preflight.observation)
     refusals.refuse_blocked(preflight.findings)
     run, facts_by_host = new_run_id(cluster.clock), preflight.observation.facts_by_host

@@ -92,6 +92,14 @@ def check_host_usable(host: Host, facts: HostFacts) -> Iterator[Finding]:
             "name another directory in `paths.state`, or run there as root: "
             f"{restrict_to_root_command(writable_paths)}",
         )
+    if facts.machine.is_state_in_memory:
+        yield block(
+            Check.STATE_IN_MEMORY,
+            host.name,
+            f"{host.paths.state} is in memory (a tmpfs or RAM disk): after a reboot, the run could not be resumed",
+            "set `paths.state` to a directory on a disk; to take the risk: --override state-in-memory",
+            can_override=True,
+        )
     if facts.machine.selinux_enforces:
         yield warn(
             Check.SELINUX,

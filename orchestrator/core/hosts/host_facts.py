@@ -189,6 +189,7 @@ class MachineFacts:
     hosts_file: str = ""
     state_disk: Disk | None = None
     noexec: bool = False
+    is_state_in_memory: bool = False
     unsafe_state_paths: tuple[str, ...] = ()
     sudo_logs: bool = False
     versions: dict[str, tuple[int, int]] = field(default_factory=dict)

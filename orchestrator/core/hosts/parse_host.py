@@ -57,6 +57,7 @@ def read_basics(host: Host, facts: Mapping[str, str], clock_offset_s: float) -> 
         state_disk=parse_disk(facts.get("state_disk", "")),
         unsafe_state_paths=parse_unsafe_paths(facts.get("open_to_state", "")),
         noexec="noexec" in facts.get("state_options", "").strip().rpartition("\n")[2].split(","),
+        is_state_in_memory=_is_state_in_memory(facts),
         live_restore=bool(facts.get("live_restore", "").strip()),
         selinux_enforces=facts.get("selinux_enforces", "").strip() == "1",
         runtimes=parse_units(facts.get("runtime_units", "")),
@@ -139,6 +140,14 @@ def parse_versions(text: str) -> dict[str, tuple[int, int]]:
     """Parse `--version` lines such as `systemd 219`, `stat (GNU coreutils) 8.22` and `flock from util-linux 2.23.2`."""
     matches = re.findall(r"\b(systemd|coreutils|util-linux)\)? ([0-9]{1,6})(?:\.([0-9]{1,6}))?", text)
     return {name: (int(major), int(minor or 0)) for name, major, minor in matches}
+
+
+def _is_state_in_memory(facts: Mapping[str, str]) -> bool:
+    if facts.get("state_filesystem", "").strip() in ("tmpfs", "ramfs"):
+        return True
+    # A RAM disk has an ordinary filesystem, so only its device tells.
+    disk = parse_disk(facts.get("state_disk", ""))
+    return disk is not None and disk.device.startswith(("/dev/ram", "/dev/zram", "tmpfs "))
 
 
 def parse_disk(text: str) -> Disk | None:

@@ -111,6 +111,7 @@ class Check(StrEnum):
     SLOW_HOST = "slow-host"
     SPLIT_CLUSTER = "split-cluster"
     STATE_FOLDER = "state-folder"
+    STATE_IN_MEMORY = "state-in-memory"
     STATIC_POD_IGNORED = "static-pod-ignored"
     STATIC_POD_MISSING = "static-pod-missing"
     STATIC_POD_PATH = "static-pod-path"

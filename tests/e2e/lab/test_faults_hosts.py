@@ -181,7 +181,7 @@ def test_restore_survives_full_disks(scene: Scene, laptop_disk: Path) -> None:
     """Three disks fill up in turn: a master's state disk, its data disk, and the laptop's disk."""
     data_disk = str(Path(DATA).parent)
     with small_disks(scene.lab, VICTIM, {STATE: 128, data_disk: 600}):
-        fill_master_disk(scene, STATE, "stop.hold acting", *scene.restore)
+        fill_master_disk(scene, STATE, "stop.hold acting", *scene.restore, "--override", "state-in-memory")
         fill_master_disk(scene, data_disk, f"{VICTIM} down.unit.docker acting", *scene.resuming())
 
         with scene.start_until("keep.copy acting", *scene.resuming()) as process:

@@ -75,6 +75,7 @@ class ChaosRun:
         """Run commands as an operator would, until one succeeds."""
         pending = deque(self.scenario.faults)
         command = [*map(str, self.scene.restore), "--strategy", self.scenario.strategy]
+        command += ["--override", "state-in-memory"]  # a disk that will be filled is a tmpfs
         for number in range(TRIES):
             if number > 1:  # retry at once after the first failure; after later ones, wait for the hosts to return
                 faults.wait()

@@ -37,6 +37,7 @@ host_facts() {
     done
     begin_fact state_disk
     disk=$(df -P -k "$nearest") && echo "$disk"
+    begin_fact state_filesystem && stat -f -c %T "$nearest" 2>/dev/null
     begin_fact open_to_state && untrusted_directories "$state"
     begin_fact state_options
     while read -r _ mount_point _ options _; do
