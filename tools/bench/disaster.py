@@ -1,7 +1,8 @@
 """`make bench-disaster`: recovery time after quorum loss, compared with a minimal SSH script.
 
 Each round destroys the databases of two of three masters of a real kubeadm cluster, and waits until no API server is
-ready. The time runs from the first command until every API server responds to /readyz.
+ready. The time runs from the first command until every API server responds to /readyz, and on until the pod of a
+Deployment that is created at that moment has a node.
 
     CASE      `damaged` for only this case, `dead` for only that of `dead_masters` (both)
     ROUNDS    rounds per variant (3)
@@ -18,7 +19,7 @@ import tempfile
 import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import nullcontext
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 
@@ -28,6 +29,7 @@ from tests.e2e.real import kubeadm
 from tests.e2e.real.cluster import RealCluster
 from tests.e2e.real.scene import Scene
 from tools.bench.dead_masters import measure_dead_masters
+from tools.bench.first_pod import FirstPod
 from tools.bench.machine import describe_machine, load_average, shaped
 from tools.bench.real import seed
 from tools.bench.real_steps import API, DATA, SNAPSHOT, TOOL, steps, wait_for_peer_script
@@ -38,6 +40,13 @@ OURS, SCRIPT = "orchestrator", "minimal script"
 _KILL = f"systemctl stop kubelet; pkill -9 -x '{API}|etcd'; while pgrep -x '{API}|etcd'; do sleep 0.05; done"
 _SWAP = f"rm -rf {DATA}/member && mv {DATA}/new/member {DATA}/member && rmdir {DATA}/new"
 _DAMAGE = f"dd if=/dev/urandom of={DATA}/member/snap/db bs=4096 count=4 conv=notrunc && pkill -9 -x etcd"
+
+
+@dataclass(frozen=True, slots=True)
+class Round:
+    variant: str
+    ready_s: float
+    placed_s: float
 
 
 def run_minimal_script(bench: Bench, stage: dict[str, str], waits: dict[str, str]) -> None:
@@ -61,13 +70,14 @@ def run_minimal_script(bench: Bench, stage: dict[str, str], waits: dict[str, str
         ssh(host, f"systemctl start kubelet\n{wait}")
 
 
-def run_round(bench: Bench, name: str) -> tuple[str, float]:
+def run_round(bench: Bench, name: str) -> Round:
     """Destroy the quorum and time one variant. Raises LabError if the cluster does not match the backup afterwards."""
     scene, real = bench.scene, bench.scene.real
     if scene.texts() != scene.later:
         scene.change_after_backup()
     stage, servers = steps(scene).beside, [host.name for host in real.hosts.servers]
     waits = {host: wait_for_peer_script(scene, host) for host in stage}
+    first_pod = FirstPod(real)
     each(real.hosts.masters[:2], lambda host: real.machines.shell(host.name, _DAMAGE))
     real.wait(lambda: not any(map(real.ready, servers)), "the outage")
     with ThreadPoolExecutor(1) as pool:
@@ -80,13 +90,16 @@ def run_round(bench: Bench, name: str) -> tuple[str, float]:
                 if future.done():
                     future.result()
                 time.sleep(0.25)
-        took_s = time.monotonic() - started_s
+        ready_s = time.monotonic() - started_s
+        first_pod.place()
+        placed_s = time.monotonic() - started_s
         future.result()
+    first_pod.remove()
     if name == SCRIPT:
         restart_workers(bench)
     real.wait(lambda: all(scene.texts(host) == scene.known for host in servers), "the backup's objects")
     scene.wait_pods("kept", 2)
-    return name, took_s
+    return Round(name, ready_s, placed_s)
 
 
 def compare_with_script(real: RealCluster) -> None:
@@ -102,12 +115,19 @@ def compare_with_script(real: RealCluster) -> None:
         mbit_s = int(os.environ.get("MBIT_S") or 0)
         with shaped(f"br-{real.machines.name}", mbit_s) if mbit_s else nullcontext():
             results = run_in_turns((OURS, SCRIPT), partial(run_round, Bench(scene)), rounds)
-    times = {name: [took_s for variant, took_s in results if variant == name] for name in (OURS, SCRIPT)}
     print(f"{describe_machine(load_before)}\n")
+    print("until every API server is ready")
+    print_comparison("disaster-vs-script", [(result.variant, result.ready_s) for result in results])
+    print("\nuntil a new Deployment's pod has a node")
+    print_comparison("first-pod-vs-script", [(result.variant, result.placed_s) for result in results])
+
+
+def print_comparison(label: str, results: list[tuple[str, float]]) -> None:
+    times = {name: [took_s for variant, took_s in results if variant == name] for name in (OURS, SCRIPT)}
     for name, seconds in times.items():
         print(f"{name}: median {statistics.median(seconds):.1f} s ({min(seconds):.1f} to {max(seconds):.1f})")
     ratio = statistics.median(times[OURS]) / statistics.median(times[SCRIPT])
-    print(f"ratio disaster-vs-script: {ratio:.2f}")
+    print(f"ratio {label}: {ratio:.2f}")
 
 
 def main() -> int:
