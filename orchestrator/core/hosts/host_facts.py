@@ -155,6 +155,7 @@ class MachineFacts:
 
     Attributes:
         clock_offset_s: A lower bound on how far the host's clock is ahead of the operator's; NaN if it was unreadable.
+        boot_s: How long the last boot took, if systemd knows.
         missing_tools: The commands that were looked for but are not on the PATH.
         kills_user_processes: Whether logind kills a user's processes at logout.
         live_restore: Whether Docker leaves containers running when it stops.
@@ -175,6 +176,7 @@ class MachineFacts:
 
     hostname: str = ""
     clock_offset_s: float = 0.0
+    boot_s: float | None = None
     missing_tools: frozenset[str] = frozenset()
     systemd: bool = False
     kills_user_processes: bool = False

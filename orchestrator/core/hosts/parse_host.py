@@ -39,11 +39,25 @@ _RUNTIMES = ("docker", "containerd", "crio")
 _SECONDS = re.compile(r"-?[0-9]{1,12}")
 
 
+def parse_boot_s(text: str) -> float | None:
+    """Return the time that the last boot spent in the firmware and in starting units, or None if it has not ended.
+
+    systemd counts microseconds from the kernel's start, backwards for the firmware (org.freedesktop.systemd1(5)). The
+    kernel's own share is left out, because in a container it is the uptime of the machine.
+    """
+    times = {name: int(value) for name, value in re.findall(r"(?m)^(\w+)TimestampMonotonic=([0-9]{1,18})$", text)}
+    units_us = times.get("Finish", 0) - times.get("Userspace", 0)
+    if units_us <= 0:
+        return None
+    return (times.get("Firmware", 0) + units_us) / 1e6
+
+
 def read_basics(host: Host, facts: Mapping[str, str], clock_offset_s: float) -> HostFacts:
     """Parse the output of `templates/host/lib/facts/host_facts.sh`, for a host of any role."""
     machine = MachineFacts(
         hostname=facts.get("hostname", "").strip(),
         clock_offset_s=clock_offset_s,
+        boot_s=parse_boot_s(facts.get("boot_times", "")),
         missing_tools=frozenset(facts.get("missing_tools", "").split()),
         systemd="systemd" in facts and facts["systemd"].strip() == "yes",
         kills_user_processes="=yes" in facts.get("kill_user_processes", ""),

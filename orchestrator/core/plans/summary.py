@@ -24,13 +24,19 @@ from orchestrator.core.transfer.chains import LAPTOP
 from orchestrator.core.transfer.relay import Relay, count_laptop_uploads
 from orchestrator.etcd.snapshot import SnapshotFacts
 
-# The assumptions behind the estimates. Measured with three masters on shared disks, and rounded towards the slow side.
+# The assumptions behind the estimates. Measured with three masters on shared disks.
 COPY_BYTES_PER_S = 100 << 20
 """The speed at which a master copies or restores data on its own disk."""
-UPLINK_BYTES_PER_S = 50_000_000 // 8
-"""The upload speed from the laptop to a master."""
-REBOOT_S = 120
-"""The time that one batch of workers needs to reboot."""
+UPLINK_BYTES_PER_S = 3 * 50_000_000 // 8
+"""The upload speed from the laptop to a master: 50 Mbit/s, for a snapshot that compresses to a third."""
+OVERHEAD_S = 20
+"""The time for the checks before the outage, and for the verification after it."""
+CLEAN_UP_S = 5
+"""The time to claim the masters, delete files there and release them."""
+WORKER_READY_S = 8
+"""The time that a worker needs to restart its services and to report that it is Ready."""
+USUAL_BOOT_S = 30
+"""The boot time of a worker that does not report its own."""
 
 
 def binding_facts(inventory: Inventory, facts_by_host: Mapping[str, HostFacts]) -> tuple[MasterFacts, ...]:
@@ -167,9 +173,8 @@ def estimate_restore(
 ) -> Estimate:
     """Estimate the transfer size and the duration of a restore.
 
-    The estimate errs on the high side, because it is unknown how well the snapshot compresses in transit. ``origin`` is
-    set if the snapshot is already on a master, and ``relay`` says how the masters can forward it to each other. Only
-    the aided strategy copies data during the outage.
+    ``origin`` is set if the snapshot is already on a master, and ``relay`` says how the masters can forward it to each
+    other. Only the aided strategy copies data during the outage.
     """
     masters = [facts_by_host[host.name] for host in inventory.masters]
     names = [host.name for host in inventory.masters]
@@ -178,15 +183,24 @@ def estimate_restore(
     largest_bytes = max((facts.volume.data_bytes for facts in masters), default=0)
     restore_s = (largest_bytes + 3 * snapshot.size_bytes + WAL_BYTES) // COPY_BYTES_PER_S
     outage_s = RESTART_S + (restore_s if strategy == "aided" else 0)
-    policy = inventory.policies.workers
-    workers_s = 0
-    if policy.restart is not Restart.NONE and inventory.workers:
-        batch_s = REBOOT_S if policy.restart is Restart.REBOOT else RESTART_S
-        batches = math.ceil(len(inventory.workers) / policy.batch_size(len(inventory.workers)))
-        workers_s = batches * batch_s
+    workers_s = estimate_workers_s(inventory, facts_by_host)
     return Estimate(
         upload_bytes=upload_bytes,
         kept_bytes=kept_bytes,
         outage_s=outage_s,
-        total_s=upload_bytes // UPLINK_BYTES_PER_S + RESTART_S + restore_s + workers_s + RESTART_S,
+        total_s=upload_bytes // UPLINK_BYTES_PER_S + RESTART_S + restore_s + workers_s + OVERHEAD_S,
     )
+
+
+def estimate_workers_s(inventory: Inventory, facts_by_host: Mapping[str, HostFacts]) -> int:
+    """Estimate the restart of all workers. A boot takes seconds or minutes, so the workers' last boots decide."""
+    policy = inventory.policies.workers
+    if policy.restart is Restart.NONE or not inventory.workers:
+        return 0
+    batch_s = WORKER_READY_S
+    if policy.restart is Restart.REBOOT:
+        machines = [facts_by_host[host.name].machine for host in inventory.workers if host.name in facts_by_host]
+        boots_s = sorted(machine.boot_s for machine in machines if machine.boot_s) or [USUAL_BOOT_S]
+        median_s = boots_s[len(boots_s) // 2]
+        batch_s += math.ceil(1.5 * median_s)  # the shutdown is assumed to take half as long as the boot
+    return batch_s * math.ceil(len(inventory.workers) / policy.batch_size(len(inventory.workers)))

@@ -22,7 +22,7 @@ from orchestrator.core.plans.master import Machine, Master, build_api_hosts, bui
 from orchestrator.core.plans.restore import RestorePlanner, make_strategy
 from orchestrator.core.plans.services import ServicePlanner, managed_units, start_order
 from orchestrator.core.plans.steps import equal_data_probe, query_script, step_dir
-from orchestrator.core.plans.summary import UPLINK_BYTES_PER_S, estimate_restore, left_out_warnings
+from orchestrator.core.plans.summary import CLEAN_UP_S, UPLINK_BYTES_PER_S, estimate_restore, left_out_warnings
 from orchestrator.core.runs.down import DownComponents
 from orchestrator.core.runs.late import late_masters
 from orchestrator.core.runs.markers import has_phase_started
@@ -305,4 +305,4 @@ def estimate_undo(kind: PlanKind, target: UndoTarget) -> Estimate:
         total_s = restore.total_s - restore.upload_bytes // UPLINK_BYTES_PER_S
         return Estimate(upload_bytes=0, kept_bytes=0, outage_s=restore.outage_s, total_s=total_s)
     outage_s = RESTART_S if kind is PlanKind.ABORT and target.holds else 0
-    return Estimate(upload_bytes=0, kept_bytes=0, outage_s=outage_s, total_s=outage_s + RESTART_S)
+    return Estimate(upload_bytes=0, kept_bytes=0, outage_s=outage_s, total_s=outage_s + CLEAN_UP_S)

@@ -3,6 +3,8 @@
 node_facts() {
     fact runtime_units systemctl show --property=Id,LoadState,ActiveState -- \
         docker.service containerd.service crio.service 2>/dev/null
+    fact boot_times systemctl show \
+        --property=FirmwareTimestampMonotonic,UserspaceTimestampMonotonic,FinishTimestampMonotonic 2>/dev/null
     hung=$(
         print_if_hung docker /run/docker.sock docker info &
         print_if_hung containerd /run/containerd/containerd.sock ctr version &

@@ -355,12 +355,12 @@ def test_size_and_duration_estimates() -> None:
     assert estimate.kept_bytes == 3 * (520 << 20)
     # 30 s to restart, plus writing 520 MiB of old data, the snapshot three times and two WAL segments at 100 MiB/s.
     assert estimate.outage_s == 30 + (520 + 3 * 400 + 122) // 100
-    assert estimate.total_s == 3 * (400 << 20) // 6_250_000 + estimate.outage_s + 30
+    assert estimate.total_s == 3 * (400 << 20) // 18_750_000 + estimate.outage_s + 20
 
 
 @pytest.mark.parametrize(
     ("restart", "batch", "seconds"),
-    [(Restart.REBOOT, 1, 600), (Restart.REBOOT, 2, 360), (Restart.SERVICES, 1, 150), (Restart.NONE, 1, 0)],
+    [(Restart.REBOOT, 1, 265), (Restart.REBOOT, 2, 159), (Restart.SERVICES, 1, 40), (Restart.NONE, 1, 0)],
 )
 def test_worker_restart_estimate(restart: Restart, batch: int, seconds: int) -> None:
     def total(workers: int) -> int:
