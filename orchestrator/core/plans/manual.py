@@ -81,15 +81,22 @@ class ManualStrategy:
         """Yield the steps that copy the snapshot and the restore tool, and then restore into the staging directory."""
         yield push_step(StepName.STAGE_PUSH, master, self.snapshot, "copy the snapshot", self.origin)
         yield self._tool_step(master)
+        title = f"restore it into {master.staged_path}"
+        if self._may_be_serving:
+            title += ", at low priority, while the old etcd still serves"
         yield script_step(
             StepName.STAGE_RESTORE,
             master,
-            f"restore it into {master.staged_path}, at low priority, while the old etcd still serves",
+            title,
             self._restore_values(master),
             timeout_s=timeouts.COPY_S,
             rerunnable=True,
             undo="remove the directory",
         )
+
+    @property
+    def _may_be_serving(self) -> bool:
+        return any(master.facts.member.has_quorum or master.facts.member.refusal for master in self.masters)
 
     def _tool_step(self, master: Master) -> Step:
         if self.tool:
@@ -134,6 +141,7 @@ class ManualStrategy:
         return client_values(etcd) | {
             "tool": master.tool_path,
             "snapshot": master.snapshot_path,
+            "urgent": "" if self._may_be_serving else "yes",
             "bump": str(self.bump.amount) if self.bump else "",
             "flag": "" if self.snapshot.hashed else "--skip-hash-check",
             "staged": master.staged_path,

@@ -1,8 +1,9 @@
 # Restores the snapshot into STAGED/member while the old etcd may still be serving from its own directory. The restore runs
 # at the lowest priority, and is stopped if that etcd loses its leader.
-# values: tool snapshot [flag] [bump] staged [staged_wal] name cluster token peer_url owner
+# values: tool snapshot [urgent] [flag] [bump] staged [staged_wal] name cluster token peer_url owner
 # values: [client_url] [client_address] client_ca client_cert client_key peer_cert peer_key
 #   tool         etcdutl or etcdctl
+#   urgent       not empty to run at normal priority: nothing serves, and crashing services would starve the restore
 #   flag         an extra flag for the tool, such as --skip-hash-check
 #   cluster      the new cluster's --initial-cluster; TOKEN is its --initial-cluster-token
 #   bump         how much to raise the revision, if at all; all lower revisions are marked as compacted
@@ -33,7 +34,8 @@ fetch_s=3
 leader=
 if [ -n "$client_url" ]; then leader=$(current_leader); fi
 
-exec_at_low_priority() {
+exec_tool() {
+    if [ -n "$urgent" ]; then exec "$@"; fi
     if command -v ionice >/dev/null; then exec ionice -c 3 nice -n 19 "$@"; else exec nice -n 19 "$@"; fi
 }
 set -- snapshot restore "$snapshot" --name "$name" --initial-cluster "$cluster" --initial-cluster-token "$token" \
@@ -44,7 +46,7 @@ chmod 700 "$tool"
 lacks_wal_option() { ETCDCTL_API=3 "$tool" version 2>/dev/null | grep -q '^etcdctl version: 3\.2\.'; }
 if [ -n "$wal" ] && ! lacks_wal_option; then set -- "$@" --wal-dir "$wal.part"; fi
 # The data directory must not exist: etcd before 3.5 refuses even an empty one.
-(ETCDCTL_API=3 exec_at_low_priority "$tool" "$@") &
+(ETCDCTL_API=3 exec_tool "$tool" "$@") &
 tool_pid=$!
 give_up() {
     kill "$tool_pid" 2>/dev/null
