@@ -117,6 +117,21 @@ READY_WAIT_S = 600.0
 CONTROLLERS_WAIT_S = 60
 """How long the controllers wait for their host's API server before they start anyway. It normally takes seconds."""
 
+LEASES_WAIT_S = 30
+"""How long the release of the controllers' Leases waits for its host's API server. It can save only 15 s."""
+
+LEASES_S = 180.0
+"""That wait, and up to eight requests of 10 s each."""
+
+LEADERS_WAIT_S = 30.0
+"""How long the workers wait for the controllers to lead. A Lease that was not released expires after 15 s."""
+
+LEADERS_QUERY_S = 5
+"""How long one query for the leaders waits on the host. Ctrl-C takes effect between two queries."""
+
+LEADERS_POLL_S = 0.2
+"""The pause between two such queries."""
+
 API_REQUEST_S = 35.0
 """One request to an API server, which may call a webhook for up to 30 s first (Kubernetes, `timeoutSeconds`)."""
 
@@ -145,7 +160,7 @@ MAX_QUERY_SKEW_S = 5.0
 
 SERVED_WAIT_S = 60.0
 """Waiting for the controllers to elect leaders and for Nodes to become Ready. The snapshot brings back an old leader
-lease, and a controller first waits 15 s for that lease to expire (client-go, tools/leaderelection). A Node that was
+lease, which expires after 15 s unless the run releases it (client-go, tools/leaderelection). A Node that was
 Unknown needs two more status updates from its kubelet."""
 
 SERVED_POLL_S = 2.0

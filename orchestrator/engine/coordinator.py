@@ -19,6 +19,7 @@ from typing import Any, TypeVar
 
 from orchestrator.core.model.outcome import ActionResult, ProbeAnswer, ProbeVerdict
 from orchestrator.core.model.plan import Order, Pause, Phase, Plan, Probe, Push, Step
+from orchestrator.core.model.proof import Proof
 from orchestrator.core.model.step_name import PhaseName, step_phase
 from orchestrator.core.runs.late import (
     can_wait,
@@ -68,6 +69,7 @@ class Coordinator:
         open_source: Opens the file that a push step sends.
         confirm_pause: Asks the operator, if one is present, whether to continue after a pause.
         transfers: Distributes a file from host to host. If it is None, the laptop pushes to each host separately.
+        wait_for_leaders: Waits a while for the controllers to lead, and returns whether they do.
         late: The masters that the operator has chosen to skip in this attempt. A later attempt restores them.
         stop: A request to start no more steps, set by a signal or a full disk.
         result: The timings and the hashes that verify the members. They are filled in as the run proceeds.
@@ -85,6 +87,7 @@ class Coordinator:
     hooks: HookRunner
     transfers: TransferManager | None = None
     hasher: SnapshotHasher | None = None
+    wait_for_leaders: Callable[[Proof | None], Awaitable[bool]] | None = None
     late: frozenset[str] = frozenset()
     stop: StopState = field(default_factory=StopState)
     result: RunResult = field(default_factory=RunResult)
@@ -208,6 +211,15 @@ class Coordinator:
         if phase.barrier:
             await self._wait_at_barrier(phase, phase.barrier)
         self._recorder.phase_ended(phase)
+        if phase.name is PhaseName.API:
+            await self._await_leaders()
+
+    async def _await_leaders(self) -> None:
+        # With a late master, the attempt ends without a result that could show the time.
+        if self.wait_for_leaders is None or self._stragglers.hosts:
+            return
+        if await self.wait_for_leaders(self.result.proof):
+            self._recorder.controllers_lead()
 
     async def _run_steps(self, phase: Phase) -> None:
         """Run a phase's steps on their hosts, and raise an error if any of them fails."""

@@ -56,3 +56,8 @@ class ResultRecorder:
         """
         if phase.name in (PhaseName.START, PhaseName.API) and not self._was_up:
             self._result.up_at_s = self._clock.monotonic()
+
+    def controllers_lead(self) -> None:
+        """Record the end of the full outage, unless the controllers may have led since an earlier attempt."""
+        if not self._was_up:
+            self._result.leading_at_s = self._clock.monotonic()

@@ -322,6 +322,20 @@ async def kill_api_server(world: World, host: SimHost, call: ScriptCall) -> int:
     return 0
 
 
+async def release_leases(world: World, host: SimHost, call: ScriptCall) -> int:
+    """Check that no old control plane is alive. A simulated API server stands for its host's controllers too."""
+    if has_late_marker(host, call) or not host.etcd:
+        return 0
+    for master in world.masters:
+        if master.api and master.api.cached_log != host.etcd.log:
+            world.checker.report_violation(f"{master.name}: an old controller is alive when the Leases are released")
+    return 0
+
+
+def has_late_marker(host: SimHost, call: ScriptCall) -> bool:
+    return any(path.startswith(f"{call.run_dir}/steps/{call['late']}") for path in host.disk.files)
+
+
 async def kill_etcd(world: World, host: SimHost, call: ScriptCall) -> int:
     """Kill an etcd that Docker has left running."""
     if host.etcd:
@@ -389,6 +403,7 @@ class UnknownCommandError(AssertionError):
 
 ACTIONS: dict[str, SimScript] = {
     "api/lift.sh": lift,
+    "api/leases.sh": release_leases,
     "claim/end_heartbeat.sh": stop_heartbeat,
     "claim/take.sh": claim,
     "commit/schedule.sh": schedule,

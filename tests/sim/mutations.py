@@ -481,6 +481,10 @@ def allow_late_master_without_hold(patch: Patch) -> None:
     patch.setattr(engine_late, "can_wait", lambda step: True)
 
 
+def release_leases_despite_late_master(patch: Patch) -> None:
+    patch.setattr(host_scripts, "has_late_marker", lambda host, call: False)
+
+
 def skip_missed_phases(patch: Patch) -> None:
     patch.setattr(coordinator, "missed_phases", lambda plan, records: ())
 
@@ -514,6 +518,9 @@ STARTS_TOO_EARLY = "is free to start before all masters are committed"
 MUTATIONS = {
     "a master may be late in any phase": Mutation(
         allow_late_master_in_any_phase, late_at(STOP, SHARED_ETCD_SIZE), "serves a stale cache"
+    ),
+    "a late master's Leases are released": Mutation(
+        release_leases_despite_late_master, late_at(STOP), "an old controller is alive"
     ),
     "a late master is not held": Mutation(allow_late_master_without_hold, late_at("stop.hold"), STARTS_TOO_EARLY),
     "a late master skips its missed phases": Mutation(skip_missed_phases, late_at(STOP), "the run never finishes"),

@@ -22,6 +22,7 @@ from orchestrator.adapters.runs.local_command import run_local_command
 from orchestrator.app.runs.attempt_report import write_attempt_report
 from orchestrator.app.runs.evidence import collect_evidence
 from orchestrator.app.runs.history import connect_for_run
+from orchestrator.app.runs.leaders import wait_for_leaders
 from orchestrator.app.runs.newcomer import with_settings_proof
 from orchestrator.app.runs.notify import notify
 from orchestrator.app.runs.outage import down_before_run
@@ -155,6 +156,7 @@ async def _run_attempt(cluster: Cluster, plan: Plan, attempt: Attempt) -> Comple
         ),
         transfers=transfers,
         hasher=MemberHasher(cluster, plan.restored),
+        wait_for_leaders=lambda proof: wait_for_leaders(cluster, plan, proof),
         late=cluster.late,
         stop=cluster.stop,
     )

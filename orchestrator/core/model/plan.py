@@ -38,7 +38,8 @@ PLAN_FORMAT = 4
 
 Format 2 adds the host role `skipped` and the steps `commit.disarm`, `api.wait` and `api.controllers`.
 Format 3 adds ``replay`` and ``wal_hint``; older plans need no migration.
-Format 4 adds ``settings`` and ``newcomer``. An older release that undid such a run would leave the manifests behind.
+Format 4 adds ``settings``, ``newcomer`` and the step `api.leases`. An older release that undid such a run would leave
+the manifests behind.
 """
 MIGRATED_FORMAT = 0
 """The format number of a plan that was converted from the layout of the first release.

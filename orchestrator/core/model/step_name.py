@@ -99,8 +99,9 @@ class StepName(StrEnum):
     API_PROVEN = "api.proven"  # record that every member was verified to have the snapshot's data
     API_CLEAR_ALARMS = "api.clear-alarms"  # clear the etcd alarms that came with the snapshot
     API_START = "api.start"  # start the API server
-    API_WAIT = "api.wait"  # give the API server time to become ready
+    API_WAIT = "api.wait"  # give the API server a head start on the controllers
     API_CONTROLLERS = "api.controllers"  # start the controller-manager and the scheduler
+    API_LEASES = "api.leases"  # release the leader Leases of the stopped controllers
     WORKERS_PODS = "workers.pods"  # on a master, restart the containers that predate the restore
     WORKERS_RESTART = "workers.restart"  # restart or reboot a worker
     RELEASE_START = "release.start"  # only in plans of earlier releases, instead of api.controllers

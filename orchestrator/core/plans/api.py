@@ -36,7 +36,7 @@ class ApiStartPlanner:
         """Yield the steps that start the API server and the controllers, unless those start together with etcd.
 
         On a host without etcd, the first step lifts the hold that has kept the host's units from starting. With
-        ``wait_for_ready``, the controllers start only after the API server is ready or a timeout has passed.
+        ``wait_for_ready``, the controllers start only after the API server has had a head start.
         """
         host, facts, stopped_by = machine.host, machine.facts, self.stopped_by or self.run
         if not isinstance(machine, Master):
@@ -64,11 +64,17 @@ class ApiStartPlanner:
 
     def _wait_step(self, machine: Machine) -> Step:
         seconds = timeouts.CONTROLLERS_WAIT_S
+        values = {"seconds": str(seconds), **api_values(machine.host, machine.facts, self.run)}
+        goal = "is ready"
+        # A pod needs seconds to start, and kubelet restarts one that came too early. Neither is certain for a unit.
+        if self.distro.control.controllers(machine.host, machine.facts).pods:
+            values["overlaps"] = "yes"
+            goal = "responds"
         return script_step(
             StepName.API_WAIT,
             machine,
-            f"wait until the API server is ready, for {seconds} s at most",
-            {"seconds": str(seconds), **api_values(machine.host, machine.facts, self.run)},
+            f"wait until the API server {goal}, for {seconds} s at most",
+            values,
             timeout_s=seconds + timeouts.SMALL_WRITE_S,
             rerunnable=True,
         )

@@ -100,6 +100,8 @@ def _reduce_phase(phase: Phase, gone: Collection[str], masters: Sequence[str]) -
 
 
 def _reduce_step(step: Step, gone: Collection[str], masters: Sequence[str]) -> Step | None:
+    if step.name == StepName.API_LEASES:  # nothing proves that a lost master's controllers are dead
+        return None
     step = with_hook_masters(step, masters)
     if step.host in gone:
         # A pause or a hook on the laptop uses its master only to record its result, so any other master will do.

@@ -26,6 +26,7 @@ from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.aided import AidedStrategy
 from orchestrator.core.plans.api import ApiStartPlanner
 from orchestrator.core.plans.late import mark_quorum_phases
+from orchestrator.core.plans.leases import LeasePlanner, stops_every_controller
 from orchestrator.core.plans.manifests import stage_manifest_steps, with_old_manifests
 from orchestrator.core.plans.manual import ManualStrategy
 from orchestrator.core.plans.master import Machine, Master, build_api_hosts, build_masters
@@ -297,8 +298,10 @@ class RestorePlanner:
         api = ApiStartPlanner(self.distro, self.run)
         steps = [step for master in self.masters for step in (*self._steps_before_api(master), *api.steps(master))]
         steps += [step for host in self.api_hosts for step in api.steps(host)]
+        if stops_every_controller(self.inventory, self.strategy.snapshot, self.facts_by_host):
+            steps += LeasePlanner(self.distro, self.run, self.strategy.expected.revision).steps(self.machines)
         started = any(step.name == StepName.API_START for step in steps)
-        note = "" if started else "the agent starts them with etcd; this phase only waits"
+        note = "" if started else "the agent starts them with etcd"
         if not any(machine.facts.api.is_installed for machine in self.machines):
             note = "no API server found: start the API servers yourself, now that etcd is restored"
         return make_phase(PhaseName.API, tuple(steps), barrier=api.barrier(self.machines), note=note)

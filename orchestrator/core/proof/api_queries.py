@@ -15,9 +15,10 @@ from orchestrator.core.hosts.api_calls import read_node_statuses
 from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.plan import Plan, PlanKind
+from orchestrator.core.model.proof import Proof
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.text import printable, to_int
-from orchestrator.core.timeouts import COUNT_OBJECTS_S, RENEWAL_S
+from orchestrator.core.timeouts import COUNT_OBJECTS_S, LEADERS_QUERY_S, RENEWAL_S
 from orchestrator.frozen import Frozen
 from orchestrator.kubernetes.registry import NOT_SERVED, api_resource
 
@@ -49,7 +50,7 @@ class ApiServerResponses(Frozen):
         renewed: The nodes for which a watch delivered a lease renewal.
         nodes: The status of each Node, as kubectl shows it.
         leaders: For the controller-manager and the scheduler, the revision at which the leader lease was last written,
-            or null if there is no such lease.
+            0 if it is released, or null if there is no such lease.
     """
 
     host: str
@@ -85,12 +86,36 @@ def api_server_queries(plan: Plan) -> dict[str, Script]:
 
     The result is empty unless the plan is a restore or a rollback.
     """
+    return {host: _api_query(plan, host, check) for host, check in _ready_checks(plan).items()}
+
+
+def leader_queries(plan: Plan, proof: Proof | None) -> dict[str, Script]:
+    """Return the queries that wait for the controllers to lead, by host. Any one of them gives the answer."""
+    started = plan.restored or proof
+    if started is None:
+        return {}
+    queries = {}
+    for host, check in _ready_checks(plan).items():
+        paths = plan.inventory.host(host).paths
+        values = {
+            "port": check.values["port"],
+            "addresses": check.values["addresses"],
+            "private": f"{paths.state}/{plan.run}",
+            "kubeconfig": paths.kubeconfig,
+            "revision": str(started.revision),
+            "seconds": str(LEADERS_QUERY_S),
+        }
+        queries[host] = Script(file="observe/leaders.sh", values=values)
+    return queries
+
+
+def _ready_checks(plan: Plan) -> dict[str, Script]:
     if not plan.kind.replaces_data:
         return {}
     phases = [plan.phase(name) for name in (PhaseName.START, PhaseName.API)]
     barrier_queries = [query for phase in phases if phase and phase.barrier for query in phase.barrier.looks]
     return {
-        query.host: _api_query(plan, query.host, query.call)
+        query.host: query.call
         for query in barrier_queries
         if isinstance(query.call, Script) and query.call.file == API_READY_SCRIPT
     }
@@ -180,6 +205,9 @@ def _list_errors(text: str) -> Iterable[tuple[str, str]]:
 def _lease_revision(body: str) -> int | None:
     """Return the revision of the lease in a response, or None if there is no such lease. Raises LookupError."""
     lease = single_object(body)
+    match lease:
+        case {"spec": {"holderIdentity": ""}}:  # the run's own write is no renewal
+            return 0
     try:
         return None if lease is None else int(lease["metadata"]["resourceVersion"])
     except (ValueError, TypeError) as error:

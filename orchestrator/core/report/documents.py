@@ -65,7 +65,9 @@ class ResultDocument(Document):
     """The result of a run. A run has several attempts if it was resumed.
 
     Attributes:
-        outage_s: The length of the outage, or null if it is unknown when the services stopped.
+        outage_s: The time from the first stopped service until the API servers are ready and the controllers run, or
+            null if it is unknown when the services stopped.
+        full_outage_s: The same, but until the controller-manager and the scheduler lead, or null if that was not seen.
         etcd_outage_s: The part of the outage during which etcd was down, or null if an earlier attempt stopped etcd.
         paused_s: The time spent waiting for the persistent volumes to be restored. It does not count as outage.
         dwell_s: The time spent in fixed waits, which confirm that stopped services stay down.
@@ -92,6 +94,7 @@ class ResultDocument(Document):
     run: str
     plan_sha256: str
     outage_s: float | None
+    full_outage_s: float | None = None
     etcd_outage_s: float | None = None
     paused_s: float
     dwell_s: float

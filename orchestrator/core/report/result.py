@@ -98,6 +98,7 @@ class CompletedRun(Summary, Suggesting):
             run=plan.run,
             plan_sha256=plan.sha256,
             outage_s=result.outage_s,
+            full_outage_s=result.full_outage_s,
             paused_s=result.paused_s,
             etcd_outage_s=result.etcd_outage_s,
             dwell_s=result.dwell_s,
@@ -260,14 +261,18 @@ def _describe_outage(plan: Plan, result: RunResult) -> str:
     )
     api = plan.phase(PhaseName.API)
     span = "from the first service stopped to the last member proven"
-    if api and api.barrier:
+    outage_s = result.outage_s
+    if result.full_outage_s is not None:
+        outage_s = result.full_outage_s
+        span = "from the first service stopped until the controllers lead"
+    elif api and api.barrier:
         value_names = {
             name for query in api.barrier.looks if isinstance(query.call, Script) for name in query.call.values
         }
         has_controllers = not value_names.isdisjoint(("controller_pods", "controller_units"))
         span = "from the first service stopped until the API servers are ready"
         span += " and the controllers run" if has_controllers else ""
-    return f"{format_duration(result.outage_s)}, {span}" + (f" ({', '.join(details)})" if details else "")
+    return f"{format_duration(outage_s)}, {span}" + (f" ({', '.join(details)})" if details else "")
 
 
 def _describe_workers(plan: Plan, result: RunResult) -> str:

@@ -82,6 +82,7 @@ class RunReport(Document):
         outage_began_s: When the outage began, in seconds since 1970. It is null if no service was stopped.
         outage_ended_s: When the outage ended. It is null while the outage continues.
         outage_s: The length of the outage, not counting ``paused_s``.
+        full_outage_s: The same until both controllers lead, if the last attempt saw that.
         paused_s: The time spent waiting for the persistent volumes to be restored.
         summary: The closing lines that the run printed, if it reached its end.
         identity: Labelled lines that identify the cluster, the hosts, the plan and the snapshot.
@@ -104,6 +105,7 @@ class RunReport(Document):
     outage_began_s: float | None = None
     outage_ended_s: float | None = None
     outage_s: float | None = None
+    full_outage_s: float | None = None
     paused_s: float = 0
     summary: Lines = ()
     identity: Lines = ()
@@ -150,6 +152,7 @@ def make_report(
         outage_began_s=downtime and downtime.began_s,
         outage_ended_s=downtime and downtime.ended_s,
         outage_s=outage_s,
+        full_outage_s=end.result.full_outage_s if end else None,
         paused_s=downtime.paused_s if downtime else 0,
         summary=summary,
         identity=(*subject_lines(plan), *snapshot_lines(plan), *identity_lines(plan)),

@@ -88,6 +88,7 @@ class RunResult:
         down: The components that are still down, by host.
         stopped_at_s: When the run began to stop the first service.
         up_at_s: When the outage ended (see ``outage_s``).
+        leading_at_s: When the controller-manager and the scheduler were first seen to lead.
         etcd_down_at_s: When the run began to stop etcd.
         etcd_up_at_s: When every member was running again and verified.
         paused_s: The time spent restoring persistent volumes. This pause does not count as outage.
@@ -102,6 +103,7 @@ class RunResult:
     down: Mapping[str, Sequence[str]] = field(default_factory=dict)
     stopped_at_s: float | None = None
     up_at_s: float | None = None
+    leading_at_s: float | None = None
     etcd_down_at_s: float | None = None
     etcd_up_at_s: float | None = None
     paused_s: float = 0.0
@@ -118,6 +120,13 @@ class RunResult:
         if self.stopped_at_s is None or self.up_at_s is None:
             return None
         return self.up_at_s - self.stopped_at_s - self.paused_s
+
+    @property
+    def full_outage_s(self) -> float | None:
+        """Like ``outage_s``, but until both controllers lead. It is None if this attempt did not see that happen."""
+        if self.stopped_at_s is None or self.leading_at_s is None:
+            return None
+        return self.leading_at_s - self.stopped_at_s - self.paused_s
 
     @property
     def etcd_outage_s(self) -> float | None:

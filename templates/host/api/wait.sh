@@ -1,14 +1,17 @@
-# Gives the API server on this host time to become ready before the controllers start. Never fails, because the
-# controllers should start in any case.
-# values: port seconds [private] [kubeconfig] addresses...
-#   private   a directory that holds the client's key while this script runs
-# A controller-manager that finds no API server for ten seconds exits, and kubelet delays its next start.
+# Gives the API server on this host a head start on the controllers. Never fails, because the controllers should start
+# in any case.
+# values: port seconds [overlaps] [private] [kubeconfig] addresses...
+#   overlaps   not empty to wait only for the server's first response, and not until it is ready
+#   private    a directory that holds the client's key while this script runs
+# Without an API server, a controller-manager may exit, and a scheduler retries at ever longer intervals.
 {% include "host/lib/kubernetes/api_ready.sh" %}
-deadline=$(($(date +%s) + seconds))
-until await_api 0 "$@" >/dev/null; do
-    if [ "$(date +%s)" -ge "$deadline" ]; then
-        echo "the API server is not ready after $seconds s: the controllers start anyway"
-        break
-    fi
-    sleep 0.7
-done
+await_response() { # SECONDS ADDRESS...
+    deadline=$(($(date +%s) + $1))
+    shift
+    until find_api "$port" "$@" && [ -n "$ready" ]; do
+        [ "$(date +%s)" -lt "$deadline" ] || return 1
+        sleep 0.5
+    done
+}
+if [ -n "$overlaps" ]; then await=await_response; else await=await_ready; fi
+"$await" "$seconds" "$@" || echo "the API server is not ready after $seconds s: the controllers start anyway"

@@ -223,6 +223,13 @@ class Scene:
             return mismatches
         return []
 
+    def released_leases(self, run: str) -> set[str]:
+        """Return the Leases whose release an API server has accepted from that run."""
+        script = f"sed -n 's/: its Lease is released//p' /var/lib/orchestrator/{run}/steps/api.leases/*/log"
+        return {
+            name for host in self.real.hosts.servers for name in self.real.machines.shell(host.name, script).split()
+        }
+
     def assert_as_before(self) -> None:
         """Assert that every API server shows the state from before the restore."""
         for host in self.real.hosts.servers:

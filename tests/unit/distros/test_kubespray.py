@@ -150,7 +150,7 @@ def test_a_master_stops_pods_then_etcd_then_kubelet() -> None:
         "stop": ["stop.hold", "stop.pods", "stop.processes"],
         "down": ["down.last", "down.unit.etcd", "down.unit.kublr-kubelet", "down.processes"],
         "start": ["start.lift", "start.services"],
-        "api": ["api.proven", "api.start", "api.wait", "api.controllers"],
+        "api": ["api.proven", "api.start", "api.wait", "api.controllers", "api.leases"],
         "release": ["release.hold", "release.claim"],
     }
     (start,) = (step.act for step in phases[PhaseName.START].steps if step.id == "start.services/master-1")
@@ -170,7 +170,7 @@ def test_separate_etcd_and_api_hosts_stop_and_start_in_order() -> None:
     assert steps(phases, "api-1") == {
         "stop": ["stop.hold", "stop.pods", "stop.processes"],
         "down": ["down.unit.kubelet"],
-        "api": ["api.lift", "api.start", "api.wait", "api.controllers"],
+        "api": ["api.lift", "api.start", "api.wait", "api.controllers", "api.leases"],
         "release": ["release.hold"],
     }
     (start,) = (step.act for step in phases[PhaseName.API].steps if step.id == "api.start/api-1")

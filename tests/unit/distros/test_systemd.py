@@ -218,6 +218,7 @@ def test_separate_api_servers_stop_before_data_changes() -> None:
         (PhaseName.API, "api.start"),
         (PhaseName.API, "api.wait"),
         (PhaseName.API, "api.controllers"),
+        (PhaseName.API, "api.leases"),
         (PhaseName.WORKERS, "workers.pods"),
         (PhaseName.RELEASE, "release.hold"),
     ]

@@ -18,12 +18,14 @@ from orchestrator.core.model.plan import Order, Phase, PlanKind, Probe, Step
 from orchestrator.core.model.script_header import ScriptValues
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.api import ApiStartPlanner
+from orchestrator.core.plans.leases import FOREIGN_SERVER_CHECKS, LeasePlanner, stops_every_controller
 from orchestrator.core.plans.master import Machine, Master, RunHost
 from orchestrator.core.plans.resolve import remove_names_step
 from orchestrator.core.plans.services import release_order, start_member_steps
 from orchestrator.core.plans.steps import claim_query, probe_all, probe_one, script_step
 from orchestrator.core.plans.undo.target import UndoTarget
 from orchestrator.core.plans.volumes import HookContext, hook_note, hook_steps, pause_step
+from orchestrator.core.runs.late import late_marker
 from orchestrator.errors import RefusedError
 
 PUT_BACK_TITLE = "put the old data back, if the run has set it aside"
@@ -105,11 +107,28 @@ def undo_api_phase(target: UndoTarget, masters: Sequence[Master]) -> tuple[Phase
         if isinstance(machine, Master) and machine not in masters:
             steps += start_steps(target, machine, target.rolled_back_query, phase=PhaseName.API)
         steps += api.steps(machine, wait_for_ready=machine in awaited)
+    if _are_old_controllers_dead(target):
+        steps += LeasePlanner(target.distro, api.stopped_by).steps(awaited)
     barrier = api.barrier(awaited)
     if not steps and not barrier:
         return ()
     changes = {"steps": tuple(steps), "barrier": barrier, "destructive": False}
     return (target.restore_phases()[PhaseName.API].model_copy(update=changes),)
+
+
+def _are_old_controllers_dead(target: UndoTarget) -> bool:
+    """Return whether every controller is proven to have stopped by the time that the undo starts etcd."""
+    if not stops_every_controller(target.inventory, target.plan.snapshot, target.facts_by_host):
+        return False
+    # A stopped etcd cannot name its clients, but the run's plan remembers them.
+    if any(finding.name in FOREIGN_SERVER_CHECKS for finding in target.plan.findings):
+        return False
+    if target.has_phase_started(PhaseName.START):  # a rollback has its own stop phase, and waits for every master
+        return True
+    markers = (record.step for records in target.records.values() for record in records)
+    if target.plan.inventory.left_out or any(marker.startswith(late_marker("")) for marker in markers):
+        return False
+    return target.has_phase_started(PhaseName.DOWN)
 
 
 def _manifests_moved_by(target: UndoTarget) -> str:

@@ -46,11 +46,15 @@ def test_aided_restore_survives_a_dead_laptop_and_a_reboot_and_is_rolled_back(sc
     restored = Laptop(tmp_path / "other", None).json("resume", *confirmed)
     assert (restored["down"], restored["api"]["failures"]) == ({}, [])
     assert [answer["host"] for answer in restored["api"]["answers"]] == [f"ssh-master-{n}" for n in (1, 2, 3)]
+    assert scene.released_leases(restored["run"]) == {"kube-controller-manager", "kube-scheduler"}
+    assert restored["full_outage_s"] > restored["outage_s"]
     scene.assert_restored()
     scene.assert_new_containers(started_s)
     assert machines.succeeds("master-2", ["systemctl", "is-active", "kublr-seeder"])
 
-    laptop.json("rollback", *confirmed)
+    rolled_back = laptop.json("rollback", *confirmed)
+    # A scheduler that is stopped gracefully releases its own Lease.
+    assert "kube-controller-manager" in scene.released_leases(rolled_back["run"])
     scene.assert_as_before()
 
 

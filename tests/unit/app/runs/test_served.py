@@ -7,8 +7,11 @@ import json
 from dataclasses import dataclass, field
 from typing import cast
 
+import pytest
+
 from orchestrator.adapters.clock import SystemClock
 from orchestrator.adapters.screen.reporters import QuietReporter
+from orchestrator.app.runs.leaders import wait_for_leaders
 from orchestrator.app.runs.served import query_api_servers
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.core.model.outcome import Command, Failure, Output
@@ -29,10 +32,14 @@ class StartingHost:
     ready_at: int = 3
     leads_at: int = 1
     second_node_at: int = 10**6
+    holder: str = "master-1_0b1c"
+    leaders_answer: bytes = b""
     query_count: int = 0
     watch_count: int = 0
 
     async def query(self, command: Command) -> Output:
+        if command.argv[0] == "observe/leaders.sh":
+            return Output(0, self.leaders_answer)
         assert command.argv[0] == "observe/api.sh"
         self.query_count += 1
         status = "Ready" if self.query_count >= self.ready_at else "NotReady"
@@ -46,7 +53,9 @@ class StartingHost:
             "readyz": "ok",
             "nodes": f"{nodes}\n200",
             "renewed": "\n".join(names) if watches else "",
-            "scheduler": json.dumps({"kind": "Lease", "metadata": {"resourceVersion": revision}}),
+            "scheduler": json.dumps(
+                {"kind": "Lease", "metadata": {"resourceVersion": revision}, "spec": {"holderIdentity": self.holder}}
+            ),
         }
         return Output(0, facts_text(facts).encode())
 
@@ -70,8 +79,11 @@ class Fakes:
     clock: Clock = field(default_factory=Clock)
 
     def poll(self, wait_s: float) -> tuple[ApiServerResponses, ...]:
+        return asyncio.run(query_api_servers(self.cluster(), plan(), None, wait_s))
+
+    def cluster(self) -> Cluster:
         opened: dict[str, Remote | Output] = {"master-1": cast(Remote, self.host), "master-2": UNREACHABLE}
-        cluster = Cluster(
+        return Cluster(
             inventory=inventory(),
             distro=KUBLR,
             scripts=scripts(),
@@ -79,7 +91,6 @@ class Fakes:
             clock=cast(SystemClock, self.clock),
             reporter=QuietReporter(),
         )
-        return asyncio.run(query_api_servers(cluster, plan(), None, wait_s))
 
 
 def test_polling_continues_until_node_is_ready() -> None:
@@ -101,6 +112,19 @@ def test_node_that_appears_in_last_round_is_watched() -> None:
     fakes = Fakes(StartingHost(ready_at=1, leads_at=2, second_node_at=2))
     responses, _ = fakes.poll(1)
     assert responses.renewed == ("master-1", "worker-1")
+
+
+def test_released_lease_is_not_taken_for_a_renewed_one() -> None:
+    fakes = Fakes(StartingHost(ready_at=1, holder=""))
+    fakes.poll(10)
+    assert fakes.clock.now == 10
+
+
+@pytest.mark.parametrize(("answer", "waited_s"), [(b"yes", 0), (b"no", 30), (b"", 0)])
+def test_leaders_are_awaited_only_while_a_host_can_see_them_missing(answer: bytes, waited_s: int) -> None:
+    fakes = Fakes(StartingHost(leaders_answer=answer))
+    assert asyncio.run(wait_for_leaders(fakes.cluster(), plan(), None)) is (answer == b"yes")
+    assert round(fakes.clock.now) == waited_s
 
 
 def test_polling_stops_at_timeout() -> None:

@@ -239,7 +239,7 @@ def test_master_without_old_data_waits_for_quorum_of_others() -> None:
     assert (
         {query.host for query in start.barrier.looks} == {step.host for step in start.steps} == {"master-1", "master-3"}
     )
-    assert {step.host for step in api.steps} == {"master-2"}
+    assert {step.host for step in api.steps if step.name != "api.leases"} == {"master-2"}
     assert {query.host for query in api.barrier.looks} == {"master-1", "master-3"}
     assert any(
         "master-2" in text and "rejoins only with `orchestrator join`" in text
@@ -598,3 +598,20 @@ def test_seeder_is_held_and_stopped_before_the_agent_and_starts_only_at_the_rele
     aborted = abort.plan_abort(replace(undo_target("stop.hold"), plan=restore, facts_by_host=seeded))
     for phases in (restore.phases, aborted):
         assert step_values(phase_of(phases, PhaseName.RELEASE), "release.seeder.seed").keys() == seeded.keys()
+
+
+@pytest.mark.parametrize(
+    ("planner", "steps", "stopped_by"),
+    [
+        (abort.plan_abort, ("stop.hold", "stop.processes"), None),
+        (abort.plan_abort, ("stop.hold", "down.processes"), RUN),
+        (abort.plan_abort, ("stop.hold", "down.processes", "attempt.late.master-3"), None),
+        (rollback.plan_rollback, STARTED, UNDO_RUN),
+    ],
+)
+def test_each_host_releases_its_own_leases_only_if_all_controllers_were_stopped(planner, steps, stopped_by):
+    phase = phase_of(planner(undo_target(*steps, quorum=True)), PhaseName.API)
+    releases = step_values(phase, "api.leases")
+    assert tuple(releases) == (MASTERS if stopped_by else ())
+    for host, values in releases.items():
+        assert (values["holders"], values["stopped_by"], values["revision"]) == (host, stopped_by, "")

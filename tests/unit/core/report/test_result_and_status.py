@@ -28,6 +28,15 @@ from tests.unit.core.report.sample_run import RunMarkers, claim, good_result, ru
 # --- Result -------------------------------------------------------------------------------------------
 
 
+def test_outage_ends_when_the_controllers_lead_and_the_older_key_keeps_its_meaning() -> None:
+    result = good_result()
+    result.leading_at_s = result.up_at_s + 1
+    completed = CompletedRun(builders.plan(), result, 251.0, render=render_after())
+    assert "59s, from the first service stopped until the controllers lead" in dict(completed.lines())["outage"]
+    assert round(completed.document().full_outage_s) == 59
+    assert round(completed.document().outage_s) == 58
+
+
 def test_result_has_at_most_nine_lines(printed: Printed) -> None:
     """Uses the longest case: leftover hosts file entries, a pause and failed workers."""
     plan = builders.plan(views=builders.masters(resolving=False))
