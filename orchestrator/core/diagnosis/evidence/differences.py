@@ -38,7 +38,10 @@ def _flawed_files(host: str, traces: Traces) -> Iterator[Lead]:
         if file.condition not in _FLAWS:
             continue
         lead = traces.difference(host, f"{path} {_FLAWS[file.condition]}", path, _how_to_replace(host, path, traces))
-        if file.condition is not Condition.EMPTY or path in traces.named_files(host):
+        if file.condition is Condition.MISSING and not file.changed_s:
+            # Its directory is missing too, so the flag that names it is the better suspect.
+            yield replace(lead, rank=Rank.DIFFERENCE, advice="")
+        elif file.condition is not Condition.EMPTY or path in traces.named_files(host):
             yield replace(lead, rank=Rank.DIFFERENCE)
         elif lead.age_s < RECENT_S:  # some packages install an empty file
             yield lead
@@ -48,9 +51,12 @@ def _how_to_replace(host: str, path: str, traces: Traces) -> str:
     if path in own_files(traces.settings[host]):
         return "Put back this master's own file, or issue a new one."
     peers = traces.peers_of(host)
-    if _agree_on(path, peers, traces) and peers[0] in traces.working:
-        return f"To undo that, copy it from {peers[0]}."
-    return ""
+    if not _agree_on(path, peers, traces) or peers[0] not in traces.working:
+        return ""
+    # A peer may have the same flaw, and work only because it has not read the file yet.
+    if traces.files[peers[0]].files[path].condition is not Condition.PRESENT:
+        return ""
+    return f"To undo that, copy it from {peers[0]}."
 
 
 def _agree_on(path: str, hosts: list[str], traces: Traces) -> bool:

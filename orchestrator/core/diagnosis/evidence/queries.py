@@ -23,11 +23,11 @@ _KEY_FLAGS = {
     "cluster-signing-cert-file": "cluster-signing-key-file",
 }
 """The flag that names the key, by the flag that names its certificate."""
-_SELF_EXPLAINING = (Remedy.CONTINUE_RUN, Remedy.FREE_SPACE, Remedy.DISARM, Remedy.COMPARE_DATA)
+_SELF_EXPLAINING = (Remedy.CONTINUE_RUN, Remedy.DISARM, Remedy.COMPARE_DATA)
 
 
 def needs_evidence(traces: Traces, verdict: Verdict) -> bool:
-    """Return False where no file or flag can add anything: for an open run, an alarm or a disk measured as slow."""
+    """Return False where no file or flag can add anything: for an open run, corrupt data or a disk measured as slow."""
     slow = {service.host for service in traces.state.services if service.kind is ServiceKind.DISK and service.fault}
     return verdict.step not in _SELF_EXPLAINING and not slow.issuperset(traces.suffering)
 

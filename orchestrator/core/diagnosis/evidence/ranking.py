@@ -26,6 +26,8 @@ def weigh_evidence(traces: Traces, said: str, *, has_cause: bool) -> tuple[Evide
     A proven cause, such as an unusable certificate, seldom says which file or flag it is. So it gets a few leads too.
     """
     groups = _merge_hosts(sorted(_all_leads(traces), key=lambda lead: (lead.rank, lead.age_s)))
+    if has_cause and "NOSPACE" in (traces.state.alarms or ()):
+        return tuple(_word(group) for group in groups if group[0].setting == "etcd quota-backend-bytes")
     if has_cause:
         return tuple(map(_word, _beside_cause(groups)))
     chosen = _varied(groups)[:_MAX_LEADS]

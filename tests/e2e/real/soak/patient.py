@@ -56,6 +56,8 @@ class Patient:
             readers.add("kube-apiserver")
         self._write(fault.path, {host: self.files[host][fault.path] for host in fault.texts}, readers)
         if self._ailments_after(_HEALS_WITHIN_S):
+            with suppress(LabError):  # the alarm of too small a quota outlasts its flag
+                self._real.etcdctl("alarm", "disarm")
             each(self._masters, lambda host: self._restart(host, COMPONENTS))
             if ailments := self._ailments_after(6 * _HEALS_WITHIN_S):
                 raise LabError(f"not healed after `{fault}`: {', '.join(ailments)}")

@@ -139,6 +139,22 @@ def test_manifest_that_all_have_lost_is_known_from_its_mirror_pod():
     assert f"{MANIFEST}, is missing" in only
 
 
+def test_file_is_not_to_be_copied_from_a_peer_with_the_same_flaw():
+    traces = cluster("master-2")
+    for host in HOSTS:
+        change(traces, host, "/pki/ca.key", Condition.MALFORMED)
+    assert shown(traces) == ["On master-2, /pki/ca.key is not a readable certificate or key (changed 1m ago)."]
+
+
+def test_only_the_quota_is_evidence_for_a_full_database():
+    traces = cluster(*HOSTS)
+    traces = replace(traces, state=replace(traces.state, alarms=frozenset(["NOSPACE"])))
+    for host in HOSTS:
+        edit(traces, host, "- --name", "- --debug\n    - --quota-backend-bytes=4096\n    - --name")
+    (only,) = weigh_evidence(traces, "", has_cause=True)
+    assert "--quota-backend-bytes=4096" in only.what
+
+
 def test_old_change_counts_only_after_a_reboot():
     traces = cluster("master-2")
     change(traces, "master-2", CERTIFICATE, age_s=30 * 86400)
