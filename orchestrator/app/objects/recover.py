@@ -69,7 +69,7 @@ async def recover_objects(request: RecoverRequest, session: Session) -> Recovery
         result, live, selection = await _plan(request, session)
         if result.plan.items_to_write and not request.dry_run:
             with session.reporter.suspended():
-                print_summary(stderr_console(), result)
+                print_summary(stderr_console(), replace(result, is_preview=True))
                 await confirm_name(result.cluster, request.confirm)
             outcome = await apply_recovery(live, result.plan)
             result = replace(result, outcome=await wait_for_claims(live, result.plan, outcome))

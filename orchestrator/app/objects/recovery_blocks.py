@@ -13,7 +13,7 @@ from orchestrator.app.objects.recovery_webhooks import find_deadlocked, find_unr
 from orchestrator.core.objects.blockers import OTHER_CLUSTER_OVERRIDE
 from orchestrator.core.objects.claim_users import stop_users
 from orchestrator.core.objects.deletions import Deletions, find_dependents, is_being_deleted, volumes_of
-from orchestrator.core.objects.moved_services import lost_addresses, move_back, plan_moved_service
+from orchestrator.core.objects.moved_services import is_side_effect, lost_addresses, plan_moved_service
 from orchestrator.core.objects.recovery import (
     CRDS,
     NAMESPACES,
@@ -27,7 +27,7 @@ from orchestrator.core.objects.recovery import (
 from orchestrator.core.objects.service_addresses import services_by_address
 from orchestrator.core.objects.shortfalls import mark_shortfall
 from orchestrator.core.objects.volumes import reserved_claim
-from orchestrator.core.objects.way_out import Instruction, WayOut, recover_only
+from orchestrator.core.objects.way_out import Instruction, WayOut, make_room, recover_only
 from orchestrator.core.objects.webhooks import bypass
 from orchestrator.errors import Change, suggest_retry
 from orchestrator.kubernetes.registry import ObjectKey
@@ -88,16 +88,16 @@ async def review_assigned(live: LiveApi, plan: RecoveryPlan, request: RecoveryRe
     """Mark the objects that will lack their old address, volume or token. A comparison of manifests misses those."""
     if OTHER_CLUSTER_OVERRIDE in request.overrides:
         return plan
-    lost = lost_addresses(plan, request.undo or {})
+    targets = request.undo or {}
+    lost = lost_addresses(plan, targets)
     services = await live.list_all("/api/v1/services") if lost else None
     taken = services_by_address(services or ())
     insists = plan.is_undo or request.replaces or bool(request.resources)
     items = []
     for item in plan.items:
         if item.key in lost:
-            items.append(
-                plan_moved_service(item, plan, lost[item.key], taken, insists=insists, accepts=request.keeps_immutable)
-            )
+            accepts = request.keeps_immutable or is_side_effect(plan.stored[item.key], targets.get(item.key))
+            items.append(plan_moved_service(item, plan, lost[item.key], taken, insists=insists, accepts=accepts))
         else:
             items.append(
                 mark_shortfall(item, plan, keeps_immutable=request.keeps_immutable, empty_volumes=request.empty_volumes)
@@ -115,7 +115,7 @@ async def find_way_out(
         way = bypass(find_unresponsive(live, outcome.failed))
     if deletions.held:
         way.extend(deletions.way_out(await _stop_pods(live, deletions)))
-    way.extend(move_back(plan))
+    way.extend(make_room(plan.items))
     return way
 
 

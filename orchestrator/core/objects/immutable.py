@@ -109,17 +109,23 @@ def plan_partial_replacement(
     if not immutable and not may_skip_invalid:
         return RecoveryItem(item.key, RecoveryAction.CONFLICT, reason)
     if has_same_content(part.dry_run.body, live.body):
-        action = RecoveryAction.DIFFERS if is_allowed else RecoveryAction.CONFLICT
         reason = f"it differs only in what is {reason}"
-        if item.reversal and item.key.resource in _STATELESS:
-            reason += "; delete it, which stops its pods, and undo again with --replace"
-        return RecoveryItem(item.key, action, reason, obstacle=item.obstacle)
+        if is_allowed:
+            return RecoveryItem(item.key, RecoveryAction.DIFFERS, reason, obstacle=item.obstacle)
+        return _immutable_conflict(item, reason)
     if item.reversal and _splits_atomic_value(item, part, live, shape):
-        return RecoveryItem(item.key, RecoveryAction.CONFLICT, reason)
+        return _immutable_conflict(item, reason)
     if not is_allowed:
         reason += "; --keep-immutable restores the rest"
         return RecoveryItem(item.key, RecoveryAction.CONFLICT, reason, obstacle="immutable")
     return _with_only(item, part).with_remark(f"not restored, because {reason}")
+
+
+def _immutable_conflict(item: RecoveryItem, reason: str) -> RecoveryItem:
+    conflict = RecoveryItem(item.key, RecoveryAction.CONFLICT, reason, obstacle=item.obstacle)
+    if item.reversal and item.key.resource in _STATELESS:
+        return replace(conflict, deletion_advice="delete the workload, with its pods and any later changes:")
+    return conflict
 
 
 def _kept_fields(item: RecoveryItem, part: AcceptedPart) -> tuple[str, str]:

@@ -9,11 +9,11 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
+from orchestrator.core.objects.compare import has_same_content
 from orchestrator.core.objects.owners import live_uid
 from orchestrator.core.objects.recovery import RecoveryAction, RecoveryItem, RecoveryPlan
 from orchestrator.core.objects.revert import UndoTarget
 from orchestrator.core.objects.service_addresses import SERVICES, cluster_ips
-from orchestrator.core.objects.way_out import WayOut, kubectl
 from orchestrator.kubernetes.registry import ObjectKey
 
 Object = Mapping[str, Any]
@@ -39,9 +39,19 @@ def lost_addresses(plan: RecoveryPlan, targets: Mapping[ObjectKey, UndoTarget]) 
 def _wants_address(stored: Object, target: UndoTarget | None) -> bool:
     if target is None or not target.steps:
         return True
-    # After `kubectl replace --force`, an undo reverts what the author wrote, and not what the cluster assigned.
     _, after = target.steps[-1]
-    return _has_chosen_address(stored) and cluster_ips(after) != cluster_ips(stored)
+    return cluster_ips(after) != cluster_ips(stored)
+
+
+def is_side_effect(stored: Object, target: UndoTarget | None) -> bool:
+    """Return whether an edit, as with `kubectl replace --force`, also cost an address that nobody had chosen.
+
+    Clients find such a Service by its name, so the address must not hold up the undo of the edit.
+    """
+    if target is None or not target.steps or _has_chosen_address(stored):
+        return False
+    _, after = target.steps[-1]
+    return not has_same_content(stored, after)
 
 
 def _has_chosen_address(service: Object) -> bool:
@@ -78,15 +88,8 @@ def plan_moved_service(
     if is_conflict and not accepts:
         options = "--keep-immutable" if plan.is_undo else "--replace --keep-immutable"
         reason += f"; {options} accepts that"
-        return RecoveryItem(item.key, RecoveryAction.CONFLICT, reason, can_move_back=not holder)
+        advice = "" if holder else "delete the new Service, with its settings and any load balancer:"
+        return RecoveryItem(item.key, RecoveryAction.CONFLICT, reason, deletion_advice=advice)
     if item.action is RecoveryAction.SAME:
         item = replace(item, action=RecoveryAction.DIFFERS)
     return item.with_remark(reason)
-
-
-def move_back(plan: RecoveryPlan) -> WayOut:
-    keys = [item.key for item in plan.items if item.can_move_back]
-    if not keys:
-        return WayOut()
-    sentence = "delete the new Service, with its settings and any load balancer:"
-    return WayOut([sentence, *kubectl("delete", keys)], removed=keys)

@@ -84,7 +84,7 @@ class RecoveryItem:
         claim_to_bind: For a volume, the live PVC that must become Bound once the volume is written.
         volumes_to_retain: For a displaced claim that can get its old volume back, those of its two volumes whose
             reclaim policy would destroy their data. None for any other object.
-        can_move_back: Whether this is a Service on a new address, whose old address is free.
+        deletion_advice: If the object can come back once the live one is deleted, a sentence on what that costs.
         obstacle: The cause of a conflict, if a command can overcome it.
     """
 
@@ -101,7 +101,7 @@ class RecoveryItem:
     was_encrypted: bool = False
     claim_to_bind: ObjectKey | None = None
     volumes_to_retain: tuple[str, ...] | None = None
-    can_move_back: bool = False
+    deletion_advice: str = ""
     obstacle: Literal["immutable", "later-change", "doubt", "unnamed"] | None = None
     reversal: Reversal | None = None
 

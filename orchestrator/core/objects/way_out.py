@@ -8,7 +8,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from orchestrator.core.objects.recovery import CRDS, VOLUME_CLAIMS, VOLUMES
+from orchestrator.core.objects.recovery import CRDS, VOLUME_CLAIMS, VOLUMES, RecoveryItem
 from orchestrator.core.objects.resource_names import kubectl_resource
 from orchestrator.errors import Change, NextStep, suggest_command, suggest_external, suggest_variant
 from orchestrator.kubernetes.registry import ObjectKey
@@ -73,3 +73,15 @@ def recover_only(keys: Iterable[ObjectKey], options: Mapping[str, Change], *, is
 
 def retain(volumes: Iterable[ObjectKey]) -> list[NextStep]:
     return patch(volumes, {"spec": {"persistentVolumeReclaimPolicy": "Retain"}})
+
+
+def make_room(items: Iterable[RecoveryItem]) -> WayOut:
+    """Delete the live objects whose immutable fields are in the way."""
+    keys_by_advice = defaultdict(list)
+    for item in items:
+        if item.deletion_advice:
+            keys_by_advice[item.deletion_advice].append(item.key)
+    way = WayOut()
+    for advice, keys in keys_by_advice.items():
+        way.extend(WayOut([advice, *kubectl("delete", keys)], removed=keys))
+    return way

@@ -277,6 +277,7 @@ class RecoveryResult(Summary, Suggesting):
     Attributes:
         options: The options with which a follow-up `recover` finds the same snapshot and moment.
         steps: The way out of what blocks the recovery, apart from displaced claims.
+        is_preview: Whether this plan is shown for confirmation, so that a result follows it.
     """
 
     snapshot: str
@@ -291,6 +292,7 @@ class RecoveryResult(Summary, Suggesting):
     steps: tuple[Instruction, ...] = ()
     claim_steps: tuple[ClaimSteps, ...] = ()
     error: OrchestratorError | None = None
+    is_preview: bool = False
 
     def follow_ups(self) -> dict[str, NextStep]:
         """Return the commands that recover related objects, by a description of those objects."""
@@ -303,11 +305,13 @@ class RecoveryResult(Summary, Suggesting):
             for row in (("then", f"recover {subject}:"), ("", self.render(step)))
         ]
         undo = self.undo.lines(self.cluster, self.render, is_plan=self.outcome is None) if self.undo else ()
+        further = self.undo.further_lines(self.render) if self.undo and not self.is_preview else ()
+        ending = (*further, *self._advice())
         if self.outcome is None:
-            return (*recovery_lines(self.snapshot, self.cluster, self.plan), *undo, *hints, *self._advice())
+            return (*recovery_lines(self.snapshot, self.cluster, self.plan), *undo, *hints, *ending)
         # If a dependency is missing, the error suggests the command.
         hints = [] if self.plan.missing_dependencies else hints
-        return (*recovery_result_lines(self.plan, self.outcome), *undo, *hints, *self._advice())
+        return (*recovery_result_lines(self.plan, self.outcome), *undo, *hints, *ending)
 
     def _advice(self) -> Iterator[tuple[str, str]]:
         yield from self._claim_lines()

@@ -138,9 +138,11 @@ class UndoReport:
             count = pluralize(len(self.created) - len(kept), "object")
             yield "not deleted", f"to delete {count} that the action created in {cluster}:"
             yield from (("", command) for command in commands)
+
+    def further_lines(self, render: Render) -> Iterator[tuple[str, str]]:
         for further in self._further_undos(render):
             names = ", ".join(truncate_list(further.objects))
-            yield "not back", f"{names}: {further.why}:" if is_plan else f"{names}; that takes another undo:"
+            yield "not back", f"{names}: {further.why}:"
             yield "", further.undo
 
     def _scope_lines(self, render: Render) -> Iterator[tuple[str, str]]:

@@ -169,6 +169,22 @@ def test_service_gets_its_address_back(plane, namespace):
     assert get(plane, "service/dns", namespace)["spec"] == old["spec"]
 
 
+def test_forced_replacement_gets_its_selector_and_its_address_back(plane, namespace):
+    plane.kubectl("create", "deployment", "web", "--image=none", "-n", namespace)
+    service = create(plane, "Service", "web", namespace=namespace, spec={"ports": [{"port": 80}]})
+    workload = get(plane, "deploy/web", namespace)
+    workload["spec"]["selector"]["matchLabels"] = {"app": "other"}
+    workload["spec"]["template"]["metadata"]["labels"] = {"app": "other"}
+    manifests = json.dumps(workload) + json.dumps(service | {"spec": {"ports": [{"port": 80}]}})
+    plane.kubectl("replace", "--force", "--filename=-", stdin=manifests)
+
+    ended = undo_deletion(plane, "-n", namespace)
+    assert ended.code == REFUSED, ended
+    follow_steps(plane, ended)
+    assert get(plane, "deploy/web", namespace)["spec"]["selector"] == {"matchLabels": {"app": "web"}}
+    assert get(plane, "service/web", namespace)["spec"] == service["spec"]
+
+
 def test_webhook_that_blocks_its_own_service(plane, namespace):
     # The API server cannot route to a headless Service, so it opens no connection.
     plane.kubectl("create", "service", "clusterip", "hook", "--clusterip=None", "-n", namespace)

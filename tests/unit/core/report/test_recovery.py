@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from orchestrator.adapters.screen.layout import print_pairs
 from orchestrator.core.objects.recovery import (
     RecoveryAction,
@@ -10,9 +12,12 @@ from orchestrator.core.objects.recovery import (
     RecoveryPlan,
     sort_for_writing,
 )
-from orchestrator.core.report.recovery import recovery_json, recovery_lines, recovery_result_lines
+from orchestrator.core.report.recovery import RecoveryResult, recovery_json, recovery_lines, recovery_result_lines
+from orchestrator.core.report.undo import KubectlCommand, UndoReport
 from orchestrator.kubernetes.registry import ObjectKey
+from tests.support.next_steps import render_after
 from tests.support.screens import Printed, assert_golden
+from tests.unit.core.changes.test_actions import Cluster
 
 PASSWORD = {"data": {"password": "hunter2"}}
 
@@ -79,3 +84,19 @@ def test_json_lists_every_object_without_values() -> None:
     assert (first.resource, first.name, first.fate, first.refused) == ("ingress", "web", "create", first.failed)
     assert "hunter2" not in document.model_dump_json()
     assert recovery_json("a.db", "prod-1", DELETED_NAMESPACE).written is None
+
+
+def test_undo_names_the_rest_of_its_command_once_and_last() -> None:
+    cluster = Cluster()
+    cluster.put("configmaps/pay/conf")
+    cluster.put("configmaps/pay/pruned")
+    cluster.pause(20)
+    applied = cluster.put("configmaps/pay/conf", data={"mode": "test"})
+    cluster.delete("configmaps/pay/pruned")
+    report = UndoReport(cluster.undo_last(), {}, KubectlCommand(()))
+    plan = RecoveryPlan((), {}, unselected_resources=("gears.example.org",))
+    result = RecoveryResult("a.db", "prod-1", plan, undo=report, render=render_after("recover"))
+    assert "not back" not in dict(replace(result, is_preview=True).lines())
+    for outcome in (None, RecoveryOutcome({})):
+        _, last = replace(result, outcome=outcome).lines()[-1]
+        assert f"--undo {applied}" in last
