@@ -16,8 +16,8 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
-from orchestrator.core.checks import check_all
 from orchestrator.core.checks.manual import RestoreMethod
+from orchestrator.core.checks.preflight import check_all
 from orchestrator.core.cost.live_keys import read_key_page
 from orchestrator.core.hosts.api_calls import read_api_response
 from orchestrator.core.hosts.fact_blocks import parse_facts

@@ -12,8 +12,8 @@ from functools import cache
 
 from orchestrator.adapters.templates import read_templates
 from orchestrator.core.backups.locations import HostLocation
-from orchestrator.core.checks import check_all
 from orchestrator.core.checks.manual import RestoreMethod
+from orchestrator.core.checks.preflight import check_all
 from orchestrator.core.hosts.etcd_config import EtcdConfig, Tls
 from orchestrator.core.hosts.host_facts import Disk, HostFacts, LiveMember, MachineFacts, MemberFacts, VolumeFacts
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent, StaticPod

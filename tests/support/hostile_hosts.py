@@ -15,8 +15,8 @@ from pathlib import Path
 from types import ModuleType
 
 import orchestrator
-from orchestrator.core.checks import check_all
 from orchestrator.core.checks.manual import RestoreMethod
+from orchestrator.core.checks.preflight import check_all
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import StaticPod
 from orchestrator.core.inventory.inventory import Host

@@ -11,7 +11,7 @@ from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.health import compare_members
 from orchestrator.app.sources.catalog import find_local_backups, list_scheduled_backups
 from orchestrator.core.backups.catalog import StoredBackup
-from orchestrator.core.checks import check_all
+from orchestrator.core.checks.preflight import check_all
 from orchestrator.core.diagnosis import inquiry
 from orchestrator.core.diagnosis.advice import Diagnosis, diagnose
 from orchestrator.core.diagnosis.assembly import assemble_state

@@ -13,7 +13,6 @@ from dataclasses import dataclass, replace
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.refusals import refuse_blocked, refuse_claimed
 from orchestrator.core.backups.catalog import recorded_kubernetes_versions
-from orchestrator.core.checks import check_all, lasting_blockers
 from orchestrator.core.checks.backup_metadata import check_metadata
 from orchestrator.core.checks.cluster import (
     check_left_out_masters,
@@ -23,6 +22,7 @@ from orchestrator.core.checks.cluster import (
 )
 from orchestrator.core.checks.hosts import unreachable_host_findings
 from orchestrator.core.checks.manual import RestoreMethod
+from orchestrator.core.checks.preflight import check_all, lasting_blockers
 from orchestrator.core.checks.settings import check_snapshot_version
 from orchestrator.core.hosts.completion import NodeAddresses, complete_inventory
 from orchestrator.core.hosts.etcd_tools import RestoreTool, ToolLocation

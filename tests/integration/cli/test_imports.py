@@ -104,3 +104,9 @@ def test_fleet_verifies_local_backups_without_loading_ssh(tmp_path: Path) -> Non
     modules = modules_of("fleet", "verify", str(tmp_path / "fleet.yml"))
     assert "orchestrator.app.rehearsal.local" in modules  # workers are forked, so the parent imports their modules
     assert not modules & {"asyncssh", "distributed"}
+
+
+def test_listing_changes_loads_neither_the_preflight_checks_nor_the_merge(tmp_path: Path) -> None:
+    modules = modules_of("changes", "--wal", str(tmp_path))
+    assert "orchestrator.app.objects.changes" in modules
+    assert not ours(modules, "core.checks.preflight", "core.objects.three_way")

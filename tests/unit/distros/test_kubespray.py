@@ -7,7 +7,7 @@ from dataclasses import replace
 
 import pytest
 
-from orchestrator.core.checks import check_all
+from orchestrator.core.checks.preflight import check_all
 from orchestrator.core.hosts.etcd_config import Tls
 from orchestrator.core.hosts.etcd_tools import RestoreTool, ToolLocation
 from orchestrator.core.hosts.host_facts import ApiServerFacts, HostFacts

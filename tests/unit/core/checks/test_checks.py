@@ -8,8 +8,7 @@ from dataclasses import replace
 import pytest
 
 from orchestrator.app.session.refusals import refuse_blocked
-from orchestrator.core import checks
-from orchestrator.core.checks import blockers
+from orchestrator.core.checks import blockers, preflight
 from orchestrator.core.checks.hosts import NEEDED_TOOLS
 from orchestrator.core.checks.manual import AIDED_METHOD, RestoreMethod
 from orchestrator.core.hosts.etcd_tools import RestoreTool, ToolLocation
@@ -38,7 +37,7 @@ def check_all(
     method: RestoreMethod = AIDED_METHOD,
 ) -> tuple[Finding, ...]:
     """Return the findings, except that etcd is down, which is the default state in these tests."""
-    results = checks.check_all(cluster, snapshot, facts, overrides, method)
+    results = preflight.check_all(cluster, snapshot, facts, overrides, method)
     return tuple(
         finding for finding in results if finding.checked and finding.name not in ("member-down", "quorum-lost")
     )
@@ -575,7 +574,7 @@ def test_live_member_without_data_blocks_if_inventory_sets_data_directory(is_con
 
 
 def test_write_time_beyond_year_9999_is_clamped() -> None:
-    results = checks.check_all(inventory(), None, changed(data_written_s=10**12), frozenset(), AIDED_METHOD)
+    results = preflight.check_all(inventory(), None, changed(data_written_s=10**12), frozenset(), AIDED_METHOD)
     assert any("last written at 9999-" in finding.what for finding in results)
 
 

@@ -6,8 +6,8 @@ from dataclasses import replace
 
 import pytest
 
-from orchestrator.core.checks import check_all
 from orchestrator.core.checks.manual import RestoreMethod
+from orchestrator.core.checks.preflight import check_all
 from orchestrator.core.hosts.etcd_tools import RestoreTool, ToolLocation, best_tool
 from orchestrator.core.hosts.host_facts import HostFacts, LiveMember
 from orchestrator.core.model.finding import Finding, Severity

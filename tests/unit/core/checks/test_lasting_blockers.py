@@ -1,6 +1,7 @@
 """What `backup` and `backup schedule` say about a later restore."""
 
-from orchestrator.core.checks import AIDED_METHOD, lasting_blockers
+from orchestrator.core.checks.manual import AIDED_METHOD
+from orchestrator.core.checks.preflight import lasting_blockers
 from orchestrator.core.report.backups import ScheduleChange
 from orchestrator.core.report.findings import restore_warnings
 from tests.support.builders import altered, inventory, masters, snapshot_facts

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from orchestrator.core.checks import check_all
+from orchestrator.core.checks.preflight import check_all
 from orchestrator.core.checks.quorum import check_quorum
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.finding import Finding, Severity

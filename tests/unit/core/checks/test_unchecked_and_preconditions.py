@@ -5,8 +5,8 @@ from dataclasses import replace
 
 import pytest
 
-from orchestrator.core.checks import check_all
 from orchestrator.core.checks.manual import RestoreMethod
+from orchestrator.core.checks.preflight import check_all
 from orchestrator.core.hosts.encryption import EncryptionRule, decryption_keys
 from orchestrator.core.hosts.etcd_tools import RestoreTool, ToolLocation
 from orchestrator.core.hosts.host_facts import Disk

@@ -5,9 +5,9 @@ from dataclasses import replace
 import pytest
 
 from orchestrator.core.backups.catalog import StoredBackup, backups_to_remove, describe_backup, replaced_backup
-from orchestrator.core.checks import check_all
 from orchestrator.core.checks.health import compare_hashes, skipped_comparison_finding
 from orchestrator.core.checks.join import check_join
+from orchestrator.core.checks.preflight import check_all
 from orchestrator.core.checks.split import guard_join
 from orchestrator.core.diagnosis.advice import diagnose
 from orchestrator.core.diagnosis.findings import cause_findings, verdict_findings

@@ -4,8 +4,8 @@ from functools import cache
 
 import pytest
 
-from orchestrator.core.checks import check_all
 from orchestrator.core.checks.hosts import unreachable_host_findings
+from orchestrator.core.checks.preflight import check_all
 from orchestrator.core.diagnosis.advice import diagnose
 from orchestrator.core.diagnosis.state import SourceKind
 from orchestrator.core.diagnosis.verdict import Question, Remedy

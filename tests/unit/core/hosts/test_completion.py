@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from orchestrator.core.checks import check_all
+from orchestrator.core.checks.preflight import check_all
 from orchestrator.core.hosts.completion import complete_from_plan, complete_inventory, overruled_runtime_warnings
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent, Kubelet, parse_kubelet

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from orchestrator.core.checks import blockers, check_all
+from orchestrator.core.checks import blockers
 from orchestrator.core.checks.manual import RestoreMethod
+from orchestrator.core.checks.preflight import check_all
 from orchestrator.core.hosts.etcd_tools import RestoreTool, ToolLocation
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.declared import Volumes
