@@ -40,7 +40,7 @@ def test_report_has_the_verdict_and_an_estimate_of_the_outage(path: Path, tmp_pa
     directory, named = tmp_path / "report", tmp_path / "<b>.db"
     named.hardlink_to(path)
     result = subprocess.run(
-        argv(named, "--report", directory), env=environment(tmp_path), capture_output=True, check=True
+        argv("--snapshot", named, "--report", directory), env=environment(tmp_path), capture_output=True, check=True
     )
     assert f"{directory}/report.html".encode() in result.stdout
     report = json.loads((directory / "report.json").read_text())
