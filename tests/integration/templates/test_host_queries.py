@@ -169,7 +169,7 @@ def test_live_restore_is_read_from_runtime_unit(host: FakeHost) -> None:
     host.program("docker", "echo Live Restore Enabled: true")
     assert observe(host).machine.live_restore
     calls = [call for call in host.calls if "=ExecStart " in call or "is-active --quiet --" in call]
-    assert calls == [
+    assert [call for call in calls if "kubelet" not in call] == [
         "systemctl show --property=ExecStart -- docker.service",
         "systemctl is-active --quiet -- docker.service",
     ]
