@@ -12,7 +12,7 @@ from orchestrator.app.objects.recovery_source import RecoveryRequest
 from orchestrator.app.objects.recovery_webhooks import find_deadlocked, find_unresponsive
 from orchestrator.core.objects.blockers import OTHER_CLUSTER_OVERRIDE
 from orchestrator.core.objects.claim_users import stop_users
-from orchestrator.core.objects.deletions import Deletions, find_dependents, is_being_deleted, volumes_of
+from orchestrator.core.objects.deletions import Deletions, find_dependents, is_terminating, volumes_of
 from orchestrator.core.objects.moved_services import is_side_effect, lost_addresses, plan_moved_service
 from orchestrator.core.objects.recovery import (
     CRDS,
@@ -53,7 +53,7 @@ async def find_deletions(live: LiveApi, plan: RecoveryPlan) -> Deletions:
 
 
 def _being_deleted(values: ObjectsByKey) -> dict[ObjectKey, Mapping[str, object]]:
-    return {key: value for key, value in values.items() if is_being_deleted(value)}
+    return {key: value for key, value in values.items() if is_terminating(value)}
 
 
 async def _read(live: LiveApi, keys: list[ObjectKey]) -> ObjectsByKey:

@@ -47,14 +47,14 @@ _SELF_RELEASING = (
 _TIMEOUT = "--timeout=5m"
 
 
-def is_being_deleted(value: Object) -> bool:
+def is_terminating(value: Object) -> bool:
     return bool((value.get("metadata") or {}).get("deletionTimestamp"))
 
 
 def block_doomed(item: RecoveryItem, responses: Mapping[ObjectKey, ApiResponse]) -> RecoveryItem:
     """Turn an item into a conflict if the deletion of its namespace or CRD would take it along."""
     for parent in sorted(prerequisite_keys([item.key])):
-        if parent in responses and is_being_deleted(responses[parent].body):
+        if parent in responses and is_terminating(responses[parent].body):
             return RecoveryItem(item.key, RecoveryAction.CONFLICT, f"{singular_name(parent)} must be gone first")
     return item
 
