@@ -153,7 +153,7 @@ def _connection_fault(subject: Subject, message: str) -> Cause | None:
     if subject.is_etcd:
         return None
     if _says(message, "storage factory|creating leases|storage backend|^(Error: )?context deadline exceeded$"):
-        if any(_says(complaint, "x509: |tls: ") for complaint in subject.log.complaints):
+        if any(_says(complaint, "x509: |tls: ") for complaint in (message, *subject.log.complaints)):
             remedy = f"correct its certificates for etcd in {subject.settings}"
             return subject.repair(f"etcd and {name} do not trust each other", remedy, subject.show_settings)
         if _names_serving_etcd(subject.facts):

@@ -173,7 +173,11 @@ def _describe_setting(difference: Difference, source: str) -> str:
 
 def _content_lead(host: str, path: str, reference: str, traces: Traces) -> Lead:
     what = f"{path} differs from the file on {reference}"
-    return replace(traces.difference(host, what, path, _how_to_replace(host, path, traces)), setting=path)
+    lead = replace(traces.difference(host, what, path, _how_to_replace(host, path, traces)), setting=path)
+    if reference in traces.working:
+        return lead
+    # The other file does not work either, so only the age of the difference speaks for it.
+    return replace(lead, rank=max(lead.rank, Rank.CHANGE))
 
 
 def _other_manifests(host: str, traces: Traces) -> Iterator[Lead]:

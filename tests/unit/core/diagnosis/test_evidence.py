@@ -155,6 +155,16 @@ def test_only_the_quota_is_evidence_for_a_full_database():
     assert "--quota-backend-bytes=4096" in only.what
 
 
+def test_difference_between_broken_masters_ranks_below_a_later_change_of_all():
+    traces = cluster(*HOSTS)
+    change(traces, "master-3", CONFIG, age_s=600)
+    for host in HOSTS:
+        change(traces, host, CERTIFICATE, sha256=host)
+    first, second = shown(traces)
+    assert CERTIFICATE in first
+    assert CONFIG in second
+
+
 def test_old_change_counts_only_after_a_reboot():
     traces = cluster("master-2")
     change(traces, "master-2", CERTIFICATE, age_s=30 * 86400)
