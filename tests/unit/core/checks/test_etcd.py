@@ -152,7 +152,7 @@ def test_nospace_alarm_in_snapshot_is_cleared_by_the_run() -> None:
     planned = plan(snapshot=with_alarm("NOSPACE"))
     api = planned.phase(PhaseName.API)
     assert api is not None
-    assert [step.name for step in api.steps if step.host == SECOND] == ["api.proven", "api.clear-alarms"]
+    assert [step.name for step in api.steps if step.host == SECOND] == ["api.proven", "api.clear-alarms", "api.leases"]
 
 
 def test_corrupt_alarm_in_snapshot_blocks() -> None:
