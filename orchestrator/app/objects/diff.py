@@ -75,7 +75,7 @@ def compare_fields(
     its encryption key is missing.
     """
     changed = [
-        ObjectKey(row.resource, row.namespace, name.removeprefix(f"{row.namespace}/"))
+        ObjectKey(row.resource, row.namespace, name.removeprefix(f"{row.namespace}/") if row.namespace else name)
         for row in rows
         for name in row.changed.names
     ]

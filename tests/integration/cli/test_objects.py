@@ -36,6 +36,7 @@ class EmptyCluster:
     """A fake ``Kubectl`` that has no objects and accepts every new one."""
 
     cluster = "empty"
+    context = "empty"
 
     def __init__(self, _: Path) -> None:
         pass

@@ -1,5 +1,6 @@
 """Probing a real etcd that is out of space, and the remedy that `check` prints."""
 
+import shlex
 import subprocess
 from dataclasses import replace
 
@@ -48,7 +49,8 @@ def test_printed_commands_clear_alarm(host, gateway):
         inventory = inventory.model_copy(
             update={"hosts": [entry.model_copy(update={"user": "root"}) for entry in inventory.hosts]}
         )
-        subprocess.run(["sh", "-c", diagnose(Clues(inventory, all_facts)).next_step.arguments[-1]], check=True)
+        for command in diagnose(Clues(inventory, all_facts)).next_step.commands:
+            subprocess.run(["sh", "-c", " ".join(shlex.split(command))], check=True)  # as ssh passes it on
 
         assert probe(host, member).alarms == ()
         subprocess.run([*etcdctl, "put", "key", "again"], check=True)
