@@ -196,8 +196,11 @@ def _unknown_field_lines(unknown: Mapping[ObjectKey, tuple[str, ...]]) -> Iterat
 
 
 def _item_lines(items: Sequence[RecoveryItem]) -> Iterator[str]:
-    """Yield the objects in their order, and last those whose fields are reverted."""
-    whole = [item for item in items if not item.reversal]
+    """Yield the objects resource by resource, and last those whose fields are reverted."""
+    whole: list[RecoveryItem] = []
+    for _, alike in groupby(items, key=lambda item: item.key.resource):
+        unreverted = [item for item in alike if not item.reversal]
+        whole += sorted(unreverted, key=lambda item: bool(item.reason))
     for has_reason, group in groupby(whole, key=lambda item: bool(item.reason)):
         if has_reason:
             yield from _reason_lines({item.key: item.reason for item in group})
@@ -213,12 +216,17 @@ def _names_by_resource(keys: Sequence[ObjectKey]) -> Iterator[str]:
         yield f"{resource} {', '.join(truncate_list([key.full_name for key in group]))}"
 
 
-def _reason_lines(reasons: Mapping[ObjectKey, str]) -> tuple[str, ...]:
-    """Return each reason once, after the objects that have it."""
+def _reason_lines(reasons: Mapping[ObjectKey, str]) -> Iterator[str]:
+    """Yield each reason once, after its objects. Each resource is cut separately, so that it hides no other."""
     keys_by_reason: dict[str, list[ObjectKey]] = {}
     for key, reason in reasons.items():
         keys_by_reason.setdefault(reason, []).append(key)
-    return truncate_list([f"{', '.join(_names_by_resource(keys))}: {why}" for why, keys in keys_by_reason.items()])
+    lines_by_resource: dict[str, list[str]] = {}
+    for reason, keys in keys_by_reason.items():
+        line = f"{', '.join(_names_by_resource(keys))}: {reason}"
+        lines_by_resource.setdefault(keys[0].resource, []).append(line)
+    for lines in lines_by_resource.values():
+        yield from truncate_list(lines)
 
 
 def recovery_result_lines(recovery: RecoveryPlan, outcome: RecoveryOutcome) -> Iterator[tuple[str, str]]:

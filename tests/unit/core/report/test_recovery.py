@@ -62,6 +62,20 @@ def test_plan_lists_objects_in_creation_order(printed: Printed) -> None:
     assert "hunter2" not in text
 
 
+def test_long_list_of_one_resource_hides_no_other() -> None:
+    maps = [item("configmaps", f"map-{number}", RecoveryAction.REPLACE, f"data.{number}") for number in range(12)]
+    plan = RecoveryPlan((*maps, item("deployments", "web", RecoveryAction.REPLACE, "spec.replicas")), {})
+    texts = [text for _, text in recovery_lines("a.db", "prod-1", plan)]
+    assert texts[-2:] == ["and 2 more", "deployments shop/web: spec.replicas"]
+
+
+def test_scattered_reason_is_said_once() -> None:
+    reasons = ["", "without its owner"] * 20
+    maps = [item("configmaps", f"map-{number}", RecoveryAction.CREATE, why) for number, why in enumerate(reasons)]
+    lines = recovery_lines("a.db", "prod-1", RecoveryPlan(tuple(maps), {}))
+    assert sum("without its owner" in text for _, text in lines) == 1
+
+
 def test_object_with_reason_gets_own_line(printed: Printed) -> None:
     text = printed(
         print_pairs,
