@@ -319,7 +319,7 @@ def _classify_login_error(error: Exception, check: HostKeyCheck) -> tuple[Failur
     if isinstance(error, asyncssh.HostKeyNotVerifiable):
         return Failure.HOST_KEY, check.untrusted_key_message()
     if isinstance(error, asyncssh.KeyExchangeFailed) and "host key" in text:
-        return Failure.HOST_KEY, check.untrusted_key_message()
+        return Failure.HOST_KEY, describe_mismatch(check.connection) or check.untrusted_key_message()
     if isinstance(error, _HANG_UPS) and (mismatch := describe_mismatch(check.connection)):
         return Failure.HOST_KEY, mismatch  # the host cannot prove its key, and no retry or other login helps
     if isinstance(error, asyncssh.PermissionDenied) and check.required_auth_method:
