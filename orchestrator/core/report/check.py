@@ -11,7 +11,7 @@ from pydantic import Field
 from orchestrator.core.checks import blockers
 from orchestrator.core.diagnosis.advice import Diagnosis
 from orchestrator.core.diagnosis.findings import told_findings
-from orchestrator.core.diagnosis.state import Evidence, ServiceKind
+from orchestrator.core.diagnosis.state import Data, Evidence, ServiceKind
 from orchestrator.core.diagnosis.verdict import Question, Remedy, is_healthy
 from orchestrator.core.diagnosis.wording import told_causes
 from orchestrator.core.model.check_name import Check
@@ -31,6 +31,8 @@ _IN_TABLE = (
     Check.SPLIT_CLUSTER,
 )
 _IN_ERROR = (Check.NO_ANSWER, Check.SLOW_HOST)
+_OF_TWO_CLUSTERS = (Check.CLIENT_CA, Check.SERVICE_ACCOUNT_KEYS, Check.SETTINGS_DIFFER)
+"""A master that was installed anew fails these checks. Their remedy, to copy files, would contradict the verdict."""
 _ONLY_FOR_A_RESTORE = (
     Check.BLIND_PODS,
     Check.CLUSTER_API,
@@ -108,6 +110,8 @@ class CheckResult(Suggesting):
         is_blocker = finding.severity is Severity.BLOCK
         if finding.name in _IN_ERROR:
             return is_blocker and isinstance(self.error, UnreachableError | LoginError)
+        if finding.name in _OF_TWO_CLUSTERS and self._is_to_be_reset(finding.host):
+            return True
         if is_blocker:
             is_of_certificates = finding.name in (Check.CERTIFICATE_EXPIRY, Check.KUBELET_DOWN)
             return is_of_certificates and self._is_told(ServiceKind.CERTIFICATES, finding)
@@ -120,6 +124,11 @@ class CheckResult(Suggesting):
         if finding.name in _ONLY_FOR_A_RESTORE:
             return not is_restore_in_view(self.diagnosis)
         return finding.name in _IN_TABLE
+
+    def _is_to_be_reset(self, host: str) -> bool:
+        verdict = self.diagnosis.verdict
+        foreign = [member.host for member in self.diagnosis.state.members if member.data is Data.FOREIGN]
+        return verdict.step is Remedy.REPAIR and host in set(verdict.hosts).intersection(foreign)
 
     def _is_told(self, kind: ServiceKind, finding: Finding) -> bool:
         """Return whether the diagnosis says what is wrong with this service on all of the finding's hosts."""
