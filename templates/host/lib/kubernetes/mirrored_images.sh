@@ -4,7 +4,14 @@
 mirrored_images() (
     export LC_ALL=C
     image='(kube-apiserver|hyperkube|etcd)(-amd64|-arm64)?:v?[0-9]+\.[0-9]+\.[0-9]+'
-    # BusyBox's grep stops reading a line at a zero byte.
-    cat "$@" 2>/dev/null | tr -d '\000' | grep -aoE "config\.mirror|default-scheduler|$image" |
+    binary_matches "config\.mirror|default-scheduler|$image" "$@" 2>/dev/null |
         grep -A 1 -x 'config\.mirror' | grep : | sort -u | head -n 100
+)
+binary_matches() ( # PATTERN [FILE...]: prints each match on a line.
+    pattern=$1
+    shift
+    case $(grep --version) in
+    *GNU*) grep -zahoE "$pattern" "$@" | tr '\000' '\n' ;; # This skips a segment's preallocated zeros quickly.
+    *) cat "$@" | tr -d '\000' | grep -aoE "$pattern" ;; # BusyBox's grep stops reading a line at a zero byte.
+    esac
 )
