@@ -9,8 +9,6 @@ export PYTHONWARNINGS := ignore:DSA is deprecated
 unexport PYTHONDONTWRITEBYTECODE
 # A prerequisite that renews the virtual environment $1 if PYTHON= names another Python than it has.
 if_other_python = $(shell PYTHON="$(PYTHON)" sh tools/venv.sh differs $1 && echo other-python)
-# The make of macOS is too old for this option.
-OUTPUT_SYNC := $(if $(filter output-sync,$(.FEATURES)),--output-sync=target)
 
 define HELP
 Test (see tests/README.md; PYTHON= chooses the Python):
@@ -63,7 +61,7 @@ $(PUBLISH_READY): $(VENV_READY)
 
 .PHONY: check test lint types unit unit-first unit-second shellcheck sim integration programs
 check: $(VENV_READY)
-	@$(MAKE) --no-print-directory --jobs=3 $(OUTPUT_SYNC) unit lint types
+	@$(MAKE) --no-print-directory --jobs=3 unit lint types
 
 # The integration tests spend much of their time waiting, while the simulator and shellcheck are CPU-bound.
 test: needs-linux programs check
@@ -78,7 +76,7 @@ types: $(VENV_READY)
 	.venv/bin/mypy
 
 # Two halves are faster than xdist, whose workers each collect all tests and report every one.
-FIRST_HALF := $(addprefix tests/unit/core/,backups hosts inventory objects plans replay report)
+FIRST_HALF := $(addprefix tests/unit/core/,backups changes checks hosts inventory objects plans replay report)
 unit: unit-first unit-second
 
 unit-first: $(VENV_READY)
