@@ -1,6 +1,6 @@
 #!/bin/sh
 # Ensures that this machine runs a Docker engine that can carry the labs. It installs what is missing with apt, and
-# starts the engine if none answers.
+# starts the engine if none answers. `engine.sh missing` only prints the packages that it would install.
 set -eu
 LOG=/var/log/dockerd-lab.log
 WAIT_S=60
@@ -33,12 +33,23 @@ first_offered() {
     done
 }
 
-# Only what is missing: docker.io conflicts with Docker's own packages, which a GitHub runner has.
-missing_packages() {
-    if ! have docker; then
-        echo docker.io iptables
-        first_offered docker-cli # a package of its own from Debian 13 on
+# Many machines have only the client. An engine that answers counts, wherever its program is.
+have_engine() {
+    have dockerd || engine_answers
+}
+
+# Debian's engine conflicts with Docker's own packages, so Docker's client gets Docker's engine.
+engine_package() {
+    if [ "$(dpkg-query --show --showformat '${db:Status-Status}' docker-ce-cli 2>/dev/null)" = installed ]; then
+        first_offered docker-ce docker.io
+    else
+        echo docker.io
     fi
+}
+
+missing_packages() {
+    have_engine || echo "$(engine_package) iptables"
+    have docker || first_offered docker-cli docker.io # a package of its own from Debian 13 on
     have_compose || first_offered docker-compose-plugin docker-compose-v2 docker-compose
     have mmdebstrap || echo mmdebstrap debian-archive-keyring
 }
@@ -90,8 +101,12 @@ Use Docker Engine as root, here or in a Linux virtual machine." "make demo"
     esac
 }
 
+if [ "${1:-}" = missing ]; then
+    missing_packages
+    exit
+fi
 [ "$(id -u)" = 0 ] || fail "the Docker labs need root, to build their images from Debian's packages" "make demo"
-if ! have docker || ! have_compose || ! have mmdebstrap; then
+if ! have docker || ! have_engine || ! have_compose || ! have mmdebstrap; then
     install_packages
 fi
 if ! engine_answers; then

@@ -5,6 +5,7 @@
 #   lab-node   a host;  lab-bare  a host without Python, perl, curl and zstd, with busybox's find, grep, sed, awk and tar
 #   etcd:3.5.16, kube-apiserver:standin   the images of the static pods
 # `image.sh pods DIRECTORY` builds all of them, with the etcd binaries in DIRECTORY.
+# `image.sh source` only prints where their packages come from.
 set -eu
 here=$(cd "$(dirname "$0")" && pwd)
 harness=$(dirname "$here")
@@ -12,16 +13,21 @@ SUITE=bookworm
 PACKAGES=systemd,systemd-sysv,dbus,openssh-server,openssh-client,sudo,curl,openssl,iproute2,zstd,docker.io,busybox-static
 PACKAGES=$PACKAGES,containernetworking-plugins,conntrack,ethtool,iptables,kmod,mount,socat # for a real kubelet
 
+# Prints the first Debian mirror in apt's sources, or nothing if there is none and mmdebstrap is to use its default.
+# It is a whole line of sources.list, because mmdebstrap rejects a bare address without `://`, such as mirror+file:/PATH.
+apt_source() {
+    apt-get indextargets --format "deb \$(SITE) $SUITE main" \
+        'Created-By: Packages' 'Origin: Debian' "Codename: $SUITE" | head -n 1
+}
+
+if [ "$1" = source ]; then
+    apt_source
+    exit
+fi
+
 scratch=$(mktemp -d /var/tmp/orchestrator-lab.XXXXXX) # /tmp is often in memory, and allows no device files
 trap 'rm -rf "$scratch"' EXIT
 trap 'exit 1' INT TERM HUP
-
-# The first Debian mirror in apt's sources. Empty on other distributions, where mmdebstrap uses its default.
-mirror() {
-    grep -q '^ID=debian' /etc/os-release || return 0
-    # shellcheck disable=SC2016  # for apt-get to expand
-    apt-get indextargets --format '$(SITE)' 'Created-By: Packages' "Codename: $SUITE" | head -n 1
-}
 
 base() {
     recipe=$(echo "$SUITE $PACKAGES" | sha256sum | cut -c 1-12)
@@ -29,8 +35,8 @@ base() {
         return
     fi
     echo "lab: building the base image, once (about a minute)" >&2
-    # shellcheck disable=SC2046  # no mirror, no argument
-    mmdebstrap --variant=minbase --include="$PACKAGES" "$SUITE" "$scratch/root" $(mirror) >"$scratch/log" 2>&1 ||
+    source=$(apt_source)
+    mmdebstrap --variant=minbase --include="$PACKAGES" "$SUITE" "$scratch/root" ${source:+"$source"} >"$scratch/log" 2>&1 ||
         { tail -n 20 "$scratch/log" >&2 && exit 1; }
     rm "$scratch"/root/etc/ssh/ssh_host_*
     tar -C "$scratch/root" -c . | docker import - "lab-base:$recipe" >/dev/null
