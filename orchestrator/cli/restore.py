@@ -11,6 +11,7 @@ from orchestrator.cli import options
 
 commands = typer.Typer()
 Salvage = Annotated[bool, typer.Option("--salvage", help="Use the newest data that is left on the masters.")]
+Protect = Annotated[bool, typer.Option("--protect", help="Keep disks and newer Nodes, and repeat no Job.")]
 WithSettings = Annotated[bool, typer.Option("--with-settings", help="Also put back the manifests, to undo an upgrade.")]
 
 
@@ -62,6 +63,7 @@ def plan(
     snapshot: options.SnapshotOption = None,
     salvage: Salvage = False,
     with_settings: WithSettings = False,
+    protect: Protect = False,
     at: options.At = "",
     wal: options.Wal = None,
     etcd: options.Etcd = None,
@@ -108,7 +110,7 @@ def plan(
         options.optional_snapshot(snapshot, place) if salvage else options.required_snapshot("plan", snapshot, place)
     )
     source = parse_source(typed or "", identity, at, wal, overrides, etcd, salvages=salvage)
-    wanted = PlanRequest(source, overrides, strategy, etcdutl, take_over, diff, with_settings)
+    wanted = PlanRequest(source, overrides, strategy, etcdutl, take_over, diff, with_settings, protect)
     request = use_cases.PreviewRequest(wanted, out, runbook)
     session = Session(
         inventory,
@@ -131,6 +133,7 @@ def restore(
     snapshot: options.SnapshotOption = None,
     salvage: Salvage = False,
     with_settings: WithSettings = False,
+    protect: Protect = False,
     at: options.At = "",
     wal: options.Wal = None,
     etcd: options.Etcd = None,
@@ -172,7 +175,7 @@ def restore(
         options.optional_snapshot(snapshot, place) if salvage else options.required_snapshot("restore", snapshot, place)
     )
     source = parse_source(typed or "", identity, at, wal, overrides, etcd, salvages=salvage)
-    wanted = PlanRequest(source, overrides, strategy, etcdutl, take_over, diff, with_settings)
+    wanted = PlanRequest(source, overrides, strategy, etcdutl, take_over, diff, with_settings, protect)
     request = use_cases.RestoreRequest(wanted, RunOptions(volumes_done, limit_rate, identity), dry_run)
     session = Session(
         inventory,

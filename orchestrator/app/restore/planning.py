@@ -31,6 +31,8 @@ from orchestrator.core.checks.settings import CURED_BY_SETTINGS
 from orchestrator.core.checks.snapshot import check_other_machines
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, apply_overrides, sort_findings
+from orchestrator.core.hosts.pods import PodCensus
+from orchestrator.app.session.host_pods import read_host_pods
 from orchestrator.core.model.plan import Plan, PlanKind, StrategyName, ToolFile
 from orchestrator.core.model.replay import UNCONFIRMED_TRANSACTION
 from orchestrator.core.model.settings import PlannedSettings
@@ -73,6 +75,7 @@ class PlanRequest:
     take_over: str = ""
     lists_objects: bool = False
     with_settings: bool = False
+    protects: bool = False
 
 
 async def make_plan(request: PlanRequest, source: ReadableSnapshot, cluster: Cluster) -> PlanPreview:
@@ -101,15 +104,16 @@ async def make_plan(request: PlanRequest, source: ReadableSnapshot, cluster: Clu
     # A master that is left out of the restore may have responded, but the data loss is computed without its data.
     masters = {host.name: preflight.observation.facts_by_host[host.name] for host in cluster.inventory.masters}
     versions = scan.versions(source.metadata)
-    (relay, wals), costing, findings = await asyncio.gather(
+    (relay, wals), costing, findings, host_pods = await asyncio.gather(
         discover_links_and_wals(cluster, masters, scan.facts),
         compute_cost(cluster, scan, masters, every_name=request.lists_objects, replay=source.replay),
         _explain_outage(cluster, preflight, source.address, versions),
+        read_host_pods(cluster),
     )
     if source.salvage_losses:  # those say it more exactly
         findings = tuple(finding for finding in findings if finding.name != Check.NO_QUORUM)
     preflight = replace(preflight, findings=findings)
-    plan = _plan_restore(cluster, source, scan, preflight, strategy_name, uploaded_tool, relay, settings)
+    plan = _plan_restore(cluster, source, scan, preflight, strategy_name, uploaded_tool, relay, settings, PodCensus(host_pods))
     if predecessor:
         plan = take_over_from(predecessor, plan, cluster, preflight.observation.facts_by_host)
     fields = {"overrides": tuple(sorted(overrides)), "inventory_path": cluster.inventory_path, "cost": costing.cost}
@@ -185,6 +189,7 @@ def _plan_restore(
     tool: ToolFile | None,
     relay: Relay,
     settings: PlannedSettings,
+    pods: PodCensus,
 ) -> Plan:
     inventory, facts_by_host, run = cluster.inventory, preflight.observation.facts_by_host, new_run_id(cluster.clock)
     masters = build_masters(inventory, facts_by_host, run)
@@ -198,9 +203,9 @@ def _plan_restore(
         run,
         facts_by_host,
         RestorePlanner(
-            inventory, facts_by_host, cluster.distro, strategy_plan, run, laptop_name(), relay, settings.manifests
+            inventory, facts_by_host, cluster.distro, strategy_plan, run, laptop_name(), relay, settings.manifests, pods
         ).phases(),
-        estimate_restore(inventory, scan.facts, facts_by_host, strategy, origin=source.origin, relay=relay),
+        estimate_restore(inventory, scan.facts, facts_by_host, strategy, origin=source.origin, relay=relay, pods=pods),
         strategy=strategy,
         token=cluster_token(run) if strategy == "manual" else "",
         tool=tool,

@@ -14,6 +14,7 @@ from pydantic import Field, GetCoreSchemaHandler, PrivateAttr
 from pydantic_core import CoreSchema, core_schema
 
 from orchestrator.core.inventory.inventory import Inventory
+from orchestrator.core.model.applications import Applications, Protection
 from orchestrator.core.model.call import Call, Exec, Script
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.cost import Cost
@@ -33,13 +34,14 @@ from orchestrator.formats import FormatError, load_stored, validate_stored
 from orchestrator.frozen import Frozen, canonical_json
 from orchestrator.kubernetes.volumes import Volume
 
-PLAN_FORMAT = 4
+PLAN_FORMAT = 5
 """The format number of the plans that this release writes.
 
 Format 2 adds the host role `skipped` and the steps `commit.disarm`, `api.wait` and `api.controllers`.
 Format 3 adds ``replay`` and ``wal_hint``; older plans need no migration.
 Format 4 adds ``settings``, ``newcomer`` and the step `api.leases`. An older release that undid such a run would leave
 the manifests behind.
+Format 5 adds ``applications`` and ``protection``.
 """
 MIGRATED_FORMAT = 0
 """The format number of a plan that was converted from the layout of the first release.
@@ -325,6 +327,8 @@ class Plan(Frozen):
         findings: The results of the preflight checks.
         lost: What the run will lose, such as data or redundancy, in sentences for the operator.
         cost: The changes to Kubernetes objects since the snapshot, which the restore reverts.
+        applications: What the restore does to the applications.
+        protection: What `--protect` has added to the snapshot, or None without that option.
         volumes: The persistent volumes in the snapshot.
         files: The text of every script that the plan runs, by file name.
     """
@@ -356,6 +360,8 @@ class Plan(Frozen):
     findings: tuple[Finding, ...] = ()
     lost: tuple[str, ...] = ()
     cost: Cost | None = None
+    applications: Applications | None = None
+    protection: Protection | None = None
     volumes: tuple[Volume, ...] = ()
     estimate: Estimate
     files: dict[str, str]

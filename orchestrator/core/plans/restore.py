@@ -20,6 +20,7 @@ from orchestrator.core.hosts.hostsfile import (
 from orchestrator.core.hosts.queries import client_values, peer_values
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.call import Exec, Script
+from orchestrator.core.hosts.pods import PodCensus
 from orchestrator.core.model.plan import Judge, Phase, PlanKind, Probe, Query, Step, StrategyName, ToolFile
 from orchestrator.core.model.settings import ManifestChange
 from orchestrator.core.model.step_name import PhaseName, StepName
@@ -104,6 +105,7 @@ class RestorePlanner:
     laptop: str
     relay: Relay | None = None
     manifests: Sequence[ManifestChange] = ()
+    pods: PodCensus | None = None
 
     def phases(self) -> tuple[Phase, ...]:
         """Return all phases in the order of ``core.runs.phases``.

@@ -15,6 +15,7 @@ from orchestrator.core.checks.volume import WAL_BYTES
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.declared import Restart
 from orchestrator.core.inventory.inventory import Inventory
+from orchestrator.core.hosts.pods import PodCensus
 from orchestrator.core.model.plan import Estimate, MasterFacts, StrategyName
 from orchestrator.core.model.replay import ReplayFacts
 from orchestrator.core.report.replay import describe_left_out
@@ -170,6 +171,7 @@ def estimate_restore(
     *,
     origin: HostLocation | None = None,
     relay: Relay | None = None,
+    pods: PodCensus | None = None,
 ) -> Estimate:
     """Estimate the transfer size and the duration of a restore.
 

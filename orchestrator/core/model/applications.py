@@ -1,0 +1,107 @@
+"""What a restore does to the applications, and what `--protect` writes to prevent it. Plans store both."""
+
+from __future__ import annotations
+
+from enum import StrEnum
+
+from orchestrator.frozen import Frozen
+
+
+class EffectKind(StrEnum):
+    """What happens to an application. What cannot be undone comes first."""
+
+    DISK_DELETED = "disk-deleted"
+    NAMESPACE_DELETED = "namespace-deleted"
+    DISK_UNRESERVED = "disk-unreserved"
+    RUNS_AGAIN = "runs-again"
+    EMPTY_DISK = "empty-disk"
+    OLDER_IMAGE = "older-image"
+    DISK_MISSING = "disk-missing"
+    ALL_REPLICAS_STOP = "all-replicas-stop"
+    WEBHOOK_RETURNS = "webhook-returns"
+    NODE_FORGOTTEN = "node-forgotten"
+    REMOVED = "removed"
+    NETWORK_RECORDS = "network-records"
+    RETURNS = "returns"
+    SOME_REPLICAS_STOP = "some-replicas-stop"
+
+
+class Effect(Frozen):
+    """One thing that a restore does to an application.
+
+    Attributes:
+        subject: The object, such as `StatefulSet shop/db`.
+        what: The rest of the sentence, for people.
+        is_preventable: Whether `--protect` prevents it.
+    """
+
+    kind: EffectKind
+    subject: str
+    what: str
+    is_preventable: bool = False
+
+
+class ReadyWorkload(Frozen):
+    """A Deployment, StatefulSet or DaemonSet, and the number of its pods that were ready."""
+
+    kind: str
+    namespace: str
+    name: str
+    replicas: int
+
+
+class Applications(Frozen):
+    """What a restore does to the applications.
+
+    Attributes:
+        effects: What happens, worst first. What the plan's protection prevents is left out.
+        unaffected: The number of workloads in the snapshot for which no effect was found.
+        unknown: What could not be examined, in sentences.
+        ready: The workloads that had ready pods in the snapshot.
+        ready_before: The same for the live data, to which a rollback returns. None if it was not read.
+    """
+
+    effects: tuple[Effect, ...] = ()
+    unaffected: int = 0
+    unknown: tuple[str, ...] = ()
+    ready: tuple[ReadyWorkload, ...] = ()
+    ready_before: tuple[ReadyWorkload, ...] | None = None
+
+
+class WriteKind(StrEnum):
+    RETAIN_VOLUME = "retain-volume"
+    RESERVE_VOLUME = "reserve-volume"
+    SKIP_RUNS = "skip-runs"
+    SUSPEND_JOB = "suspend-job"
+    REMOVE_POD = "remove-pod"
+    KEEP_NODE = "keep-node"
+
+
+class ProtectiveWrite(Frozen):
+    """One write of `--protect`. Objects may contain secrets, so this only says how to make the new value.
+
+    Attributes:
+        name: The object, as `NAME` or `NAMESPACE/NAME`.
+        argument: The claim for which a volume is reserved, or the time up to which a CronJob's runs count as done.
+        is_from_live: Whether the object comes from the live data instead of the snapshot.
+        old_policy: The reclaim policy that a volume would have without this write.
+    """
+
+    kind: WriteKind
+    name: str
+    argument: str = ""
+    is_from_live: bool = False
+    old_policy: str = ""
+
+
+class Protection(Frozen):
+    """The writes that `--protect` has added to a copy of the snapshot. The plan's `snapshot` describes that copy.
+
+    Attributes:
+        base_sha256: The hash of the file without the writes.
+        gaps: What could not be protected, in sentences.
+    """
+
+    base_sha256: str
+    writes: tuple[ProtectiveWrite, ...] = ()
+    gaps: tuple[str, ...] = ()
