@@ -2,11 +2,27 @@
 
 from __future__ import annotations
 
+import asyncio
+from collections.abc import Iterable
+
 from orchestrator.app.session.cluster import Cluster
-from orchestrator.core.hosts.pods import HostPod
+from orchestrator.core.hosts.pods import HostPod, PodParser, host_volume_words
+from orchestrator.core.model.call import Script
+from orchestrator.core.timeouts import QUERY_S
+from orchestrator.kubernetes.volumes import Volume
 
 
-async def read_host_pods(cluster: Cluster) -> dict[str, tuple[HostPod, ...]]:
-    """Return the pods of each host that answers."""
-    del cluster
-    return {}
+async def read_host_pods(cluster: Cluster, volumes: Iterable[Volume] = ()) -> dict[str, tuple[HostPod, ...]]:
+    """Return the pods of each host that answers. A host needs ``volumes`` to recognize those of the type hostPath."""
+    query = Script(file="observe/host_pods.sh", values={"host_volumes": host_volume_words(volumes)}, timeout_s=QUERY_S)
+    parser = PodParser()
+
+    async def read(host: str) -> tuple[HostPod, ...] | None:
+        output = await cluster.query(host, query)
+        return None if output.failure else parser.parse(output.text)
+
+    connected = cluster.remotes
+    hosts = (*cluster.inventory.hosts_to_stop, *cluster.inventory.workers)
+    names = [host.name for host in hosts if host.name in connected]
+    answers = await asyncio.gather(*map(read, names))
+    return {name: pods for name, pods in zip(names, answers, strict=True) if pods is not None}

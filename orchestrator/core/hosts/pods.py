@@ -2,10 +2,22 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping, Sequence
+import re
+import sys
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 
+from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.inventory.inventory import Host
+from orchestrator.kubernetes.volumes import Volume
+
+_RUNNING = re.compile(
+    r"^([0-9a-f-]{36}) (yes|no) ([a-z0-9-]*)/([a-z0-9.-]*) ([0-9]{1,18}) ([!-~]+) ([0-9a-f,-]+) ([!-~]+)$", re.MULTILINE
+)
+_ENDED = re.compile(r"^([a-z0-9-]+)_([a-z0-9.-]+)_([0-9a-f-]{36})$", re.MULTILINE)
+_PROVISIONED = re.compile(r"pvc-[0-9a-f-]{36}")
+_MAX_ANSWER_CHARACTERS = 2 << 20
+"""Enough for thousands of pods on one host. A faulty host could report millions."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -28,6 +40,11 @@ class HostPod:
     has_identity: bool = False
     volumes: tuple[str, ...] = ()
 
+    @property
+    def is_stateful(self) -> bool:
+        """Whether the pod must never run beside the pod that takes its place."""
+        return self.has_identity or bool(self.volumes)
+
 
 @dataclass(frozen=True, slots=True)
 class PodCensus:
@@ -36,12 +53,62 @@ class PodCensus:
     Attributes:
         by_host: The pods of each host that has answered.
         known_by_node: The UIDs that the snapshot binds to each Node, or None if its pods cannot be read.
+        volumes: The PersistentVolumes of the snapshot and of the live data. Without them, a host does not recognize
+            those of the type hostPath.
     """
 
     by_host: Mapping[str, Sequence[HostPod]] = field(default_factory=dict)
     known_by_node: Mapping[str, Collection[str]] | None = None
+    volumes: Sequence[Volume] = ()
 
     def newer_pods(self, host: Host) -> list[HostPod]:
         """Return the running pods that the snapshot does not bind to this host."""
         known = set((self.known_by_node or {}).get(host.node, ()))
         return [pod for pod in self.by_host.get(host.name, ()) if pod.containers and pod.uid not in known]
+
+
+def host_volume_words(volumes: Iterable[Volume]) -> str:
+    """Return `NAME=PATH` for each volume that a host cannot tell from any other directory that a pod mounts."""
+    on_hosts = (volume for volume in volumes if volume.driver == "hostPath" and not _PROVISIONED.search(volume.handle))
+    return " ".join(sorted({f"{volume.name}={volume.handle.rstrip('/')}" for volume in on_hosts}))
+
+
+class PodParser:
+    """Parses the output of `observe/host_pods.sh`. Replicas share their images, to save memory."""
+
+    def __init__(self) -> None:
+        self._images: dict[str, Mapping[str, str]] = {}
+
+    def parse(self, text: str) -> tuple[HostPod, ...] | None:
+        """Return one host's pods, or None if its answer is incomplete or unreadable."""
+        facts = parse_facts(text[:_MAX_ANSWER_CHARACTERS])
+        if "running" not in facts or "ended" not in facts:
+            return None
+        rows = _RUNNING.findall(facts["running"])
+        if len(rows) < facts["running"].count("\n"):
+            return None
+        pods = [
+            HostPod(
+                uid=uid,
+                namespace=sys.intern(namespace),
+                name=name or uid,
+                containers=_items(containers),
+                images=self._parse_images(images),
+                grace_s=int(grace_s),
+                has_identity=identity == "yes",
+                volumes=_items(volumes),
+            )
+            for uid, identity, namespace, name, grace_s, volumes, containers, images in rows
+        ]
+        pods += [HostPod(uid, sys.intern(namespace), name) for namespace, name, uid in _ENDED.findall(facts["ended"])]
+        return tuple(pods)
+
+    def _parse_images(self, text: str) -> Mapping[str, str]:
+        if text not in self._images:
+            pairs = (item.partition("=") for item in _items(text))
+            self._images[text] = {container: image for container, _, image in pairs}
+        return self._images[text]
+
+
+def _items(text: str) -> tuple[str, ...]:
+    return () if text == "-" else tuple(text.split(","))
