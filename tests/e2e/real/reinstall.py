@@ -14,13 +14,21 @@ from harness.real.kubeadm import import_images
 
 def reinstall(real: RealCluster, host: Host) -> None:
     """Destroy the host, and boot an empty one with a new host key."""
+    destroy(real, host)
+    boot_empty(real, host)
+
+
+def destroy(real: RealCluster, host: Host) -> None:
+    run(["docker", "rm", "--force", "--volumes", real.machines.container(host.name)])
+
+
+def boot_empty(real: RealCluster, host: Host) -> None:
     machines = real.machines
     built = programs(real.versions)
     keys = Keys(
         login=asyncssh.read_private_key(real.folder / "id_ed25519"),
         host_keys={host.name: asyncssh.generate_private_key("ssh-ed25519")},
     )
-    run(["docker", "rm", "--force", "--volumes", machines.container(host.name)])
     machines.create(host, keys, {f"/usr/bin/{name}": built[name] for name in ("kubelet", "kubeadm", "kubectl")})
     machines.wake(host.name)
     import_images(machines, host, pod_images(real.versions, built))
