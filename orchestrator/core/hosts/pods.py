@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-import sys
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 
@@ -90,7 +89,7 @@ class PodParser:
         pods = [
             HostPod(
                 uid=uid,
-                namespace=sys.intern(namespace),
+                namespace=namespace,
                 name=name or uid,
                 containers=_items(containers),
                 images=self._parse_images(images),
@@ -100,7 +99,7 @@ class PodParser:
             )
             for uid, identity, namespace, name, grace_s, volumes, containers, images in rows
         ]
-        pods += [HostPod(uid, sys.intern(namespace), name) for namespace, name, uid in _ENDED.findall(facts["ended"])]
+        pods += [HostPod(uid, namespace, name) for namespace, name, uid in _ENDED.findall(facts["ended"])]
         return tuple(pods)
 
     def _parse_images(self, text: str) -> Mapping[str, str]:
