@@ -168,6 +168,9 @@ Steps = Annotated[bool, typer.Option("--steps", help="Show every step of the pla
 RequireHealthy = Annotated[
     bool, typer.Option("--require-healthy", help="Fail the check unless the cluster is healthy.")
 ]
+RequireApplications = Annotated[
+    bool, typer.Option("--require-healthy", help="Exit 20 unless the applications run afterwards.")
+]
 Quiet = Annotated[bool, typer.Option("-q", "--quiet", help="Hide progress.")]
 Diff = Annotated[bool, typer.Option("--diff", help="List every object to be deleted, reverted, recreated.")]
 Confirm = Annotated[

@@ -149,6 +149,7 @@ def restore(
     destroyed: options.Destroyed = None,
     confirm: options.Confirm = None,
     volumes_done: options.VolumesDone = False,
+    require_healthy: options.RequireApplications = False,
     limit_rate: options.LimitRate = "",
     host_timeout: options.HostTimeout = "",
     as_json: options.Json = False,
@@ -176,7 +177,7 @@ def restore(
     )
     source = parse_source(typed or "", identity, at, wal, overrides, etcd, salvages=salvage)
     wanted = PlanRequest(source, overrides, strategy, etcdutl, take_over, diff, with_settings, protect)
-    request = use_cases.RestoreRequest(wanted, RunOptions(volumes_done, limit_rate, identity), dry_run)
+    request = use_cases.RestoreRequest(wanted, RunOptions(volumes_done, limit_rate, identity, require_healthy), dry_run)
     session = Session(
         inventory,
         host_timeout=host_timeout,
@@ -199,6 +200,7 @@ def apply(
     destroyed: options.Destroyed = None,
     confirm: options.Confirm = None,
     volumes_done: options.VolumesDone = False,
+    require_healthy: options.RequireApplications = False,
     limit_rate: options.LimitRate = "",
     host_timeout: options.HostTimeout = "",
     as_json: options.Json = False,
@@ -218,7 +220,7 @@ def apply(
     from orchestrator.cli.exit import run_command, show
 
     saved = read_plan(planfile)
-    request = use_cases.ApplyRequest(saved, RunOptions(volumes_done, limit_rate, identity))
+    request = use_cases.ApplyRequest(saved, RunOptions(volumes_done, limit_rate, identity, require_healthy))
     session = Session(
         inventory or Path(saved.inventory_path),
         declared=None if inventory else saved.inventory,

@@ -22,6 +22,7 @@ def resume(
     destroyed: options.Destroyed = None,
     confirm: options.Confirm = None,
     volumes_done: options.VolumesDone = False,
+    require_healthy: options.RequireApplications = False,
     limit_rate: options.LimitRate = "",
     host_timeout: options.HostTimeout = "",
     as_json: options.Json = False,
@@ -42,7 +43,7 @@ def resume(
     from orchestrator.cli.exit import run_command, show
 
     source = SnapshotRequest.parse(snapshot, identity) if snapshot else None
-    request = execute.ResumeRequest(run, source, RunOptions(volumes_done, limit_rate, identity))
+    request = execute.ResumeRequest(run, source, RunOptions(volumes_done, limit_rate, identity, require_healthy))
     session = Session(
         inventory,
         host_timeout=host_timeout,

@@ -47,6 +47,7 @@ def make_command(kind: UndoKind) -> Callable[..., None]:
         destroyed: options.Destroyed = None,
         confirm: options.Confirm = None,
         volumes_done: options.VolumesDone = False,
+        require_healthy: options.RequireApplications = False,
         host_timeout: options.HostTimeout = "",
         as_json: options.Json = False,
         steps: options.Steps = False,
@@ -59,7 +60,8 @@ def make_command(kind: UndoKind) -> Callable[..., None]:
         from orchestrator.app.session.session import Session
         from orchestrator.cli.exit import run_command, show
 
-        request = UndoRequest(kind, run, frozenset(override or ()), RunOptions(volumes_done), dry_run)
+        run_options = RunOptions(volumes_done, require_healthy=require_healthy)
+        request = UndoRequest(kind, run, frozenset(override or ()), run_options, dry_run)
         session = Session(
             inventory,
             host_timeout=host_timeout,
@@ -79,7 +81,7 @@ def make_command(kind: UndoKind) -> Callable[..., None]:
 def _signature(command: Callable[..., None], kind: UndoKind) -> inspect.Signature:
     """Return the signature that Typer sees for one of the four commands.
 
-    The help for the run argument names that command's default, and only `abort` and `rollback` have `--override`.
+    The help for the run argument names that command's default, and not every command has every option.
     """
     signature = inspect.signature(command, eval_str=True)
     parameters = dict(signature.parameters)
@@ -87,6 +89,8 @@ def _signature(command: Callable[..., None], kind: UndoKind) -> inspect.Signatur
     parameters["run"] = parameters["run"].replace(annotation=Annotated[str | None, argument])
     if kind not in ("abort", "rollback"):
         del parameters["override"]
+    if kind != "rollback":
+        del parameters["require_healthy"]
     return signature.replace(parameters=list(parameters.values()))
 
 

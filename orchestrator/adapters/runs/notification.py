@@ -63,6 +63,9 @@ def _send_with_apprise(address: str, report: Mapping[str, Any]) -> str:
     if not notifier.add(address):
         return "apprise does not support this address"
     kind = NotifyType.SUCCESS if report["is_complete"] else NotifyType.FAILURE
+    result = report.get("result") or {}
+    if report["is_complete"] and result.get("healthy") is False:
+        kind = NotifyType.WARNING
     # The summary quotes output from hosts. Without body_format, apprise would not escape it in HTML and Markdown.
     is_delivered = notifier.notify(
         body=report["sentence"], title=report["title"], notify_type=kind, body_format=NotifyFormat.TEXT

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from itertools import accumulate, zip_longest
 
 from rich.console import Console
@@ -44,7 +44,7 @@ def print_whole(console: Console, text: str, label: str = "", label_style: str =
     console.print(Text.assemble((label, label_style), (text, style)), soft_wrap=True)
 
 
-def print_pairs(console: Console, lines: Lines) -> None:
+def print_pairs(console: Console, lines: Lines, style_by_label: Mapping[str, str] | None = None) -> None:
     """Print aligned labels and values, without indentation. A command is never wrapped, so that it can be copied."""
     width = max(len(label) for label, _ in lines)
     for label, value in lines:
@@ -54,7 +54,7 @@ def print_pairs(console: Console, lines: Lines) -> None:
         elif value.startswith(("orchestrator ", "kubectl ", "ssh ")):
             print_whole(console, text, prefix, "dim")
         else:
-            print_text(console, text, prefix, "dim")
+            print_text(console, text, prefix, "dim", (style_by_label or {}).get(label, ""))
 
 
 def print_summary(console: Console, summary: Summary) -> None:

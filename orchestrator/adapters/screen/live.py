@@ -132,9 +132,12 @@ class LiveReporter:
     def _print_phase_end(self, result: str) -> None:
         if self._board.phase_name:
             took = format_duration(self._board.elapsed_s)
-            self._print(
-                Text(f"{self._board.heading} {result} ({took})", style="red" if result == "halted" else "green")
-            )
+            style = "green"
+            if result == "halted":
+                style = "red"
+            elif any(line.state == FAILED for line in self._board.lines.values()):
+                style = "yellow"
+            self._print(Text(f"{self._board.heading} {result} ({took})", style=style))
 
     def _show(self) -> None:
         if self._live is None:

@@ -8,7 +8,7 @@ from orchestrator.adapters.screen.layout import (
     print_heading,
     print_labelled,
     print_numbers,
-    print_summary,
+    print_pairs,
     print_text,
     print_whole,
 )
@@ -16,6 +16,7 @@ from orchestrator.adapters.screen.plan_tables import print_plan
 from orchestrator.core.model.proof import RestoredState
 from orchestrator.core.proof.evidence import Evidence, StaleKind
 from orchestrator.core.report.evidence import evidence_lines, member_rows, resource_rows, stale_lines
+from orchestrator.core.report.health import NOT_BACK_LABEL, UNCONFIRMED_LABEL, WEBHOOK_LABEL
 from orchestrator.core.report.plan import PlanPreview
 from orchestrator.core.report.result import CompletedRun
 
@@ -27,7 +28,10 @@ def print_result(console: Console, run: CompletedRun | PlanPreview) -> None:
         return
     if run.evidence and run.plan.restored:
         print_evidence(console, run.plan.restored, run.evidence)
-    print_summary(console, run)
+    styles = {}
+    if run.health and not run.health.is_healthy:
+        styles = {"result": "yellow", UNCONFIRMED_LABEL: "yellow", NOT_BACK_LABEL: "red", WEBHOOK_LABEL: "red"}
+    print_pairs(console, run.lines(), styles)
 
 
 def print_evidence(console: Console, restored: RestoredState, evidence: Evidence) -> None:

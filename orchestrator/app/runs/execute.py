@@ -51,6 +51,7 @@ from orchestrator.core.model.outcome import ActionOutcome
 from orchestrator.core.model.plan import Pause, Plan
 from orchestrator.core.plans.volumes import PLAN_PATH_ENV
 from orchestrator.core.plans.workers import disrupts_more
+from orchestrator.core.report.health import unhealthy_error
 from orchestrator.core.report.result import CompletedRun
 from orchestrator.core.runs.down import still_down
 from orchestrator.core.runs.result import RunResult
@@ -72,11 +73,13 @@ class RunOptions:
         volumes_done: Confirms the pause for the persistent volumes in advance.
         limit_rate: The laptop's maximum upload rate, as typed.
         identity: Decrypts the snapshot or the archive, if the attempt has to read it.
+        require_healthy: Makes a restore or a rollback fail unless the applications are confirmed to run.
     """
 
     volumes_done: bool = False
     limit_rate: str = ""
     identity: Path | None = None
+    require_healthy: bool = False
 
     @property
     def answers(self) -> frozenset[str]:
@@ -115,6 +118,7 @@ async def run_plan(cluster: Cluster, plan: Plan, attempt: Attempt | None = None)
         completed = await _run_attempt(cluster, plan, attempt)
         if plan.newcomer:
             completed = await with_settings_proof(cluster, plan.newcomer, completed)
+        completed = await _with_applications(cluster, completed, attempt.options)
     except _ImmediateExitError:  # exit without waiting for notifications
         write_attempt_report(plan, cluster.clock)
         raise
@@ -127,6 +131,18 @@ async def run_plan(cluster: Cluster, plan: Plan, attempt: Attempt | None = None)
     path = write_attempt_report(plan, cluster.clock, completed)
     await notify(cluster, path)
     return replace(completed, report=str(path or ""))
+
+
+async def _with_applications(cluster: Cluster, completed: CompletedRun, options: RunOptions) -> CompletedRun:
+    if not completed.plan.kind.replaces_data:
+        return completed
+    from orchestrator.app.runs.applications import check_applications
+
+    health = await check_applications(cluster, completed)
+    error = completed.error
+    if error is None and options.require_healthy:
+        error = unhealthy_error(health)
+    return replace(completed, health=health, error=error, total_s=cluster.clock.monotonic() - cluster.started_s)
 
 
 async def _run_attempt(cluster: Cluster, plan: Plan, attempt: Attempt) -> CompletedRun:
@@ -331,7 +347,8 @@ async def _resume(session: Session, cluster: Cluster, run: str | None, attempt: 
     if ended_before_replacement(plan, state):
         cluster.reporter.note(f"run {plan.run} is complete: there is nothing to resume")
         total_s = cluster.clock.monotonic() - cluster.started_s
-        return CompletedRun(loaded.plan, RunResult(), total_s)
+        error = unhealthy_error(None) if attempt.options.require_healthy else None
+        return CompletedRun(loaded.plan, RunResult(), total_s, error=error)
     # A master could have forged a plan that this laptop has never executed. And the current inventory may have more
     # workers than the plan, or a harsher restart policy.
     if not loaded.is_ours or disrupts_more(loaded.plan.inventory, plan.inventory):

@@ -32,14 +32,14 @@ def unresponsive_webhooks(names: Collection[str], configurations: Mapping[str, I
     webhooks: list[Webhook] = []
     for resource, listed in configurations.items():
         for configuration in listed:
-            webhooks += _strict_webhooks(resource, configuration)
+            webhooks += strict_webhooks(resource, configuration)
     failed = [webhook for webhook in webhooks if webhook.name in names]
     services = {webhook.service for webhook in failed if webhook.service}
     siblings = [webhook for webhook in webhooks if webhook.service in services]
     return list(dict.fromkeys(failed + siblings))
 
 
-def _strict_webhooks(resource: str, configuration: Object) -> Iterable[Webhook]:
+def strict_webhooks(resource: str, configuration: Object) -> Iterable[Webhook]:
     key = ObjectKey(resource, "", configuration["metadata"]["name"])
     for entry in configuration.get("webhooks") or ():
         if entry.get("failurePolicy") == "Ignore":

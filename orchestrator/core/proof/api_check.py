@@ -65,6 +65,12 @@ class ApiCheckResult(Frozen):
         return tuple(server for server in self.answers if server.is_fully_queried)
 
     @property
+    def silent_nodes(self) -> set[str]:
+        """The Nodes that did not renew their lease. Their status may still be the snapshot's."""
+        listed = {name for server in self.fully_queried for name in server.nodes}
+        return listed - {name for server in self.fully_queried for name in server.renewed}
+
+    @property
     def next_step(self) -> NextStep | None:
         """The command that shows details of the first failure, if there is one."""
         arguments = self.failures[0].kubectl if self.failures else ()

@@ -11,11 +11,12 @@ from typing import Any
 
 from pydantic import Field
 
-from orchestrator.core.hosts.api_calls import read_node_statuses
+from orchestrator.core.hosts.api_calls import ApiAccess, read_node_statuses
 from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.plan import Plan, PlanKind
 from orchestrator.core.model.proof import Proof
+from orchestrator.core.model.script_header import ScriptValues
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.text import printable, to_int
 from orchestrator.core.timeouts import COUNT_OBJECTS_S, LEADERS_QUERY_S, RENEWAL_S
@@ -94,19 +95,31 @@ def leader_queries(plan: Plan, proof: Proof | None) -> dict[str, Script]:
     started = plan.restored or proof
     if started is None:
         return {}
-    queries = {}
-    for host, check in _ready_checks(plan).items():
-        paths = plan.inventory.host(host).paths
-        values = {
-            "port": check.values["port"],
-            "addresses": check.values["addresses"],
-            "private": f"{paths.state}/{plan.run}",
-            "kubeconfig": paths.kubeconfig,
-            "revision": str(started.revision),
-            "seconds": str(LEADERS_QUERY_S),
-        }
-        queries[host] = Script(file="observe/leaders.sh", values=values)
-    return queries
+    values = {"revision": str(started.revision), "seconds": str(LEADERS_QUERY_S)}
+    return {
+        host: Script(file="observe/leaders.sh", values={**_login_values(plan, host), **values})
+        for host in _ready_checks(plan)
+    }
+
+
+def list_query(plan: Plan, host: str, page: str) -> Script:
+    return Script(file="observe/list.sh", values={**_login_values(plan, host), "page": page})
+
+
+def api_access(plan: Plan, host: str) -> ApiAccess:
+    values = _ready_checks(plan)[host].values
+    kubeconfig = plan.inventory.host(host).paths.kubeconfig
+    return ApiAccess(to_int(str(values["port"])), tuple(values["addresses"]), kubeconfig)
+
+
+def _login_values(plan: Plan, host: str) -> ScriptValues:
+    access = api_access(plan, host)
+    return {
+        "port": str(access.port),
+        "addresses": access.addresses,
+        "private": f"{plan.inventory.host(host).paths.state}/{plan.run}",
+        "kubeconfig": access.kubeconfig,
+    }
 
 
 def _ready_checks(plan: Plan) -> dict[str, Script]:

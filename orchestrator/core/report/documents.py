@@ -6,6 +6,7 @@ from typing import Any, Literal
 
 from pydantic import Field
 
+from orchestrator.core.health.result import ApplicationHealth
 from orchestrator.core.hosts.host_facts import Claim
 from orchestrator.core.model.component import StillDown
 from orchestrator.core.model.cost import Cost
@@ -61,6 +62,13 @@ class PlanDocument(Document):
     plan: Plan
 
 
+class SuggestedCommand(Frozen):
+    """A command that the operator can run next, and what it does."""
+
+    command: str
+    meaning: str
+
+
 class ResultDocument(Document):
     """The result of a run. A run has several attempts if it was resumed.
 
@@ -87,6 +95,9 @@ class ResultDocument(Document):
         hosts_file_kept: The masters whose hosts file still contains the lines that the run added.
         report: The path of the run's HTML report on this laptop.
         peer_settings: After the `join` of an empty machine, how its settings compare with another master's, in words.
+        healthy: Whether the applications meet `--require-healthy`, or null if they were not checked.
+        applications: Which workloads are back after a restore or a rollback, and which webhooks refuse writes.
+        held_back: The commands that release what `--protect` has held back.
     """
 
     kind: Literal["result"] = "result"
@@ -111,14 +122,10 @@ class ResultDocument(Document):
     hosts_file_kept: tuple[str, ...]
     report: str
     peer_settings: str | None = None
+    healthy: bool | None = None
+    applications: ApplicationHealth | None = None
+    held_back: tuple[SuggestedCommand, ...] = ()
     down: StillDown = Field(default_factory=dict)
-
-
-class SuggestedCommand(Frozen):
-    """A command that the operator can run next, and what it does."""
-
-    command: str
-    meaning: str
 
 
 class PhaseStatus(Frozen):

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from orchestrator.core.backups.host_changes import archive_directory
+from orchestrator.core.health.result import ApplicationHealth
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.plan import Plan, PlanKind
 from orchestrator.core.model.proof import Proof, RestoredState
@@ -13,9 +14,11 @@ from orchestrator.core.proof.api_check import ApiCheckResult
 from orchestrator.core.proof.evidence import Evidence
 from orchestrator.core.proof.old_pods import RESTART_OLD_PODS
 from orchestrator.core.report.api_check import api_check_lines
-from orchestrator.core.report.documents import ResultDocument
+from orchestrator.core.report.applications import release_lines
+from orchestrator.core.report.documents import ResultDocument, SuggestedCommand
 from orchestrator.core.report.down import DOWN_LABEL, down_lines
 from orchestrator.core.report.error import down_json
+from orchestrator.core.report.health import describe_problems, health_lines, investigate
 from orchestrator.core.report.output import Lines, Suggesting, Summary
 from orchestrator.core.report.plan import (
     describe_masters,
@@ -29,7 +32,7 @@ from orchestrator.core.report.plan import (
 from orchestrator.core.report.settings import version_lines
 from orchestrator.core.runs.choices import absent_hosts, restore_choices
 from orchestrator.core.runs.result import RunResult
-from orchestrator.core.text import format_duration, join_names, printable, truncate_list
+from orchestrator.core.text import MAX_LISTED, format_duration, join_names, printable, truncate_list
 from orchestrator.errors import NextStep, OrchestratorError, suggest_command, suggest_external
 
 
@@ -45,6 +48,7 @@ class CompletedRun(Summary, Suggesting):
             watches from before the restore.
         report: The path of the HTML report.
         peer_settings: How the settings of a machine that has joined compare with its sponsor's.
+        health: Whether the applications run after a restore or a rollback.
     """
 
     plan: Plan
@@ -55,12 +59,20 @@ class CompletedRun(Summary, Suggesting):
     error: OrchestratorError | None = None
     report: str = ""
     peer_settings: str | None = None
+    health: ApplicationHealth | None = None
+
+    @property
+    def verdict(self) -> str:
+        verdict = _verdict(self.plan, self.result)
+        if self.health and (problems := describe_problems(self.health)):
+            return f"{verdict}; but {problems}"
+        return verdict
 
     def lines(self) -> Lines:
         plan = self.plan
         result = self.result
         served = self.served
-        lines = [("result", _verdict(plan, result))]
+        lines = [("result", self.verdict)]
         if plan.snapshot:
             lines.append(("outage", _describe_outage(plan, result)))
         lines.append(("total time", _describe_total_time(result.earlier_s, self.total_s)))
@@ -90,8 +102,10 @@ class CompletedRun(Summary, Suggesting):
         if plan.inventory.left_out and plan.kind.replaces_data:
             lines.append(("left out", _describe_left_out(plan)))
         lines += [(DOWN_LABEL, line) for line in down_lines(result.down)]
+        lines += _held_back_lines(plan)
+        lines += health_lines(self.health) if self.health else ()
         lines += [("report", self.report)] if self.report else []
-        lines.append(("next", self.render(next_command(plan, result, served))))
+        lines.append(("next", self.render(next_command(plan, result, served, self.health))))
         return tuple((label, printable(text)) for label, text in lines)
 
     def document(self) -> ResultDocument:
@@ -119,7 +133,20 @@ class CompletedRun(Summary, Suggesting):
             report=self.report,
             peer_settings=self.peer_settings,
             down=down_json(result.down),
+            healthy=self.health.is_healthy if self.health else None,
+            applications=self.health,
+            held_back=tuple(SuggestedCommand(command=command, meaning=text) for text, command in release_lines(plan)),
         )
+
+
+def _held_back_lines(plan: Plan) -> Lines:
+    releases = release_lines(plan)
+    lines = []
+    for sentence, command in releases[:MAX_LISTED]:
+        lines += [("held back", sentence), ("", command)]
+    if len(releases) > MAX_LISTED:
+        lines.append(("held back", f"and {len(releases) - MAX_LISTED:,} more, which the report lists"))
+    return tuple(lines)
 
 
 def _settings_lines(plan: Plan) -> Lines:
@@ -173,7 +200,9 @@ def _describe_left_out(plan: Plan) -> str:
     return f"{join_names(left_out)}: never start {old_disks}; with an empty one: `join {left_out[0]}`"
 
 
-def next_command(plan: Plan, result: RunResult, served: ApiCheckResult | None = None) -> NextStep:
+def next_command(
+    plan: Plan, result: RunResult, served: ApiCheckResult | None = None, health: ApplicationHealth | None = None
+) -> NextStep:
     """Return the command to suggest after a run.
 
     This is never `finish`, which deletes the old data: the operator should inspect the cluster first.
@@ -186,6 +215,12 @@ def next_command(plan: Plan, result: RunResult, served: ApiCheckResult | None = 
         return served.next_step
     if result.old_pods:
         return RESTART_OLD_PODS
+    if health and (details := investigate(health)):
+        return details
+    return _next_after_success(plan)
+
+
+def _next_after_success(plan: Plan) -> NextStep:
     if plan.kind is PlanKind.SCHEDULE:
         return suggest_command("backup status")
     if plan.kind is PlanKind.PUT_BACK:

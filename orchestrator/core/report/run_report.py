@@ -14,16 +14,18 @@ from orchestrator.core.model.cost import ChangeKind
 from orchestrator.core.model.finding import Severity
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.step_name import step_phase
+from orchestrator.core.report.applications import effect_lines, release_lines
 from orchestrator.core.report.cost import change_heading, change_rows, cost_lines, cost_warnings
 from orchestrator.core.report.documents import ResultDocument
 from orchestrator.core.report.evidence import evidence_lines, member_rows
 from orchestrator.core.report.findings import group_findings
+from orchestrator.core.report.health import UnhealthyError, describe_webhook, describe_workload
 from orchestrator.core.report.losses import describe_losses
 from orchestrator.core.report.output import Lines, Summary
 from orchestrator.core.report.plan import PLAN_TITLES, describe_phase, identity_lines, snapshot_lines, subject_lines
 from orchestrator.core.report.result import CompletedRun
 from orchestrator.core.runs.timeline import Event, StepSpan, event_time, find_outage, step_spans
-from orchestrator.core.text import format_duration, strip_controls, truncate_list
+from orchestrator.core.text import format_duration, printable, strip_controls, truncate_list
 from orchestrator.formats import load_stored, validate_stored
 from orchestrator.frozen import Document, Frozen
 
@@ -89,7 +91,7 @@ class RunReport(Document):
         lost: Sentences that describe the data that the run loses.
         overrides: The checks that the operator overrode.
         warnings: The problems that the checks found, each labelled with the check and its hosts.
-        tables: The state of the restored members, and the objects that had changed since the snapshot.
+        tables: The applications, the restored members, and the objects that had changed since the snapshot.
         result: The document that the run prints with `--json`, if it reached its end.
     """
 
@@ -163,7 +165,7 @@ def make_report(
         phases=tuple(phase.name.value for phase in plan.phases),
         attempts=attempts,
         steps=tuple(_step_record(span, is_done=is_done) for span in step_spans(events)),
-        tables=(*_proof_tables(plan, end), *_change_tables(plan)),
+        tables=(*_application_tables(plan, end), *_proof_tables(plan, end), *_change_tables(plan)),
         result=end.document() if end else None,
     )
 
@@ -178,8 +180,9 @@ def _summary_sentence(
     is_running: bool,
 ) -> str:
     if end:
-        verdict = end.lines()[0][1]
-        return f"{verdict}; {end.error.message}" if end.error else verdict
+        if end.error is None or (end.health and isinstance(end.error, UnhealthyError)):  # the verdict says it all
+            return end.verdict
+        return f"{end.verdict}; {end.error.message}"
     if is_done:
         return "complete: every master was released"
     names = [str(event.get("phase")) for event in events if event.get("kind") == "phase"]
@@ -235,6 +238,22 @@ def _step_record(span: StepSpan, *, is_done: bool) -> StepRecord:
         ok=span.ok or (is_done and span.ended_s is None),
         reason=strip_controls(span.reason),
     )
+
+
+def _application_tables(plan: Plan, end: CompletedRun | None) -> tuple[ReportTable, ...]:
+    """Return the whole of the lists that the screen shortens."""
+    tables = []
+    if end and end.health and not end.health.is_healthy:
+        workloads = map(describe_workload, (*end.health.not_back, *end.health.unconfirmed))
+        texts = (*workloads, *map(describe_webhook, end.health.failing_webhooks), *end.health.unchecked)
+        rows = [(printable(text),) for text in texts]
+        tables.append(ReportTable(title="Applications that need attention", rows=(("finding",), *rows)))
+    if releases := release_lines(plan):
+        tables.append(ReportTable(title="Held back by --protect", rows=(("object", "command"), *releases)))
+    effects = [(line,) for line in effect_lines(plan)]
+    if effects and not plan.is_undo:
+        tables.append(ReportTable(title="Effects on the applications, as planned", rows=(("effect",), *effects)))
+    return tuple(tables)
 
 
 def _proof_tables(plan: Plan, end: CompletedRun | None) -> tuple[ReportTable, ...]:

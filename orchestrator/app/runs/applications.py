@@ -1,0 +1,165 @@
+"""Wait for the applications after a restore or a rollback. The run is complete by then, and this changes nothing."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Collection, Mapping, Sequence
+from functools import partial
+from urllib.parse import quote
+
+from orchestrator.app.runs.restored_api import PAGE_SIZE, RestoredApi
+from orchestrator.app.runs.webhooks import check_webhooks
+from orchestrator.app.session.cluster import Cluster
+from orchestrator.app.session.host_pods import read_host_pods
+from orchestrator.core.health.lists import ListError
+from orchestrator.core.health.result import ApplicationHealth, FailingWebhook
+from orchestrator.core.health.statuses import WORKLOAD_KINDS, Pod, Workload, WorkloadName, read_pod, read_workload
+from orchestrator.core.health.workloads import (
+    Hosts,
+    Outlook,
+    Shortfall,
+    expected_pods,
+    find_shortfalls,
+    ready_workloads,
+    summarize,
+)
+from orchestrator.core.proof.api_check import ApiCheckResult
+from orchestrator.core.report.health import describe_problems, describe_progress, describe_workload
+from orchestrator.core.report.result import CompletedRun
+from orchestrator.core.text import format_duration
+
+LIMIT_S = 300.0
+"""kubelet's longest pause before it restarts a container that has crashed, as many do while the API is away."""
+PATIENCE_S = 30.0
+"""How long a blocked pod is waited for once nothing else is starting, and how long a failed list is retried."""
+_POLL_S = 3.0
+_LABEL = "applications"
+
+
+async def check_applications(cluster: Cluster, run: CompletedRun) -> ApplicationHealth | None:
+    """Return what is known when waiting no longer helps, at the limit, or when the operator interrupts the wait.
+
+    Return None if no API server can be asked, and the plan knows of no workload.
+    """
+    if not run.served or not run.served.fully_queried:
+        unasked = ApplicationHealth(unchecked=("workloads and webhooks: no API server can be asked",))
+        return unasked if ready_workloads(run.plan) else None
+    title = f"waiting up to {format_duration(LIMIT_S)} for the workloads; Ctrl-C ends only the wait"
+    cluster.reporter.phase(_LABEL, title, ())
+    wait = _Wait(cluster, run, run.served)
+    cluster.stop.is_plan_running = False  # no step has to finish, so the first signal cancels at once
+    try:
+        await wait.for_workloads()
+        await wait.for_webhooks()
+    except asyncio.CancelledError:
+        task = asyncio.current_task()
+        if task is None or not cluster.stop.signal_number:
+            raise
+        task.uncancel()
+        wait.unchecked.append("the wait was interrupted before the webhooks were checked")
+    finally:
+        cluster.stop.is_plan_running = True  # or a signal during the notifications would suggest a second restore
+    health = wait.health()
+    problems = describe_problems(health)
+    cluster.reporter.step(_LABEL, _LABEL, "failed" if problems else "done", problems or "")
+    return health
+
+
+class _Wait:
+    """The findings so far, which outlast an interruption."""
+
+    def __init__(self, cluster: Cluster, run: CompletedRun, served: ApiCheckResult) -> None:
+        self.cluster = cluster
+        self.clock = cluster.clock
+        self.plan = run.plan
+        self.served = served
+        self.api = RestoredApi(cluster, run.plan, [server.host for server in served.fully_queried])
+        self.began_s = self.clock.monotonic()
+        self.restored_s = run.result.up_at_s or self.began_s
+        self.total = 0
+        self.pages_of_pods = 0
+        self.shortfalls: dict[WorkloadName, Shortfall] = {}
+        self.failing_webhooks: tuple[FailingWebhook, ...] = ()
+        self.unchecked: list[str] = []
+
+    def health(self) -> ApplicationHealth:
+        rest = {
+            "failing_webhooks": self.failing_webhooks,
+            "unchecked": tuple(self.unchecked),
+            "waited_s": self.clock.monotonic() - self.began_s,
+        }
+        return summarize(self.total, self.shortfalls.values()).model_copy(update=rest)
+
+    async def for_workloads(self) -> None:
+        last_starting_s = self.began_s
+        while True:
+            asked_s = self.clock.monotonic()
+            outlooks = await self._poll()
+            now_s = self.clock.monotonic()
+            if Outlook.STARTING in outlooks:
+                last_starting_s = now_s
+            elif Outlook.BLOCKED not in outlooks:
+                return
+            deadline_s = min(self.began_s + LIMIT_S, last_starting_s + PATIENCE_S)
+            if now_s >= deadline_s or self.cluster.stop.requested:
+                return
+            if not self.served.ready_nodes:  # no pod can start
+                return
+            pause_s = max(_POLL_S, now_s - asked_s)  # a large cluster gets time to rest
+            await self.clock.sleep(min(pause_s, deadline_s - now_s))
+
+    async def for_webhooks(self) -> None:
+        self.cluster.reporter.step(_LABEL, _LABEL, "waiting", "trying the webhooks")
+        self.failing_webhooks, unchecked = await check_webhooks(self.api)
+        if self.failing_webhooks:  # a Service learns of a ready pod a moment later
+            await self.clock.sleep(_POLL_S)
+            self.failing_webhooks, unchecked = await check_webhooks(self.api)
+        self.unchecked += unchecked
+
+    async def _poll(self) -> Collection[Outlook]:
+        try:
+            await self._judge_workloads()
+        except ListError as error:
+            self.unchecked = [f"the workloads cannot be listed: {error}"]
+            self.api.use_next_host()
+            return (Outlook.BLOCKED,)
+        self.unchecked = []
+        health = self.health()
+        progress = (describe_progress(health), *map(describe_workload, health.not_back[:1]))
+        self.cluster.reporter.step(_LABEL, _LABEL, "waiting", "; ".join(progress))
+        return {outlook for shortfall in self.shortfalls.values() for outlook in shortfall.outlooks}
+
+    async def _judge_workloads(self) -> None:
+        live: dict[WorkloadName, Workload] = {}
+        for kind in WORKLOAD_KINDS:
+            workloads = await self.api.read_all(f"/apis/apps/v1/{kind.lower()}s", partial(read_workload, kind))
+            live |= {workload.key: workload for workload in workloads}
+        expected = expected_pods(ready_workloads(self.plan), live)
+        total = len(expected)
+        if len(self.shortfalls) < self.pages_of_pods:  # asking only for the missing workloads takes fewer requests
+            expected = {key: count for key, count in expected.items() if key in self.shortfalls}
+            pods = await self._read_pods_of([live[key] for key in expected if key in live])
+        else:
+            pods = await self.api.read_all("/api/v1/pods", read_pod)
+            self.pages_of_pods = len(pods) // PAGE_SIZE
+        now_s = self.api.now_s
+        restored_s = now_s - (self.clock.monotonic() - self.restored_s)
+        hosts = Hosts(await self._read_containers(), self.served.silent_nodes, restored_s, now_s)
+        self.shortfalls = find_shortfalls(expected, live, pods, hosts)
+        self.total = total
+
+    async def _read_pods_of(self, workloads: Sequence[Workload]) -> list[Pod]:
+        pods: list[Pod] = []
+        for workload in workloads:
+            path = f"/api/v1/namespaces/{quote(workload.key.namespace, safe='')}/pods"
+            selected = await self.api.read_all(path, read_pod, labelSelector=workload.selector)
+            pods += [pod for pod in selected if pod.workload == workload.key]  # selectors may overlap
+        return pods
+
+    async def _read_containers(self) -> Mapping[str, Collection[str]]:
+        # Only the plan's inventory is sure to know the Nodes' names: `resume` need not have asked the hosts for them.
+        nodes = {host.name: host.node for host in (*self.cluster.inventory.hosts, *self.plan.inventory.hosts)}
+        containers = {}
+        for host, pods in (await read_host_pods(self.cluster)).items():
+            containers[nodes[host]] = {container for pod in pods for container in pod.containers}
+        return containers

@@ -1,0 +1,70 @@
+"""Read lists from the API servers of a restored cluster, and send them dry runs."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from urllib.parse import urlencode
+
+from orchestrator.app.session.cluster import Cluster
+from orchestrator.core.health.lists import Item, ListError, Object, OversizedPageError, Page, read_page
+from orchestrator.core.hosts.api_calls import ApiRequest, ApiResponse, api_request_script, read_response_batch
+from orchestrator.core.model.outcome import Failure
+from orchestrator.core.model.plan import Plan
+from orchestrator.core.proof.api_queries import api_access, list_query
+
+PAGE_SIZE = 250
+_MAX_PAGES = 2000
+"""Kubernetes supports 150,000 pods. A faulty host could send pages without end."""
+
+
+@dataclass(slots=True)
+class RestoredApi:
+    """A client that asks the first of ``hosts``. Reading raises ListError.
+
+    Attributes:
+        now_s: That host's time at the latest response.
+    """
+
+    cluster: Cluster
+    plan: Plan
+    hosts: list[str]
+    now_s: float = 0
+
+    def use_next_host(self) -> None:
+        self.hosts.append(self.hosts.pop(0))
+
+    async def read_all(self, path: str, read_item: Callable[[Object], Item], **query: str) -> list[Item]:
+        items: list[Item] = []
+        size = PAGE_SIZE
+        for _ in range(_MAX_PAGES):
+            try:
+                page = await self.read_page(path, read_item, size, **query)
+            except OversizedPageError:
+                if size == 1:
+                    raise
+                size //= 2
+                continue
+            items += page.items
+            if not page.next_token:
+                return items
+            query["continue"] = page.next_token
+        raise ListError("the list does not end")
+
+    async def read_page(self, path: str, read_item: Callable[[Object], Item], size: int, **query: str) -> Page[Item]:
+        host = self.hosts[0]
+        parameters = urlencode({**query, "limit": size}, errors="replace")
+        output = await self.cluster.query(host, list_query(self.plan, host, f"{path}?{parameters}"))
+        if output.failure is Failure.TOO_LONG:
+            raise OversizedPageError(output.detail)
+        if output.exit_code != 0:
+            raise ListError(output.detail or f"{host} cannot log in to its API server")
+        page = read_page(output.stdout, read_item)
+        self.now_s = page.at_s
+        return page
+
+    async def send(self, request: ApiRequest) -> ApiResponse:
+        host = self.hosts[0]
+        output = await self.cluster.query(host, api_request_script(api_access(self.plan, host), [request]))
+        responses = read_response_batch(output.text, 1).responses
+        return responses[0] if responses else ApiResponse(0)

@@ -1,0 +1,1 @@
+"""Whether the applications run after a restore or a rollback."""

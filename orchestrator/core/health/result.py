@@ -1,0 +1,64 @@
+"""What the wait for the applications has found."""
+
+from __future__ import annotations
+
+from orchestrator.frozen import Frozen
+
+
+class MissingWorkload(Frozen):
+    """A Deployment, StatefulSet or DaemonSet with fewer ready pods than expected.
+
+    Attributes:
+        ready: The number of its pods that are confirmed to run and to be ready.
+        reason: What is wrong with one of the other pods, for people.
+        pod: The name of that pod, or null if it does not exist.
+    """
+
+    kind: str
+    namespace: str
+    name: str
+    ready: int
+    expected: int
+    reason: str
+    pod: str | None = None
+
+
+class FailingWebhook(Frozen):
+    """An admission webhook that cannot be called, so that the API servers refuse the writes that it matches.
+
+    Attributes:
+        configuration: The object that declares it, as `RESOURCE/NAME`.
+        resources: The resources in its rules.
+    """
+
+    name: str
+    configuration: str
+    resources: tuple[str, ...]
+    reason: str
+
+
+class ApplicationHealth(Frozen):
+    """Whether the applications run.
+
+    Attributes:
+        back: The number of workloads that have all their expected pods.
+        not_back: The workloads that lack pods.
+        unconfirmed: The workloads of which it is unknown whether they are back.
+        unchecked: What else could not be checked, and why.
+        waited_s: How long the check took. It does not count as outage.
+    """
+
+    back: int = 0
+    not_back: tuple[MissingWorkload, ...] = ()
+    unconfirmed: tuple[MissingWorkload, ...] = ()
+    failing_webhooks: tuple[FailingWebhook, ...] = ()
+    unchecked: tuple[str, ...] = ()
+    waited_s: float = 0
+
+    @property
+    def total(self) -> int:
+        return self.back + len(self.not_back) + len(self.unconfirmed)
+
+    @property
+    def is_healthy(self) -> bool:
+        return not any((self.not_back, self.unconfirmed, self.failing_webhooks, self.unchecked))

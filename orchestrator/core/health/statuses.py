@@ -1,0 +1,149 @@
+"""What the API says about workloads and their pods. After a restore, it may be what the snapshot said."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from datetime import datetime
+from typing import NamedTuple
+
+from orchestrator.core.health.lists import Object, name_of, quote_message, selector_text
+
+WORKLOAD_KINDS = ("Deployment", "StatefulSet", "DaemonSet")
+
+_STARTING_REASONS = ("ContainerCreating", "PodInitializing")
+_STOPPED_CODES = (0, 137, 143, 255)
+"""How a container ends if it is stopped, or if its host reboots."""
+
+
+class WorkloadName(NamedTuple):
+    kind: str
+    namespace: str
+    name: str
+
+
+@dataclass(frozen=True, slots=True)
+class Workload:
+    """``failure`` says why its controller cannot create pods."""
+
+    key: WorkloadName
+    desired: int
+    selector: str
+    failure: str | None
+
+
+@dataclass(frozen=True, slots=True)
+class Crash:
+    """The last run of a container that has failed."""
+
+    started_s: float
+    lasted_s: float
+    cause: str
+
+
+@dataclass(frozen=True, slots=True)
+class Container:
+    """``started_s`` is None unless it runs. ``obstacle`` says why it cannot be created."""
+
+    name: str
+    id: str
+    started_s: float | None
+    restarts: int
+    crash: Crash | None
+    obstacle: str | None
+
+
+@dataclass(frozen=True, slots=True)
+class Pod:
+    """``ready_s`` is when it became ready, or None. ``unscheduled`` says why it has no Node."""
+
+    name: str
+    workload: WorkloadName | None
+    node: str
+    is_terminating: bool
+    ready_s: float | None
+    unscheduled: str | None
+    containers: tuple[Container, ...]
+
+
+def read_workload(kind: str, value: Object) -> Workload:
+    spec = value["spec"]
+    desired = value["status"]["desiredNumberScheduled"] if kind == "DaemonSet" else spec["replicas"]
+    return Workload(
+        key=WorkloadName(kind, str(value["metadata"]["namespace"]), name_of(value)),
+        desired=int(desired),
+        selector=selector_text(spec["selector"]),
+        failure=_message(_condition(value, "ReplicaFailure", "True")),
+    )
+
+
+def read_pod(value: Object) -> Pod:
+    status = value["status"]
+    ready = _condition(value, "Ready", "True")
+    containers = (*status.get("initContainerStatuses", ()), *status.get("containerStatuses", ()))
+    has_ended = status.get("phase") in ("Succeeded", "Failed")  # its controller replaces it
+    return Pod(
+        name=name_of(value),
+        workload=None if has_ended else _owner(value["metadata"]),
+        node=str(value["spec"].get("nodeName", "")),
+        is_terminating="deletionTimestamp" in value["metadata"],
+        ready_s=_seconds(ready.get("lastTransitionTime")) if ready else None,
+        unscheduled=_message(_condition(value, "PodScheduled", "False")),
+        containers=tuple(map(_read_container, containers)),
+    )
+
+
+def _owner(metadata: Object) -> WorkloadName | None:
+    namespace = str(metadata["namespace"])
+    for owner in metadata.get("ownerReferences", ()):
+        name = str(owner["name"])
+        if owner["kind"] == "ReplicaSet":  # a Deployment names its ReplicaSets NAME-HASH
+            template_hash = metadata.get("labels", {}).get("pod-template-hash")
+            return WorkloadName("Deployment", namespace, name.removesuffix(f"-{template_hash}"))
+        if owner["kind"] in WORKLOAD_KINDS:
+            return WorkloadName(owner["kind"], namespace, name)
+    return None
+
+
+def _read_container(status: Object) -> Container:
+    running = status["state"].get("running")
+    waiting = status["state"].get("waiting", {})
+    obstacle = None
+    if waiting.get("reason") not in (None, "CrashLoopBackOff", *_STARTING_REASONS):
+        obstacle = quote_message(f"{waiting['reason']}: {waiting.get('message', 'no details')}")
+    return Container(
+        name=str(status["name"]),
+        id=status.get("containerID", "").rpartition("/")[2],
+        started_s=_seconds(running["startedAt"]) if running else None,
+        restarts=int(status["restartCount"]),
+        crash=_last_crash(status),
+        obstacle=obstacle,
+    )
+
+
+def _last_crash(status: Object) -> Crash | None:
+    end = status["state"].get("terminated") or status.get("lastState", {}).get("terminated")
+    if not end:
+        return None
+    is_looping = status["state"].get("waiting", {}).get("reason") == "CrashLoopBackOff"
+    if end.get("reason") == "OOMKilled":
+        cause = "out of memory"
+    elif is_looping or end["exitCode"] not in _STOPPED_CODES:
+        cause = f"exit code {int(end['exitCode'])}"
+    else:
+        return None
+    finished_s = _seconds(end.get("finishedAt"))
+    started_s = _seconds(end.get("startedAt")) or finished_s  # a program that cannot be executed never starts
+    return Crash(started_s, finished_s - started_s, cause)
+
+
+def _condition(value: Object, kind: str, status: str) -> Object:
+    conditions = value["status"].get("conditions", ())
+    return next((one for one in conditions if one["type"] == kind and one["status"] == status), {})
+
+
+def _message(condition: Object) -> str | None:
+    return quote_message(condition["message"]) if "message" in condition else None
+
+
+def _seconds(time: str | None) -> float:
+    return datetime.fromisoformat(time).timestamp() if time else 0

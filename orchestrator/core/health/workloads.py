@@ -1,0 +1,197 @@
+"""Decide which workloads are back, and whether waiting can help the others.
+
+A restored pod has the status from the snapshot until its kubelet reports. So a ready pod counts only if its host runs
+the very containers that the status names, or if they have started since the restore.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from enum import IntEnum, auto
+
+from orchestrator.core.health.result import ApplicationHealth, MissingWorkload
+from orchestrator.core.health.statuses import Container, Pod, Workload, WorkloadName
+from orchestrator.core.model.applications import ReadyWorkload
+from orchestrator.core.model.plan import Plan
+from orchestrator.core.text import pluralize
+
+_STEADY_S = 15
+"""How long a container must have run. Without a readiness probe, it is ready from each start until it crashes."""
+_SHORT_RUN_S = 120
+"""A container that has crashed within this time must also outlive that run."""
+_REPEATED_RESTARTS = 2
+
+
+class Outlook(IntEnum):
+    """The state of a pod, the worst first."""
+
+    LOST = auto()  # waiting does not help
+    BLOCKED = auto()  # it needs something else, which another workload may provide
+    STARTING = auto()
+    UNKNOWN = auto()
+    BACK = auto()
+
+
+@dataclass(frozen=True, slots=True)
+class Hosts:
+    """What is known about the hosts apart from the pods' statuses. Times are those of a master's clock.
+
+    Attributes:
+        containers: The ids of the running containers, for each Node whose host has answered.
+        dead_nodes: The Nodes whose kubelets do not renew their leases.
+        restored_s: When the API servers returned. Whatever is newer does not come from the snapshot.
+    """
+
+    containers: Mapping[str, Collection[str]]
+    dead_nodes: Collection[str]
+    restored_s: float
+    now_s: float
+
+
+@dataclass(frozen=True, slots=True)
+class Shortfall:
+    """A workload that is not back, and the outlooks of the pods that it lacks."""
+
+    workload: MissingWorkload
+    outlooks: frozenset[Outlook]
+
+
+@dataclass(frozen=True, slots=True, order=True)
+class _Verdict:
+    outlook: Outlook
+    reason: str
+    pod: str = ""
+
+
+def ready_workloads(plan: Plan) -> Sequence[ReadyWorkload]:
+    """Return the workloads that were ready in the data that the plan puts in place, as far as it knows them."""
+    if plan.applications is None:
+        return ()
+    if plan.is_undo:
+        return plan.applications.ready_before or ()
+    return plan.applications.ready
+
+
+def expected_pods(ready: Sequence[ReadyWorkload], live: Mapping[WorkloadName, Workload]) -> dict[WorkloadName, int]:
+    """Return how many ready pods each workload needs. If none is known to have been ready, all are expected."""
+    if not ready:
+        return {key: workload.desired for key, workload in live.items() if workload.desired}
+    expected = {}
+    for workload in ready:
+        key = WorkloadName(workload.kind, workload.namespace, workload.name)
+        expected[key] = workload.replicas
+        if key in live:  # an autoscaler or the end of a rollout may have left fewer
+            expected[key] = min(workload.replicas, live[key].desired)
+    return expected
+
+
+def find_shortfalls(
+    expected: Mapping[WorkloadName, int], live: Mapping[WorkloadName, Workload], pods: Sequence[Pod], hosts: Hosts
+) -> dict[WorkloadName, Shortfall]:
+    # An application may crash until its database is ready. Only a crash after that shows that it will not recover.
+    ready_times = [pod.ready_s for pod in pods if pod.ready_s and not _may_crash_again(pod, hosts)]
+    progress_s = max([hosts.restored_s, *ready_times])
+    verdicts = defaultdict(list)
+    for pod in pods:
+        outlook, reason = _judge_pod(pod, hosts, progress_s)
+        verdicts[pod.workload].append(_Verdict(outlook, f"pod {pod.name} {reason}", pod.name))
+    shortfalls = {}
+    for key, count in expected.items():
+        if shortfall := _judge_workload(key, count, live.get(key), verdicts[key]):
+            shortfalls[key] = shortfall
+    return shortfalls
+
+
+def summarize(total: int, shortfalls: Iterable[Shortfall]) -> ApplicationHealth:
+    not_back = []
+    unconfirmed = []
+    for shortfall in shortfalls:
+        if shortfall.outlooks == {Outlook.UNKNOWN}:
+            unconfirmed.append(shortfall.workload)
+        else:
+            not_back.append(shortfall.workload)
+    not_back.sort(key=lambda workload: workload.ready > 0)  # what does not serve at all comes first
+    back = total - len(not_back) - len(unconfirmed)
+    return ApplicationHealth(back=back, not_back=tuple(not_back), unconfirmed=tuple(unconfirmed))
+
+
+def _judge_workload(
+    key: WorkloadName, expected: int, workload: Workload | None, pods: Sequence[_Verdict]
+) -> Shortfall | None:
+    if workload is None:
+        ready = 0
+        lacking = [_Verdict(Outlook.LOST, "it no longer exists")]
+    else:
+        best = sorted(pods, reverse=True)[:expected]  # further pods were not ready in the snapshot either
+        lacking = sorted(pod for pod in best if pod.outlook is not Outlook.BACK)
+        ready = len(best) - len(lacking)
+        if absent := expected - len(best):
+            reason = workload.failure or f"its controller has not created {pluralize(absent, 'pod')}"
+            lacking.append(_Verdict(Outlook.BLOCKED, reason))
+    if not lacking:
+        return None
+    # A pod that exists says more than an absent one: a StatefulSet creates a pod only when the previous one is ready.
+    cause = min(lacking, key=lambda pod: pod.outlook is Outlook.UNKNOWN)
+    missing = MissingWorkload(
+        **key._asdict(), ready=ready, expected=expected, reason=cause.reason, pod=cause.pod or None
+    )
+    return Shortfall(missing, frozenset(pod.outlook for pod in lacking))
+
+
+def _judge_pod(pod: Pod, hosts: Hosts, progress_s: float) -> tuple[Outlook, str]:
+    if not pod.node:
+        return Outlook.BLOCKED, f"has no Node: {pod.unscheduled or 'it waits for the scheduler'}"
+    if pod.node in hosts.dead_nodes:
+        return Outlook.LOST, f"is on {pod.node}, whose kubelet does not report"
+    if pod.is_terminating:
+        return Outlook.STARTING, "is stopping"
+    for container in pod.containers:
+        if fault := _container_fault(container, hosts, progress_s):
+            return fault
+    running = {one.id: one.started_s for one in pod.containers if one.started_s is not None}
+    if not running:
+        return Outlook.STARTING, f"has not started on {pod.node}"
+    return _judge_running_pod(pod, running, hosts)
+
+
+def _judge_running_pod(pod: Pod, started_by_id: Mapping[str, float], hosts: Hosts) -> tuple[Outlook, str]:
+    on_host = hosts.containers.get(pod.node)
+    if on_host is not None and not all(container in on_host for container in started_by_id):
+        return Outlook.STARTING, f"has an old status: its containers do not run on {pod.node}"
+    if pod.ready_s is None:
+        return Outlook.STARTING, "runs, but is not ready"
+    started_s = max(started_by_id.values())
+    if on_host is None and max(started_s, pod.ready_s) < hosts.restored_s:
+        return Outlook.UNKNOWN, f"may have an old status, and {pod.node} could not be asked"
+    if hosts.now_s - started_s < _STEADY_S:
+        return Outlook.STARTING, "has only just started"
+    return Outlook.BACK, "is ready"
+
+
+def _container_fault(container: Container, hosts: Hosts, progress_s: float) -> tuple[Outlook, str] | None:
+    if container.obstacle:
+        return Outlook.BLOCKED, f"cannot start: {container.obstacle}"
+    crash = container.crash
+    if crash is None or _has_recovered(container, hosts):
+        return None
+    reason = f"crashes: container {container.name}, {crash.cause}, {pluralize(container.restarts, 'restart')}"
+    is_repeated = container.restarts >= _REPEATED_RESTARTS and crash.started_s > progress_s
+    if is_repeated and container.started_s is None:
+        return Outlook.LOST, reason
+    return Outlook.STARTING, reason
+
+
+def _may_crash_again(pod: Pod, hosts: Hosts) -> bool:
+    return not all(_has_recovered(container, hosts) for container in pod.containers)
+
+
+def _has_recovered(container: Container, hosts: Hosts) -> bool:
+    if container.crash is None:
+        return True
+    if container.started_s is None:
+        return False
+    if container.crash.lasted_s > _SHORT_RUN_S or container.crash.started_s < hosts.restored_s < container.started_s:
+        return True  # many controllers exit while the API is away
+    return hosts.now_s - container.started_s >= container.crash.lasted_s + _STEADY_S

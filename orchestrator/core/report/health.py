@@ -1,0 +1,82 @@
+"""Sentences about whether the applications run after a restore or a rollback."""
+
+from __future__ import annotations
+
+import json
+
+from orchestrator.core.health.result import ApplicationHealth, FailingWebhook, MissingWorkload
+from orchestrator.core.report.output import Lines
+from orchestrator.core.text import MAX_LISTED, agree, format_duration, join_names, pluralize, shell_line, truncate_list
+from orchestrator.errors import NextStep, UnprovenError, suggest_external
+
+NOT_BACK_LABEL = "not back"
+WEBHOOK_LABEL = "webhook"
+UNCONFIRMED_LABEL = "unconfirmed"
+_UNCONFIRMED = "the applications are not confirmed to run"
+
+
+class UnhealthyError(UnprovenError):
+    """The applications do not meet `--require-healthy`."""
+
+
+def describe_progress(health: ApplicationHealth) -> str:
+    return f"{health.back:,} of {pluralize(health.total, 'workload')} {agree(health.back, 'is', 'are')} back"
+
+
+def describe_problems(health: ApplicationHealth) -> str | None:
+    problems = []
+    if count := len(health.not_back):
+        problems.append(f"{pluralize(count, 'workload')} {agree(count, 'is', 'are')} not back")
+    if count := len(health.failing_webhooks):
+        problems.append(f"{pluralize(count, 'webhook')} {agree(count, 'refuses', 'refuse')} writes")
+    if problems:
+        return " and ".join(problems)
+    return None if health.is_healthy else _UNCONFIRMED
+
+
+def describe_workload(workload: MissingWorkload) -> str:
+    name = f"{workload.kind} {workload.namespace}/{workload.name}"
+    return f"{name}, {workload.ready} of {workload.expected} ready: {workload.reason}"
+
+
+def describe_webhook(webhook: FailingWebhook) -> str:
+    resources = "all that it matches" if {"*", "*/*"} & set(webhook.resources) else join_names(webhook.resources)
+    return f"{webhook.name} refuses writes of {resources}: {webhook.reason}"
+
+
+def health_lines(health: ApplicationHealth) -> Lines:
+    lines = []
+    if health.total:
+        lines.append(
+            ("applications", f"{describe_progress(health)}, after a wait of {format_duration(health.waited_s)}")
+        )
+    unconfirmed = (*health.unchecked, *map(describe_workload, health.unconfirmed))
+    lines += [(UNCONFIRMED_LABEL, text) for text in truncate_list(unconfirmed)]
+    lines += [(NOT_BACK_LABEL, text) for text in truncate_list([describe_workload(one) for one in health.not_back])]
+    for webhook in health.failing_webhooks[:MAX_LISTED]:
+        change = json.dumps({"webhooks": [{"name": webhook.name, "failurePolicy": "Ignore"}]}, separators=(",", ":"))
+        lines.append((WEBHOOK_LABEL, f"{describe_webhook(webhook)}. Repair it, or let these writes pass unchecked:"))
+        lines.append(("", shell_line(("kubectl", "patch", webhook.configuration, "-p", change))))
+    return tuple(lines)
+
+
+def investigate(health: ApplicationHealth) -> NextStep | None:
+    """Return the command that shows details of the first fault. A webhook may be the cause of the others."""
+    if health.failing_webhooks:
+        return suggest_external("kubectl", "describe", health.failing_webhooks[0].configuration)
+    for workload in health.not_back:
+        if workload.pod:
+            return suggest_external("kubectl", "describe", "-n", workload.namespace, f"pod/{workload.pod}")
+    if health.not_back:
+        return suggest_external("kubectl", "get", "events", "-n", health.not_back[0].namespace)
+    return None
+
+
+def unhealthy_error(health: ApplicationHealth | None) -> UnhealthyError | None:
+    """``health`` is None if no API server could be asked."""
+    problems = describe_problems(health) if health else _UNCONFIRMED
+    if problems is None:
+        return None
+    next_step = investigate(health) if health else None
+    show_pods = suggest_external("kubectl", "get", "pods", "--all-namespaces")
+    return UnhealthyError(f"the run is complete, but {problems}", next_step or show_pods)

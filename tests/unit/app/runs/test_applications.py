@@ -1,0 +1,260 @@
+"""The wait for the applications, against a scripted API server and in virtual time."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import signal
+from dataclasses import replace
+from datetime import UTC, datetime
+from urllib.parse import parse_qsl
+
+import pytest
+
+from orchestrator.adapters.screen.reporters import QuietReporter
+from orchestrator.adapters.templates import read_templates
+from orchestrator.app.runs import applications
+from orchestrator.app.runs.applications import LIMIT_S, PATIENCE_S, check_applications
+from orchestrator.app.session.cluster import Cluster
+from orchestrator.core.hosts.pods import HostPod
+from orchestrator.core.model.applications import (
+    Applications,
+    Effect,
+    EffectKind,
+    Protection,
+    ProtectiveWrite,
+    ReadyWorkload,
+    WriteKind,
+)
+from orchestrator.core.model.outcome import Failure, Output
+from orchestrator.core.model.plan import PlanKind
+from orchestrator.core.proof.api_check import ApiCheckResult
+from orchestrator.core.proof.api_queries import ApiServerResponses
+from orchestrator.core.report.health import unhealthy_error
+from orchestrator.core.report.pages import HTML_TEMPLATE, render_report
+from orchestrator.core.report.result import CompletedRun
+from orchestrator.core.report.run_report import make_report
+from orchestrator.core.runs.result import RunResult
+from orchestrator.distros import KUBLR
+from tests.support import builders
+from tests.support.logins import connections
+
+RESTORED_S = 1_800_000_000
+NODES = {"master-1": "Ready", "foreign": "Ready", "dead": "Ready"}
+SERVER = ApiServerResponses(host="master-1", readyz="ok", nodes=NODES, renewed=("master-1", "foreign"))
+PLAN = builders.plan()
+
+
+def at(seconds):
+    return datetime.fromtimestamp(RESTORED_S + seconds, UTC).isoformat()
+
+
+def pod(*, app="web", node="master-1", started_s=-900, is_ready=True, **container):
+    running = {"running": {"startedAt": at(started_s)}}
+    status = {"name": "app", "containerID": "containerd://real", "restartCount": 0, "state": running, **container}
+    ready = {"type": "Ready", "status": str(is_ready), "lastTransitionTime": at(started_s)}
+    return {
+        "metadata": {
+            "namespace": "shop",
+            "name": f"{app}-5d-x",
+            "labels": {"app": app, "pod-template-hash": "5d"},
+            "ownerReferences": [{"kind": "ReplicaSet", "name": f"{app}-5d"}],
+        },
+        "spec": {"nodeName": node},
+        "status": {"conditions": [ready], "containerStatuses": [status]},
+    }
+
+
+def crashing(now_s, lasts_s=4, exit_code=1):
+    """A pod without a readiness probe, which starts every 20 s."""
+    restarts, age_s = divmod(int(now_s), 20)
+    started_s = now_s - age_s
+
+    def crash(began_s):
+        return {"terminated": {"exitCode": exit_code, "startedAt": at(began_s), "finishedAt": at(began_s + lasts_s)}}
+
+    if age_s < lasts_s:
+        return pod(started_s=started_s, restartCount=restarts, lastState=crash(started_s - 20) if restarts else {})
+    waiting = {"waiting": {"reason": "CrashLoopBackOff"}}
+    return pod(is_ready=False, restartCount=restarts, state=waiting, lastState=crash(started_s))
+
+
+class World:
+    """The clock, and a master whose API server lists ``pods_at(now_s)``."""
+
+    def __init__(self):
+        self.now_s = 0
+        self.desired = {"web": 1}
+        self.paths = []
+        self.largest_page = 1000
+        self.cluster = Cluster(
+            PLAN.inventory, KUBLR, builders.scripts(), connections({"master-1": self}), self, QuietReporter()
+        )
+
+    def monotonic(self):
+        return self.now_s
+
+    async def sleep(self, seconds):
+        self.now_s += seconds
+        await asyncio.sleep(0)
+
+    async def query(self, command):
+        path, _, text = dict(command.values)["page"].partition("?")
+        query = dict(parse_qsl(text))
+        self.paths.append(path)
+        if int(query["limit"]) > self.largest_page:
+            return Output(None, failure=Failure.TOO_LONG)
+        items = self.items(path)
+        if "labelSelector" in query:
+            items = [item for item in items if f"app={item['metadata']['labels']['app']}" == query["labelSelector"]]
+        start = int(query.get("continue", 0))
+        end = start + int(query["limit"])
+        page = {"items": items[start:end], "metadata": {"continue": str(end)} if items[end:] else {}}
+        return Output(0, f"{RESTORED_S + int(self.now_s)}\n{json.dumps(page)}".encode())
+
+    def items(self, path):
+        if path.endswith("/pods"):
+            return self.pods_at(self.now_s)
+        if not path.endswith("/deployments"):
+            return []
+        return [
+            {
+                "metadata": {"namespace": "shop", "name": name},
+                "spec": {"replicas": count, "selector": {"matchLabels": {"app": name}}},
+                "status": {},
+            }
+            for name, count in self.desired.items()
+        ]
+
+    def wait(self, pods_at, plan=PLAN, server=SERVER):
+        self.pods_at = pods_at
+        run = CompletedRun(plan, RunResult(), 0, served=ApiCheckResult(answers=(server,), ready_nodes=2))
+        return asyncio.run(check_applications(self.cluster, run))
+
+
+@pytest.fixture
+def world(monkeypatch):
+    async def read_host_pods(_):
+        return {"master-1": (HostPod("uid", "shop", "web", ("real",)),)}
+
+    monkeypatch.setattr(applications, "read_host_pods", read_host_pods)
+    return World()
+
+
+def ready(name, replicas=1):
+    return (ReadyWorkload(kind="Deployment", namespace="shop", name=name, replicas=replicas),)
+
+
+def plan_with(**fields):
+    return PLAN.model_copy(update={"applications": Applications(**fields)})
+
+
+def test_untouched_pod_needs_no_wait(world):
+    health = world.wait(lambda _: [pod()])
+    assert health.back == 1
+    assert health.waited_s == 0
+    assert unhealthy_error(health) is None
+
+
+@pytest.mark.parametrize(
+    ("pods", "reason", "waited_s"),
+    [
+        ([pod(containerID="containerd://old")], "has an old status", LIMIT_S),
+        ([pod(is_ready=False)], "runs, but is not ready", LIMIT_S),
+        ([pod(node="dead")], "kubelet does not report", 0),
+        ([pod(node="")], "has no Node", PATIENCE_S),
+        ([pod(state={"waiting": {"reason": "ErrImagePull", "message": "gone"}})], "ErrImagePull: gone", PATIENCE_S),
+        ([], "has not created 1 pod", PATIENCE_S),
+    ],
+)
+def test_waits_only_as_long_as_it_can_help(world, pods, reason, waited_s):
+    health = world.wait(lambda _: pods)
+    assert reason in health.not_back[0].reason
+    assert health.waited_s == waited_s
+    assert unhealthy_error(health).exit_code == 20
+
+
+@pytest.mark.parametrize(("lasts_s", "exit_code"), [(1, 1), (14, 2), (4, 0)])
+def test_crash_loop_never_counts_and_ends_the_wait(world, lasts_s, exit_code):
+    health = world.wait(lambda now_s: [crashing(now_s, lasts_s, exit_code)])
+    assert f"exit code {exit_code}, 2 restarts" in health.not_back[0].reason
+    assert health.waited_s < 60
+
+
+def test_application_may_crash_until_its_database_is_ready(world):
+    def pods_at(now_s):
+        database = pod(app="db", started_s=70, is_ready=now_s >= 70)
+        return [database, crashing(min(now_s, 69)) if now_s < 140 else pod(started_s=140)]
+
+    world.desired["db"] = 1
+    assert world.wait(pods_at).is_healthy
+
+
+def test_pod_on_an_unknown_host_counts_only_with_a_new_status(world):
+    health = world.wait(lambda _: [pod(node="foreign")])
+    assert "foreign could not be asked" in health.unconfirmed[0].reason
+    assert health.waited_s == 0
+    assert unhealthy_error(health)
+    assert world.wait(lambda _: [pod(node="foreign", started_s=1)]).is_healthy
+
+
+@pytest.mark.parametrize(("was_ready", "desired"), [(1, 2), (2, 1)])
+def test_expects_no_more_than_was_ready_and_is_wanted(world, was_ready, desired):
+    world.desired = {"web": desired, "broken": 1}
+    assert world.wait(lambda _: [pod(is_ready=False), pod()], plan_with(ready=ready("web", was_ready))).is_healthy
+
+
+def test_rollback_expects_what_ran_before_the_restore(world):
+    plan = plan_with(ready=ready("web"), ready_before=ready("newer"))
+    health = world.wait(lambda _: [pod()], plan.model_copy(update={"kind": PlanKind.ROLLBACK, "undoes": "a"}))
+    assert [workload.name for workload in health.not_back] == ["newer"]
+
+
+def test_large_cluster_is_listed_once_in_pages_that_fit(world):
+    world.desired["many"] = 600
+    world.largest_page = 200
+    assert world.wait(lambda _: [pod(app="many")] * 600 + [pod(started_s=0)]).back == 2
+    assert world.paths.count("/api/v1/pods") == 6
+
+
+@pytest.mark.parametrize("item", [None, {}, pod(state=3), pod(restartCount=float("inf"))])
+def test_malformed_list_is_not_healthy(world, item):
+    assert world.wait(lambda _: [item]).unchecked == ("the workloads cannot be listed: its response is malformed",)
+
+
+def test_without_a_login_nothing_is_asked_or_confirmed(world):
+    server = SERVER.model_copy(update={"unasked": "no kubeconfig"})
+    assert unhealthy_error(world.wait(None, server=server))
+    assert world.wait(None, plan_with(ready=ready("web")), server).unchecked
+    assert not world.paths
+
+
+def test_interruption_keeps_the_findings(world):
+    def pods_at(now_s):
+        if now_s > 10:
+            asyncio.current_task().cancel()
+            asyncio.get_running_loop().call_soon(setattr, world.cluster.stop, "signal_number", signal.SIGINT)
+        return [pod(is_ready=False)]
+
+    health = world.wait(pods_at)
+    assert health.not_back
+    assert "interrupted" in health.unchecked[0]
+
+
+def test_result_and_report_name_what_needs_attention(world):
+    effect = Effect(kind=EffectKind.RUNS_AGAIN, subject="Job shop/<mail>", what="runs again")
+    protection = Protection(
+        base_sha256="0" * 64, writes=(ProtectiveWrite(kind=WriteKind.SUSPEND_JOB, name="shop/pay"),)
+    )
+    plan = plan_with(effects=(effect,)).model_copy(update={"protection": protection})
+    run = CompletedRun(plan, RunResult(), 0, health=world.wait(lambda _: [pod(node="dead")]))
+    lines = dict(replace(run, render=lambda step: " ".join(step.arguments)).lines())
+    assert lines["result"].endswith("; but 1 workload is not back")
+    assert lines["not back"].startswith("Deployment shop/web, 0 of 1 ready")
+    assert lines["next"] == "describe -n shop pod/web-5d-x"
+    assert "shop/pay" in lines["held back"]
+    assert run.document().healthy is False
+    assert "pay" in run.document().held_back[0].command
+    page = render_report(read_templates(), HTML_TEMPLATE, make_report(plan, (), at(0), 0, end=run))
+    assert 'class="verdict open"' in page
+    assert "Job shop/&lt;mail&gt; runs again" in page
