@@ -142,6 +142,14 @@ class Range(_Response):
     kvs: BoundedList[KeyValue] = ()
 
 
+class _Read(_Response):
+    kvs: BoundedList[KeyValue] = Field((), validation_alias=AliasPath("response_range", "kvs"))
+
+
+class _Reads(_Response):
+    responses: BoundedList[_Read]
+
+
 def parse_members(body: str) -> tuple[Member, ...]:
     """Parse the peer port's ``/members``. Raises ``ResponseError``, like all parsers here."""
     return _parse(BoundedList[Member], "/members", body)
@@ -175,6 +183,12 @@ def parse_alarms(body: str) -> tuple[str, ...]:
 def parse_range(body: str) -> Range:
     """Parse the gateway's ``/v3/kv/range``."""
     return _parse(Range, "/v3/kv/range", body)
+
+
+def parse_reads(body: str) -> dict[bytes, bytes]:
+    """Parse the gateway's ``/v3/kv/txn`` for a transaction that only reads, into values by key."""
+    reads = _parse(_Reads, "/v3/kv/txn", body).responses
+    return {pair.key: pair.value for read in reads for pair in read.kvs}
 
 
 def _adapter(kind: type[T]) -> TypeAdapter[T]:

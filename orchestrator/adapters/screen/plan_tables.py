@@ -25,6 +25,7 @@ from orchestrator.core.model.settings import PlannedSettings
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.report import plan as render
 from orchestrator.core.report import steps as step_words
+from orchestrator.core.report.applications import write_lines
 from orchestrator.core.report.cost import change_heading, change_rows, cost_lines, object_change_lines
 from orchestrator.core.report.settings import differences_by_hosts, settings_lines
 from orchestrator.core.runs.phases import point_of_no_return
@@ -60,9 +61,12 @@ def print_plan(console: Console, preview: render.PlanPreview) -> None:
     if plan.findings:
         print_heading(console, "What the checks found")
         print_finding_rows(console, plan.findings)
-    shows_cost = bool(resource_costs or shows_steps)
+    shows_cost = preview.lists_objects or shows_steps
     if plan.cost and shows_cost:
         _print_cost(console, plan.cost, resource_costs)
+    if writes := write_lines(plan):
+        print_heading(console, "What --protect adds to the snapshot")
+        print_columns(console, [("-", line) for line in writes], indent=2)
     print_heading(console, render.plan_headline(plan))
     print_labelled(console, render.summary_lines(plan, names_objects=not shows_cost))
     if preview.settings_step and (command := preview.render(preview.settings_step)):
@@ -121,7 +125,7 @@ def _print_cost(console: Console, cost: Cost, resource_costs: Sequence[ResourceC
     print_heading(console, "What it costs")
     print_labelled(console, cost_lines(cost))
     for change in ChangeKind:
-        if not cost.total(change):
+        if not any(change_rows(cost, change)):
             continue
         console.print(Padding(Text(change_heading(cost, change), style=_CHANGE_STYLES[change]), (0, 0, 0, 2)))
         if resource_costs:

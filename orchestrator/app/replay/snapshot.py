@@ -20,7 +20,7 @@ from orchestrator.app.replay.wal import WalAccess, open_wal
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.local_snapshot import ReadableSnapshot, reading_progress
 from orchestrator.core.backups.catalog import read_backup_metadata
-from orchestrator.core.model.replay import UNCONFIRMED_TRANSACTION, ReplayCheck, ReplayFacts
+from orchestrator.core.model.replay import CONFIRMED_TRANSACTION, UNCONFIRMED_TRANSACTION, ReplayCheck, ReplayFacts
 from orchestrator.core.replay.point import AtEnd, AtRevision, BeforeDeletion, describe_point
 from orchestrator.core.replay.reading import WalSequence
 from orchestrator.core.replay.replay import Replay
@@ -37,9 +37,6 @@ from orchestrator.etcd.wire import WireError
 from orchestrator.formats import FormatError
 from orchestrator.kubernetes.registry import KeyCounter
 from orchestrator.ports import Reporter
-
-_CONFIRMED_TRANSACTION = 3
-"""bbolt's transaction number in a confirmed file. Any small number works; a fixed one makes the file reproducible."""
 
 
 async def replay_snapshot(
@@ -218,7 +215,7 @@ def _choose_real_etcd(base: ParsedSnapshot, wal: WalAccess, request: ReplayReque
 
 def _write_and_read_back(replay: Replay, position: ReplayPosition, path: Path, *, is_confirmed: bool) -> SnapshotFacts:
     """Write the snapshot, and return the facts that are read back from the file."""
-    transaction = _CONFIRMED_TRANSACTION if is_confirmed else UNCONFIRMED_TRANSACTION
+    transaction = CONFIRMED_TRANSACTION if is_confirmed else UNCONFIRMED_TRANSACTION
     write_snapshot(path, snapshot_buckets(replay, position), replay.base.facts.page_size_bytes, transaction)
     return open_snapshot(path).facts
 

@@ -7,10 +7,12 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from orchestrator.app.restore.planning import PlanRequest, make_plan
-from orchestrator.app.restore.saved_plan import refuse_stale_plan, write_plan, write_runbook
+from orchestrator.app.restore.saved_plan import refuse_stale_plan, stale_plan_error, write_plan, write_runbook
 from orchestrator.app.restore.settings import planned_manifests
 from orchestrator.app.restore.source import load_source
 from orchestrator.app.runs.execute import Attempt, RunOptions, run_plan
+from orchestrator.app.runs.protected_copy import StaleProtectionError
+from orchestrator.app.runs.remake import remake_snapshot
 from orchestrator.app.session.confirm import confirm_plan, preview_plan
 from orchestrator.app.session.session import Session
 from orchestrator.app.snapshots import SnapshotRequest
@@ -19,7 +21,7 @@ from orchestrator.core.model.plan import Plan
 from orchestrator.core.report.plan import PlanPreview
 from orchestrator.core.report.result import CompletedRun
 from orchestrator.core.runs.choices import restore_choices
-from orchestrator.errors import NextStep, UsageError, suggest_command, suggest_variant
+from orchestrator.errors import Change, NextStep, UsageError, suggest_command, suggest_variant
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,6 +37,8 @@ class PreviewRequest:
             raise UsageError(
                 "--runbook does not work with --at: write a snapshot with `snapshot replay`, and plan from that file"
             )
+        if self.runbook and self.plan.protects:
+            raise UsageError("--runbook does not work with --protect: only this tool can write the protected copy")
         if self.runbook and self.plan.with_settings:
             raise UsageError(
                 "--runbook does not work with --with-settings: manifests may contain secrets, so no page has them"
@@ -43,7 +47,7 @@ class PreviewRequest:
 
 async def preview_restore(request: PreviewRequest, session: Session) -> PlanPreview:
     source = await load_source(request.plan.snapshot, session)
-    preview = await make_plan(request.plan, source, await session.cluster())
+    preview = (await make_plan(request.plan, source, session)).preview
     if request.out:
         write_plan(preview.plan, request.out)
     if request.runbook:
@@ -52,7 +56,7 @@ async def preview_restore(request: PreviewRequest, session: Session) -> PlanPrev
 
 
 def _with_commands(preview: PlanPreview, session: Session, saved: Path | None = None) -> PlanPreview:
-    """Add the command that runs the plan and, if `--at end` is recommended, the one that loses less."""
+    """Add the command that runs the plan and, if there is one, the command that loses less."""
     plan = preview.plan
     if saved:
         run = suggest_command("apply", str(saved), inventory=None)  # a plan has its own inventory
@@ -65,12 +69,18 @@ def _with_commands(preview: PlanPreview, session: Session, saved: Path | None = 
 
 
 def _suggest_saving(command: str, plan: Plan, out: str = "") -> NextStep | None:
-    if not plan.loses_savable_writes:
+    """Return the same restore with `--at end` and `--protect`, as far as they would help."""
+    better: dict[str, Change] = {}
+    if plan.loses_savable_writes:
+        better["at"] = "end"
+    if plan.applications and plan.applications.needs_protection:
+        better["protect"] = True
+    if not better:
         return None
-    return suggest_variant(command, **restore_choices(plan)).with_options(at="end", out=out)
+    return suggest_variant(command, **restore_choices(plan)).with_options(**better, out=out)
 
 
-async def _confirm_restore(session: Session, plan: Plan, rows: Sequence[ResourceCost] = ()) -> None:
+async def _confirm_restore(session: Session, plan: Plan, rows: Sequence[ResourceCost] | None = None) -> None:
     await confirm_plan(session, plan, rows, _suggest_saving("plan", plan), left_out=plan.inventory.left_out)
 
 
@@ -84,12 +94,13 @@ class RestoreRequest:
 async def restore(request: RestoreRequest, session: Session) -> CompletedRun | PlanPreview:
     source = await load_source(request.plan.snapshot, session)
     cluster = await session.cluster()
-    preview = await make_plan(request.plan, source, cluster)
-    rows = preview.rows if preview.lists_objects else ()
+    planned = await make_plan(request.plan, source, session)
+    preview = planned.preview
+    rows = preview.rows if preview.lists_objects else None
     if request.dry_run:
-        return replace(_with_commands(preview, session), rows=rows)
+        return replace(_with_commands(preview, session), rows=rows or ())
     await _confirm_restore(session, preview.plan, rows)
-    return await run_plan(cluster, preview.plan, Attempt(request.options, source.path))
+    return await run_plan(cluster, preview.plan, Attempt(request.options, planned.file))
 
 
 @dataclass(frozen=True, slots=True)
@@ -102,5 +113,11 @@ async def apply(request: ApplyRequest, session: Session) -> CompletedRun:
     cluster = await session.cluster()
     manifests = await planned_manifests(request.plan, session, request.options.identity)
     await refuse_stale_plan(cluster, request.plan, manifests)
+    file = None
+    if request.plan.protection and request.plan.protection.writes:
+        try:
+            file = await remake_snapshot(session, request.plan, None, request.options.identity)
+        except StaleProtectionError as error:
+            raise stale_plan_error(request.plan, error.message) from error
     await _confirm_restore(session, request.plan)
-    return await run_plan(cluster, request.plan, Attempt(request.options))
+    return await run_plan(cluster, request.plan, Attempt(request.options, file))

@@ -22,9 +22,10 @@ from orchestrator.core.cost.comparison import (
 )
 from orchestrator.core.cost.live_keys import is_only_behind, newest_serving_member
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.model.cost import Cost, ResourceCost
+from orchestrator.core.model.cost import ChangeKind, Cost, ResourceCost, ResourceCount
 from orchestrator.core.model.replay import ReplayFacts
 from orchestrator.etcd.members import ResponseError
+from orchestrator.kubernetes.outlines import KINDS
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,10 +35,12 @@ class DetailedCost:
     Attributes:
         cost: The summary that is saved with the plan.
         rows: The cost by resource and namespace, with as many object names as were requested.
+        outlined_changes: How each key that bears on the applications has changed, if that is known.
     """
 
     cost: Cost
     rows: tuple[ResourceCost, ...] = ()
+    outlined_changes: Mapping[bytes, ChangeKind] | None = None
 
 
 async def compute_cost(
@@ -72,7 +75,7 @@ async def compute_cost(
         return DetailedCost(cost.model_copy(update={"reason": reason, "lost_s": None}))
     if member is None:
         return DetailedCost(cost.model_copy(update={"reason": explain_no_comparison(facts_by_host)}))
-    comparison = KeyComparison(scan.index, contents.prefix, scan.facts.revision, all_names=every_name)
+    comparison = KeyComparison(scan.index, contents.prefix, scan.facts.revision, all_names=every_name, watched=KINDS)
     try:
         revision, key_count = await read_live_keys(cluster, member, "comparing the snapshot with", comparison.add)
     except ResponseError as error:
@@ -88,4 +91,15 @@ async def compute_cost(
         "counts": count_objects(contents, rows),
         "returning_volumes": deleted_volumes(rows, contents),
     }
-    return DetailedCost(cost.model_copy(update=comparison_fields), rows)
+    return DetailedCost(cost.model_copy(update=comparison_fields), rows, comparison.watched_changes)
+
+
+def count_copy(cost: Cost, copy: SnapshotScan) -> Cost:
+    """Return the cost with the object counts of an edited copy of the snapshot, which the result compares with."""
+    live = {count.resource: count.live for count in cost.counts}
+    stored = {count.resource: count.snapshot for count in count_objects(copy.contents, None)}
+    counts = [
+        ResourceCount(resource=name, snapshot=stored.get(name, 0), live=live.get(name))
+        for name in sorted({*live, *stored})
+    ]
+    return cost.model_copy(update={"counts": tuple(counts)})

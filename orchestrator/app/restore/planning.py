@@ -4,35 +4,42 @@ from __future__ import annotations
 
 import asyncio
 import hashlib
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
 from orchestrator.adapters.listing import suggest_listing
 from orchestrator.adapters.tool_version import tool_version
 from orchestrator.app.replay.hint import describe_at_end
-from orchestrator.app.restore.cost import compute_cost
+from orchestrator.app.restore.applications import gather_situation
+from orchestrator.app.restore.cost import compute_cost, count_copy
 from orchestrator.app.restore.relay_links import discover_links_and_wals
 from orchestrator.app.restore.settings import find_old_settings
-from orchestrator.app.runs.takeover import find_predecessor, refuse_open_run, take_over_from
+from orchestrator.app.runs.protected_copy import write_protected_copy
+from orchestrator.app.runs.takeover import Predecessor, find_predecessor, refuse_open_run, take_over_from
 from orchestrator.app.salvage.request import SalvageRequest
 from orchestrator.app.session.checking import PreflightResult, resolve_strategy, restore_method, run_preflight
 from orchestrator.app.session.cluster import Cluster
+from orchestrator.app.session.host_pods import read_host_pods
 from orchestrator.app.session.ids import laptop_name, new_run_id
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.plan_header import assemble_plan
 from orchestrator.app.session.refusals import refuse_blocked
+from orchestrator.app.session.session import Session
 from orchestrator.app.session.snapshot_scan import SnapshotScan, scan_snapshot
 from orchestrator.app.snapshots import SnapshotRequest
+from orchestrator.core.applications.forecast import forecast_applications
 from orchestrator.core.checks import blockers
 from orchestrator.core.checks.bump import bump_amount
 from orchestrator.core.checks.manual import RestoreMethod
 from orchestrator.core.checks.outage import needs_diagnosis
 from orchestrator.core.checks.settings import CURED_BY_SETTINGS
 from orchestrator.core.checks.snapshot import check_other_machines
+from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.hosts.pods import PodCensus
+from orchestrator.core.model.applications import Protection
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, apply_overrides, sort_findings
-from orchestrator.core.hosts.pods import PodCensus
-from orchestrator.app.session.host_pods import read_host_pods
 from orchestrator.core.model.plan import Plan, PlanKind, StrategyName, ToolFile
 from orchestrator.core.model.replay import UNCONFIRMED_TRANSACTION
 from orchestrator.core.model.settings import PlannedSettings
@@ -46,9 +53,10 @@ from orchestrator.core.plans.summary import (
     left_out_warnings,
     restored_members,
 )
+from orchestrator.core.replay.sources import WalSource
 from orchestrator.core.report.plan import PlanPreview
 from orchestrator.core.settings.since_snapshot import compare_with_snapshot
-from orchestrator.core.settings.upgrade import Versions, has_upgrade_begun
+from orchestrator.core.settings.upgrade import has_upgrade_begun
 from orchestrator.core.transfer.relay import Relay
 from orchestrator.errors import Change, RefusedError, UsageError, suggest_variant
 from orchestrator.etcd.bbolt import read_meta
@@ -66,6 +74,7 @@ class PlanRequest:
         take_over: The id of an unfinished run that this restore replaces.
         lists_objects: Whether to name every object that the restore deletes, reverts or recreates.
         with_settings: Whether the control plane's manifests go back together with the data.
+        protects: Whether to add the writes that prevent what cannot be undone.
     """
 
     snapshot: SnapshotRequest | SalvageRequest
@@ -78,56 +87,104 @@ class PlanRequest:
     protects: bool = False
 
 
-async def make_plan(request: PlanRequest, source: ReadableSnapshot, cluster: Cluster) -> PlanPreview:
+@dataclass(frozen=True, slots=True)
+class PlannedRestore:
+    """A plan, and the local file that it sends to the masters."""
+
+    preview: PlanPreview
+    file: Path
+
+
+@dataclass(frozen=True, slots=True)
+class _CheckedRestore:
+    """A restore that no check blocks."""
+
+    source: ReadableSnapshot
+    scan: SnapshotScan
+    preflight: PreflightResult
+    strategy: StrategyName
+    tool: ToolFile | None
+    settings: PlannedSettings
+    predecessor: Predecessor | None
+
+
+async def make_plan(request: PlanRequest, source: ReadableSnapshot, session: Session) -> PlannedRestore:
     """Check the cluster and build the plan of a restore. Raises OrchestratorError if no plan can be made."""
-    overrides, take_over = request.overrides, request.take_over
+    cluster = await session.cluster()
+    checked = await _refuse_if_blocked(request, source, cluster)
+    scan = checked.scan
+    facts_by_host = checked.preflight.observation.facts_by_host
+    # A master that is left out of the restore may have responded, but the data loss is computed without its data.
+    masters = {host.name: facts_by_host[host.name] for host in cluster.inventory.masters}
+    (relay, wals), costing, findings, host_pods = await asyncio.gather(
+        discover_links_and_wals(cluster, masters, scan.facts),
+        compute_cost(cluster, scan, masters, every_name=request.lists_objects, replay=source.replay),
+        _explain_outage(cluster, checked),
+        read_host_pods(cluster),
+    )
+    checked = replace(checked, preflight=replace(checked.preflight, findings=findings))
+    situation = await gather_situation(cluster, source, scan, masters, costing, host_pods, protects=request.protects)
+    forecast = forecast_applications(situation, protects=request.protects)
+    fields = {
+        "overrides": tuple(sorted(request.overrides)),
+        "inventory_path": cluster.inventory_path,
+        "cost": costing.cost,
+        "applications": forecast.applications,
+        "wal_hint": await _describe_savable_writes(cluster, checked, masters, wals),
+    }
+    if request.protects:
+        fields["protection"] = Protection(base_sha256=scan.facts.sha256, writes=forecast.writes, gaps=forecast.gaps)
+    file = source.path
+    restored = scan
+    if forecast.writes:
+        file = await write_protected_copy(session, scan, forecast.writes, situation.live)
+        restored = await scan_snapshot(cluster, file, request.overrides)
+        fields["cost"] = count_copy(costing.cost, restored)
+    plan = _plan_restore(cluster, checked, restored, relay, PodCensus(host_pods, forecast.known_by_node))
+    if checked.predecessor:
+        plan = take_over_from(checked.predecessor, plan, cluster, facts_by_host)
+    preview = PlanPreview(plan.model_copy(update=fields), costing.rows, lists_objects=request.lists_objects)
+    return PlannedRestore(preview, file)
+
+
+async def _refuse_if_blocked(request: PlanRequest, source: ReadableSnapshot, cluster: Cluster) -> _CheckedRestore:
+    take_over = request.take_over
     needs_manual = source.salvage_losses and _needs_manual_strategy(cluster)
-    strategy_name = resolve_strategy(cluster, request.strategy or ("manual" if needs_manual else ""))
-    uploaded_tool = describe_tool(request.tool) if request.tool else None
-    scan = await scan_snapshot(cluster, source.path, overrides)
+    strategy = resolve_strategy(cluster, request.strategy or ("manual" if needs_manual else ""))
+    tool = describe_tool(request.tool) if request.tool else None
+    scan = await scan_snapshot(cluster, source.path, request.overrides)
     _refuse_unconfirmed_replay(source, scan)
     predecessor = await find_predecessor(cluster, take_over) if take_over else None
-    method = restore_method(strategy_name, uploaded_tool, take_over)
-    preflight, settings = await _check(request, source, scan, method, cluster)
+    preflight, settings = await _check(request, source, scan, restore_method(strategy, tool, take_over), cluster)
     await refuse_open_run(cluster, preflight.observation, take_over)
     choices: dict[str, Change] = {"snapshot": source.address, "at": source.point, "salvage": None}
     try:
         refuse_blocked(preflight.findings, choices)
     except RefusedError as error:
-        if strategy_name == "aided" and _needs_manual_strategy(cluster):
+        if strategy == "aided" and _needs_manual_strategy(cluster):
             error.next_step = error.next_step or suggest_variant("plan", strategy="manual", **choices)
-        if settings.offers_restore and any(
-            finding.name in CURED_BY_SETTINGS for finding in blockers(preflight.findings)
-        ):
+        is_curable = any(finding.name in CURED_BY_SETTINGS for finding in blockers(preflight.findings))
+        if settings.offers_restore and is_curable:
             error.next_step = suggest_variant("plan", with_settings=True, **choices)
         raise
-    # A master that is left out of the restore may have responded, but the data loss is computed without its data.
-    masters = {host.name: preflight.observation.facts_by_host[host.name] for host in cluster.inventory.masters}
-    versions = scan.versions(source.metadata)
-    (relay, wals), costing, findings, host_pods = await asyncio.gather(
-        discover_links_and_wals(cluster, masters, scan.facts),
-        compute_cost(cluster, scan, masters, every_name=request.lists_objects, replay=source.replay),
-        _explain_outage(cluster, preflight, source.address, versions),
-        read_host_pods(cluster),
-    )
-    if source.salvage_losses:  # those say it more exactly
-        findings = tuple(finding for finding in findings if finding.name != Check.NO_QUORUM)
-    preflight = replace(preflight, findings=findings)
-    plan = _plan_restore(cluster, source, scan, preflight, strategy_name, uploaded_tool, relay, settings, PodCensus(host_pods))
-    if predecessor:
-        plan = take_over_from(predecessor, plan, cluster, preflight.observation.facts_by_host)
-    fields = {"overrides": tuple(sorted(overrides)), "inventory_path": cluster.inventory_path, "cost": costing.cost}
+    return _CheckedRestore(source, scan, preflight, strategy, tool, settings, predecessor)
+
+
+async def _describe_savable_writes(
+    cluster: Cluster, checked: _CheckedRestore, masters: Mapping[str, HostFacts], wals: Sequence[WalSource]
+) -> str:
+    source = checked.source
+    if source.replay or source.salvage_losses:
+        return ""
+    versions = checked.scan.versions(source.metadata)
+    wal_images = [image for wal in wals for image in wal.images]
+    hosts = checked.preflight.observation.facts_by_host.values()
+    # With --with-settings, these facts already have the old manifests, so they show no upgrade.
+    if checked.settings.are_restored or has_upgrade_begun(versions, hosts, wal_images):
+        return ""
     # A member without a quorum may lag behind the WALs, so its revision would understate what they save.
     live_revision = max((facts.member.revision for facts in masters.values() if facts.member.has_quorum), default=0)
-    has_used_wal = source.replay or source.salvage_losses
-    wal_images = [image for wal in wals for image in wal.images]
-    hosts = preflight.observation.facts_by_host.values()
-    # With --with-settings, these facts already have the old manifests.
-    undoes_upgrade = settings.are_restored or has_upgrade_begun(versions, hosts, wal_images)
-    if not has_used_wal and not undoes_upgrade:
-        fields["wal_hint"] = await describe_at_end(source, scan.facts, wals, live_revision, cluster)
-    plan = plan.model_copy(update=fields)
-    return PlanPreview(plan, costing.rows, lists_objects=request.lists_objects)
+    return await describe_at_end(source, checked.scan.facts, wals, live_revision, cluster)
 
 
 async def _check(
@@ -161,19 +218,21 @@ def _needs_manual_strategy(cluster: Cluster) -> bool:
     return 0 < len(cluster.inventory.masters) <= len(cluster.inventory.left_out)
 
 
-async def _explain_outage(
-    cluster: Cluster, preflight: PreflightResult, snapshot: str, versions: Versions
-) -> tuple[Finding, ...]:
-    if not needs_diagnosis(preflight.findings):
-        return tuple(preflight.findings)
+async def _explain_outage(cluster: Cluster, checked: _CheckedRestore) -> tuple[Finding, ...]:
+    source = checked.source
+    findings = checked.preflight.findings
+    if needs_diagnosis(findings):
+        from orchestrator.app.check.diagnosis import add_remedy
 
-    from orchestrator.app.check.diagnosis import add_remedy
-
-    return await add_remedy(cluster, preflight.observation, preflight.findings, snapshot, versions)
+        versions = checked.scan.versions(source.metadata)
+        findings = await add_remedy(cluster, checked.preflight.observation, findings, source.address, versions)
+    if source.salvage_losses:  # a salvage lists what it loses, which makes the general warning redundant
+        return tuple(finding for finding in findings if finding.name != Check.NO_QUORUM)
+    return findings
 
 
 def _refuse_unconfirmed_replay(source: ReadableSnapshot, scan: SnapshotScan) -> None:
-    if read_meta(scan.keys.buffer).transaction == UNCONFIRMED_TRANSACTION:
+    if read_meta(scan.parsed.keys.buffer).transaction == UNCONFIRMED_TRANSACTION:
         raise RefusedError(
             f"{source.address} was replayed, but no real etcd has confirmed it; name its base as the snapshot and add "
             f"--at {scan.facts.revision}, or repeat `snapshot replay` with -i or --etcd"
@@ -181,21 +240,21 @@ def _refuse_unconfirmed_replay(source: ReadableSnapshot, scan: SnapshotScan) -> 
 
 
 def _plan_restore(
-    cluster: Cluster,
-    source: ReadableSnapshot,
-    scan: SnapshotScan,
-    preflight: PreflightResult,
-    strategy: StrategyName,
-    tool: ToolFile | None,
-    relay: Relay,
-    settings: PlannedSettings,
-    pods: PodCensus,
+    cluster: Cluster, checked: _CheckedRestore, scan: SnapshotScan, relay: Relay, pods: PodCensus
 ) -> Plan:
-    inventory, facts_by_host, run = cluster.inventory, preflight.observation.facts_by_host, new_run_id(cluster.clock)
+    """Build the plan. ``scan`` is of the file that the masters get: the checked snapshot, or its protected copy."""
+    inventory = cluster.inventory
+    facts_by_host = checked.preflight.observation.facts_by_host
+    source = checked.source
+    strategy = checked.strategy
+    tool = checked.tool
+    settings = checked.settings
+    origin = source.origin if scan is checked.scan else None
+    run = new_run_id(cluster.clock)
     masters = build_masters(inventory, facts_by_host, run)
     amount = bump_amount(inventory, facts_by_host, restore_method(strategy, tool), scan.facts)
-    bump = predict_bump(scan.keys, amount) if amount else None
-    strategy_plan = make_strategy(strategy, scan.facts, masters, cluster.distro, run, tool, source.origin, bump)
+    bump = predict_bump(scan.parsed.keys, amount) if amount else None
+    strategy_plan = make_strategy(strategy, scan.facts, masters, cluster.distro, run, tool, origin, bump)
     members = restored_members(inventory, facts_by_host, strategy)
     return assemble_plan(
         cluster,
@@ -205,7 +264,7 @@ def _plan_restore(
         RestorePlanner(
             inventory, facts_by_host, cluster.distro, strategy_plan, run, laptop_name(), relay, settings.manifests, pods
         ).phases(),
-        estimate_restore(inventory, scan.facts, facts_by_host, strategy, origin=source.origin, relay=relay, pods=pods),
+        estimate_restore(inventory, scan.facts, facts_by_host, strategy, origin=origin, relay=relay, pods=pods),
         strategy=strategy,
         token=cluster_token(run) if strategy == "manual" else "",
         tool=tool,
@@ -216,9 +275,9 @@ def _plan_restore(
         snapshot=scan.facts,
         snapshot_path=source.address,
         replay=source.replay,
-        findings=(*preflight.findings, *check_other_machines(inventory, scan.contents)),
+        findings=(*checked.preflight.findings, *check_other_machines(inventory, scan.contents)),
         lost=(
-            *(source.salvage_losses or describe_data_loss(scan.facts, facts_by_host, source.replay)),
+            *(source.salvage_losses or describe_data_loss(checked.scan.facts, facts_by_host, source.replay)),
             *describe_tenant_loss(scan.contents.tenants),
             *left_out_warnings(inventory, strategy, members),
         ),

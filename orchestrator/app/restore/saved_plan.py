@@ -18,7 +18,7 @@ from orchestrator.core.plans.summary import binding_facts
 from orchestrator.core.runs.choices import restore_choices
 from orchestrator.core.settings.old_manifests import manifests_sha256
 from orchestrator.core.text import printable
-from orchestrator.errors import NextStep, NotConfirmedError, UsageError, suggest_command, suggest_external
+from orchestrator.errors import NotConfirmedError, UsageError, suggest_command, suggest_external
 from orchestrator.formats import FormatError, NewerFormatError
 from orchestrator.frozen import canonical_json
 
@@ -44,10 +44,7 @@ async def refuse_stale_plan(cluster: Cluster, plan: Plan, manifests: ManifestTex
     RefusedError if a check blocks.
     """
     if not plan.can_run:
-        raise NotConfirmedError(
-            "the saved plan is stale, make a new one: its steps are from the first release of 0.1.0",
-            _suggest_new_plan(plan),
-        )
+        raise stale_plan_error(plan, "its steps are from the first release of 0.1.0")
     method = restore_method(plan.strategy, plan.tool, plan.undoes)
     if plan.undoes:
         await find_predecessor(cluster, plan.undoes)
@@ -65,9 +62,7 @@ async def refuse_stale_plan(cluster: Cluster, plan: Plan, manifests: ManifestTex
     if reason := stale_bump_reason(plan.bump, plan.inventory, preflight.observation.facts_by_host, method):
         changes.append(reason)
     if changes:
-        raise NotConfirmedError(
-            f"the saved plan is stale, make a new one: {'; '.join(changes)}", _suggest_new_plan(plan)
-        )
+        raise stale_plan_error(plan, "; ".join(changes))
 
 
 async def _changed_manifests(cluster: Cluster, plan: Plan) -> list[str]:
@@ -78,8 +73,9 @@ async def _changed_manifests(cluster: Cluster, plan: Plan) -> list[str]:
     return [f"{host}: a manifest changed" for host, facts in today.items() if manifests_sha256(facts) != planned[host]]
 
 
-def _suggest_new_plan(plan: Plan) -> NextStep:
-    return suggest_command("plan", **restore_choices(plan))
+def stale_plan_error(plan: Plan, reason: str) -> NotConfirmedError:
+    new_plan = suggest_command("plan", **restore_choices(plan))
+    return NotConfirmedError(f"the saved plan is stale, make a new one: {reason}", new_plan)
 
 
 def _describe_changes(cluster: Cluster, plan: Plan, current_facts: tuple[MasterFacts, ...]) -> list[str]:

@@ -7,24 +7,20 @@ because it may be executed on another laptop than the one that made the plan.
 from __future__ import annotations
 
 import asyncio
-import os
 from dataclasses import dataclass, field
 from pathlib import Path
 
 from orchestrator.adapters.listing import suggest_listing
 from orchestrator.adapters.push_source import BytesSource, FileSource, RemoteSource
-from orchestrator.adapters.stores.file_type import is_readable_in_place
 from orchestrator.app.runs.manifests import PlannedManifests
 from orchestrator.app.runs.newcomer import open_carried_settings
+from orchestrator.app.runs.remake import missing_snapshot_error, remake_snapshot
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.session import Session
-from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
 from orchestrator.app.sources.archives import archive_push_sources
-from orchestrator.core.backups.locations import LocalLocation, ObjectStoreLocation, SftpLocation, parse_location
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.outcome import Command
 from orchestrator.core.model.plan import Plan, PlanKind, Push
-from orchestrator.core.model.replay import ReplayFacts
 from orchestrator.core.runs.progress import suggest_resume
 from orchestrator.core.text import to_int
 from orchestrator.errors import HaltedError, UsageError
@@ -72,7 +68,7 @@ class PushSources:
         async with self._lock:
             if self._file is None:
                 self._file = await self._from_laptop(push.sha256)
-        return self._file or await self._from_any_master(push) or await self._from_original_address(push)
+        return self._file or await self._from_any_master(push) or await self._from_original_address()
 
     async def close(self) -> None:
         """Delete the temporary copies on the laptop."""
@@ -127,8 +123,9 @@ class PushSources:
         is_verified = self.is_first_attempt and self.snapshot  # the plan was made from this file a moment ago
         if is_verified or await source.sha256(source.size_bytes) == sha256:
             return source
-        if self.snapshot and not self.plan.replay:  # a replay can start from the file, if that is its base
-            raise self._missing_snapshot_error(f"{path} is not the run's file", sha256)
+        may_be_base = self.plan.replay or self.plan.protection
+        if self.snapshot and not may_be_base:
+            raise missing_snapshot_error(self.plan, f"{path} is not the run's file")
         return None
 
     async def _from_any_master(self, push: Push) -> PushSource | None:
@@ -146,44 +143,12 @@ class PushSources:
             self.cluster.remotes[host], path, size_bytes, self.cluster.scripts["observe/head.sh"], sha256
         )
 
-    async def _from_original_address(self, push: Push) -> PushSource:
-        """Return the snapshot from the address in the plan, fetching it only once for all masters."""
-        if self.plan.replay:
-            return await self._from_replay(push, self.plan.replay)
-        location = parse_location(self.plan.snapshot_path)
-        needs_unpacking = isinstance(location, LocalLocation) and not is_readable_in_place(location.path)
-        if not needs_unpacking and not isinstance(location, SftpLocation | ObjectStoreLocation):
-            raise self._missing_snapshot_error(
-                "the run's snapshot is neither on this laptop nor intact on a master", push.sha256
-            )
+    async def _from_original_address(self) -> PushSource:
+        """Make the snapshot again, only once for all masters."""
         async with self._lock:
             if self._file is None:
-                fetched = await load_snapshot(SnapshotRequest(location, self.identity), self._session)
-                source = FileSource(fetched.path)
-                if await source.sha256(source.size_bytes) != push.sha256:
-                    raise self._missing_snapshot_error(f"{location} is not the run's file", push.sha256)
-                self._file = source
+                self._file = FileSource(await remake_snapshot(self._session, self.plan, self.snapshot, self.identity))
         return self._file
-
-    async def _from_replay(self, push: Push, replay: ReplayFacts) -> PushSource:
-        """Make the snapshot again from its base and the WAL, only once for all masters."""
-        from orchestrator.app.replay.snapshot import repeat_replay
-
-        async with self._lock:
-            if self._file is None:
-                location = LocalLocation(str(self.snapshot)) if self.snapshot else parse_location(replay.base)
-                if isinstance(location, LocalLocation) and not os.path.isfile(location.path):  # noqa: PTH113, ASYNC240
-                    raise self._missing_snapshot_error("the run's base is not on this laptop", replay.base_sha256)
-                base = await load_snapshot(SnapshotRequest(location, self.identity), self._session)
-                spool = self._session.new_spool()
-                source = FileSource(await repeat_replay(base, replay, self.identity, spool, self.cluster))
-                if await source.sha256(source.size_bytes) != push.sha256:
-                    raise self._missing_snapshot_error(f"{location} is not the run's base", replay.base_sha256)
-                self._file = source
-        return self._file
-
-    def _missing_snapshot_error(self, problem: str, sha256: str) -> UsageError:
-        return UsageError(f"{problem}: resume with `--snapshot FILE` and the file whose sha256 is {sha256}")
 
 
 def _open_if_exists(path: Path) -> FileSource | None:

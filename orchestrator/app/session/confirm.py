@@ -28,7 +28,7 @@ def preview_plan(session: Session, plan: Plan, next_step: NextStep | None = None
 async def confirm_plan(
     session: Session,
     plan: Plan,
-    cost_rows: Sequence[ResourceCost] = (),
+    cost_rows: Sequence[ResourceCost] | None = None,
     saving: NextStep | None = None,
     *,
     left_out: Sequence[Host] = (),
@@ -39,7 +39,7 @@ async def confirm_plan(
     be confirmed to be gone.
     """
     with session.reporter.suspended():
-        preview = replace(preview_plan(session, plan), rows=cost_rows, lists_objects=True)
+        preview = replace(preview_plan(session, plan), rows=cost_rows or (), lists_objects=cost_rows is not None)
         print_plan(stderr_console(), replace(preview, saving_step=saving, render=session.render))
         await confirm_name(plan.inventory.cluster, session.confirm, saving, _undestroyed(session, left_out))
 

@@ -1,19 +1,28 @@
-"""Read all keys or all Nodes from a running etcd member, page by page. This changes nothing on the hosts."""
+"""Read keys, values or Nodes from a running etcd member, page by page. This changes nothing on the hosts."""
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 
 from orchestrator.app.session.cluster import Cluster
-from orchestrator.core.cost.live_keys import FIRST_KEY, KeyPage, check_page_size, key_page_query, read_key_page
+from orchestrator.core.cost.live_keys import (
+    FIRST_KEY,
+    VALUES_PER_PAGE,
+    KeyPage,
+    check_page_size,
+    key_page_query,
+    read_key_page,
+    value_page_query,
+)
 from orchestrator.core.hosts.discovery import MAX_NODES, NODE_BYTES, NODES_PER_PAGE, nodes_query, read_nodes
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.hosts.queries import NameBudget
+from orchestrator.core.hosts.queries import NameBudget, read_response_body
 from orchestrator.core.text import pluralize
-from orchestrator.etcd.members import ResponseError
+from orchestrator.etcd.members import ResponseError, parse_reads
 from orchestrator.kubernetes.nodes import Node
 
 _PROGRESS_INTERVAL_KEYS = 50_000
+_MAX_VALUES_BYTES = 512 << 20
 
 
 async def read_live_keys(
@@ -46,6 +55,35 @@ async def _read_page(cluster: Cluster, member: HostFacts, first_key: bytes, revi
     if output.failure:
         raise ResponseError(output.detail or str(output.failure))
     return read_key_page(output.stdout)
+
+
+async def read_live_values(
+    cluster: Cluster, member: HostFacts, keys: Sequence[bytes], revision: int = 0
+) -> dict[bytes, bytes | None]:
+    """Return the value of each key, or None if it does not exist. Raises ResponseError."""
+    if len(keys) > VALUES_PER_PAGE:
+        cluster.reporter.note(f"reading {pluralize(len(keys), 'changed object')} from {member.host}")
+    values: dict[bytes, bytes | None] = {}
+    page_size = VALUES_PER_PAGE
+    start = 0
+    total_bytes = 0
+    while page := keys[start : start + page_size]:
+        output = await cluster.query(member.host, value_page_query(member, page, revision))
+        if output.failure or cluster.stop.requested:
+            raise ResponseError(output.detail or "interrupted")
+        try:
+            found = parse_reads(read_response_body(output.stdout))
+        except ResponseError:
+            if page_size < VALUES_PER_PAGE:
+                raise ResponseError("etcd does not return the values") from None  # the response could quote a secret
+            page_size //= 16  # the objects may be large, or etcd may allow fewer reads at once
+            continue
+        values.update((key, found.get(key)) for key in page)
+        start += len(page)
+        total_bytes += sum(map(len, found.values()))
+        if total_bytes > _MAX_VALUES_BYTES:
+            raise ResponseError(f"they take more than {_MAX_VALUES_BYTES >> 20} MiB")
+    return values
 
 
 async def read_live_nodes(cluster: Cluster, member: HostFacts) -> tuple[Node, ...]:

@@ -8,16 +8,17 @@ from pathlib import Path
 from orchestrator.adapters.stores.snapshot_file import open_snapshot
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.local_snapshot import reading_progress
-from orchestrator.app.session.snapshot_settings import SettingsReader, decrypt_settings
+from orchestrator.app.session.snapshot_settings import SettingsReader
 from orchestrator.core.backups.catalog import recorded_kubernetes_versions
 from orchestrator.core.hosts.completion import NodeAddresses
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.settings.snapshot import SnapshotSettings
 from orchestrator.core.settings.upgrade import Versions
 from orchestrator.etcd.keyindex import KeyIndex
-from orchestrator.etcd.keyspace import Keyspace
-from orchestrator.etcd.snapshot import SnapshotFacts
+from orchestrator.etcd.snapshot import ParsedSnapshot, SnapshotFacts
 from orchestrator.kubernetes.contents import Contents, ContentsReader
+from orchestrator.kubernetes.outline_store import OutlineCollector, OutlineStore
+from orchestrator.kubernetes.outlines import KINDS
 
 
 @dataclass(frozen=True, slots=True)
@@ -28,16 +29,17 @@ class SnapshotScan:
         facts: The properties of the file, such as its revision, sha256 and members.
         contents: A summary of the Kubernetes objects in the snapshot.
         index: The index of the snapshot's keys that is compared with the live keys.
-        keys: The snapshot's keyspace, from which the HashKV after a revision bump is predicted.
+        parsed: The database and its keyspace, from which the HashKV after a revision bump is predicted.
         nodes: The address of each Node, by name.
     """
 
     facts: SnapshotFacts
     contents: Contents
     index: KeyIndex
-    keys: Keyspace
+    parsed: ParsedSnapshot
     nodes: NodeAddresses
     settings: SnapshotSettings
+    outlines: OutlineStore
 
     def versions(self, metadata: bytes) -> Versions:
         """Return the snapshot's versions. Without mirror pods, only the backup's ``metadata`` has Kubernetes'."""
@@ -51,15 +53,27 @@ async def scan_snapshot(cluster: Cluster, path: Path, overrides: frozenset[str])
     reader = ContentsReader()
     index = KeyIndex()
     settings_reader = SettingsReader()
+    collector = OutlineCollector()
     with reading_progress(path, cluster.reporter) as progress:
         snapshot = open_snapshot(
-            path, reader, index, settings_reader, allow_unhashed=Check.UNHASHED in overrides, progress=progress
+            path,
+            reader,
+            index,
+            settings_reader,
+            collector,
+            allow_unhashed=Check.UNHASHED in overrides,
+            progress=progress,
         )
     contents = reader.result()
-    await decrypt_settings(settings_reader, cluster)
+    outlines = collector.result(contents.prefix.encode())
+    if any(use.resource in KINDS for use in contents.encryption):
+        from orchestrator.app.session.encryption_keys import collect_master_keys
+
+        outlines.decrypt = (await collect_master_keys(cluster)).decrypt
+        settings_reader.decrypt_with(outlines.decrypt)
     settings = settings_reader.result(snapshot.facts.cluster_version or "")
     nodes = settings.nodes.values()
     addresses = dict.fromkeys(contents.nodes, "") | {node.name: node.address for node in nodes}
     managed_by = tuple(sorted({node.managed_by for node in nodes if node.managed_by}))
     facts = snapshot.facts.model_copy(update=contents.cluster_facts | {"managed_by": managed_by})
-    return SnapshotScan(facts, contents, index, snapshot.keys, addresses, settings)
+    return SnapshotScan(facts, contents, index, snapshot, addresses, settings, outlines)

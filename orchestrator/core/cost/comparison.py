@@ -9,7 +9,7 @@ mod_revision. If any key breaks this rule, only the names of the keys can be com
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
 
@@ -51,9 +51,23 @@ class KeyComparison:
 
     Memory use is bounded. Each row of the result lists only a few names. After a few thousand rows, all further
     namespaces of a resource share one row. With ``all_names``, every name is kept and memory use is not bounded.
+
+    Attributes:
+        watched_changes: How each key of the ``watched`` resources has changed, or None if there are too many.
     """
 
-    def __init__(self, index: KeyIndex, prefix: str, snapshot_revision: int, *, all_names: bool = False) -> None:
+    def __init__(
+        self,
+        index: KeyIndex,
+        prefix: str,
+        snapshot_revision: int,
+        *,
+        all_names: bool = False,
+        watched: Collection[str] = (),
+    ) -> None:
+        self.watched_changes: dict[bytes, ChangeKind] | None = {}
+        self._watched = watched
+        self._watched_bytes = 0
         self._index = index
         self._prefix = prefix.encode()
         self._snapshot_revision = snapshot_revision
@@ -101,6 +115,8 @@ class KeyComparison:
             tally.names.append(name_prefix + name.decode("utf-8", "replace"))
             return
         key = parse_key(self._prefix, user_key)
+        if key.resource in self._watched:
+            self._watch(user_key, change)
         group = key.resource, key.namespace, change
         if key.namespace and group not in self._tallies and self._name_budget.used_bytes > MAX_NAMES_BYTES // 2:
             group = key.resource, OTHER_NAMESPACES, change
@@ -108,7 +124,7 @@ class KeyComparison:
         tally.total += 1
         if self._every_name:
             tally.names.append(key.full_name)
-            if directory:
+            if directory and key.resource not in self._watched:
                 name_prefix = key.full_name.removesuffix(name.decode("utf-8", "replace"))
                 self._tally_by_directory[directory, change] = tally, name_prefix
         elif len(tally.names) < (MAX_EXTERNAL_NAMES if key.resource in EXTERNAL_RESOURCES else MAX_SAMPLE_NAMES):
@@ -118,6 +134,14 @@ class KeyComparison:
                     key.resource + key.namespace + key.full_name, _NAME_BYTES if tally.names else _ROW_BYTES
                 )
             tally.names.append(key.full_name)
+
+    def _watch(self, user_key: bytes, change: ChangeKind) -> None:
+        if change is ChangeKind.CREATED:
+            self._watched_bytes += len(user_key) + 2 * _NAME_BYTES
+        if self._watched_bytes > MAX_NAMES_BYTES:
+            self.watched_changes = None
+        if self.watched_changes is not None:
+            self.watched_changes[user_key] = change
 
     def _row(self, resource: str, namespace: str) -> ResourceCost:
         changes = {
@@ -203,3 +227,13 @@ def explain_no_comparison(facts_by_host: Mapping[str, HostFacts]) -> str:
 def last_database_write(facts_by_host: Mapping[str, HostFacts]) -> tuple[int, str]:
     """Return the Unix time of the latest write to any member's database (0 if unknown), and that member's host."""
     return max(((facts.volume.data_written_s, name) for name, facts in facts_by_host.items()), default=(0, ""))
+
+
+def stopped_at_latest(masters: Mapping[str, HostFacts], master_count: int, now_s: float) -> float | None:
+    """Return the time after which the cluster has certainly taken no write, or None if it still has a quorum."""
+    if any(facts.member.has_quorum for facts in masters.values()):
+        return None
+    with_data = [facts for facts in masters.values() if facts.volume.data_written_s]
+    if 2 * len(with_data) <= master_count:  # the others may have gone on without these
+        return now_s
+    return last_database_write(masters)[0]

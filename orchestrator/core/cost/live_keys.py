@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from base64 import b64encode
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
 from orchestrator.core import timeouts
@@ -15,6 +15,9 @@ from orchestrator.etcd.snapshot import SnapshotFacts
 
 KEYS_PER_PAGE = 10_000
 """The number of keys per page. A page takes 2 MB on the host, about 300 kB on the wire, and 0.1 s of etcd's time."""
+
+VALUES_PER_PAGE = 128
+"""etcd's default for `--max-txn-ops`."""
 
 MAX_KEYS = 10_000_000
 """More keys than any real cluster has: etcd recommends at most 8 GiB, and an object takes about 1 kB or more."""
@@ -73,6 +76,14 @@ def read_key_page(stdout: bytes) -> KeyPage:
     return KeyPage(keys, response.revision, next_key, response.count)
 
 
+def value_page_query(facts: HostFacts, keys: Sequence[bytes], revision: int) -> Script:
+    """Return the query for the values of these keys. A ``revision`` of 0 means the newest."""
+    assert facts.member.config is not None
+    wanted = {"revision": str(revision), "keys": tuple(b64encode(key).decode() for key in keys)}
+    values = {**client_values(facts.member.config), **wanted}
+    return Script(file="observe/live_values.sh", values=values, timeout_s=timeouts.KEY_PAGE_S)
+
+
 def check_page_size(page: KeyPage, keys_read: int) -> None:
     """Raise ResponseError if a page has an implausible size, so that a faulty member cannot cause endless paging.
 
@@ -91,4 +102,9 @@ def is_only_behind(facts: HostFacts, snapshot: SnapshotFacts) -> bool:
     live = facts.member.live
     if live is None or live.has_quorum or live.revision >= snapshot.revision:
         return False
-    return not (live.kube_system_uid and snapshot.kube_system_uid) or live.kube_system_uid == snapshot.kube_system_uid
+    return not is_of_other_cluster(facts, snapshot)
+
+
+def is_of_other_cluster(facts: HostFacts, snapshot: SnapshotFacts) -> bool:
+    live_uid = facts.member.live and facts.member.live.kube_system_uid
+    return bool(live_uid and snapshot.kube_system_uid) and live_uid != snapshot.kube_system_uid

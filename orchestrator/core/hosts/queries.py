@@ -75,7 +75,12 @@ def api_values(host: Host, facts: HostFacts, run: str) -> ScriptValues:
 
 
 def read_range(stdout: bytes) -> Range:
-    """Parse etcd's response to a range request, which may be compressed.
+    """Parse etcd's response to a range request. Raises ``ResponseError``."""
+    return parse_range(read_response_body(stdout))
+
+
+def read_response_body(stdout: bytes) -> str:
+    """Return the body of etcd's response, which may be compressed.
 
     Raises ``ResponseError``, with the member's own message if it refused the request.
     """
@@ -87,7 +92,7 @@ def read_range(stdout: bytes) -> Range:
         raise ResponseError("no response on its client port")
     if response.status != 200:
         raise ResponseError(f"its response is HTTP {response.status}: {' '.join(response.body.split())[:200]}")
-    return parse_range(response.body)
+    return response.body
 
 
 @dataclass(frozen=True, slots=True)

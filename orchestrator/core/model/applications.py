@@ -12,6 +12,7 @@ class EffectKind(StrEnum):
 
     DISK_DELETED = "disk-deleted"
     NAMESPACE_DELETED = "namespace-deleted"
+    DELETION_RESUMES = "deletion-resumes"
     DISK_UNRESERVED = "disk-unreserved"
     RUNS_AGAIN = "runs-again"
     EMPTY_DISK = "empty-disk"
@@ -56,6 +57,7 @@ class Applications(Frozen):
     Attributes:
         effects: What happens, worst first. What the plan's protection prevents is left out.
         unaffected: The number of workloads in the snapshot for which no effect was found.
+        silent_nodes: The Nodes whose hosts were not asked for their pods, or did not answer.
         unknown: What could not be examined, in sentences.
         ready: The workloads that had ready pods in the snapshot.
         ready_before: The same for the live data, to which a rollback returns. None if it was not read.
@@ -63,9 +65,14 @@ class Applications(Frozen):
 
     effects: tuple[Effect, ...] = ()
     unaffected: int = 0
+    silent_nodes: tuple[str, ...] = ()
     unknown: tuple[str, ...] = ()
     ready: tuple[ReadyWorkload, ...] = ()
     ready_before: tuple[ReadyWorkload, ...] | None = None
+
+    @property
+    def needs_protection(self) -> bool:
+        return any(effect.is_preventable for effect in self.effects)
 
 
 class WriteKind(StrEnum):
@@ -82,7 +89,8 @@ class ProtectiveWrite(Frozen):
 
     Attributes:
         name: The object, as `NAME` or `NAMESPACE/NAME`.
-        argument: The claim for which a volume is reserved, or the time up to which a CronJob's runs count as done.
+        argument: The claim for which a volume is reserved, the time up to which a CronJob's runs count as done, or
+            the Node that has this Node's address range in the snapshot.
         is_from_live: Whether the object comes from the live data instead of the snapshot.
         old_policy: The reclaim policy that a volume would have without this write.
     """

@@ -9,6 +9,8 @@ UNCONFIRMED_TRANSACTION = int.from_bytes(b"replay", "big")
 
 etcd and etcdutl ignore the number, and change it when they open the file. So the mark never reaches a cluster.
 """
+CONFIRMED_TRANSACTION = 3
+"""The number in any other file that this tool writes. Any would work; a fixed one makes the file reproducible."""
 
 
 class ReplayCheck(Frozen):

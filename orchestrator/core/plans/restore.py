@@ -17,10 +17,10 @@ from orchestrator.core.hosts.hostsfile import (
     missing_names,
     peer_names,
 )
+from orchestrator.core.hosts.pods import PodCensus
 from orchestrator.core.hosts.queries import client_values, peer_values
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.call import Exec, Script
-from orchestrator.core.hosts.pods import PodCensus
 from orchestrator.core.model.plan import Judge, Phase, PlanKind, Probe, Query, Step, StrategyName, ToolFile
 from orchestrator.core.model.settings import ManifestChange
 from orchestrator.core.model.step_name import PhaseName, StepName

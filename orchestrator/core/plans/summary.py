@@ -13,9 +13,9 @@ from orchestrator.core.backups.locations import HostLocation
 from orchestrator.core.checks.bump import AUTO_REVISIONS
 from orchestrator.core.checks.volume import WAL_BYTES
 from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.hosts.pods import PodCensus
 from orchestrator.core.inventory.declared import Restart
 from orchestrator.core.inventory.inventory import Inventory
-from orchestrator.core.hosts.pods import PodCensus
 from orchestrator.core.model.plan import Estimate, MasterFacts, StrategyName
 from orchestrator.core.model.replay import ReplayFacts
 from orchestrator.core.report.replay import describe_left_out

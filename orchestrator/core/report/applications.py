@@ -2,17 +2,96 @@
 
 from __future__ import annotations
 
-from orchestrator.core.model.applications import ProtectiveWrite, WriteKind
+from collections import Counter
+from collections.abc import Sequence
+
+from orchestrator.core.model.applications import Applications, Effect, EffectKind, ProtectiveWrite, WriteKind
 from orchestrator.core.model.plan import Plan
-from orchestrator.core.text import printable, shell_line
+from orchestrator.core.report.output import Lines
+from orchestrator.core.text import pluralize, printable, shell_line
+
+MAX_SHOWN_EFFECTS = 10
+_MINOR = (EffectKind.RETURNS, EffectKind.SOME_REPLICAS_STOP)
 
 
 def effect_lines(plan: Plan) -> tuple[str, ...]:
-    """Return every effect, followed by what is unknown."""
+    """Return every effect, every write of `--protect`, and what is unknown."""
     if plan.applications is None:
         return ()
-    effects = [f"{effect.subject} {effect.what}" for effect in plan.applications.effects]
-    return tuple(map(printable, (*effects, *plan.applications.unknown)))
+    lines = [*map(_describe_effect, plan.applications.effects), *plan.applications.unknown]
+    lines += [f"--protect: {line}" for line in (*write_lines(plan), *_gap_lines(plan))]
+    return tuple(map(printable, lines))
+
+
+def application_lines(plan: Plan, *, shows_all: bool) -> Lines:
+    """Return the plan's summary of the applications, with the worst effects or with all."""
+    applications = plan.applications
+    if applications is None or plan.is_undo:
+        return ()
+    shown = applications.effects if shows_all else _worst(applications.effects)
+    texts = [_describe_effect(effect) for effect in shown]
+    if hidden_count := len(applications.effects) - len(shown):
+        texts.append(f"and {hidden_count:,} more, which --diff lists")
+    texts += applications.unknown
+    lines = [("applications", _headline(applications)), *(("", text) for text in texts)]
+    if plan.protection:
+        count = len(plan.protection.writes)
+        lines.append(
+            ("--protect", f"adds {pluralize(count, 'write')}, listed above" if count else "has nothing to write")
+        )
+        lines += [("", line) for line in _gap_lines(plan)]
+    return tuple(lines)
+
+
+def _headline(applications: Applications) -> str:
+    workloads = pluralize(applications.unaffected, "workload")
+    if applications.effects:
+        return f"{pluralize(len(applications.effects), 'effect')}, worst first; none found on {workloads}"
+    return f"no effect found on {workloads}"
+
+
+def _worst(effects: Sequence[Effect]) -> list[Effect]:
+    """Take one effect of each kind before a second of any, so that fifty Jobs do not hide one database."""
+    seen: Counter[EffectKind] = Counter()
+    turns = []
+    for index, effect in enumerate(effects):
+        turns.append((effect.kind in _MINOR, seen[effect.kind], index))
+        seen[effect.kind] += 1
+    chosen = [index for _, _, index in sorted(turns)[:MAX_SHOWN_EFFECTS]]
+    return [effects[index] for index in sorted(chosen)]
+
+
+def _describe_effect(effect: Effect) -> str:
+    if effect.is_preventable:
+        return f"{effect.subject} {effect.what} (--protect prevents that)"
+    return f"{effect.subject} {effect.what}"
+
+
+def _gap_lines(plan: Plan) -> list[str]:
+    return [f"cannot protect {gap}" for gap in plan.protection.gaps] if plan.protection else []
+
+
+def write_lines(plan: Plan) -> tuple[str, ...]:
+    if plan.protection is None or plan.is_undo:
+        return ()
+    return tuple(printable(_describe_write(write)) for write in plan.protection.writes)
+
+
+def _describe_write(write: ProtectiveWrite) -> str:
+    match write.kind:
+        case WriteKind.RETAIN_VOLUME:
+            return f"volume {write.name} is kept, with `Retain`"
+        case WriteKind.RESERVE_VOLUME:
+            return f"volume {write.name} is reserved for claim {write.argument}, with `Retain`"
+        case WriteKind.SKIP_RUNS:
+            return f"CronJob {write.name} counts as run up to {write.argument}"
+        case WriteKind.SUSPEND_JOB:
+            return f"Job {write.name} is suspended"
+        case WriteKind.REMOVE_POD:
+            return f"its pod {write.name} is removed, so that kubelet does not start it"
+        case WriteKind.KEEP_NODE:
+            kept = "labels and taints" if write.argument else "labels, taints and address range"
+            return f"Node {write.name} is added, with its {kept}"
 
 
 def release_lines(plan: Plan) -> tuple[tuple[str, str], ...]:
@@ -28,4 +107,14 @@ def _release(write: ProtectiveWrite) -> tuple[str, str] | None:
     if write.kind is WriteKind.SUSPEND_JOB:
         command = ["kubectl", "-n", namespace, "patch", f"job/{name}", "-p", '{"spec":{"suspend":false}}']
         return f"Job {write.name} is suspended. Delete it if its work is done, or let it run:", shell_line(command)
-    return None
+    if write.kind is WriteKind.RESERVE_VOLUME and write.old_policy == "Retain":
+        sentence = f"Volume {name} waits for claim {write.argument}. Make that claim again, and see that it is bound:"
+        return sentence, shell_line(["kubectl", "get", f"pv/{name}"])
+    if write.old_policy not in ("Delete", "Recycle"):
+        return None
+    patch = f'{{"spec":{{"persistentVolumeReclaimPolicy":"{write.old_policy}"}}}}'
+    if write.kind is WriteKind.RESERVE_VOLUME:
+        sentence = f"Volume {name} waits for claim {write.argument}. Make that claim again, then end `Retain`:"
+    else:
+        sentence = f"Volume {name} is kept. Only if its data may be DELETED, end `Retain`:"
+    return sentence, shell_line(["kubectl", "patch", f"pv/{name}", "-p", patch])

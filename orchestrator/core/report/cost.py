@@ -11,13 +11,12 @@ from orchestrator.core.model.cost import (
     ATTACHMENTS,
     MASTER_LEASES,
     NODES,
-    VOLUMES,
     ChangeKind,
     Changes,
     Cost,
     ResourceCost,
 )
-from orchestrator.core.report.losses import durable_resources, summarize_losses
+from orchestrator.core.report.losses import EPHEMERAL, durable_resources, summarize_losses
 from orchestrator.core.text import format_duration, pluralize, printable
 
 CHANGE_MARKS = {ChangeKind.CREATED: "+", ChangeKind.CHANGED: "~", ChangeKind.DELETED: "-"}
@@ -32,10 +31,8 @@ _OTHER_HISTORY = (
     "snapshot belongs to another cluster. Only the names of objects are compared, not their contents"
 )
 _NOTABLE_CHANGES = (
-    (VOLUMES, ChangeKind.CREATED, "newer PersistentVolumes will be removed, but their disks remain"),
     (ATTACHMENTS, ChangeKind.CREATED, "Kubernetes will not detach these disks; detach them at the storage provider"),
     (ATTACHMENTS, ChangeKind.DELETED, "detached disks will count as attached; delete these VolumeAttachments"),
-    (NODES, ChangeKind.CREATED, "nodes that joined after the snapshot register again when their kubelet restarts"),
     (NODES, ChangeKind.DELETED, "nodes that left after the snapshot will reappear"),
     (MASTER_LEASES, ChangeKind.CREATED, "API servers that joined after the snapshot"),
     (MASTER_LEASES, ChangeKind.DELETED, "removed API servers will be Service endpoints until their leases expire"),
@@ -65,18 +62,12 @@ def cost_warnings(cost: Cost) -> tuple[tuple[str, str], ...]:
         for resource, change, description in _NOTABLE_CHANGES
         if (changes := cost.changes(resource, change)).total
     ]
-    returning = cost.changes(VOLUMES, ChangeKind.DELETED)
-    if returning.total:
-        shown = Changes(total=returning.total, names=cost.returning_volumes)
-        lines.append(("note", f"PersistentVolumes that come back, whose disks may be gone: {_format_names(shown)}"))
     return tuple((label, printable(text)) for label, text in lines)
 
 
 def change_heading(cost: Cost, change: ChangeKind) -> str:
     """Return the heading for one kind of change, such as `+ 12 objects created after the snapshot will be deleted`."""
     total = sum(row.changes(change).total for row in durable_resources(cost))
-    if not total:
-        return f"{CHANGE_MARKS[change]} only events and leases {_CHANGE_EFFECTS[change]}"
     return f"{CHANGE_MARKS[change]} {pluralize(total, 'object')} {_CHANGE_EFFECTS[change]}"
 
 
@@ -94,6 +85,8 @@ def change_rows(cost: Cost, change: ChangeKind) -> Iterator[tuple[str, str, str]
 def object_change_lines(rows: Sequence[ResourceCost], change: ChangeKind) -> Iterator[str]:
     """Yield a line such as `+ configmaps shop/cart` for each Kubernetes object with this kind of change."""
     for row in rows:
+        if row.resource in EPHEMERAL:
+            continue
         for name in row.changes(change).names:
             yield f"{CHANGE_MARKS[change]} {printable(row.resource)} {printable(name)}"
 

@@ -10,15 +10,21 @@ from dataclasses import dataclass
 from orchestrator.core.model.cost import VOLUMES, ChangeKind, Cost, ResourceCost
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.text import pluralize, printable
+from orchestrator.kubernetes.registry import OTHER_KEYS
 
-MAX_WORST_LOSSES = 5
+MAX_WORST_LOSSES = 3
 """The most losses that the summary describes."""
 _NAMESPACES = "namespaces"
 """Deleted namespaces are listed first, because an operator who deleted one by mistake looks for its name."""
 _IRREPLACEABLE = ("secrets", VOLUMES, "persistentvolumeclaims", "namespaces")
 """Resources that applying a file cannot recreate, worst loss first. Custom resources rank right after these."""
-_EPHEMERAL = frozenset(("events", "leases", "masterleases"))
+EPHEMERAL = frozenset(("events", "leases", "masterleases"))
 """Resources that Kubernetes itself rewrites every few seconds."""
+_TOLD_AS_EFFECTS = frozenset(
+    "certificatesigningrequests controllerrevisions cronjobs csinodes daemonsets deployments endpoints endpointslices "  # noqa: SIM905
+    "ipaddresses jobs nodes persistentvolumeclaims persistentvolumes pods ranges replicasets statefulsets".split()
+) | {OTHER_KEYS}
+"""Workloads and their bookkeeping. The plan says what happens to the applications instead of counting these."""
 _CHANGE_LABELS = {
     ChangeKind.CREATED: "created since",
     ChangeKind.CHANGED: "changed since",
@@ -51,7 +57,7 @@ class LossSummary:
 
 def durable_resources(cost: Cost) -> tuple[ResourceCost, ...]:
     """Return the changed resources that Kubernetes does not recreate by itself, worst loss first."""
-    durable = (row for row in cost.resources if row.resource not in _EPHEMERAL)
+    durable = (row for row in cost.resources if row.resource not in EPHEMERAL)
     return tuple(sorted(durable, key=lambda row: (_rank(row.resource), row.resource)))
 
 
@@ -59,18 +65,19 @@ def summarize_losses(cost: Cost) -> LossSummary:
     """Count the changes that the restore undoes, and describe the worst of them."""
     durable = durable_resources(cost)
     ephemeral = sum(
-        row.changes(change).total for row in cost.resources if row.resource in _EPHEMERAL for change in ChangeKind
+        row.changes(change).total for row in cost.resources if row.resource in EPHEMERAL for change in ChangeKind
     )
     created, changed, deleted = (sum(row.changes(change).total for row in durable) for change in ChangeKind)
+    named = [row for row in durable if row.resource not in _TOLD_AS_EFFECTS]
     lost = [
         (row, change)
-        for row in durable
+        for row in named
         for change in (ChangeKind.CREATED, ChangeKind.CHANGED)
         if row.changes(change).total
     ]
     worst = [_describe_changes(row, change) for row, change in sorted(lost, key=_worst_first)]
     deletions = sorted(
-        (row for row in durable if row.changes(ChangeKind.DELETED).total), key=lambda row: row.resource != _NAMESPACES
+        (row for row in named if row.changes(ChangeKind.DELETED).total), key=lambda row: row.resource != _NAMESPACES
     )
     returning = [_describe_changes(row, ChangeKind.DELETED) for row in deletions]
     return LossSummary(

@@ -15,6 +15,7 @@ from orchestrator.core.model.call import Script
 from orchestrator.core.model.cost import ResourceCost
 from orchestrator.core.model.plan import Phase, Plan, PlanKind, Reboot
 from orchestrator.core.model.step_name import PhaseName, StepName
+from orchestrator.core.report.applications import application_lines
 from orchestrator.core.report.cost import cost_warnings
 from orchestrator.core.report.documents import (
     ExpectedState,
@@ -94,6 +95,7 @@ def summary_lines(plan: Plan, *, names_objects: bool = True) -> Lines:
     lines = [*(cost_warnings(plan.cost) if plan.cost else ()), *snapshot_lines(plan)]
     losses = describe_losses(plan, names_objects=names_objects)
     lines += [("" if number else "lost", text) for number, text in enumerate(losses)]
+    lines += application_lines(plan, shows_all=not names_objects)
     total = format_duration(plan.estimate.total_s)
     if plan.estimate.outage_s:
         lines.append(("outage", f"about {format_duration(plan.estimate.outage_s)}; the whole run takes about {total}"))
@@ -312,7 +314,7 @@ def _reboot_lines(plan: Plan) -> Lines:
         return (("reboots", "none"),) if plan.snapshot else ()
     workers = pluralize(len(restarted_workers(plan)), "worker")
     warning = ("reboots", f"{workers}, without a drain, {phase.batch} at a time: their pods stop")
-    gentler = "this restore does not need that: set `policies.workers.restart: services` to keep pods running"
+    gentler = "with `policies.workers.restart: services`, the pods that the snapshot knows would keep running"
     return (warning, ("", gentler)) if plan.bump else (warning,)
 
 
@@ -355,7 +357,7 @@ class PlanPreview(Suggesting):
     Attributes:
         rows: The changes since the snapshot, by resource and namespace. They are not saved with the plan.
         next_step: The command that executes the plan.
-        saving_step: The same restore with `--at end`, if that is recommended.
+        saving_step: The same restore with `--at end` or `--protect`, if one of them is recommended.
         verbose: With 1, the text has every command that the hosts would run. With 2, it also has the scripts.
         shows_steps: Whether the text has the steps of each phase. It always has them with ``verbose``.
         lists_objects: Whether the text names every object of ``rows`` instead of a summary.

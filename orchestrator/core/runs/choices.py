@@ -36,7 +36,9 @@ def with_choices_of(restore: Plan, abort: Plan) -> Plan:
 def with_overrides_of(restore: Plan, undo: Plan) -> Plan:
     """Return the undo with the overrides and settings that the restore needs again, to take over from the undo."""
     overrides = tuple(name for name in restore.overrides if name != Check.QUORUM_HEALTHY)
-    return undo.model_copy(update={"overrides": overrides, "settings": restore.settings, "protection": restore.protection})
+    return undo.model_copy(
+        update={"overrides": overrides, "settings": restore.settings, "protection": restore.protection}
+    )
 
 
 def absent_hosts(plan: Plan) -> list[str]:

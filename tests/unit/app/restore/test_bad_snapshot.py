@@ -13,6 +13,7 @@ from orchestrator.adapters.clock import SystemClock
 from orchestrator.app.restore.planning import PlanRequest, make_plan
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
+from orchestrator.app.session.session import Session
 from orchestrator.app.snapshots import SnapshotRequest
 from orchestrator.distros import KUBLR
 from orchestrator.errors import OrchestratorError, UnreachableError
@@ -33,7 +34,7 @@ async def failure_of_plan(path: Path, content: bytes, *overrides: str) -> Orches
     cluster = Cluster(inventory(), KUBLR, scripts(), hosts, SystemClock(), MagicMock(Reporter))
     with pytest.raises(OrchestratorError) as raised:
         request = PlanRequest(SnapshotRequest.parse(str(path), None), frozenset(overrides))
-        await make_plan(request, ReadableSnapshot(path, str(path)), cluster)
+        await make_plan(request, ReadableSnapshot(path, str(path)), Session.on(cluster))
     return raised.value
 
 

@@ -1,0 +1,116 @@
+"""Gather what is known of the cluster today, for the forecast of its applications. This changes nothing."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Mapping, Sequence
+
+from orchestrator.app.restore.cost import DetailedCost
+from orchestrator.app.runs.live_objects import read_from_disks
+from orchestrator.app.session.cluster import Cluster
+from orchestrator.app.session.live_keys import read_live_values
+from orchestrator.app.session.local_snapshot import ReadableSnapshot
+from orchestrator.app.session.snapshot_scan import SnapshotScan
+from orchestrator.core.applications.situation import Situation
+from orchestrator.core.cost.comparison import stopped_at_latest
+from orchestrator.core.cost.live_keys import is_of_other_cluster
+from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.hosts.pods import HostPod
+from orchestrator.core.model.cost import ChangeKind
+from orchestrator.etcd.members import ResponseError
+from orchestrator.kubernetes.outline_store import OutlineStore
+from orchestrator.kubernetes.registry import parse_key
+
+_MAX_UNASKED_BYTES = 64 << 20
+"""The largest database that is downloaded without `--protect`. A larger one would delay the restore."""
+_NUMBERED = re.compile(r".*-\d+")
+
+
+async def gather_situation(
+    cluster: Cluster,
+    source: ReadableSnapshot,
+    scan: SnapshotScan,
+    masters: Mapping[str, HostFacts],
+    costing: DetailedCost,
+    host_pods: Mapping[str, Sequence[HostPod]],
+    *,
+    protects: bool,
+) -> Situation:
+    # A master that has started a new cluster knows nothing of the applications.
+    own = {name: facts for name, facts in masters.items() if not is_of_other_cluster(facts, scan.facts)}
+    try:
+        live, note = await _read_live(cluster, source, scan, own, costing, protects=protects)
+    except ResponseError as error:
+        live = None
+        note = str(error)
+    if live:
+        live.decrypt = scan.outlines.decrypt
+    now_s = cluster.clock.time()
+    master_count = len(masters) + len(cluster.inventory.left_out)
+    return Situation(
+        snapshot=scan.outlines,
+        now_s=now_s,
+        live=live,
+        live_note=note,
+        pods_by_node={cluster.inventory.host(name).node: pods for name, pods in host_pods.items()},
+        workers=[host.node for host in cluster.inventory.workers],
+        stopped_s=stopped_at_latest(own, master_count, now_s),
+        changed_resources=_changed_resources(scan, costing),
+    )
+
+
+async def _read_live(
+    cluster: Cluster,
+    source: ReadableSnapshot,
+    scan: SnapshotScan,
+    masters: Mapping[str, HostFacts],
+    costing: DetailedCost,
+    *,
+    protects: bool,
+) -> tuple[OutlineStore, str]:
+    """Return today's objects, and why they may lack the last writes. Raises ResponseError."""
+    if member := masters.get(costing.cost.compared_with):
+        live = await _read_changes(cluster, member, scan.outlines, costing)
+        if live.names("Namespace") or not scan.outlines.names("Namespace"):  # not a member that has started empty
+            return live, "" if member.member.has_quorum else f"{member.host} has no quorum, and may lack them"
+    if source.salvage_losses:
+        raise ResponseError("no master has later data")
+    replay = source.replay
+    if replay and replay.ends_in_live_wal and replay.revision == replay.end_revision:
+        return scan.outlines, replay.end_note
+    live, host = await read_from_disks(cluster, masters.values(), scan.facts, None if protects else _MAX_UNASKED_BYTES)
+    return live, f"the database on {host} may lack them"
+
+
+async def _read_changes(
+    cluster: Cluster, member: HostFacts, snapshot: OutlineStore, costing: DetailedCost
+) -> OutlineStore:
+    if costing.outlined_changes is None:
+        raise ResponseError(f"{member.host} has too many newer objects")
+    values: dict[bytes, bytes | None] = {}
+    wanted = []
+    for key, change in costing.outlined_changes.items():
+        if change is ChangeKind.DELETED:
+            values[key] = None
+        elif _is_worth_reading(snapshot.prefix, key, change):
+            wanted.append(key)
+    try:
+        values |= await read_live_values(cluster, member, wanted, costing.cost.live_revision)
+    except ResponseError as error:
+        raise ResponseError(f"the objects on {member.host} cannot be read: {error}") from error
+    return snapshot.with_changes(values)
+
+
+def _is_worth_reading(prefix: bytes, etcd_key: bytes, change: ChangeKind) -> bool:
+    key = parse_key(prefix, etcd_key)
+    if key.resource == "pods":  # most of the data; but a numbered name may have passed to another pod
+        return change is ChangeKind.CHANGED and bool(_NUMBERED.fullmatch(key.name))
+    return key.resource not in ("endpoints", "replicasets")
+
+
+def _changed_resources(scan: SnapshotScan, costing: DetailedCost) -> Collection[str]:
+    if costing.cost.compared_with and costing.cost.one_history:
+        resources = {row.resource for row in costing.cost.resources}
+    else:
+        resources = {row.resource for row in scan.contents.objects}
+    return resources.union(scan.contents.tenants)

@@ -1,0 +1,59 @@
+"""Read the objects from the database of a member that does not answer. This changes nothing."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterable
+
+from orchestrator.adapters.stores.snapshot_file import open_snapshot
+from orchestrator.adapters.stores.spool import private_spool
+from orchestrator.app.session.cluster import Cluster
+from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.model.call import Script
+from orchestrator.core.text import format_size
+from orchestrator.core.timeouts import COPY_S
+from orchestrator.errors import OrchestratorError
+from orchestrator.etcd.members import ResponseError
+from orchestrator.etcd.snapshot import SnapshotFacts
+from orchestrator.kubernetes.contents import ContentsReader
+from orchestrator.kubernetes.outline_store import OutlineCollector, OutlineStore
+from orchestrator.ports import HostReadError
+
+
+async def read_from_disks(
+    cluster: Cluster, masters: Iterable[HostFacts], snapshot: SnapshotFacts, max_bytes: int | None = None
+) -> tuple[OutlineStore, str]:
+    """Return the newest sound data that is later than the snapshot, and its host. Raises ResponseError."""
+    reason = "no master has later data that can be read"
+    for facts in sorted(masters, key=lambda facts: -facts.volume.data_written_s):
+        size_bytes = facts.volume.database_bytes
+        if max_bytes and size_bytes > max_bytes:
+            reason = f"only --protect downloads the database of {facts.host} ({format_size(size_bytes)})"
+        elif size_bytes and (objects := await _read_database(cluster, facts, snapshot)):
+            return objects, facts.host
+    raise ResponseError(reason)
+
+
+async def _read_database(cluster: Cluster, facts: HostFacts, snapshot: SnapshotFacts) -> OutlineStore | None:
+    if facts.member.config is None or cluster.stream is None:
+        return None
+    size_bytes = facts.volume.database_bytes
+    cluster.reporter.note(f"reading today's objects from the database on {facts.host} ({format_size(size_bytes)})")
+    values = {"database": f"{facts.member.config.member_path}/snap/db"}
+    command = cluster.command(Script(file="observe/database.sh", values=values, timeout_s=COPY_S))
+    reader = ContentsReader()
+    collector = OutlineCollector()
+    try:
+        with private_spool() as spool:  # the file stays mapped after it is deleted
+            chunks = cluster.stream(facts.host, command, size_bytes)
+            await spool.receive(
+                "db", chunks, lambda done: cluster.reporter.transfer_progress(facts.host, done, size_bytes)
+            )
+            path = spool.part_path("db")
+            database = await asyncio.to_thread(open_snapshot, path, reader, collector, allow_unhashed=True)
+    except (HostReadError, OrchestratorError):
+        return None
+    contents = reader.result()
+    if contents.kube_system_uid != snapshot.kube_system_uid or database.facts.revision < snapshot.revision:
+        return None
+    return collector.result(contents.prefix.encode())

@@ -1,0 +1,51 @@
+"""When a CronJob falls due. Kubernetes reads its schedule with `ParseStandard` of robfig/cron v3."""
+
+from __future__ import annotations
+
+import re
+from datetime import UTC, datetime
+from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
+
+from cronsim import CronSim, CronSimError
+
+_NAMED = {
+    "@yearly": "0 0 1 1 *",
+    "@annually": "0 0 1 1 *",
+    "@monthly": "0 0 1 * *",
+    "@weekly": "0 0 * * 0",
+    "@daily": "0 0 * * *",
+    "@midnight": "0 0 * * *",
+    "@hourly": "0 * * * *",
+}
+_UNITS_S = {"h": 3600, "m": 60, "s": 1, "ms": 0.001}
+
+
+def latest_slot(schedule: str, zone: str, after_s: int, until_s: float) -> int | None:
+    """Return the last time in a period at which a schedule falls due, or None if there is none.
+
+    Without a ``zone``, this takes UTC, which a controller-manager has in its container. A schedule that cannot be read
+    may be due at any time, so the result is the end of the period.
+    """
+    try:
+        slot_s = _latest_slot(schedule.strip(), zone, after_s, int(until_s))
+    except (CronSimError, ZoneInfoNotFoundError, ValueError, OverflowError, OSError) as error:
+        is_never_due = str(error) == "Bad day-of-month"  # February 31 is the usual way to say "only on request"
+        slot_s = after_s if is_never_due else int(until_s)
+    return slot_s if slot_s > after_s else None
+
+
+def _latest_slot(schedule: str, zone: str, after_s: int, until_s: int) -> int:
+    if match := re.fullmatch(r"(?:CRON_)?TZ=(\S+)\s+(.*)", schedule):
+        zone, schedule = match.groups()
+    if schedule.startswith("@every"):
+        parts = re.findall(r"([0-9.]+)(h|ms|m|s)", schedule)
+        interval_s = max(1, int(sum(float(number) * _UNITS_S[unit] for number, unit in parts)))
+        return until_s - (until_s - after_s) % interval_s
+    minute, hour, day, month, weekday = _NAMED.get(schedule, schedule).replace("?", "*").split()
+    # Unlike Debian's cron, Kubernetes takes `*/2` as a restriction of the days. And with a field for the seconds,
+    # cronsim makes no exception for a change of the clocks, like Kubernetes.
+    day = re.sub(r"\*/(?!1\b)", "1-31/", day)
+    weekday = re.sub(r"\*/(?!1\b)", "0-6/", weekday)
+    end = datetime.fromtimestamp(until_s + 1, ZoneInfo(zone) if zone else UTC)
+    slot = next(CronSim(f"0 {minute} {hour} {day} {month} {weekday}", end, reverse=True), None)
+    return int(slot.timestamp()) if slot else after_s

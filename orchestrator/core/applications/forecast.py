@@ -1,0 +1,123 @@
+"""Compare a snapshot with the cluster of today, and say what a restore does to the applications."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+
+from orchestrator.core.applications.jobs import UNTIL_STOP_S, cron_job_harms, job_harms
+from orchestrator.core.applications.pod_groups import PodGroups
+from orchestrator.core.applications.situation import Harm, Situation
+from orchestrator.core.applications.surroundings import deletion_harms, network_harms, node_harms, webhook_harms
+from orchestrator.core.applications.volumes import volume_harms
+from orchestrator.core.applications.workloads import SERVING_KINDS, ready_workloads, workload_harms
+from orchestrator.core.applications.writes import old_value
+from orchestrator.core.model.applications import Applications, Effect, EffectKind, ProtectiveWrite, WriteKind
+from orchestrator.core.text import format_utc, join_names, pluralize
+from orchestrator.kubernetes.fields import ENCRYPTED_PREFIX
+
+_RANKS = {kind: rank for rank, kind in enumerate(EffectKind)}
+
+
+@dataclass(frozen=True, slots=True)
+class ApplicationForecast:
+    """What a restore does. ``writes`` and ``gaps`` are those of `--protect`, and empty without it.
+
+    Attributes:
+        known_by_node: The UIDs that the restored data binds to each Node, or None if a pod cannot be read.
+    """
+
+    applications: Applications
+    known_by_node: Mapping[str, Collection[str]] | None
+    writes: tuple[ProtectiveWrite, ...] = ()
+    gaps: tuple[str, ...] = ()
+
+
+def forecast_applications(situation: Situation, *, protects: bool) -> ApplicationForecast:
+    groups = PodGroups(situation)
+    harms = [
+        *volume_harms(situation),
+        *deletion_harms(situation),
+        *job_harms(situation, groups),
+        *cron_job_harms(situation),
+        *workload_harms(situation, groups),
+        *webhook_harms(situation, groups),
+        *node_harms(situation),
+        *network_harms(situation),
+    ]
+    harms.sort(key=lambda harm: (_RANKS[harm.kind], harm.subject))
+    effects: list[Effect] = []
+    writes: list[ProtectiveWrite] = []
+    for harm in harms:
+        is_preventable = bool(harm.writes) and not _is_encrypted(situation, harm)
+        if protects and is_preventable:
+            writes += harm.writes
+        else:
+            effects.append(Effect(kind=harm.kind, subject=harm.subject, what=harm.what, is_preventable=is_preventable))
+    workloads = {f"{kind} {name}" for kind in SERVING_KINDS for name in situation.snapshot.names(kind)}
+    silent_nodes = _silent_nodes(situation)
+    applications = Applications(
+        effects=tuple(effects),
+        unaffected=len(workloads - {effect.subject for effect in effects}),
+        ready=ready_workloads(situation.snapshot),
+        ready_before=ready_workloads(situation.live) if situation.live else None,
+        silent_nodes=silent_nodes,
+        unknown=tuple(_unknowns(situation, silent_nodes)),
+    )
+    gaps = tuple(_gaps(situation, harms)) if protects else ()
+    known_by_node = _restored_pods(situation, groups, writes)
+    return ApplicationForecast(applications, known_by_node, tuple(dict.fromkeys(writes)), gaps)
+
+
+def _is_encrypted(situation: Situation, harm: Harm) -> bool:
+    """Return whether a write would edit an encrypted value. Its plaintext must not reach the masters' disks."""
+    edits = [write for write in harm.writes if write.kind is not WriteKind.REMOVE_POD]
+    return any(old_value(edit, situation.snapshot, situation.live).startswith(ENCRYPTED_PREFIX) for edit in edits)
+
+
+def _restored_pods(
+    situation: Situation, groups: PodGroups, writes: Sequence[ProtectiveWrite]
+) -> Mapping[str, Collection[str]] | None:
+    if "Pod" in situation.snapshot.unreadable:
+        return None
+    pods = (situation.snapshot.get("Pod", write.name) for write in writes if write.kind is WriteKind.REMOVE_POD)
+    removed = {pod.metadata.uid for pod in pods if pod}
+    return {node: [uid for uid in uids if uid not in removed] for node, uids in groups.known_by_node.items()}
+
+
+def _silent_nodes(situation: Situation) -> tuple[str, ...]:
+    nodes = {*(situation.live or situation.snapshot).names("Node"), *situation.workers}
+    return tuple(sorted(nodes.difference(situation.pods_by_node)))
+
+
+def _unknowns(situation: Situation, silent_nodes: Sequence[str]) -> Iterator[str]:
+    if silent_nodes:
+        yield f"unknown: what runs on {join_names(silent_nodes)} (no answer, or not in the inventory)"
+    if situation.live is None:
+        yield f"unknown: changes that no running pod shows, because {situation.live_note}"
+    elif situation.live_note:
+        yield f"unknown: the last changes, because {situation.live_note}"
+    if unreadable := _describe_unreadable(situation):
+        yield f"unknown: {unreadable}"
+
+
+def _describe_unreadable(situation: Situation) -> str | None:
+    unreadable = situation.snapshot.unreadable
+    if situation.live:
+        unreadable = situation.live.unreadable | unreadable
+    if not unreadable:
+        return None
+    kinds = join_names([pluralize(len(names), f"{kind} object") for kind, names in sorted(unreadable.items())])
+    return f"{kinds} (damaged, or encrypted with a key that no master has)"
+
+
+def _gaps(situation: Situation, harms: Sequence[Harm]) -> Iterator[str]:
+    if situation.live is None:
+        yield f"Nodes and volumes that were made or changed since, because {situation.live_note}"
+    if encrypted := [harm.subject for harm in harms if _is_encrypted(situation, harm)]:
+        yield f"what is encrypted at rest: {join_names(list(dict.fromkeys(encrypted)))}"
+    if unreadable := _describe_unreadable(situation):
+        yield unreadable
+    if situation.stopped_s is None:
+        end = format_utc(situation.now_s + UNTIL_STOP_S)
+        yield f"what the cluster does after this plan, such as a CronJob's run after {end}"

@@ -1,0 +1,100 @@
+"""What happens to the things on which applications depend: namespaces, Nodes, webhooks and the network plugin."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator
+
+from orchestrator.core.applications.pod_groups import PodGroups
+from orchestrator.core.applications.situation import Harm, Situation
+from orchestrator.core.model.applications import EffectKind, ProtectiveWrite, WriteKind
+from orchestrator.kubernetes.outlines import CUSTOM, Outline, is_terminating
+
+_ADDRESS_RECORDS = {
+    "Antrea": ("ippools.crd.antrea.io",),
+    "Calico": ("ipamblocks.crd.projectcalico.org", "ipamblocks.projectcalico.org", "/calico"),
+    "Cilium": ("ciliumendpoints.cilium.io", "ciliumidentities.cilium.io", "ciliumnodes.cilium.io", "cilium"),
+    "Flannel": ("/coreos.com",),
+    "Kube-OVN": ("ips.kubeovn.io",),
+    "Whereabouts": ("ippools.whereabouts.cni.cncf.io",),
+}
+"""The resources and key prefixes in which network plugins record the addresses that are in use."""
+
+
+def deletion_harms(situation: Situation) -> Iterator[Harm]:
+    snapshot = situation.snapshot
+    for name, namespace in snapshot.items("Namespace"):
+        if is_terminating(namespace):
+            what = "is deleted with all that it contains: its deletion began before the snapshot"
+            yield Harm(EffectKind.NAMESPACE_DELETED, f"namespace {name}", what)
+    for name, custom in snapshot.items(CUSTOM):
+        if is_terminating(custom):
+            what = "is being deleted in the snapshot, so its controller may delete what it stands for"
+            yield Harm(EffectKind.DELETION_RESUMES, name, what)
+    in_use = {pod.namespace for pod in situation.running_pods() if pod.namespace}
+    for name in in_use.union(situation.created("Namespace")).difference(snapshot.names("Namespace")):
+        what = "is deleted with all that it contains: it is newer than the snapshot"
+        yield Harm(EffectKind.NAMESPACE_DELETED, f"namespace {name}", what)
+
+
+def node_harms(situation: Situation) -> Iterator[Harm]:
+    what = "joined since, and loses its labels, taints and address range"
+    stored_names = situation.snapshot.names("Node")
+    if situation.live is None:
+        for name in set(situation.workers).difference(stored_names):
+            yield Harm(EffectKind.NODE_FORGOTTEN, f"Node {name}", what)
+        return
+    stored = {name: (node.metadata.uid, _ranges(node)) for name, node in situation.snapshot.items("Node")}
+    stored_uids = {uid for uid, _ in stored.values()}
+    newer = {
+        name: _ranges(node)
+        for name, node in situation.live.items("Node")
+        if node.metadata.uid not in stored_uids and not is_terminating(node)
+    }
+    staying = {name: ranges for name, (_, ranges) in stored.items() if name not in newer}
+    for name, ranges in newer.items():
+        rival = next((other for other, taken in staying.items() if taken & ranges), "")
+        write = ProtectiveWrite(kind=WriteKind.KEEP_NODE, name=name, argument=rival, is_from_live=True)
+        yield Harm(EffectKind.NODE_FORGOTTEN, f"Node {name}", what, (write,))
+        if rival:
+            conflict = f"gets another address range, because {rival} has it in the snapshot: reboot {name} afterwards"
+            yield Harm(EffectKind.NODE_FORGOTTEN, f"Node {name}", conflict)
+
+
+def _ranges(node: Outline) -> set[str]:
+    return {node.spec.podCIDR, *node.spec.podCIDRs} - {""}
+
+
+def webhook_harms(situation: Situation, groups: PodGroups) -> Iterator[Harm]:
+    gone_pods = {name for group in groups.by_workload.values() for name in group.gone}
+    for kind in ("MutatingWebhookConfiguration", "ValidatingWebhookConfiguration"):
+        for name, configuration in situation.snapshot.items(kind):
+            hooks = _refusing_hooks(configuration)
+            today = situation.live_object(kind, name)
+            was_removed = today is not None and bool(hooks.keys() - _refusing_hooks(today).keys())
+            if was_removed or (hooks and situation.is_deleted(kind, name)):
+                what = "comes back, and refuses writes while its server does not answer"
+                yield Harm(EffectKind.WEBHOOK_RETURNS, f"webhook {name}", what)
+            elif any(_has_no_server(situation, hook, gone_pods) for hook in hooks.values()):
+                what = "refuses writes until its server runs: the snapshot has no running pod for it"
+                yield Harm(EffectKind.WEBHOOK_RETURNS, f"webhook {name}", what)
+
+
+def _refusing_hooks(configuration: Outline) -> dict[str, Outline]:
+    return {hook.name: hook for hook in configuration.webhooks if hook.failurePolicy != "Ignore"}
+
+
+def _has_no_server(situation: Situation, hook: Outline, gone_pods: Collection[str]) -> bool:
+    service = hook.clientConfig.service
+    name = f"{service.namespace}/{service.name}"
+    endpoints = situation.snapshot.get("Endpoints", name)
+    if endpoints is None:
+        return bool(service.name) and name not in situation.snapshot.names("Endpoints")
+    targets = [address.targetRef for subset in endpoints.subsets for address in subset.addresses]
+    return all(f"{target.namespace}/{target.name}" in gone_pods for target in targets)
+
+
+def network_harms(situation: Situation) -> Iterator[Harm]:
+    for plugin, resources in _ADDRESS_RECORDS.items():
+        if any(resource in situation.changed_resources for resource in resources):
+            what = "goes back to its older records, and may give out an address that is in use"
+            yield Harm(EffectKind.NETWORK_RECORDS, f"network plugin {plugin}", what)

@@ -1,0 +1,137 @@
+"""What happens to the disks behind PersistentVolumes.
+
+Source: kubernetes/kubernetes pkg/controller/volume/persistentvolume/pv_controller.go. A volume whose claim is missing,
+or has another UID, is reclaimed. A reference without a UID reserves the volume for a claim of that name.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator
+
+from orchestrator.core.applications.situation import Harm, Situation
+from orchestrator.core.model.applications import EffectKind, ProtectiveWrite, WriteKind
+from orchestrator.kubernetes.outline_store import OutlineStore
+from orchestrator.kubernetes.outlines import CUSTOM, KINDS, Outline, is_terminating
+
+VOLUME = "PersistentVolume"
+CLAIM = "PersistentVolumeClaim"
+
+
+def volume_harms(situation: Situation) -> Iterator[Harm]:
+    snapshot = situation.snapshot
+    terminating = {custom.metadata.uid for _, custom in snapshot.items(CUSTOM) if is_terminating(custom)}
+    for name, volume in snapshot.items(VOLUME):
+        yield from _stored_volume_harms(situation, name, volume, _release_reason(snapshot, volume, terminating))
+    for name in situation.created(VOLUME):
+        today = situation.live_object(VOLUME, name)
+        if today and (write := _keep_binding(situation, name, today)):
+            yield _newer_volume_harm(situation, _claim_name(today), write)
+    if situation.live is None:
+        yield from _mounted_volume_harms(situation)
+
+
+def _stored_volume_harms(situation: Situation, name: str, volume: Outline, release: str | None) -> Iterator[Harm]:
+    subject = f"volume {name}"
+    claim = _claim_name(volume)
+    today = situation.live_object(VOLUME, name)
+    write = ProtectiveWrite(kind=WriteKind.RETAIN_VOLUME, name=name, old_policy=_policy(volume))
+    if today and today.spec.claimRef.uid != volume.spec.claimRef.uid:
+        new_claim = _claim_name(today)
+        is_free = not claim or release is not None
+        binding = _keep_binding(situation, name, today)
+        if binding and is_free:
+            write = binding
+            what = f"loses its claim {new_claim}" if claim else f"of {new_claim} is offered to any claim, with its data"
+            yield Harm(EffectKind.DISK_UNRESERVED, subject, what, (write,))
+        elif binding and new_claim != claim:
+            yield Harm(EffectKind.DISK_UNRESERVED, subject, f"goes back to claim {claim}, with the data of {new_claim}")
+    if release and _is_reclaimed(volume):
+        yield Harm(EffectKind.DISK_DELETED, subject, f"of {claim} is deleted with its data: {release}", (write,))
+    elif today and _is_reclaimed(volume) and not _is_reclaimed(today):
+        yield Harm(EffectKind.DISK_DELETED, subject, "loses `Retain`, so its data is deleted with its claim", (write,))
+    elif situation.is_deleted(VOLUME, name) and claim:
+        yield Harm(EffectKind.DISK_MISSING, subject, f"of {claim} comes back, but its disk may be gone")
+
+
+def _newer_volume_harm(situation: Situation, claim: str, write: ProtectiveWrite) -> Harm:
+    if write.kind is WriteKind.RETAIN_VOLUME:
+        what = f"is forgotten, but its disk remains, with the data of {claim}"
+        return Harm(EffectKind.REMOVED, f"volume {write.name}", what, (write,))
+    if claim in situation.snapshot.names(CLAIM):
+        what = f"loses its disk: volume {write.name} is forgotten"
+    else:
+        what = f"gets an empty disk if it is made again: volume {write.name} is forgotten"
+    return Harm(EffectKind.EMPTY_DISK, f"claim {claim}", what, (write,))
+
+
+def _mounted_volume_harms(situation: Situation) -> Iterator[Harm]:
+    """Without the live data, the hosts still show which volumes are in use, but not by which claim."""
+    users = {name: f"{pod.namespace}/{pod.name}" for pod in situation.running_pods() for name in pod.volumes}
+    for name, pod in users.items():
+        volume = situation.snapshot.get(VOLUME, name)
+        if name not in situation.snapshot.names(VOLUME):
+            what = f"is forgotten, so pod {pod} gets an empty disk if it is made again"
+            yield Harm(EffectKind.EMPTY_DISK, f"volume {name}", what)
+        elif volume and not _claim_name(volume):
+            yield Harm(EffectKind.DISK_UNRESERVED, f"volume {name}", f"is offered to any claim, with the data of {pod}")
+
+
+def _keep_binding(situation: Situation, name: str, today: Outline) -> ProtectiveWrite | None:
+    """Return the write that carries a live volume over, or None if it has no data that anybody wants."""
+    assert situation.live is not None
+    claim = _claim_name(today)
+    if not claim:
+        return None
+    write = ProtectiveWrite(kind=WriteKind.RETAIN_VOLUME, name=name, is_from_live=True, old_policy=_policy(today))
+    if not _has_lost_claim(situation.live, today):
+        return write.model_copy(update={"kind": WriteKind.RESERVE_VOLUME, "argument": claim})
+    # A released volume stays released. Its claim's name may belong to another volume by now.
+    return None if _is_reclaimed(today) else write
+
+
+def _release_reason(store: OutlineStore, volume: Outline, terminating: Collection[str]) -> str | None:
+    """Return why a bound volume will lose its claim without anybody asking, or None if it will not."""
+    reference = volume.spec.claimRef
+    if _has_lost_claim(store, volume):
+        return "the claim is gone"
+    claim = store.get(CLAIM, _claim_name(volume))
+    if claim is None:
+        return None
+    if _is_leaving(store, "Namespace", reference.namespace):
+        return "the namespace is being deleted"
+    if is_terminating(claim):
+        return "the claim is being deleted"
+    for owner in claim.metadata.ownerReferences:
+        if owner.uid in terminating or _is_leaving(store, owner.kind, f"{reference.namespace}/{owner.name}", owner.uid):
+            return f"the claim goes with {owner.kind} {owner.name}"
+    return None
+
+
+def _has_lost_claim(store: OutlineStore, volume: Outline) -> bool:
+    uid = volume.spec.claimRef.uid
+    if not uid:
+        return False
+    if claim := store.get(CLAIM, _claim_name(volume)):
+        return bool(claim.metadata.uid != uid)
+    return _claim_name(volume) not in store.names(CLAIM)
+
+
+def _is_leaving(store: OutlineStore, kind: str, name: str, uid: str = "") -> bool:
+    if kind not in KINDS.values():
+        return False
+    if outline := store.get(kind, name):
+        return is_terminating(outline) or uid not in ("", outline.metadata.uid)
+    return bool(uid) and name not in store.names(kind)
+
+
+def _claim_name(volume: Outline) -> str:
+    reference = volume.spec.claimRef
+    return f"{reference.namespace}/{reference.name}" if reference.name else ""
+
+
+def _policy(volume: Outline) -> str:
+    return str(volume.spec.persistentVolumeReclaimPolicy)
+
+
+def _is_reclaimed(volume: Outline) -> bool:
+    return _policy(volume) in ("Delete", "Recycle")

@@ -1,0 +1,139 @@
+"""What happens to the workloads that are meant to keep running."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+
+from orchestrator.core.applications.pod_groups import PodGroup, PodGroups, Workload
+from orchestrator.core.applications.situation import Harm, Situation
+from orchestrator.core.model.applications import EffectKind, ReadyWorkload
+from orchestrator.core.text import pluralize
+from orchestrator.kubernetes.outline_store import OutlineStore
+from orchestrator.kubernetes.outlines import Outline, is_terminating
+
+SERVING_KINDS = ("Deployment", "StatefulSet", "DaemonSet")
+_REMOVED = "stops and is removed: the snapshot does not have it"
+
+
+def ready_workloads(store: OutlineStore) -> tuple[ReadyWorkload, ...]:
+    """Return the workloads that have ready pods and are meant to keep them."""
+    terminating = {name for name, namespace in store.items("Namespace") if is_terminating(namespace)}
+    ready = []
+    for kind in SERVING_KINDS:
+        for full_name, workload in store.items(kind):
+            namespace, _, name = full_name.partition("/")
+            is_leaving = namespace in terminating or is_terminating(workload)
+            replicas = _ready_count(kind, workload)
+            if replicas and not is_leaving:
+                ready.append(ReadyWorkload(kind=kind, namespace=namespace, name=name, replicas=replicas))
+    return tuple(ready)
+
+
+def _ready_count(kind: str, workload: Outline | None) -> int:
+    if workload is None:
+        return 0
+    if kind == "DaemonSet":
+        return int(workload.status.numberReady)
+    return int(min(workload.status.readyReplicas, workload.spec.replicas))  # a rollout has more for a while
+
+
+def workload_harms(situation: Situation, groups: PodGroups) -> Iterator[Harm]:
+    workloads = {workload for workload in groups.by_workload if workload.kind != "Job"}
+    for kind in SERVING_KINDS:
+        workloads.update(Workload(kind, name) for name in situation.snapshot.names(kind))
+        for name in situation.created(kind):
+            workloads.discard(Workload(kind, name))
+            yield Harm(EffectKind.REMOVED, f"{kind} {name}", _REMOVED)
+    for workload in workloads:
+        group = groups.by_workload[workload]
+        if workload.kind == "Pod" and workload.name not in situation.snapshot.names("Pod"):
+            yield Harm(EffectKind.REMOVED, str(workload), _REMOVED)
+        elif _has_changed(situation, workload, group):
+            yield from _changed_workload_harms(situation, workload, group)
+
+
+def _has_changed(situation: Situation, workload: Workload, group: PodGroup) -> bool:
+    if group.gone or group.newer:
+        return True
+    return situation.live is not None and not situation.live.shares(situation.snapshot, *workload)
+
+
+def _changed_workload_harms(situation: Situation, workload: Workload, group: PodGroup) -> Iterator[Harm]:
+    subject = str(workload)
+    names = [*group.gone, *group.kept, *group.unknown]
+    pod = situation.snapshot.get("Pod", names[0]) if names else None
+    if pod and pod.spec.restartPolicy in ("Never", "OnFailure"):
+        if group.gone:
+            yield Harm(EffectKind.RUNS_AGAIN, subject, "may run again: it had not ended in the snapshot")
+        return
+    images = _describe_images(situation, workload, group, pod)
+    if images and _has_lasting_data(pod, group):
+        yield Harm(EffectKind.OLDER_IMAGE, subject, f"{images}, on today's files")
+        images = None
+    if change := _describe_replicas(situation, workload, group):
+        kind, what = change
+        yield Harm(kind, subject, f"{what}; it {images}" if images else what)
+
+
+def _describe_replicas(situation: Situation, workload: Workload, group: PodGroup) -> tuple[EffectKind, str] | None:
+    staying = len(group.kept) + len(group.unknown)
+    stopping = len(group.newer)
+    if workload.kind in SERVING_KINDS:
+        if situation.is_deleted(*workload):
+            return EffectKind.RETURNS, "comes back"
+        if "Pod" not in situation.snapshot.unreadable:  # this also counts the pods on hosts that have not answered
+            stopping = max(stopping, _ready_count(workload.kind, situation.live_object(*workload)) - staying)
+    if not stopping:
+        return (EffectKind.RETURNS, f"starts {pluralize(len(group.gone), 'pod')} again") if group.gone else None
+    if group.kept:
+        return EffectKind.SOME_REPLICAS_STOP, f"loses {pluralize(stopping, 'newer pod')}, and keeps {len(group.kept)}"
+    if group.unknown:
+        return EffectKind.ALL_REPLICAS_STOP, "may lose all its pods at once: only newer ones are known to run"
+    if not group.gone:
+        return EffectKind.ALL_REPLICAS_STOP, "stops: it has no pod in the snapshot"
+    if stopping == 1:
+        return EffectKind.ALL_REPLICAS_STOP, "loses its only pod, until the older one is ready"
+    return EffectKind.ALL_REPLICAS_STOP, f"loses all {stopping} pods at once, until the older ones are ready"
+
+
+def _has_lasting_data(pod: Outline | None, group: PodGroup) -> bool:
+    if any(newer.volumes for newer in group.newer):
+        return True
+    return pod is not None and any(volume.inlined.ListFields() for volume in pod.spec.volumes)
+
+
+def _describe_images(situation: Situation, workload: Workload, group: PodGroup, pod: Outline | None) -> str | None:
+    """Name the first image that goes back. Pods are compared too: the snapshot may be from the middle of a rollout."""
+    comparisons: list[tuple[Mapping[str, str], Mapping[str, str]]] = []
+    if pod:
+        comparisons += [(newer.images, _images(pod.spec)) for newer in group.newer]
+    if workload.kind in SERVING_KINDS:
+        stored = situation.snapshot.get(*workload)
+        today = situation.live_object(*workload)
+        if stored and today:
+            comparisons.insert(0, (_images(today.spec.template.spec), _images(stored.spec.template.spec)))
+    for new_images, old_images in comparisons:
+        for container, old in old_images.items():
+            new = new_images.get(container, old)
+            if _is_other_image(_short_name(new), _short_name(old)):
+                return f"goes back from {_short_name(new)} to {_short_name(old)}"
+    return None
+
+
+def _images(spec: Outline) -> dict[str, str]:
+    return {container.name: str(container.image) for container in (*spec.containers, *spec.initContainers)}
+
+
+def _short_name(image: str) -> str:
+    """Leave out the registry, and add the default tag, because a runtime reports a name in full."""
+    name = image.rpartition("/")[2]
+    return name if ":" in name else f"{name}:latest"
+
+
+def _is_other_image(new: str, old: str) -> bool:
+    new_tag, _, new_digest = new.partition("@")
+    old_tag, _, old_digest = old.partition("@")
+    if new_digest and old_digest:
+        return new_digest != old_digest
+    has_only_digest = ":" not in new_tag or ":" not in old_tag or new_tag.startswith("sha256:")
+    return not has_only_digest and new_tag != old_tag

@@ -1,0 +1,174 @@
+"""Read and edit the outline of a stored object: the few fields that decide what a restore does to an application.
+
+An outline is a message of the `protobuf` package, whose fields are named as in JSON. A missing field reads as empty.
+That package decodes in C, which 50,000 pods need, and it keeps the fields that it does not know. A unit test compares
+the field numbers with the table that is generated from Kubernetes' sources.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+from datetime import datetime
+from typing import Any
+
+from google.protobuf.message import DecodeError
+
+from orchestrator.etcd.descriptors import message_classes
+from orchestrator.kubernetes.fields import PROTOBUF_PREFIX, ObjectError, open_object
+
+Outline = Any
+Patch = Mapping[str, Any]
+"""A JSON merge patch without lists: None removes a field."""
+
+CUSTOM = "Custom"
+"""The kind under which the metadata of any custom resource is read."""
+KINDS = {
+    "cronjobs": "CronJob",
+    "daemonsets": "DaemonSet",
+    "deployments": "Deployment",
+    "endpoints": "Endpoints",
+    "jobs": "Job",
+    "mutatingwebhookconfigurations": "MutatingWebhookConfiguration",
+    "namespaces": "Namespace",
+    "nodes": "Node",
+    "persistentvolumeclaims": "PersistentVolumeClaim",
+    "persistentvolumes": "PersistentVolume",
+    "pods": "Pod",
+    "replicasets": "ReplicaSet",
+    "statefulsets": "StatefulSet",
+    "validatingwebhookconfigurations": "ValidatingWebhookConfiguration",
+}
+"""The kinds that have an outline, by resource."""
+
+_INLINED = "inlined"  # JSON has the fields of such a message in its parent
+_MESSAGES = {
+    "Time": "1 seconds int64",
+    "Meta": "5 uid string, 8 creationTimestamp Time, 9 deletionTimestamp Time, 10 deletionGracePeriodSeconds int64, "
+    "13 ownerReferences []Owner, 17 managedFields []Manager",
+    "Manager": "1 manager string",
+    "Owner": "1 kind string, 3 name string, 4 uid string, 6 controller bool",
+    "Reference": "1 kind string, 2 namespace string, 3 name string, 4 uid string, 5 apiVersion string, "
+    "6 resourceVersion string",
+    "Phase": "1 phase string",
+    CUSTOM: "1 metadata Meta",
+    "Namespace": "1 metadata Meta",
+    "ReplicaSet": "1 metadata Meta",
+    "PersistentVolumeClaim": "1 metadata Meta",
+    "PersistentVolume": "1 metadata Meta, 2 spec VolumeSpec, 3 status Phase",
+    "VolumeSpec": "4 claimRef Reference, 5 persistentVolumeReclaimPolicy string",
+    "Node": "1 metadata Meta, 2 spec NodeSpec, 3 status NodeStatus",
+    "NodeSpec": "1 podCIDR string, 7 podCIDRs []string",
+    "NodeStatus": "3 phase string",
+    "Pod": "1 metadata Meta, 2 spec PodSpec, 3 status Phase",
+    "Template": "2 spec PodSpec",
+    "PodSpec": "1 volumes []Volume, 2 containers []Container, 3 restartPolicy string, 10 nodeName string, "
+    "20 initContainers []Container",
+    "Container": "1 name string, 2 image string",
+    "Volume": f"2 {_INLINED} LastingSource",
+    "LastingSource": "1 hostPath HostPath, 7 nfs Share, 10 persistentVolumeClaim ClaimName",
+    "HostPath": "1 path string",
+    "Share": "1 server string",
+    "ClaimName": "1 claimName string",
+    "Deployment": "1 metadata Meta, 2 spec ReplicasSpec, 3 status DeploymentStatus",
+    "DeploymentStatus": "7 readyReplicas int32",
+    "StatefulSet": "1 metadata Meta, 2 spec ReplicasSpec, 3 status StatefulSetStatus",
+    "StatefulSetStatus": "3 readyReplicas int32",
+    "ReplicasSpec": "1 replicas int32, 3 template Template",
+    "DaemonSet": "1 metadata Meta, 2 spec DaemonSetSpec, 3 status DaemonSetStatus",
+    "DaemonSetSpec": "2 template Template",
+    "DaemonSetStatus": "4 numberReady int32",
+    "Job": "1 metadata Meta, 2 spec JobSpec, 3 status JobStatus",
+    "JobSpec": "10 suspend bool",
+    "JobStatus": "1 conditions []Condition, 5 succeeded int32",
+    "Condition": "1 type string, 2 status string",
+    "CronJob": "1 metadata Meta, 2 spec CronJobSpec, 3 status CronJobStatus",
+    "CronJobSpec": "1 schedule string, 2 startingDeadlineSeconds int64, 4 suspend bool, 8 timeZone string",
+    "CronJobStatus": "4 lastScheduleTime Time",
+    "MutatingWebhookConfiguration": "1 metadata Meta, 2 webhooks []Webhook",
+    "ValidatingWebhookConfiguration": "1 metadata Meta, 2 webhooks []Webhook",
+    "Webhook": "1 name string, 2 clientConfig WebhookClient, 4 failurePolicy string",
+    "WebhookClient": "1 service ServiceName",
+    "ServiceName": "1 namespace string, 2 name string",
+    "Endpoints": "1 metadata Meta, 2 subsets []Subset",
+    "Subset": "1 addresses []Address",
+    "Address": "2 targetRef Reference",
+}
+_ENVELOPES = {f"Stored{kind}": f"2 raw {kind}" for kind in (*KINDS.values(), CUSTOM)}
+_CLASSES = message_classes(_MESSAGES | _ENVELOPES)
+
+
+def read_outline(kind: str, value: bytes) -> Outline:
+    """Decode a stored value. Raises ObjectError if it is encrypted or damaged."""
+    if value.startswith(PROTOBUF_PREFIX):
+        return _read_envelope(kind, value).raw
+    outline = _CLASSES[kind]()
+    document = _read_document(value)
+    try:
+        _merge_into_outline(outline, document)
+    except (TypeError, ValueError, AttributeError) as error:
+        raise ObjectError("a field of the object has the wrong type") from error
+    return outline
+
+
+def patch_object(kind: str, value: bytes, patch: Patch) -> bytes:
+    """Return a stored value with other fields of its outline. CBOR is returned as JSON. Raises ObjectError."""
+    if value.startswith(PROTOBUF_PREFIX):
+        envelope = _read_envelope(kind, value)
+        _merge_into_outline(envelope.raw, patch)
+        return PROTOBUF_PREFIX + bytes(envelope.SerializeToString(deterministic=True))
+    return json.dumps(_merge_documents(_read_document(value), patch)).encode()
+
+
+def is_terminating(outline: Outline) -> bool:
+    return bool(outline.metadata.deletionTimestamp.seconds)
+
+
+def _read_envelope(kind: str, value: bytes) -> Outline:
+    try:
+        return _CLASSES[f"Stored{kind}"].FromString(value[len(PROTOBUF_PREFIX) :])
+    except DecodeError as error:
+        raise ObjectError("the object is damaged") from error
+
+
+def _read_document(value: bytes) -> Patch:
+    document = open_object(value)
+    assert isinstance(document, dict)
+    return document
+
+
+def _merge_into_outline(outline: Outline, document: Patch) -> None:
+    for field in outline.DESCRIPTOR.fields:
+        if field.name == _INLINED:
+            _merge_into_outline(outline.inlined, document)
+        elif field.name in document:
+            _set_field(outline, field, document[field.name])
+
+
+def _set_field(outline: Outline, field: Any, value: Any) -> None:
+    current = getattr(outline, field.name)
+    if value is None:
+        outline.ClearField(field.name)
+    elif isinstance(value, list) and field.message_type:
+        for item in value:
+            _merge_into_outline(current.add(), item)
+    elif isinstance(value, list):
+        current.extend(value)
+    elif field.message_type is None:
+        setattr(outline, field.name, value)
+    elif field.message_type.name == "Time":
+        current.seconds = int(datetime.fromisoformat(value).timestamp())
+    else:
+        _merge_into_outline(current, value)
+
+
+def _merge_documents(document: Patch, patch: Patch) -> Patch:
+    merged = dict(document)
+    for name, value in patch.items():
+        if value is None:
+            merged.pop(name, None)
+        elif isinstance(value, dict):
+            merged[name] = _merge_documents(merged.get(name) or {}, value)
+        else:
+            merged[name] = value
+    return merged

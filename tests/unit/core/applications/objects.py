@@ -1,0 +1,62 @@
+"""Small objects as JSON, and the forecast for them. All that have a namespace are in `shop`."""
+
+import json
+
+from orchestrator.core.applications.forecast import forecast_applications
+from orchestrator.core.applications.situation import Situation
+from orchestrator.core.hosts.pods import HostPod
+from orchestrator.core.runs.timeline import to_unix_time
+from orchestrator.kubernetes.outline_store import OutlineStore
+
+NOW_S = to_unix_time("2030-01-02T03:00:30Z")
+DELETING = {"deletionTimestamp": "2030-01-01T00:00:00Z"}
+
+
+def stored(kind, name, spec=None, status=None, *, owner="", **metadata):
+    if owner:
+        owner_kind, owner_name = owner.split()
+        reference = {"kind": owner_kind, "name": owner_name, "uid": f"shop/{owner_name}", "controller": True}
+        metadata["ownerReferences"] = [reference]
+    return kind, name, {"metadata": {"uid": name, **metadata}, "spec": spec, "status": status}
+
+
+def pod(name, owner="", image="app:1", node="w1", **spec):
+    spec = {"nodeName": node, "containers": [{"name": "app", "image": image}], **spec}
+    return stored("Pod", f"shop/{name}", spec, {"phase": "Running"}, owner=owner)
+
+
+def workload(kind, name, replicas=1, image="app:1"):
+    template = {"spec": {"containers": [{"name": "app", "image": image}]}}
+    return stored(kind, f"shop/{name}", {"replicas": replicas, "template": template}, {"readyReplicas": replicas})
+
+
+def volume(name, claim="", policy="Delete", uid=""):
+    reference = {"namespace": "shop", "name": claim, "uid": uid or f"shop/{claim}"} if claim else None
+    return stored("PersistentVolume", name, {"claimRef": reference, "persistentVolumeReclaimPolicy": policy})
+
+
+def claim(name, **metadata):
+    return stored("PersistentVolumeClaim", f"shop/{name}", **metadata)
+
+
+def running(name, uid="", image="app:1", **fields):
+    return HostPod(uid or f"shop/{name}", "shop", name, ("c1",), {"app": image}, **fields)
+
+
+def store(objects):
+    result = OutlineStore(b"/registry/")
+    for kind, name, content in (stored("Namespace", "shop"), *objects):
+        result.put(kind, name, content if isinstance(content, bytes) else json.dumps(content).encode())
+    return result
+
+
+def situation(snapshot, live=None, pods=None, stopped_s=NOW_S, **fields):
+    """Without ``pods``, the host of the Node `w1` has not answered."""
+    pods_by_node = {} if pods is None else {"w1": pods}
+    live_store = None if live is None else store(live)
+    return Situation(store(snapshot), NOW_S, live_store, pods_by_node=pods_by_node, stopped_s=stopped_s, **fields)
+
+
+def effects(*arguments, **fields):
+    forecast = forecast_applications(situation(*arguments, **fields), protects=False)
+    return [f"{effect.subject} {effect.what}" for effect in forecast.applications.effects]

@@ -1,0 +1,201 @@
+import pytest
+
+from orchestrator.core.applications.cron import latest_slot
+from orchestrator.core.applications.forecast import forecast_applications
+from orchestrator.core.report.applications import application_lines
+from orchestrator.core.runs.timeline import to_unix_time
+from tests.support import builders
+from tests.unit.core.applications.objects import (
+    DELETING,
+    NOW_S,
+    claim,
+    effects,
+    pod,
+    running,
+    situation,
+    stored,
+    volume,
+    workload,
+)
+
+WEB = [
+    workload("Deployment", "web", 2),
+    stored("ReplicaSet", "shop/web-5d8", owner="Deployment web"),
+    pod("web-5d8-bbbbb", "ReplicaSet web-5d8"),
+    pod("web-5d8-ccccc", "ReplicaSet web-5d8"),
+]
+OLD_WEB = [running("web-5d8-bbbbb"), running("web-5d8-ccccc")]
+NEW_WEB = [running("web-7f9-xxxxx", image="app:2"), running("web-7f9-zzzzz", image="app:2")]
+JOB = [stored("Job", "shop/pay"), pod("pay-bbbbb", "Job pay", restartPolicy="Never")]
+FINISHED_JOB = stored("Job", "shop/pay", status={"conditions": [{"type": "Complete", "status": "True"}]})
+
+
+def screen(*arguments, shows_all=False, **fields):
+    applications = forecast_applications(situation(*arguments, **fields), protects=False).applications
+    plan = builders.plan().model_copy(update={"applications": applications})
+    return [text for _, text in application_lines(plan, shows_all=shows_all)]
+
+
+def test_an_unchanged_cluster_takes_one_line():
+    assert screen(WEB, WEB, OLD_WEB) == ["no effect found on 1 workload"]
+
+
+def test_many_effects_of_one_kind_do_not_hide_another_kind():
+    snapshot = [*WEB, *(stored("Job", f"shop/job-{number}") for number in range(50))]
+
+    lines = screen(snapshot, WEB[:2], NEW_WEB)
+
+    assert lines[10].startswith("Deployment shop/web loses all 2 pods")
+    assert lines[11] == "and 41 more, which --diff lists"
+    assert len(screen(snapshot, WEB[:2], NEW_WEB, shows_all=True)) == 52
+
+
+@pytest.mark.parametrize(("live", "pods"), [(None, NEW_WEB), ([workload("Deployment", "web", 2, "app:2")], None)])
+def test_either_the_hosts_or_the_live_data_show_a_rollout(live, pods):
+    assert effects(WEB, live, pods) == [
+        "Deployment shop/web loses all 2 pods at once, until the older ones are ready; it goes back from app:2 to app:1"
+    ]
+
+
+def test_a_workload_that_was_scaled_up_keeps_serving():
+    assert effects(WEB, None, [*OLD_WEB, running("web-5d8-ddddd")]) == [
+        "Deployment shop/web loses 1 newer pod, and keeps 2"
+    ]
+
+
+@pytest.mark.parametrize("owner", ["StatefulSet db", "Cluster db"])
+@pytest.mark.parametrize(
+    ("image", "is_newer"),
+    [("library/pg:17", True), ("library/pg:16", False), ("sha256:ab", False), ("pg@sha256:ab", False)],
+)
+def test_an_image_goes_back_on_newer_files(owner, image, is_newer):
+    snapshot = [pod("db-0", owner, "pg:16", volumes=[{"persistentVolumeClaim": {"claimName": "data"}}])]
+
+    worst = effects(snapshot, None, [running("db-0", "another", image)])[0]
+
+    assert worst.endswith("shop/db goes back from pg:17 to pg:16, on today's files") == is_newer
+
+
+@pytest.mark.parametrize(
+    ("live", "pods", "expected"),
+    [
+        ([FINISHED_JOB], None, ["runs again: it has finished since"]),
+        ([], [], ["runs again: it has finished or was deleted since"]),
+        (None, [], ["may run again: it had not finished in the snapshot"]),
+        (None, None, ["may run again: it had not finished in the snapshot"]),
+        (None, [running("pay-3-ccccc")], ["repeats the work that it has done since"]),
+        (None, [running("pay-bbbbb")], []),
+        (JOB, None, []),
+    ],
+)
+def test_a_job_is_safe_only_if_it_is_seen_to_go_on(live, pods, expected):
+    assert effects(JOB, live, pods) == [f"Job shop/pay {what}" for what in expected]
+
+
+def cron_job(day, schedule="0 2 * * *", **spec):
+    status = {"lastScheduleTime": f"2030-01-0{day}T02:00:00Z"}
+    return [stored("CronJob", "shop/night", {"schedule": schedule, **spec}, status)]
+
+
+@pytest.mark.parametrize(
+    ("snapshot", "live", "stopped_s", "expected"),
+    [
+        (cron_job(1), cron_job(2), None, ["runs again: it last ran at 2030-01-02T02:00:00Z"]),
+        (cron_job(1), None, NOW_S, ["may run again: it was due at 2030-01-02T02:00:00Z"]),
+        (
+            cron_job(2, "1 3 * * *"),
+            cron_job(2, "1 3 * * *"),
+            None,
+            ["may run twice: it is due at 2030-01-02T03:01:00Z"],
+        ),
+        (cron_job(1), None, NOW_S - 7200, []),  # it fell due during the outage
+        (cron_job(1), cron_job(1), NOW_S, []),
+        (cron_job(1, "@hourly"), cron_job(2, "@hourly"), NOW_S, []),  # only the run of 03:00 is made up for
+        (cron_job(1, startingDeadlineSeconds=60), cron_job(2), NOW_S, []),
+        (cron_job(1, suspend=True), None, NOW_S, []),
+    ],
+)
+def test_a_cron_job_repeats_only_a_run_that_has_happened(snapshot, live, stopped_s, expected):
+    assert effects(snapshot, live, stopped_s=stopped_s) == [f"CronJob shop/night {what}" for what in expected]
+
+
+@pytest.mark.parametrize(
+    ("schedule", "zone", "expected"),
+    [
+        ("0 2 * * ?", "Asia/Tokyo", "2030-01-01T17:00:00Z"),
+        ("CRON_TZ=Asia/Tokyo @daily", "", "2030-01-01T15:00:00Z"),
+        ("@every 10h30m", "", "2030-01-01T21:00:00Z"),
+        ("0 1 */2 * wed", "", "2030-01-02T01:00:00Z"),
+        ("0 0 31 2 *", "", None),
+        ("unreadable", "", "2030-01-02T03:00:30Z"),
+    ],
+)
+def test_schedules_are_read_as_kubernetes_reads_them(schedule, zone, expected):
+    slot_s = latest_slot(schedule, zone, int(to_unix_time("2030-01-01T00:00:00Z")), NOW_S)
+
+    assert slot_s == (expected and to_unix_time(expected))
+
+
+@pytest.mark.parametrize(
+    ("objects", "reason"),
+    [
+        ([], "the claim is gone"),
+        ([claim("data", uid="another")], "the claim is gone"),
+        ([claim("data", **DELETING)], "the claim is being deleted"),
+        ([claim("data"), stored("Namespace", "shop", **DELETING)], "the namespace is being deleted"),
+        ([claim("data", owner="StatefulSet db")], "the claim goes with StatefulSet db"),
+        (
+            [claim("data", owner="Cluster db"), stored("Custom", "shop/db", **DELETING)],
+            "the claim goes with Cluster db",
+        ),
+    ],
+)
+def test_the_snapshot_alone_shows_which_disks_are_deleted(objects, reason):
+    assert effects([volume("pv", "data"), *objects])[0] == f"volume pv of shop/data is deleted with its data: {reason}"
+
+
+def test_the_hosts_alone_show_newer_volumes_and_nodes():
+    pods = [running("new-0", volumes=("spare", "made"))]
+
+    assert effects([volume("spare")], None, pods, workers=["w1"], changed_resources=["/calico"]) == [
+        "volume spare is offered to any claim, with the data of shop/new-0",
+        "volume made is forgotten, so pod shop/new-0 gets an empty disk if it is made again",
+        "Node w1 joined since, and loses its labels, taints and address range",
+        "Pod shop/new-0 stops and is removed: the snapshot does not have it",
+        "network plugin Calico goes back to its older records, and may give out an address that is in use",
+    ]
+
+
+@pytest.mark.parametrize(
+    ("policy", "pods", "refuses"), [("Fail", [], True), ("Ignore", [], False), ("Fail", OLD_WEB, False)]
+)
+def test_a_webhook_whose_pods_are_gone_refuses_writes(policy, pods, refuses):
+    hook = {"name": "h", "failurePolicy": policy, "clientConfig": {"service": {"namespace": "shop", "name": "web"}}}
+    address = {"targetRef": {"namespace": "shop", "name": "web-5d8-bbbbb"}}
+    snapshot = [
+        *WEB,
+        ("MutatingWebhookConfiguration", "guard", {"webhooks": [hook]}),
+        ("Endpoints", "shop/web", {"subsets": [{"addresses": [address]}]}),
+    ]
+
+    assert any("webhook guard refuses writes" in line for line in effects(snapshot, None, pods)) == refuses
+
+
+def test_what_cannot_be_read_is_unknown_and_not_missing():
+    sealed = b"k8s:enc:kms:v2:vault:..."
+    snapshot = [
+        stored("Node", "w1"),
+        volume("pv", "data"),
+        ("PersistentVolumeClaim", "shop/data", sealed),
+        ("Pod", "shop/p", sealed),
+    ]
+
+    forecast = forecast_applications(situation(snapshot, live_note="etcd is gone"), protects=True)
+
+    assert forecast.known_by_node is None
+    assert forecast.applications.effects == ()
+    silent, no_live_data, unreadable = forecast.applications.unknown
+    assert "what runs on w1" in silent
+    assert "etcd is gone" in no_live_data
+    assert "1 PersistentVolumeClaim object, 1 Pod object" in unreadable
+    assert len(forecast.gaps) == 2

@@ -1,0 +1,80 @@
+import json
+from itertools import product
+
+from orchestrator.core.applications.forecast import forecast_applications
+from orchestrator.core.applications.writes import new_values
+from tests.unit.core.applications.objects import DELETING, claim, pod, situation, stored, volume
+
+POLICIES = ("Delete", "Recycle", "Retain")
+CLAIM_STATES = ("bound", "terminating", "released")
+
+
+def protect(given):
+    forecast = forecast_applications(given, protects=True)
+    values = new_values(forecast.writes, given.snapshot, given.live)
+    assert len(values) == len(forecast.writes)
+    return forecast, given.snapshot.with_changes(values)
+
+
+def volume_in(state, policy, name="old", uid="1"):
+    if state == "missing":
+        return []
+    if state == "free":
+        return [volume("pv", policy=policy)]
+    claims = {"bound": [claim(name, uid=uid)], "terminating": [claim(name, uid=uid, **DELETING)], "released": []}
+    return [volume("pv", name, policy, uid), *claims[state]]
+
+
+def test_no_history_of_a_volume_ends_with_wanted_data_deleted_or_offered():
+    states = ("missing", "free", *CLAIM_STATES)
+    claims = (("old", "1"), ("old", "2"), ("new", "2"))
+    for case in product(states, POLICIES, states, POLICIES, claims):
+        before, old_policy, after, new_policy, (name, uid) = case
+
+        _, restored = protect(situation(volume_in(before, old_policy), volume_in(after, new_policy, name, uid)))
+
+        result = restored.get("PersistentVolume", "pv")
+        if before in ("terminating", "released"):
+            assert result.spec.persistentVolumeReclaimPolicy == "Retain", case
+        is_wanted = after == "bound" or (after in CLAIM_STATES and new_policy == "Retain")
+        if is_wanted and before in ("missing", "free"):
+            assert result.spec.persistentVolumeReclaimPolicy == "Retain", case
+            assert result.spec.claimRef.name == name, case
+            assert bool(result.spec.claimRef.uid) == (after == "released"), case
+        if before == "bound":
+            assert result.spec.claimRef.uid == "1", case
+
+
+def test_a_job_is_suspended_and_loses_its_pod():
+    forecast, restored = protect(situation([stored("Job", "shop/pay"), pod("pay-bbbbb", "Job pay")]))
+
+    assert restored.get("Job", "shop/pay").spec.suspend
+    assert not restored.names("Pod")
+    assert forecast.known_by_node == {"w1": []}
+    assert forecast.applications.effects == ()
+
+
+def test_a_newer_node_keeps_all_but_a_range_that_another_node_has():
+    def node(name, address_range):
+        return stored("Node", name, {"podCIDR": address_range, "taints": ["t"]}, {"phase": "x"}, labels={"a": "b"})
+
+    forecast, restored = protect(situation([node("left", "r1")], [node("heir", "r1"), node("new", "r2")]))
+
+    assert json.loads(restored.value("Node", "new")) == {
+        "metadata": {"uid": "new", "labels": {"a": "b"}},
+        "spec": {"podCIDR": "r2", "taints": ["t"]},
+    }
+    assert json.loads(restored.value("Node", "heir"))["spec"] == {"taints": ["t"]}
+    (effect,) = forecast.applications.effects
+    assert "because left has it" in effect.what
+
+
+def test_an_encrypted_object_is_read_but_never_written():
+    given = situation([("Job", "shop/pay", b"k8s:enc:{}")], [])
+    given.snapshot.decrypt = lambda value, _key: value.removeprefix(b"k8s:enc:")
+
+    forecast, _ = protect(given)
+
+    assert forecast.writes == ()
+    assert forecast.gaps == ("what is encrypted at rest: Job shop/pay",)
+    assert [effect.is_preventable for effect in forecast.applications.effects] == [False]

@@ -1,0 +1,55 @@
+import json
+
+import pytest
+
+from harness.kubernetes_objects import pair_of, volume_bytes
+from orchestrator.adapters.objects.kubernetes_schema import SCHEMA_PATH, read_schema
+from orchestrator.etcd import wire
+from orchestrator.kubernetes.fields import ObjectError
+from orchestrator.kubernetes.outline_store import OutlineCollector
+from orchestrator.kubernetes.outlines import KINDS, patch_object, read_outline
+
+STRUCTS = json.loads(SCHEMA_PATH.read_text())["kinds"]
+
+
+def assert_same_fields(descriptor, struct):
+    for field in descriptor.fields:
+        upstream = read_schema().fields(struct)[field.number]
+        assert field.name == (upstream.name or "inlined"), struct
+        if field.message_type and field.message_type.name != "Time":
+            assert_same_fields(field.message_type, upstream.kind.removeprefix("[]"))
+
+
+@pytest.mark.parametrize("kind", KINDS.values())
+def test_outlines_have_the_field_numbers_of_kubernetes(kind):
+    (struct,) = (struct for name, struct in STRUCTS.items() if name.endswith(f"v1 {kind}"))
+
+    assert_same_fields(read_outline(kind, b"{}").DESCRIPTOR, struct)
+
+
+def test_a_patch_keeps_every_other_field():
+    envelope = dict(wire.fields(memoryview(volume_bytes("pv", "driver", "disk-1", ("shop", "data"))[4:])))
+    body = dict(wire.fields(envelope[2]))
+    body[2] = bytes(body[2]) + wire.encode((999, b"of a later release"))
+    value = b"k8s\0" + wire.encode((1, envelope[1]), (2, wire.encode(*body.items())))
+    expected = read_schema().decode(value)
+    expected.value["spec"]["persistentVolumeReclaimPolicy"] = "Retain"
+
+    patched = patch_object("PersistentVolume", value, {"spec": {"persistentVolumeReclaimPolicy": "Retain"}})
+
+    assert read_schema().decode(patched) == expected
+    assert expected.unknown
+
+
+@pytest.mark.parametrize("value", [b"k8s\0\x12\x7f", b"[]", b'{"spec": 1}', b'{"spec": {"containers": {"a": 1}}}'])
+def test_a_damaged_object_is_refused(value):
+    with pytest.raises(ObjectError):
+        read_outline("Pod", value)
+
+
+def test_only_kubernetes_own_keys_count_as_built_in_objects():
+    collector = OutlineCollector()
+    for key in (b"/k/jobs/shop/a", b"/k/secrets/jobs/b", b"/k/batch.example/jobs/shop/c", b"/other/jobs/shop/d"):
+        collector.add(key, pair_of(key, b"{}", 2), 2)
+
+    assert list(collector.result(b"/k/").names("Job")) == ["shop/a"]
