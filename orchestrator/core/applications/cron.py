@@ -46,6 +46,7 @@ def _latest_slot(schedule: str, zone: str, after_s: int, until_s: int) -> int:
     # cronsim makes no exception for a change of the clocks, like Kubernetes.
     day = re.sub(r"\*/(?!1\b)", "1-31/", day)
     weekday = re.sub(r"\*/(?!1\b)", "0-6/", weekday)
+    weekday = re.sub(r"(^|,)(\w+)/", r"\1\2-6/", weekday)  # its week has no second Sunday
     end = datetime.fromtimestamp(until_s + 1, ZoneInfo(zone) if zone else UTC)
     slot = next(CronSim(f"0 {minute} {hour} {day} {month} {weekday}", end, reverse=True), None)
     return int(slot.timestamp()) if slot else after_s

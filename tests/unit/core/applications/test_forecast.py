@@ -126,6 +126,7 @@ def test_a_cron_job_repeats_only_a_run_that_has_happened(snapshot, live, stopped
         ("CRON_TZ=Asia/Tokyo @daily", "", "2030-01-01T15:00:00Z"),
         ("@every 10h30m", "", "2030-01-01T21:00:00Z"),
         ("0 1 */2 * wed", "", "2030-01-02T01:00:00Z"),
+        ("0 1 * * 1/2", "", "2030-01-02T01:00:00Z"),
         ("0 0 31 2 *", "", None),
         ("unreadable", "", "2030-01-02T03:00:30Z"),
     ],
