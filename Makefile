@@ -28,7 +28,7 @@ Soak:
   make real-qemu       one real master on cgroup v2, in an emulated Debian machine
   make fuzz            the parsers: SECONDS=60
 Measure (see docs/benchmarks.md):
-  make bench-real      also bench-disaster, -transfer, -objects, -replay, -wal
+  make bench-real      also bench-disaster, -transfer, -objects, -plan, -replay, -wal
 Maintain:
   make docs            the site: build/site/index.html; docs-reference and docs-pictures regenerate tracked files
   make release         dist/: wheel, source, pex, manual pages, completions, SHA256SUMS

@@ -10,7 +10,7 @@ import subprocess
 import sys
 import time
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
@@ -19,6 +19,7 @@ from harness.next_steps import all_commands, assert_next_steps
 PROGRAM = Path(os.environ.get("LAPTOP_PROGRAM") or Path(sys.executable).with_name("orchestrator"))
 """`make e2e` sets LAPTOP_PROGRAM to the command that the wheel has installed."""
 WITHIN_S = 900.0
+_ROOT = Path(__file__).parents[1]
 _RUN_COMMANDS = (
     *("restore", "apply", "resume", "restart-workers", "abort", "rollback", "finish"),
     *("join", "reinit", "put-back"),
@@ -168,3 +169,14 @@ class Laptop:
         if self.sudo_password:
             state["ORCHESTRATOR_SUDO_PASSWORD_FILE"] = str(self.sudo_password)
         return {"PATH": os.environ["PATH"], "LANG": "C.UTF-8", **state, **self.variables}
+
+
+def with_release(laptop: Laptop, commit: str) -> Laptop:
+    """Return a separate laptop that runs the release from the given commit."""
+    home = laptop.home.with_name(f"laptop-{commit}")
+    source = home / "source"
+    source.mkdir(parents=True)
+    archive = subprocess.check_output(["git", "archive", commit, "orchestrator", "templates", "inventories"], cwd=_ROOT)
+    subprocess.run(["tar", "-x", "-C", source], input=archive, check=True)
+    program = (sys.executable, "-W", "ignore", "-m", "orchestrator")
+    return replace(laptop, home=home, program=program, variables={"PYTHONPATH": str(source)})

@@ -8,14 +8,13 @@ import shutil
 import subprocess
 import sys
 import tempfile
-from dataclasses import replace
 from pathlib import Path
 
 import yaml
 
 from harness.lab.hosts import MASTERS
 from harness.lab.lab import Lab
-from harness.laptop import Laptop
+from harness.laptop import Laptop, with_release
 from harness.snapshots import make_snapshot
 from tests.e2e.lab import truth
 from tests.support.releases import ARCHIVED_KEY, ARCHIVED_VALUE
@@ -28,17 +27,6 @@ _REMOVE_SCHEDULE = (
     "systemctl disable --now orchestrator-backup-lab.timer orchestrator-wal-lab.timer; "
     f"rm -rf /etc/systemd/system/orchestrator-*-lab.* /etc/tmpfiles.d/orchestrator-* {BACKUPS}"
 )
-
-
-def with_release(laptop: Laptop, commit: str) -> Laptop:
-    """Return a separate laptop that runs the release from the given commit."""
-    home = laptop.home.with_name(f"laptop-{commit}")
-    source = home / "source"
-    source.mkdir(parents=True)
-    archive = subprocess.check_output(["git", "archive", commit, "orchestrator", "templates", "inventories"], cwd=ROOT)
-    subprocess.run(["tar", "-x", "-C", source], input=archive, check=True)
-    program = (sys.executable, "-W", "ignore", "-m", "orchestrator")
-    return replace(laptop, home=home, program=program, variables={"PYTHONPATH": str(source)})
 
 
 def record(lab: Lab, commit: str, target: Path, work: Path) -> None:

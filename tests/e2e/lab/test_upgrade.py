@@ -6,9 +6,10 @@ import shlex
 import pytest
 
 from harness.lab.hosts import MASTERS
+from harness.laptop import with_release
 from harness.snapshots import ETCDUTL
 from tests.e2e.lab import truth
-from tests.e2e.lab.releases import STATE, with_release
+from tests.e2e.lab.releases import STATE
 
 
 def crash_at(scene, commit, words, *options):

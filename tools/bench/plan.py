@@ -1,0 +1,109 @@
+"""`make bench-plan`: the CPU and memory of `plan` with 50,000 pods, against a release that ignores applications.
+
+The cluster is real kubeadm with one master and one worker. The other Nodes and their pods exist only in its etcd, so
+the API server and the controllers are stopped.
+"""
+
+from __future__ import annotations
+
+import os
+import shutil
+import sys
+import tempfile
+from contextlib import chdir
+from pathlib import Path
+from statistics import median
+
+from harness.laptop import Laptop, with_release
+from harness.real.applications import MASTER
+from harness.real.cluster import RealCluster
+from harness.real.hosts import Hosts, Machines, log_progress
+from harness.snapshots import delete_operation
+from tools.bench.machine import describe_machine, load_average
+from tools.bench.plan_workload import NODES, TEAMS, Keys, node_keys, record_working_day, team_keys
+from tools.bench.turns import run_in_turns
+from tools.bench.usage import ProcessUsage, measure_command
+from tools.demo.etcd import Member
+
+BASELINE = "755818dc"
+BUSY_TEAMS = range(0, TEAMS, 20)
+"""The teams that have had their working day since the snapshot."""
+
+
+def fill(real: RealCluster, snapshot: Path) -> None:
+    """Write the large cluster into etcd, save the snapshot, and make the later changes."""
+    before, after = record_working_day(real)
+    real.machines.shell(MASTER, "mv /etc/kubernetes/manifests/kube-* /root")
+    real.wait(lambda: not real.machines.succeeds(MASTER, ["pgrep", "^kube-"]), "end of the API server")
+    for name in ("ca.crt", "client.crt", "client.key"):
+        shutil.copy(real.folder / f"etcd-{name}", snapshot.with_name(name))
+    member = Member(real.machines.addresses[MASTER], snapshot.parent)
+    log_progress("writing the pods")
+    for node in range(NODES):
+        write_changes(member, {}, node_keys(before, node))
+    for team in range(TEAMS):
+        write_changes(member, {}, team_keys(before, team))
+    real.save_snapshot(snapshot)
+    pods = real.etcdctl("get", "--prefix", "--limit=1", "/registry/pods/t")["count"]
+    print(f"{pods:,} pods in a snapshot of {snapshot.stat().st_size / 1e6:.0f} MB")
+    for team in BUSY_TEAMS:
+        write_changes(member, team_keys(before, team), team_keys(after, team))
+    # Every kubelet reports again within minutes.
+    for node in range(NODES):
+        write_changes(member, {}, node_keys(after, node))
+
+
+def write_changes(member: Member, old: Keys, new: Keys) -> None:
+    member.put({key.decode(): value for key, value in new.items() if old.get(key) != value})
+    if deleted := old.keys() - new.keys():
+        member.call("/v3/kv/txn", {"success": [delete_operation(key.decode()) for key in deleted]})
+
+
+def compare(inventory: Path, snapshot: Path, homes: Path) -> None:
+    ours = Laptop(homes / "laptop", None)
+    ours.home.mkdir()
+    variants = {
+        BASELINE: (with_release(ours, BASELINE), ["plan"]),
+        "plan": (ours, ["plan"]),
+        "plan --protect": (ours, ["plan", "--protect"]),
+    }
+    options = ["-i", str(inventory), "--snapshot", str(snapshot), "--override", "quorum-healthy", "--quiet"]
+
+    def measure(name: str) -> tuple[str, ProcessUsage]:
+        laptop, command = variants[name]
+        # In the checkout, `python -m` would import this release instead of the baseline.
+        with chdir(laptop.home):
+            return name, measure_command([*laptop.program, *command, *options], laptop.environment())
+
+    run_in_turns((BASELINE, "plan"), measure, 1)  # compiles the bytecode
+    rounds = run_in_turns(variants, measure, int(os.environ.get("ROUNDS") or 3))
+    baseline_s, baseline_mb = medians(rounds, BASELINE)
+    for name in variants:
+        cpu_s, memory_mb = medians(rounds, name)
+        print(f"{name}: {cpu_s:.1f} s of CPU, ratio {cpu_s / baseline_s:.2f}; ", end="")
+        print(f"{memory_mb:.0f} MB, ratio {memory_mb / baseline_mb:.2f}")
+
+
+def medians(rounds: list[tuple[str, ProcessUsage]], variant: str) -> tuple[float, float]:
+    """Return a variant's CPU time in seconds, and its peak of anonymous memory in MB."""
+    usages = [usage for name, usage in rounds if name == variant]
+    return median(usage.cpu_s for usage in usages), median(usage.anonymous_bytes for usage in usages) / 1e6
+
+
+def main() -> int:
+    load_before = load_average()
+    real = RealCluster(Machines.from_environment(Hosts.stacked(1)))
+    try:
+        real.up()
+        with tempfile.TemporaryDirectory() as directory:
+            snapshot = Path(directory) / "snapshot.db"
+            fill(real, snapshot)
+            compare(real.inventory, snapshot, Path(directory))
+    finally:
+        real.down()
+    print(describe_machine(load_before))
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
