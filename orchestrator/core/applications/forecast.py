@@ -10,9 +10,16 @@ from orchestrator.core.applications.pod_groups import PodGroups
 from orchestrator.core.applications.situation import Harm, Situation
 from orchestrator.core.applications.surroundings import deletion_harms, network_harms, node_harms, webhook_harms
 from orchestrator.core.applications.volumes import volume_harms
-from orchestrator.core.applications.workloads import SERVING_KINDS, ready_workloads, workload_harms
+from orchestrator.core.applications.workloads import SERVING_KINDS, Readiness, ready_workloads, workload_harms
 from orchestrator.core.applications.writes import old_value
-from orchestrator.core.model.applications import Applications, Effect, EffectKind, ProtectiveWrite, WriteKind
+from orchestrator.core.model.applications import (
+    Applications,
+    Effect,
+    EffectKind,
+    ProtectiveWrite,
+    ReadyWorkload,
+    WriteKind,
+)
 from orchestrator.core.text import format_utc, join_names, pluralize
 from orchestrator.kubernetes.fields import ENCRYPTED_PREFIX
 
@@ -56,17 +63,26 @@ def forecast_applications(situation: Situation, *, protects: bool) -> Applicatio
             effects.append(Effect(kind=harm.kind, subject=harm.subject, what=harm.what, is_preventable=is_preventable))
     workloads = {f"{kind} {name}" for kind in SERVING_KINDS for name in situation.snapshot.names(kind)}
     silent_nodes = _silent_nodes(situation)
+    ready = ready_workloads(situation.snapshot)
     applications = Applications(
         effects=tuple(effects),
         unaffected=len(workloads - {effect.subject for effect in effects}),
-        ready=ready_workloads(situation.snapshot),
-        ready_before=ready_workloads(situation.live) if situation.live else None,
+        ready=tuple(ready.values()),
+        ready_before=_ready_today(situation, ready),
         silent_nodes=silent_nodes,
         unknown=tuple(_unknowns(situation, silent_nodes)),
     )
     gaps = tuple(_gaps(situation, harms)) if protects else ()
     known_by_node = _restored_pods(situation, groups, writes)
     return ApplicationForecast(applications, known_by_node, tuple(dict.fromkeys(writes)), gaps)
+
+
+def _ready_today(situation: Situation, in_snapshot: Readiness) -> tuple[ReadyWorkload, ...] | None:
+    live = situation.live
+    if live is None:
+        return None
+    unchanged = {key: workload for key, workload in in_snapshot.items() if live.shares(situation.snapshot, *key)}
+    return tuple(ready_workloads(live, unchanged).values())
 
 
 def _is_encrypted(situation: Situation, harm: Harm) -> bool:

@@ -12,21 +12,31 @@ from orchestrator.kubernetes.outline_store import OutlineStore
 from orchestrator.kubernetes.outlines import Outline, is_terminating
 
 SERVING_KINDS = ("Deployment", "StatefulSet", "DaemonSet")
+Readiness = Mapping[tuple[str, str], ReadyWorkload]
+"""Ready workloads by kind and `NAMESPACE/NAME`."""
 _REMOVED = "stops and is removed: the snapshot does not have it"
 
 
-def ready_workloads(store: OutlineStore) -> tuple[ReadyWorkload, ...]:
-    """Return the workloads that have ready pods and are meant to keep them."""
+def ready_workloads(store: OutlineStore, known: Readiness | None = None) -> Readiness:
+    """Return the workloads that have ready pods and are meant to keep them. The ``known`` ones are not decoded."""
     terminating = {name for name, namespace in store.items("Namespace") if is_terminating(namespace)}
-    ready = []
+    known = known or {}
+    ready = {}
     for kind in SERVING_KINDS:
-        for full_name, workload in store.items(kind):
-            namespace, _, name = full_name.partition("/")
-            is_leaving = namespace in terminating or is_terminating(workload)
-            replicas = _ready_count(kind, workload)
-            if replicas and not is_leaving:
-                ready.append(ReadyWorkload(kind=kind, namespace=namespace, name=name, replicas=replicas))
-    return tuple(ready)
+        for name in store.names(kind):
+            workload = known.get((kind, name)) or _read_ready(store, kind, name)
+            if workload and workload.namespace not in terminating:
+                ready[kind, name] = workload
+    return ready
+
+
+def _read_ready(store: OutlineStore, kind: str, full_name: str) -> ReadyWorkload | None:
+    workload = store.get(kind, full_name)
+    replicas = _ready_count(kind, workload)
+    if not replicas or is_terminating(workload):
+        return None
+    namespace, _, name = full_name.partition("/")
+    return ReadyWorkload(kind=kind, namespace=namespace, name=name, replicas=replicas)
 
 
 def _ready_count(kind: str, workload: Outline | None) -> int:
