@@ -44,8 +44,9 @@ async def check_applications(cluster: Cluster, run: CompletedRun) -> Application
     if not run.served or not run.served.fully_queried:
         unasked = ApplicationHealth(unchecked=("workloads and webhooks: no API server can be asked",))
         return unasked if ready_workloads(run.plan) else None
-    title = f"waiting up to {format_duration(LIMIT_S)} for the workloads; Ctrl-C ends only the wait"
+    title = f"wait up to {format_duration(LIMIT_S)}; Ctrl-C skips the wait"
     cluster.reporter.phase(_LABEL, title, ())
+    cluster.reporter.step(_LABEL, _LABEL, "waiting", "reading the pods")
     wait = _Wait(cluster, run, run.served)
     cluster.stop.is_plan_running = False  # no step has to finish, so the first signal cancels at once
     try:
@@ -56,7 +57,7 @@ async def check_applications(cluster: Cluster, run: CompletedRun) -> Application
         if task is None or not cluster.stop.signal_number:
             raise
         task.uncancel()
-        wait.unchecked.append("the wait was interrupted before the webhooks were checked")
+        wait.unchecked.append("the check of workloads and webhooks was interrupted")
     finally:
         cluster.stop.is_plan_running = True  # or a signal during the notifications would suggest a second restore
     health = wait.health()

@@ -14,7 +14,8 @@ from orchestrator.core.model.plan import Plan
 from orchestrator.core.proof.api_queries import api_access, list_query
 
 PAGE_SIZE = 250
-_MAX_PAGES = 2000
+_MAX_PAGES = 5000
+_MAX_OBJECTS = 200_000
 """Kubernetes supports 150,000 pods. A faulty host could send pages without end."""
 
 
@@ -48,6 +49,8 @@ class RestoredApi:
             items += page.items
             if not page.next_token:
                 return items
+            if len(items) > _MAX_OBJECTS:
+                break
             query["continue"] = page.next_token
         raise ListError("the list does not end")
 

@@ -12,14 +12,14 @@ _UNCHECKED_ADVICE = (
 )
 
 
-def api_check_lines(check: ApiCheckResult) -> Lines:
+def api_check_lines(check: ApiCheckResult, *, are_pods_checked: bool = False) -> Lines:
     """Return labelled lines: the verdict, each failure with its remedy, and each skipped check with the reason."""
     lines = [("API servers", _verdict(check))]
     lines += [
         ("API fault", text) for text in truncate_list([f"{failure}; {failure.remedy}" for failure in check.failures])
     ]
     lines += [("not checked", text) for text in truncate_list(check.unchecked)]
-    if check.unchecked and not check.failures:
+    if check.unchecked and not check.failures and not are_pods_checked:
         lines.append(("", _UNCHECKED_ADVICE))
     if check.uncounted:
         reason = "they are in etcd, but no API serves them by that name; this matters only if you miss them"

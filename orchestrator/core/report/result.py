@@ -84,7 +84,8 @@ class CompletedRun(Summary, Suggesting):
         lines += _settings_lines(plan)
         if self.peer_settings:
             lines.append(("settings", self.peer_settings))
-        lines += api_check_lines(served) if served else ()
+        if served:
+            lines += api_check_lines(served, are_pods_checked=bool(self.health and self.health.total))
         if plan.phase(PhaseName.WORKERS):
             lines.append(("workers", _describe_workers(plan, result)))
         lines += [("old pods", f"{host}: {', '.join(truncate_list(names))}") for host, names in result.old_pods.items()]
