@@ -65,9 +65,10 @@ def host_calls(phases: Iterable[Phase]) -> Iterator[Exec | Script]:
     """Yield every command and script that the phases run on hosts, except the operator's own commands (hooks)."""
     for phase in phases:
         probes = [phase.requires, phase.barrier]
-        probes += [probe for step in phase.steps for probe in (step.requires, step.done_if)]
+        probes += [probe for step in phase.all_steps for probe in (step.requires, step.done_if, step.awaits)]
         yield from (query.call for probe in probes if probe for query in probe.looks)
-        yield from (step.act for step in phase.steps if isinstance(step.act, Exec | Script))
+        yield from (step.act for step in phase.all_steps if isinstance(step.act, Exec | Script))
+        yield from (step.act.call for step in phase.all_steps if step.act.kind == "reboot")
 
 
 def scripts_used_by(phases: Iterable[Phase], scripts: Mapping[str, str]) -> dict[str, str]:

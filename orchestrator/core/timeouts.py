@@ -62,6 +62,16 @@ END_HEARTBEAT_S = 10.0
 STOPPED_WAIT_S = 180.0
 """Waiting for processes to exit. Kubernetes kills a container that ignores SIGTERM after 30 s by default."""
 
+STOP_PODS_S = 120.0
+"""Finding a host's pods, and stopping or starting its kubelet. The pods' grace periods come on top."""
+
+STOPPING_NOTICE_S = 2.0
+"""How long the run waits for pods before it says on which hosts."""
+
+HELD_KUBELET_S = 30.0
+"""How long held kubelets wait for the slowest master to start. The controllers on the other masters declare a silent
+Node unready 40 s after they have started (Kubernetes, `--node-monitor-grace-period`)."""
+
 MEMBER_GRACE_S = 30
 """How long etcd gets to exit. This is kubelet's own grace period (Kubernetes, `terminationGracePeriodSeconds`)."""
 

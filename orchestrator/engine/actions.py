@@ -87,7 +87,7 @@ class ActionRunner:
         match step.act:
             case Push() | Pause() | LocalHook():
                 return Command(("true",))  # nothing to run on the host: this no-op only writes the marker
-            case Reboot(argv=argv, timeout_s=timeout_s):
-                return Command(argv, timeout_s=timeout_s)
+            case Reboot() as reboot:
+                return self.plan.command(reboot.call)
             case call:
                 return self.plan.command(call)

@@ -47,6 +47,7 @@ from orchestrator.core.text import group_reasons, one_per_line
 from orchestrator.engine.actions import ActionRunner
 from orchestrator.engine.fence import Fence
 from orchestrator.engine.hooks import HookRunner
+from orchestrator.engine.pod_steps import PodSteps
 from orchestrator.engine.probes import Prober
 from orchestrator.engine.recorder import ResultRecorder
 from orchestrator.engine.steps import StepRunner
@@ -97,6 +98,7 @@ class Coordinator:
     _stragglers: Stragglers = field(init=False)
     _actions: ActionRunner = field(init=False)
     _runner: StepRunner = field(init=False)
+    _pod_steps: PodSteps = field(init=False)
     _recorder: ResultRecorder = field(init=False)
     _barrier_passed_at_s: dict[PhaseName, float] = field(default_factory=dict)
 
@@ -117,17 +119,24 @@ class Coordinator:
             transfers=self.transfers,
         )
         self._runner = StepRunner(self._actions, self._prober, self._fence, self.clock, self.result, self._log)
+        self._pod_steps = PodSteps(
+            self.plan, self.remotes, self._fence, self._runner, self.clock, self.reporter, self.result
+        )
         self._recorder = ResultRecorder(self.result, self.clock)
 
     async def run(self) -> RunResult:
         """Execute the plan, continuing from the state that the hosts' markers show. Raises OrchestratorError."""
         try:
             return await self._run()
-        except (LockedError, InterruptedRunError):
+        except LockedError:
             raise
-        except OrchestratorError:
-            await self._fence.raise_if_fenced()
+        except OrchestratorError as error:
+            if not isinstance(error, InterruptedRunError):
+                await self._fence.raise_if_fenced()
+            await self._pod_steps.after_failure()
             raise
+        finally:
+            self._pod_steps.cancel()
 
     @property
     def records(self) -> RecordsByHost:
@@ -155,9 +164,14 @@ class Coordinator:
             self.remotes[host].warm_up()
         await self._stragglers.write_markers()
         missed = missed_phases(self.plan, records)
-        await self._run_phases(phase for phase in missed if without_late(phase, self._stragglers.hosts).steps)
+        for phase in missed:
+            if without_late(phase, self._stragglers.hosts).steps:
+                await self._run_without_late(phase)
         self._recorder.discard_etcd_stop_time()
-        await self._run_phases(self.plan.phases[next_phase(self.plan, records) :])
+        for phase in self.plan.phases[next_phase(self.plan, records) :]:
+            self._raise_if_stop_requested()
+            await self._pod_steps.before(phase)
+            await self._run_without_late(phase)
         self._stragglers.require_none_late()
         return self.result
 
@@ -177,14 +191,13 @@ class Coordinator:
 
     # --- phases ---------------------------------------------------------------------------------------
 
-    async def _run_phases(self, phases: Iterable[Phase]) -> None:
-        for phase in phases:
-            if self._runner.must_recheck:
-                await self._stragglers.skip_unreachable_after_pause(phase)
-            await self._run_phase(without_late(phase, self._stragglers.hosts))
-            # Record the late masters before the next phase starts. A marker of that phase is taken to mean that every
-            # master has finished this phase, unless the master is recorded as late.
-            await self._stragglers.write_markers()
+    async def _run_without_late(self, phase: Phase) -> None:
+        if self._runner.must_recheck:
+            await self._stragglers.skip_unreachable_after_pause(phase)
+        await self._run_phase(without_late(phase, self._stragglers.hosts))
+        # Record the late masters before the next phase starts. A marker of that phase is taken to mean that every
+        # master has finished this phase, unless the master is recorded as late.
+        await self._stragglers.write_markers()
 
     async def _run_phase(self, phase: Phase) -> None:
         self._raise_if_stop_requested()
@@ -204,6 +217,7 @@ class Coordinator:
             await self._run_rolling(phase)
         else:
             await self._run_steps(phase)
+        self._pod_steps.after_steps(phase)
         self._recorder.record_operator_wait(phase, started_at_s)
         if waits_for_operator(phase):
             self._runner.must_recheck = True
@@ -274,11 +288,14 @@ class Coordinator:
                 raise settle_error
         unreachable |= {name: error.message for name, error in errors.items()}
         failed: list[StepResult] = []
+        restarted: list[Step] = []
         for batch in batches(phase.steps, phase.batch):
+            await asyncio.gather(*map(self._runner.await_pods, restarted))
             self._raise_if_stop_requested()
             results = await asyncio.gather(
                 *(self._runner.run(step, phase=phase) for step in batch if step.host not in unreachable)
             )
+            restarted = [result.step for (result,) in results if result.ok]
             failed += [result for (result,) in results if not result.ok]
             failed += [
                 StepResult(step, ok=False, answer=ProbeAnswer.UNKNOWN, reason=unreachable[step.host])

@@ -26,9 +26,11 @@ from orchestrator.core.runs.progress import (
     records_for_step,
     rerun_refusal,
     starts_outage,
+    stops_pods,
     trailing_query,
 )
 from orchestrator.core.runs.result import RunResult, StepResult
+from orchestrator.core.text import truncate_list
 from orchestrator.engine.actions import ActionRunner
 from orchestrator.engine.fence import Fence
 from orchestrator.engine.probes import Prober
@@ -90,6 +92,18 @@ class StepRunner:
             return [await self._check_outcome(first, await self.actions.hooks.confirm(first))]
         return await self._run_batch(steps, phase)
 
+    async def await_pods(self, step: Step) -> None:
+        """Wait for the pods of a restarted worker, and say so if they do not come back in time."""
+        if step.awaits is None:
+            return
+        verdict = await self.prober.run_once(step.awaits)
+        if verdict.answer is ProbeAnswer.NO:  # a host that cannot tell would cost the whole limit for nothing
+            verdict = await self.prober.poll(step.awaits, lambda interim: self._report_waiting(step, interim))
+            self.actions.reporter.step(step.host, step.id, "done", "")
+        if verdict.answer is not ProbeAnswer.YES and not self.prober.stop.requested:
+            reason = verdict.reasons[step.host]
+            self.actions.reporter.note(f"warning: {step.host}: {reason}; the next batch starts anyway")
+
     async def _run_batch(self, steps: Sequence[Step], phase: Phase) -> list[StepResult]:
         """Send the steps in one call, and report each when the host reaches it."""
         results: list[StepResult] = []
@@ -105,7 +119,7 @@ class StepRunner:
         self.prober.remember_output(query, outcomes[-1].query_output)
         succeeded = list(takewhile(lambda outcome: outcome.result is ActionResult.DONE, outcomes[:-1]))
         for step, outcome in zip(steps, succeeded, strict=False):
-            self._report_hook_output(step, outcome)
+            self._report_output(step, outcome)
         advance(len(succeeded))
         return [*results, await self._check_outcome(steps[len(results)], outcomes[len(succeeded)])]
 
@@ -125,7 +139,7 @@ class StepRunner:
 
     async def _check_outcome(self, step: Step, outcome: ActionOutcome) -> StepResult:
         """Return the result of a step whose action has run. If the plan says so, first wait for the action's effect."""
-        self._report_hook_output(step, outcome)
+        self._report_output(step, outcome)
         if outcome.result is ActionResult.FENCED:
             raise self.fence.locked_error(f"{step.host}: {outcome.detail}")
         if isinstance(step.act, Reboot):
@@ -163,8 +177,11 @@ class StepRunner:
                 return self._finish(StepResult.from_failed_probe(step, verdict), "failed")
         return None
 
-    def _report_hook_output(self, step: Step, outcome: ActionOutcome) -> None:
-        """Write a hook's output to the journal, and show its last lines if the hook failed."""
+    def _report_output(self, step: Step, outcome: ActionOutcome) -> None:
+        """Name the pods that were killed. Write a hook's output to the journal, and show its end if the hook failed."""
+        if stops_pods(step) and outcome.result is ActionResult.DONE:
+            for line in truncate_list(outcome.log.strip().splitlines()):
+                self.actions.reporter.note(f"{step.host}: {line}")
         if isinstance(step.act, Hook | LocalHook):
             self.log(
                 "hook", step=step.id, attempt=self.actions.attempt, exit_code=outcome.exit_code, output=outcome.log

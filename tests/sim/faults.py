@@ -73,6 +73,7 @@ OUTSIDE_THE_PLAN = (
     "claim/end_heartbeat.sh",
     "observe/head.sh",
     "observe/host.sh",
+    "observe/host_pods.sh",
     "observe/is_finished.sh",
     "observe/last_words.sh",
     "observe/leftovers.sh",
@@ -183,16 +184,16 @@ def planned_commands(plan: Plan) -> frozenset[tuple[tuple[str, ...], str]]:
     commands: set[tuple[tuple[str, ...], str]] = set()
     for phase in plan.phases:
         probes = [phase.requires, phase.barrier]
-        probes += [probe for step in phase.steps for probe in (step.requires, step.done_if)]
+        probes += [probe for step in phase.steps for probe in (step.requires, step.done_if, step.awaits)]
         calls: list[Exec | Script | Hook] = [query.call for probe in probes if probe for query in probe.looks]
         hashing = (query for probe in probes if probe and probe.in_turn for query in probe.looks)
         commands |= {_at_any_revision(plan.command(query.call)) for query in hashing}
-        for step in phase.steps:
+        for step in phase.all_steps:
             match step.act:
                 case Exec() | Script() | Hook():
                     calls.append(step.act)
-                case Reboot(argv=argv):
-                    commands.add((argv, ""))
+                case Reboot():
+                    calls.append(step.act.call)
         for call in calls:
             command = plan.command(call)
             commands.add((command.words, command.script))

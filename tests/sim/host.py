@@ -13,6 +13,7 @@ from tests.sim.actions import HostActions, ScriptCall
 from tests.sim.clock import FOREVER_S
 from tests.sim.disk import Disk
 from tests.sim.history import EMPTY, HALF, RESTORED, MemberHistory, from_file, to_file
+from tests.sim.pods import SimPods
 from tests.sim.units import DOCKER, KUBELET, SOCKET, SimUnits
 
 STATE = "/var/lib/orchestrator"
@@ -38,6 +39,7 @@ class VendorBehaviour:
     pods_outlive: bool = True  # workers' containers outlive Docker too, because nothing checks that option there
     api_outlives: bool = True  # an API server that hangs at shutdown outlives Docker; only our signal kills it
     late_api_s: float | None = None  # an API server that was being created starts this late, and exits without etcd
+    has_pods: bool = False  # the workers run the applications of `pods.py`
     fresh_token: bool = False
     idle: bool = False  # the manual strategy restores, so the vendor's software does not
 
@@ -79,6 +81,7 @@ class SimHost:
         self.actions = HostActions(self.disk, STATE, lambda call: witness.on_action_start(name, call))
         self.pod: Pod | None = None
         self.api: ApiServer | None = None
+        self.pods = SimPods(name)
         self.is_up = True
         self.is_reachable = True
         self.booted_at_s = 0.0
@@ -154,6 +157,7 @@ class SimHost:
         self._stop_pod()
         self.api = None
         self.pods_since_s = now_s
+        self.pods.running = set()
         if not graceful:
             self.disk.cut_power()
         self.actions.power_off()

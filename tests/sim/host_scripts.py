@@ -427,7 +427,6 @@ ACTIONS: dict[str, SimScript] = {
     "down/processes.sh": kill_etcd,
     "systemctl": systemctl,
     "true": true,
-    "workers/restart.sh": restart_services,
 }
 """The scripts and tools that change a host, by name."""
 

@@ -23,6 +23,7 @@ from tests.sim.faults import Fault, FaultKind, LaptopLink
 from tests.sim.host import STATE, SimHost
 from tests.sim.host_scripts import ACTIONS, SimScript, UnknownCommandError, now_s
 from tests.sim.manual import MANUAL_ACTIONS, MANUAL_PROBES
+from tests.sim.pod_scripts import POD_ACTIONS, POD_PROBES
 from tests.sim.probes import PROBES
 from tests.sim.put_back import PUT_BACK_ACTIONS, PUT_BACK_PROBES
 from tests.sim.undo_actions import UNDO_ACTIONS
@@ -58,7 +59,7 @@ class SimRemote:
     async def _probe(self, command: Command) -> Output:
         if _crashes_laptop(await self._start_call("look", command.argv[0])):
             await self._link.crash()
-        handler = _find_handler(command, PROBES, UNDO_PROBES, MANUAL_PROBES, PUT_BACK_PROBES)
+        handler = _find_handler(command, PROBES, UNDO_PROBES, MANUAL_PROBES, PUT_BACK_PROBES, POD_PROBES)
         self._world.checker.record_command(command.words, self._link.is_planned(command))
         if not await self._wait_until_reachable():
             return Output(None, failure=Failure.UNREACHABLE, detail=f"{self.name} does not respond")
@@ -85,7 +86,9 @@ class SimRemote:
         for (step, command), fault in zip(actions, faults, strict=True):
             self._world.checker.record_command(command.words, self._link.is_planned(command))
             handler = partial(
-                _find_handler(command, ACTIONS, UNDO_ACTIONS, MANUAL_ACTIONS, PUT_BACK_ACTIONS), self._world, self._host
+                _find_handler(command, ACTIONS, UNDO_ACTIONS, MANUAL_ACTIONS, PUT_BACK_ACTIONS, POD_ACTIONS),
+                self._world,
+                self._host,
             )
             action_fault = _action_fault(fault) if fault else NO_FAULT
             batch.append(SubmittedAction(self._make_call(attempt, step, command), command, handler, action_fault))

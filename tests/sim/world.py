@@ -145,7 +145,15 @@ class World:
             self._serve(members, int(now_s))
         else:
             self._api_since_s, self._compacts_to = None, -1
+        self._run_pods(next((host.log for host in members if host.api and host.api.port_is_open), ""))
         self.checker.check()
+
+    def _run_pods(self, served_log: str) -> None:
+        for host in self.workers:
+            if host.vendor.has_pods:
+                host.pods.was_unreachable |= not host.is_reachable
+                for violation in host.pods.tick(host.units.since.get(KUBELET), served_log):
+                    self.checker.report_violation(violation)
 
     def _serve(self, members: list[SimHost], second: int) -> None:
         """Write and compact as the API servers do."""

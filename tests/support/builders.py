@@ -17,6 +17,7 @@ from orchestrator.core.checks.preflight import check_all
 from orchestrator.core.hosts.etcd_config import EtcdConfig, Tls
 from orchestrator.core.hosts.host_facts import Disk, HostFacts, LiveMember, MachineFacts, MemberFacts, VolumeFacts
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent, StaticPod
+from orchestrator.core.hosts.pods import PodCensus
 from orchestrator.core.hosts.roster import Roster
 from orchestrator.core.hosts.trust import StartRequirements
 from orchestrator.core.inventory.declared import Policies, Restart, Units, Volumes, VolumesHook, WorkerPolicy
@@ -217,6 +218,7 @@ def plan(
     strategy: StrategyName = "aided",
     origin: HostLocation | None = None,
     bump: Bump | None = None,
+    pods: PodCensus | None = None,
 ) -> Plan:
     """Plan a restore of the cluster with the product's planner and checks."""
     cluster = cluster or inventory()
@@ -226,7 +228,7 @@ def plan(
     restore_strategy = make_strategy(
         strategy, snapshot, build_masters(cluster, views, RUN), distro, RUN, origin=origin, bump=bump
     )
-    phases = RestorePlanner(cluster, views, distro, restore_strategy, RUN, LAPTOP).phases()
+    phases = RestorePlanner(cluster, views, distro, restore_strategy, RUN, LAPTOP, pods=pods).phases()
     members = restored_members(cluster, views, strategy)
     return Plan(
         kind=PlanKind.RESTORE,

@@ -36,8 +36,8 @@ async def follow_runbook(cluster: Cluster, runbook: Path, environment: Mapping[s
                 if name == HERE:
                     output = await _run_locally(line, runbook.parent, environment)
                     _check_output(name, line, output, ready[0] if "# Begin of the files" in line else "")
-                elif line == "systemctl reboot":
-                    await _reboot(cluster, name)
+                elif line.endswith("# reboots the host"):
+                    await _reboot(cluster, name, cd_commands[name], line)
                 else:
                     output = await _run_on_host(cluster, name, f"{cd_commands[name]} && {line}")
                     _check_output(name, line, output, expected)
@@ -58,14 +58,14 @@ async def _run_on_host(cluster: Cluster, name: str, line: str) -> str:
     return str(result.stdout)
 
 
-async def _reboot(cluster: Cluster, name: str) -> None:
+async def _reboot(cluster: Cluster, name: str, cd_command: str, line: str) -> None:
     """Reboot a worker, and wait until it accepts logins again."""
     host = next(host for host in cluster.site.hosts if host.name == name)
     with contextlib.suppress(asyncssh.Error):  # the host closes the connection
-        await cluster.run(host, "systemctl reboot")
+        await _run_on_host(cluster, name, f"{cd_command} && {line.partition(' #')[0]}")
     await asyncio.sleep(1)
     await cluster.wait_for_ssh(host)
-    print(f"{name}$ systemctl reboot", flush=True)
+    print(f"{name}$ {line}", flush=True)
 
 
 def _check_output(name: str, line: str, output: str, expected: str) -> None:

@@ -23,6 +23,7 @@ from orchestrator.app.runs.outage import down_in_run
 from orchestrator.app.runs.takeover import wait_for_stale_heartbeat
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.confirm import confirm_plan, preview_plan
+from orchestrator.app.session.host_pods import read_host_pods
 from orchestrator.app.session.ids import laptop_name, new_attempt_name, new_run_id
 from orchestrator.app.session.plan_header import assemble_plan
 from orchestrator.app.session.refusals import refuse_blocked
@@ -36,6 +37,7 @@ from orchestrator.core.checks.start import (
 )
 from orchestrator.core.hosts.completion import complete_from_plan
 from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.hosts.pods import PodCensus
 from orchestrator.core.model.finding import Finding, apply_overrides
 from orchestrator.core.model.plan import Phase, Plan, PlanKind
 from orchestrator.core.model.step_name import PhaseName
@@ -89,6 +91,7 @@ class PlannedUndo:
     kind: PlanKind
     target: LoadedRun
     facts_by_host: Mapping[str, HostFacts]
+    pods: PodCensus
     other_runs: tuple[str, ...] = ()
     overrides: tuple[str, ...] = ()
 
@@ -198,7 +201,10 @@ async def _plan_undo(
     other_runs = (
         runs_finished_with(past, runs, include_earlier_undos=sweeps) if past and kind is PlanKind.FINISH else ()
     )
-    plan = await _build_plan(kind, loaded, facts_by_host, new_run_id(cluster.clock), other_runs)
+    pods = PodCensus()
+    if kind is PlanKind.ROLLBACK and undone.kind is PlanKind.RESTORE:
+        pods = PodCensus(await read_host_pods(loaded.cluster, undone.volumes), volumes=undone.volumes)
+    plan = await _build_plan(kind, loaded, facts_by_host, pods, new_run_id(cluster.clock), other_runs)
     findings: list[Finding] = []
     if kind is PlanKind.ROLLBACK and undone.kind is PlanKind.RESTORE:
         require_kept_manifests(loaded.cluster.inventory, undone, manifests)
@@ -211,7 +217,7 @@ async def _plan_undo(
     plan = _with_findings(plan, tuple(apply_overrides(finding, overrides) for finding in findings), overridden)
     if kind is PlanKind.FINISH:
         plan = plan.model_copy(update={"lost": (*plan.lost, *describe_kept_runs(runs, (undone.run, *other_runs)))})
-    return PlannedUndo(plan, kind, loaded, facts_by_host, other_runs, overridden)
+    return PlannedUndo(plan, kind, loaded, facts_by_host, pods, other_runs, overridden)
 
 
 async def _check_start(undo: Plan, loaded: LoadedRun, facts_by_host: Mapping[str, HostFacts]) -> tuple[Finding, ...]:
@@ -263,7 +269,7 @@ async def fence_and_replan(undo: PlannedUndo) -> Plan:
     await _fence(undo)
     loaded, run = undo.target, undo.target.plan.run
     refreshed = replace(loaded, state=await require_run(loaded.cluster, run))
-    new_plan = await _build_plan(undo.kind, refreshed, undo.facts_by_host, undo.plan.run, undo.other_runs)
+    new_plan = await _build_plan(undo.kind, refreshed, undo.facts_by_host, undo.pods, undo.plan.run, undo.other_runs)
     if new_plan.phases != undo.plan.phases:
         raise NotConfirmedError(
             f"run {run} has changed since its plan was shown", _suggest_again(undo), is_lasting=False
@@ -297,7 +303,12 @@ def _refuse_other_claims(loaded: LoadedRun, facts_by_host: Mapping[str, HostFact
 
 
 async def _build_plan(
-    kind: PlanKind, loaded: LoadedRun, facts_by_host: Mapping[str, HostFacts], run: str, other_runs: Sequence[str]
+    kind: PlanKind,
+    loaded: LoadedRun,
+    facts_by_host: Mapping[str, HostFacts],
+    pods: PodCensus,
+    run: str,
+    other_runs: Sequence[str],
 ) -> Plan:
     cluster, state, plan = loaded.cluster, loaded.state, loaded.plan
     if plan.kind is PlanKind.PUT_BACK:
@@ -324,6 +335,7 @@ async def _build_plan(
         holds=state.holds,
         other_leftovers={other: await find_leftovers(cluster, other, facts_by_host) for other in other_runs},
         down=await down_in_run(cluster, state, plan) if plan.undoes else {},
+        pods=pods,
     )
     phases = drop_waits_without_quorum(kind, cluster.inventory, planner(undone))
     undo = assemble_plan(

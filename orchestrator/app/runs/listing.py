@@ -24,6 +24,7 @@ from orchestrator.app.session.ids import local_run_directory
 from orchestrator.app.session.session import Session
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.step_name import PhaseName
+from orchestrator.core.plans.reconcile import credible_records
 from orchestrator.core.report.run_status import RunStatus, summarize_status, with_exits
 from orchestrator.core.report.runs import RunList
 from orchestrator.core.runs import past
@@ -91,7 +92,7 @@ async def find_run_and_plan(cluster: Cluster, run: str | None) -> tuple[RunState
     if PhaseName.WORKERS in names[: next_phase(plan, state.records) + 2]:
         await cluster.connect_workers()
         state = await require_run(cluster, state.run)
-    return state, plan
+    return replace(state, records=credible_records(plan, state.records)), plan
 
 
 async def read_history(cluster: Cluster, limit: int | None = None) -> RunHistory:

@@ -18,6 +18,7 @@ from orchestrator.app.session.refusals import refuse_claimed
 from orchestrator.core.hosts.host_facts import STALE_HEARTBEAT_S, HostFacts
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.plans.master import build_masters
+from orchestrator.core.plans.pods import releases_after, with_kubelet_releases
 from orchestrator.core.plans.reconcile import median_live_claim
 from orchestrator.core.plans.take_over import with_take_over
 from orchestrator.core.scripts import scripts_used_by
@@ -84,6 +85,8 @@ def take_over_from(
     """Return the restore plan, amended to take over from the predecessor."""
     masters = build_masters(plan.inventory, facts_by_host, plan.run)
     phases = with_take_over(plan.phases, masters, predecessor.run, predecessor.plan)
+    if predecessor.plan:
+        phases = with_kubelet_releases(phases, releases_after(predecessor.plan, plan.inventory, replaces_data=True))
     lost = (*plan.lost, f"run {predecessor.run}: it can no longer be resumed or undone; what it set aside stays")
     changes = {
         "undoes": predecessor.run,

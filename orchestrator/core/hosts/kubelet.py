@@ -44,6 +44,11 @@ class Kubelet:
     flags: FlagPairs | None = field(default=None, repr=False)
 
     @property
+    def kubeconfig(self) -> str:
+        """The path of kubelet's kubeconfig; empty if it is unknown."""
+        return self.certificate.path if self.certificate else dict(self.flags or ()).get("kubeconfig", "")
+
+    @property
     def runtime(self) -> str:
         """The runtime that runs the pods; empty if it is unknown or ambiguous.
 

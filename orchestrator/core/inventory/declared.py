@@ -69,7 +69,7 @@ class Restart(StrEnum):
     """How a worker is restarted after the restore.
 
     `reboot` reboots the machine. `pods` restarts its services and the containers of its pods. `services` restarts only
-    the services. `none` restarts nothing.
+    the services, and stops the pods that the snapshot does not know. `none` touches no worker.
     """
 
     REBOOT = "reboot"
@@ -191,6 +191,20 @@ class WorkerPolicy(_Model):
         return max(1, workers * int(self.batch.removesuffix("%")) // 100)
 
 
+class PodPolicy(_Model):
+    """How pods are stopped, and how long a run waits for them."""
+
+    grace_limit_s: Seconds = Field(
+        600, description="Seconds after which a stopping pod is killed, even if its grace period is longer."
+    )
+    ready_timeout_s: Seconds = Field(
+        120, description="Seconds to wait for the pods of restarted workers, before the next batch starts anyway."
+    )
+    stop_for_volumes: Boolean = Field(
+        False, description="Whether every pod with a persistent volume stops before the volumes' pause or hook."
+    )
+
+
 class VolumesHook(_Model):
     """A program that restores the persistent volumes while all masters are down, and one that undoes it."""
 
@@ -230,6 +244,7 @@ class Policies(_Model):
         3, description="Seconds after which a hanging API server or controller gets SIGTERM again, then SIGKILL."
     )
     workers: WorkerPolicy = Field(default_factory=WorkerPolicy, description="How to restart the workers.")
+    pods: PodPolicy = Field(default_factory=PodPolicy, description="How to stop pods, and wait for them.")
     late_master: LateMaster = Field(
         LateMaster.WAIT,
         description="What a manual restore does if a master is unreachable during the outage: wait for it, or let "

@@ -134,11 +134,20 @@ class Pause(Frozen):
 
 
 class Reboot(Frozen):
-    """An action that reboots the host. It is complete when the boot id has changed."""
+    """An action that reboots the host. It is complete when the boot id has changed.
+
+    Attributes:
+        script: Stops the host's pods, and then reboots it. Only a plan without this script runs ``argv`` directly.
+    """
 
     kind: Literal["reboot"] = "reboot"
+    script: Script | None = None
     argv: tuple[str, ...] = ("systemctl", "reboot")
     timeout_s: float = 60.0
+
+    @property
+    def call(self) -> Exec | Script:
+        return self.script or Exec(argv=self.argv, timeout_s=self.timeout_s)
 
 
 Action = Annotated[Exec | Script | Push | Pause | Hook | LocalHook | Reboot, Field(discriminator="kind")]
@@ -196,6 +205,7 @@ class Step(Frozen):
         requires: A precondition that an earlier barrier has established. It is checked again only if it may have
             changed since then, as in a resumed run or after a wait for the operator.
         done_if: The probe that checks whether the step is done.
+        awaits: With `Order.ROLLING`, what the next batch waits for. It starts anyway when the probe's time is up.
         rerunnable: Whether a later attempt may repeat the action if it failed or was interrupted. Such an action is
             idempotent or writes to a fresh name.
         in_turn: Whether the step waits for its turn in a phase with `Order.STAGGERED`.
@@ -210,6 +220,7 @@ class Step(Frozen):
     act: Action
     requires: Probe | None = None
     done_if: Probe | None = None
+    awaits: Probe | None = None
     rerunnable: bool = False
     in_turn: bool = False
     repairs: bool = False
@@ -234,6 +245,8 @@ class Phase(Frozen):
     """A group of steps, followed by a barrier that all masters must pass before the next phase starts.
 
     Attributes:
+        pod_steps: The steps that stop pods and release kubelets. They run beside ``steps``, and a dead host
+            is named but halts nothing (see `engine.pod_steps`).
         batch: The number of steps that run at once with `Order.ROLLING`.
         max_failures: The number of failed steps that `Order.ROLLING` tolerates.
         requires: A precondition that earlier phases have established. It is checked before the first step, under the
@@ -248,6 +261,7 @@ class Phase(Frozen):
     name: PhaseName
     title: str
     steps: tuple[Step, ...] = ()
+    pod_steps: tuple[Step, ...] = ()
     order: Order = Order.PARALLEL
     batch: int = 1
     max_failures: int = 0
@@ -256,6 +270,10 @@ class Phase(Frozen):
     destructive: bool = False
     by_quorum: bool = False
     note: str = ""
+
+    @property
+    def all_steps(self) -> tuple[Step, ...]:
+        return (*self.steps, *self.pod_steps)
 
 
 class MasterFacts(Frozen):
@@ -295,12 +313,14 @@ class Estimate(Frozen):
         kept_bytes: The size of the old data that stays on the masters for a rollback.
         outage_s: How long the control plane is down.
         total_s: How long the whole run takes.
+        pods_s: The part of the outage in which pods stop, if they use their whole grace periods.
     """
 
     upload_bytes: int
     kept_bytes: int
     outage_s: int
     total_s: int
+    pods_s: int = 0
 
 
 class Plan(Frozen):

@@ -58,6 +58,7 @@ class StepName(StrEnum):
     DOWN_PODS = "down.pods"  # move etcd's manifest away
     DOWN_PROCESSES = "down.processes"  # wait for etcd to exit, or kill it
     DOWN_UNIT = "down.unit"  # stop a systemd unit; the part is the unit's name
+    DOWN_WORKLOADS = "down.workloads"  # stop the pods that must not meet the restored cluster
     KEEP_COPY = "keep.copy"  # set the old data aside, and leave a copy in its place
     KEEP_ASIDE = "keep.aside"  # set the old data aside
     COMMIT_DISARM = "commit.disarm"  # rename a restore.db that an earlier run has left
@@ -96,6 +97,8 @@ class StepName(StrEnum):
     API_LIFT = "api.lift"  # like start.lift, for a host that starts only in the api phase
     API_ADMIT = "api.admit"  # like start.admit, for such a host
     API_SERVICES = "api.services"  # like start.services, for such a host
+    API_WORKLOADS = "api.workloads"  # on a master, stop the remaining newer pods
+    API_KUBELET = "api.kubelet"  # start a kubelet that down.workloads has held
     API_PROVEN = "api.proven"  # record that every member was verified to have the snapshot's data
     API_CLEAR_ALARMS = "api.clear-alarms"  # clear the etcd alarms that came with the snapshot
     API_START = "api.start"  # start the API server
@@ -121,6 +124,12 @@ class StepName(StrEnum):
     def starts_outage(self) -> bool:
         """Whether the step stops services. A hold alone stops nothing."""
         return step_phase(self) in (PhaseName.STOP, PhaseName.DOWN) and self is not StepName.STOP_HOLD
+
+    @property
+    def stops_pods(self) -> bool:
+        """Whether the step may stop pods. Its output then names those that did not stop properly."""
+        during_outage = (StepName.DOWN_WORKLOADS, StepName.API_WORKLOADS, StepName.API_KUBELET)
+        return self in during_outage or step_phase(self) is PhaseName.WORKERS
 
     @property
     def is_optional(self) -> bool:

@@ -93,6 +93,7 @@ def _reduce_phase(phase: Phase, gone: Collection[str], masters: Sequence[str]) -
     return phase.model_copy(
         update={
             "steps": tuple(reduced for step in phase.steps if (reduced := _reduce_step(step, gone, masters))),
+            "pod_steps": tuple(step for step in phase.pod_steps if step.host not in gone),
             "requires": _reduce_probe(phase.requires, gone),
             "barrier": _reduce_probe(phase.barrier, gone),
         }

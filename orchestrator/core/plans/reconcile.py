@@ -24,7 +24,7 @@ from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.call import Exec
 from orchestrator.core.model.hooks import Hook, LocalHook
 from orchestrator.core.model.outcome import ActionRecord
-from orchestrator.core.model.plan import Plan, Reboot
+from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.step_name import PhaseName, step_phase
 from orchestrator.core.plans.leave_out import leave_out
 from orchestrator.core.scripts import Scripts, host_calls
@@ -133,14 +133,14 @@ def foreign_parts(plan: Plan, inventory: Inventory, scripts: Scripts) -> tuple[s
     allowed_hooks = (policy.hook, policy.undo) if isinstance(policy, VolumesHook) else ()
     foreign = [f"the script {name}" for name, text in plan.files.items() if not scripts.is_genuine(name, text)]
     foreign += foreign_policy(plan, inventory)
-    actions = [step.act for phase in plan.phases for step in phase.steps]
+    actions = [step.act for phase in plan.phases for step in phase.all_steps]
     hook_actions = [action for action in actions if isinstance(action, Hook | LocalHook)]
     foreign += [
         f"the hook {shell_line(hook.argv)}"
         for hook in hook_actions
         if hook.argv not in allowed_hooks or not all(map(_is_our_variable, hook.env))
     ]
-    commands = [call for call in (*host_calls(plan.phases), *actions) if isinstance(call, Exec | Reboot)]
+    commands = [call for call in host_calls(plan.phases) if isinstance(call, Exec)]
     foreign += [f"the program {shell_line(call.argv)}" for call in commands if call.argv[0] not in _ALLOWED_COMMANDS]
     return tuple(dict.fromkeys(foreign))
 

@@ -31,6 +31,7 @@ from orchestrator.core.plans.leases import LeasePlanner, stops_every_controller
 from orchestrator.core.plans.manifests import stage_manifest_steps, with_old_manifests
 from orchestrator.core.plans.manual import ManualStrategy
 from orchestrator.core.plans.master import Machine, Master, build_api_hosts, build_masters
+from orchestrator.core.plans.pods import PodStopPlanner
 from orchestrator.core.plans.resolve import remove_names_step, resolve_phase
 from orchestrator.core.plans.safeguard import safeguard_phase
 from orchestrator.core.plans.services import (
@@ -120,6 +121,8 @@ class RestorePlanner:
             *preparation,
             *self.phases_from_stop(),
         )
+        census = self.pods or PodCensus(known_by_node={})
+        phases = PodStopPlanner(self.inventory, self.facts_by_host, self.distro, census).add_to(phases)
         expected = self.strategy.expected
         # The distribution's agent might keep the old cluster id. An old member could then join the restored cluster, so
         # no phase is allowed to continue without a master.

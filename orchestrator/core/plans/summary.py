@@ -18,6 +18,7 @@ from orchestrator.core.inventory.declared import Restart
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.plan import Estimate, MasterFacts, StrategyName
 from orchestrator.core.model.replay import ReplayFacts
+from orchestrator.core.plans.pods import estimate_pod_wait_s
 from orchestrator.core.report.replay import describe_left_out
 from orchestrator.core.text import join_names, pluralize, printable
 from orchestrator.core.timeouts import RESTART_S
@@ -184,13 +185,15 @@ def estimate_restore(
     kept_bytes = sum(facts.volume.data_bytes for facts in masters)
     largest_bytes = max((facts.volume.data_bytes for facts in masters), default=0)
     restore_s = (largest_bytes + 3 * snapshot.size_bytes + WAL_BYTES) // COPY_BYTES_PER_S
-    outage_s = RESTART_S + (restore_s if strategy == "aided" else 0)
+    pods_s = estimate_pod_wait_s(inventory, pods) if pods else 0
+    outage_s = RESTART_S + pods_s + (restore_s if strategy == "aided" else 0)
     workers_s = estimate_workers_s(inventory, facts_by_host)
     return Estimate(
         upload_bytes=upload_bytes,
         kept_bytes=kept_bytes,
         outage_s=outage_s,
-        total_s=upload_bytes // UPLINK_BYTES_PER_S + RESTART_S + restore_s + workers_s + OVERHEAD_S,
+        total_s=upload_bytes // UPLINK_BYTES_PER_S + RESTART_S + restore_s + pods_s + workers_s + OVERHEAD_S,
+        pods_s=pods_s,
     )
 
 

@@ -1,9 +1,12 @@
-"""The workers phase, which restarts the workers in batches. A batch starts when the previous one is Ready again.
+"""The workers phase, which restarts the workers in batches. A batch waits for the last one's Nodes and pods.
 
 A restore takes etcd's revision back, unless it bumps the revision past the old one. Without a bump, every client that
 watches the cluster must restart, not only the kubelets. Such a client remembers a newer revision than the cluster has,
 gets no error, and misses changes (see `core.checks.bump`). So this phase also restarts those containers on the masters
 that kept running through the restore. kubelet stays up meanwhile, so no Node becomes NotReady and no pod is evicted.
+
+A pod that a worker's restart would kill stops first, with its grace period. Both happen in one action, so a laptop that
+dies cannot leave kubelet down.
 
 If the operator corrects the inventory and then resumes a run, this module replans the phase. The new plan is valid only
 for that `resume` command, and the plan that is stored on the hosts does not change. The steps keep their names, under
@@ -26,6 +29,7 @@ from orchestrator.core.model.plan import Action, Judge, Order, Phase, Plan, Plan
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.leave_out import drop_waits_without_quorum
 from orchestrator.core.plans.master import build_masters
+from orchestrator.core.plans.pods import DROP_INS, kubelet_login, kubelet_units
 from orchestrator.core.plans.services import managed_units
 from orchestrator.core.plans.steps import claim_phase, make_phase, query_script, release_step
 from orchestrator.core.plans.strategy import Strategy
@@ -90,15 +94,19 @@ class WorkerRestartPlanner:
                 id=f"{StepName.WORKERS_PODS}/{host.name}",
                 host=host.name,
                 title="stop the containers that have outlived the restore; kubelet starts them again",
-                act=Script(file="workers/pods.sh", timeout_s=self._grace_s),
+                act=Script(
+                    file="workers/pods.sh",
+                    values={"limit_s": str(self._grace_s)},
+                    timeout_s=self._grace_s + timeouts.STOP_PODS_S,
+                ),
                 done_if=Probe(looks=(Query(host=host.name, call=renewed),), wait_s=timeouts.SMALL_WRITE_S),
                 rerunnable=True,
             )
 
     @property
-    def _grace_s(self) -> float:
+    def _grace_s(self) -> int:
         """The time that a host's containers get to exit. They stop in parallel, each within its pod's grace period."""
-        return self.inventory.policies.workers.ready_timeout_s
+        return self.inventory.policies.pods.grace_limit_s
 
     def _restart_step(self, worker: Host) -> Step:
         policy = self.inventory.policies.workers
@@ -124,8 +132,18 @@ class WorkerRestartPlanner:
                 wait_s=policy.ready_timeout_s,
                 poll_s=poll_s,
             ),
+            awaits=self._pods_probe(worker, poll_s),
             rerunnable=True,
         )
+
+    def _pods_probe(self, worker: Host, poll_s: float) -> Probe:
+        values = {
+            "private": f"{worker.paths.state}/{self.run}",
+            "since": self.run,
+            **kubelet_login(worker, self.facts_by_host),
+        }
+        query = Query(host=worker.name, call=query_script("workers/are_pods_ready.sh", values, "its pods are ready"))
+        return Probe(looks=(query,), wait_s=self.inventory.policies.pods.ready_timeout_s, poll_s=poll_s)
 
     def _node_queries(self, worker: Host) -> Iterator[Query]:
         """Yield a query for each control plane host that checks whether the worker's Node is Ready."""
@@ -154,15 +172,24 @@ class WorkerRestartPlanner:
         return Restart.PODS if restart is Restart.SERVICES and must_stop else restart
 
     def _title_and_action(self, worker: Host) -> tuple[str, Action]:
-        if self._restart_mode(worker) is Restart.REBOOT:
-            return "reboot, without a drain", Reboot()
-        units, stops_pods = managed_units(self.distro, worker), self._restart_mode(worker) is Restart.PODS
+        mode = self._restart_mode(worker)
+        values: dict[str, str | tuple[str, ...]] = {
+            "limit_s": str(self._grace_s),
+            "drop_ins": DROP_INS,
+            "kubelet_units": " ".join(kubelet_units(self.distro, worker)),
+        }
+        timeout_s = self._grace_s + timeouts.STOP_UNIT_S
+        if mode is Restart.REBOOT:
+            script = Script(file="workers/reboot.sh", values=values, timeout_s=timeout_s, leaves_daemon=True)
+            return "stop its pods, then reboot, without a drain", Reboot(script=script)
+        stops_pods = mode is Restart.PODS
+        values.update(kubelet_login(worker, self.facts_by_host))
         return (
             "restart services, then every container of its pods" if stops_pods else "restart services",
             Script(
                 file="workers/restart.sh",
-                values={"pods": "yes" if stops_pods else "", "units": units},
-                timeout_s=timeouts.STOP_UNIT_S + (self._grace_s if stops_pods else 0),
+                values=values | {"pods": "yes" if stops_pods else "", "units": managed_units(self.distro, worker)},
+                timeout_s=timeout_s + (self._grace_s if stops_pods else 0),
                 leaves_daemon=True,
             ),
         )
@@ -264,6 +291,10 @@ def replan_workers(
         if phase.name is PhaseName.WORKERS:
             on_masters = tuple(step for step in phase.steps if step.name == StepName.WORKERS_PODS)
             phases[index] = restarts.model_copy(update={"steps": (*on_masters, *restarts.steps)})
+        elif phase.name is PhaseName.DOWN:  # a worker that is no longer restarted is only released
+            touched = {step.host for step in (*phase.steps, *restarts.steps)}
+            pod_steps = tuple(step for step in phase.pod_steps if step.host in touched)
+            phases[index] = phase.model_copy(update={"pod_steps": pod_steps})
     files = plan.files | scripts_used_by((restarts,), scripts)
     fitted = drop_waits_without_quorum(plan.kind, merged, tuple(phases))
     return plan.model_copy(update={"inventory": merged, "phases": fitted, "files": files})

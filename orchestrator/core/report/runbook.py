@@ -18,7 +18,7 @@ from orchestrator.core.inventory.declared import Sudo
 from orchestrator.core.inventory.ssh_command import SshRoute
 from orchestrator.core.model.hooks import LocalHook
 from orchestrator.core.model.plan import Judge, Order, Pause, Phase, Plan, Push, Reboot, Step
-from orchestrator.core.model.step_name import PhaseName
+from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.report.losses import describe_losses
 from orchestrator.core.report.plan import phase_heading
 from orchestrator.core.report.runbook_files import (
@@ -131,7 +131,8 @@ _ORDER_INSTRUCTIONS = {
     Order.PARALLEL: "",
     Order.SEQUENCE: "One host after the other, in this order.",
     Order.STAGGERED: "One host right after the other: do not wait for etcd.",
-    Order.ROLLING: "{batch} at a time. Continue when `kubectl get nodes` shows the restarted nodes as `Ready`.",
+    Order.ROLLING: "{batch} at a time. Continue when `kubectl get nodes` shows the restarted nodes as `Ready`, "
+    "and their pods are ready too.",
 }
 
 
@@ -142,7 +143,7 @@ def _section(plan: Plan, phase: Phase) -> RunbookSection:
         # The note of the stage phase describes how the orchestrator uploads files, which does not apply here.
         note="" if phase.name is PhaseName.STAGE else printable(phase.note),
         no_return=phase is point_of_no_return(plan),
-        steps=tuple({step.name: printable(step.title) for step in phase.steps}.items()),
+        steps=tuple({step.name: printable(step.title) for step in phase.all_steps}.items()),
         blocks=tuple(_merge_blocks(_phase_blocks(plan, phase))),
     )
 
@@ -178,6 +179,8 @@ def _phase_blocks(plan: Plan, phase: Phase) -> Iterator[CommandBlock]:
             yield from (
                 _check_block(last.name, [host]) for host, (*_, last) in steps_by_host.items() if needs_check(last)
             )
+    for step in phase.pod_steps:
+        yield CommandBlock((step.host,), (f"./step {step.name}",), f"{step.name}: done", "Skip a host that is dead.")
     if phase.barrier:
         instruction = "All must show the same cluster id." if phase.barrier.judge is Judge.AGREE else ""
         yield _check_block(phase.name, [query.host for query in phase.barrier.looks], instruction)
@@ -191,8 +194,10 @@ def _rounds(phase: Phase) -> Iterator[Sequence[Step]]:
     if phase.order is Order.SEQUENCE:
         yield from (tuple(steps) for _, steps in groupby(phase.steps, lambda step: step.host))
         return
+    first = [step for step in phase.steps if step.name == StepName.API_WORKLOADS]
+    yield first  # on every master, before any API server starts
     rounds_by_host: dict[str, list[list[Step]]] = {}
-    for step in phase.steps:
+    for step in (step for step in phase.steps if step not in first):
         rounds = rounds_by_host.setdefault(step.host, [[]])
         rounds[-1].append(step)
         if needs_check(step):
@@ -207,7 +212,7 @@ def _step_block(phase: Phase, host: str, steps: Sequence[Step]) -> CommandBlock:
     if questions := [step.act.question for step in steps if isinstance(step.act, Pause)]:
         instruction = escape_markdown(questions[0])
     if isinstance(steps[-1].act, Reboot):
-        return CommandBlock((host,), (shell_line(steps[-1].act.argv),), instruction=instruction)
+        return CommandBlock((host,), (f"./step {steps[-1].name} # reboots the host",), instruction=instruction)
     names, last = " ".join(step.name for step in steps), steps[-1].name
     if phase.order is Order.ROLLING and needs_check(steps[-1]):
         return CommandBlock((host,), (f"./step {names} && ./check {last}",), f"{last}: yes", instruction)

@@ -54,8 +54,8 @@ def needs_check(step: Step) -> bool:
 
 
 def runbook_hosts(plan: Plan) -> tuple[str, ...]:
-    """Return the hosts that need the files: every host whose services are stopped or that does more than reboot."""
-    names = {step.host for phase in plan.phases for step in phase.steps if not isinstance(step.act, Reboot)}
+    """Return the hosts that need the files: every host whose services are stopped or that has a step."""
+    names = {step.host for phase in plan.phases for step in phase.all_steps}
     names |= {host.name for host in plan.inventory.hosts_to_stop}
     return tuple(host.name for host in plan.inventory.hosts if host.name in names)
 
@@ -118,7 +118,7 @@ def _write_command(name: str, text: str) -> str:
 def _host_files(plan: Plan, host: str) -> Iterator[tuple[str, str]]:
     """Yield the name and the content of each step file and check file of one host."""
     for phase in plan.phases:
-        for step in phase.steps:
+        for step in phase.all_steps:
             if step.host == host or (isinstance(step.act, LocalHook) and host in plan.masters):
                 yield f"steps/{step.name}", _step_file(plan, step)
             if step.done_if and needs_check(step):
@@ -140,9 +140,8 @@ def _step_file(plan: Plan, step: Step) -> str:
             return f"# 7200 0 yes -\n{_verify_copy_command(push)}\n"
         case Pause() | LocalHook():
             return "# 60 0 yes -\ntrue\n"
-        case Reboot(argv=argv):
-            return f"# 60 0 yes -\nexec {shlex.join(argv)}\n"
-        case call:
+        case action:
+            call = action.call if isinstance(action, Reboot) else action
             return f"# {math.ceil(call.timeout_s)} {int(call.leaves_daemon)} {rerunnable} {_call_text(plan, call)}"
 
 

@@ -35,6 +35,10 @@ def condition_lines(plan: Plan, phase: Phase) -> Lines:
     step_probes = (step.done_if for step in phase.steps if step.done_if)
     if node_probe := next((probe for probe in step_probes if probe.judge is Judge.NODE), None):
         lines.append(("each", describe_probe(plan, node_probe)))
+    if awaited := next((step.awaits for step in phase.steps if step.awaits), None):
+        lines.append(
+            ("then", f"the next batch waits until their pods are ready, for up to {format_duration(awaited.wait_s)}")
+        )
     lines += hosts_diff(plan, phase)
     if phase.note:
         lines.append(("note", printable(phase.note)))
@@ -74,7 +78,7 @@ def _describe_order(phase: Phase) -> str:
 def step_rows(plan: Plan, phase: Phase) -> tuple[StepRow, ...]:
     """Return the table rows of a phase. Steps with the same name and title on several hosts share a row."""
     groups: dict[tuple[str, str], list[Step]] = {}
-    for step in phase.steps:
+    for step in phase.all_steps:
         groups.setdefault((step.name, step.title), []).append(step)
     return tuple(
         StepRow(
@@ -93,8 +97,10 @@ def _step_host(step: Step) -> str:
 def describe_action(plan: Plan, step: Step) -> str:
     """Return the exact command of a step, or a description if its action is not a command."""
     match step.act:
-        case Exec(argv=argv) | Reboot(argv=argv):
+        case Exec(argv=argv):
             return shell_line(argv)
+        case Reboot() as reboot:
+            return shell_line(plan.command(reboot.call).words)
         case Hook() | LocalHook() as hook:
             return shell_line(hook.command_line)
         case Script() as script:
@@ -142,8 +148,8 @@ def command_rows(plan: Plan, phase: Phase) -> tuple[tuple[str, str, str], ...]:
 
     The verb is `run` for an action and `look` for a query.
     """
-    probes = (phase.requires, *(step.done_if for step in phase.steps), phase.barrier)
-    calls = [("run", describe_action(plan, step), _step_host(step)) for step in phase.steps]
+    probes = (phase.requires, *(probe for step in phase.steps for probe in (step.done_if, step.awaits)), phase.barrier)
+    calls = [("run", describe_action(plan, step), _step_host(step)) for step in phase.all_steps]
     calls += [
         ("look", shell_line(plan.command(query.call).words), query.host)
         for probe in probes

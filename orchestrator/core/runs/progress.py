@@ -13,7 +13,7 @@ from orchestrator.core.model.call import Exec, Script
 from orchestrator.core.model.hooks import BEGUN_SUFFIX, Hook, LocalHook
 from orchestrator.core.model.outcome import ActionRecord, ActionResult, ActionState, ProbeAnswer, ProbeVerdict
 from orchestrator.core.model.plan import Order, Phase, Plan, Push, Query, Step
-from orchestrator.core.model.step_name import PhaseName, step_name
+from orchestrator.core.model.step_name import PhaseName, StepName, step_name
 from orchestrator.core.runs.markers import was_killed
 from orchestrator.core.runs.result import StepResult
 from orchestrator.core.text import MAX_LISTED, group_reasons, one_per_line, truncate_list, with_advice
@@ -124,6 +124,9 @@ def phase_rounds(phase: Phase) -> Iterator[tuple[Sequence[Step], float]]:
     if phase.name is PhaseName.STOP:  # block restarts on all hosts first, so that a failure to do so causes no outage
         yield [step for step in phase.steps if not starts_outage(step)], 0.0
         yield [step for step in phase.steps if starts_outage(step)], 0.0
+    elif first := [step for step in phase.steps if step.name == StepName.API_WORKLOADS]:
+        yield first, 0.0  # a master's kubelet may use the API server of another master
+        yield [step for step in phase.steps if step not in first], 0.0
     elif phase.order is Order.STAGGERED:
         yield from _staggered(phase.steps)
     else:
@@ -193,6 +196,11 @@ def is_optional(step: Step) -> bool:
     """Return whether the host's next steps run even if this step fails."""
     name = step_name(step.name)
     return name is not None and name.is_optional
+
+
+def stops_pods(step: Step) -> bool:
+    name = step_name(step.name)
+    return name is not None and name.stops_pods
 
 
 def starts_outage(step: Step) -> bool:

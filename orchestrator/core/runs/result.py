@@ -84,6 +84,8 @@ class RunResult:
     Attributes:
         proof: The hashes that show that the etcd members have the expected data, if the run verified them.
         old_pods: The pods that predate the restored cluster and still watch it with old revisions, by host.
+        unstopped_hosts: The hosts on which the newer pods could not be stopped before the API servers started.
+        unreleased_hosts: The hosts on which kubelet could not be started, in case it was held.
         next_step: The command to suggest if workers have failed.
         down: The components that are still down, by host.
         stopped_at_s: When the run began to stop the first service.
@@ -99,6 +101,8 @@ class RunResult:
     proof: Proof | None = None
     failed_workers: tuple[str, ...] = ()
     old_pods: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    unstopped_hosts: tuple[str, ...] = ()
+    unreleased_hosts: tuple[str, ...] = ()
     next_step: NextStep | None = None
     down: Mapping[str, Sequence[str]] = field(default_factory=dict)
     stopped_at_s: float | None = None

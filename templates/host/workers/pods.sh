@@ -1,4 +1,4 @@
 # Stops the pod containers that have survived a restore on this master, so that kubelet restarts them.
-# values:
+# values: limit_s
 {% include "host/lib/services/stop_containers.sh" %}
-stop_containers_older_than "$(restored_at "$STATE")"
+containers_older_than "$(restored_at "$STATE")" | stop_containers

@@ -1,14 +1,27 @@
-# Restarts a worker's services without a reboot, and optionally its pod containers.
-# values: [pods] units...
+# Restarts a worker's services without a reboot, and optionally its pod containers. A pod that the restart would kill stops
+# first, with its grace period.
+# values: limit_s drop_ins kubelet_units node [kubeconfig] [pods] units...
 #   pods    not empty to stop every container that is older than this restart, so that kubelet restarts it
 #   units   the units, in the order in which they stop; starting the first one starts the others
-{% include "host/lib/services/stop_containers.sh" %}
+{% include "host/lib/kubernetes/newer_pods.sh" %}
+trap release_kubelet EXIT # A failure must not leave kubelet down.
+if [ "$*" = "$kubelet_units" ]; then
+    stopping=$(newer_pods)
+else
+    stopping=$(running_pods) # Docker restarts too, and would give every container ten seconds.
+fi
+if [ -n "$stopping" ]; then
+    hold_kubelet $kubelet_units || exit 1
+    stop_pods_on_ready_node "$stopping"
+fi
 if [ $# -gt 1 ]; then
     for unit; do systemctl stop "$unit" || exit 1; done
 fi
+lift_kubelet_hold || exit 1
 systemctl restart "$1" || exit 1
+rm -f "$kubelet_hold"
 # Containers come last, because the old kubelet would restart them from its stale state. Containers that a previous attempt
 # has already restarted keep running.
 if [ -n "$pods" ]; then
-    stop_containers_older_than "$(began_at "$STATE/$RUN/steps/$STEP"/*/started | head -n 1)"
+    containers_older_than "$(began_at "$STATE/$RUN/steps/$STEP"/*/started | head -n 1)" | stop_containers
 fi

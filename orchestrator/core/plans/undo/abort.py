@@ -12,6 +12,7 @@ from orchestrator.core.model.plan import Phase, PlanKind, Step
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.manifests import staged_manifest_paths, with_returned_manifests
 from orchestrator.core.plans.master import Master
+from orchestrator.core.plans.pods import releases_after, with_kubelet_releases
 from orchestrator.core.plans.resolve import remove_names_step
 from orchestrator.core.plans.steps import probe_all, script_step, step_dir
 from orchestrator.core.plans.undo.phases import (
@@ -49,12 +50,17 @@ def plan_abort(target: UndoTarget) -> tuple[Phase, ...]:
         else ()
     )
     hosts_with_entries = target.hosts_with_step(StepName.RESOLVE_HOSTS)
-    return (
+    phases = (
         undo_claim_phase(target, target.masters),
         _revert_phase(target),
         *start,
         undo_release_phase(target, hosts_with_entries, lambda master: unstage_steps(target, master), held=stopped),
     )
+    return _with_releases(target, phases) if stopped else phases
+
+
+def _with_releases(target: UndoTarget, phases: tuple[Phase, ...]) -> tuple[Phase, ...]:
+    return with_kubelet_releases(phases, releases_after(target.plan, target.inventory, replaces_data=False))
 
 
 def _revert_phase(target: UndoTarget) -> Phase:
@@ -122,7 +128,9 @@ def plan_unlock(target: UndoTarget) -> tuple[Phase, ...]:
     if not claimed:
         raise RefusedError(f"run {target.plan.run} holds no master", suggest_command("status", target.plan.run))
     steps = tuple(step for master in claimed for step in (*_cleanup_steps(target, master), undo_release_step(master)))
-    return (undo_claim_phase(target, claimed), undo_phase(PhaseName.RELEASE, "release the hosts", steps))
+    phases = (undo_claim_phase(target, claimed), undo_phase(PhaseName.RELEASE, "release the hosts", steps))
+    # A worker's restart that was killed may have left its kubelet held.
+    return _with_releases(target, phases) if target.has_phase_started(PhaseName.WORKERS) else phases
 
 
 def _cleanup_steps(target: UndoTarget, master: Master) -> Iterable[Step]:

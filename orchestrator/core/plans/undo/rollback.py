@@ -13,6 +13,7 @@ from orchestrator.core.model.plan import Phase, Plan, PlanKind, Probe, Step
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.manifests import with_returned_manifests
 from orchestrator.core.plans.master import Master
+from orchestrator.core.plans.pods import PodStopPlanner, releases_after, with_kubelet_releases
 from orchestrator.core.plans.steps import probe_all, script_step
 from orchestrator.core.plans.undo.phases import (
     refuse_left_out_with_data,
@@ -40,7 +41,7 @@ def plan_rollback(target: UndoTarget) -> tuple[Phase, ...]:
     refuse_left_out_with_data(target)
     _require_old_quorum(target)
     restore_phases = target.restore_phases()
-    return (
+    phases = (
         undo_claim_phase(target, target.masters),
         restore_phases[PhaseName.STOP],
         restore_phases[PhaseName.DOWN],
@@ -52,6 +53,10 @@ def plan_rollback(target: UndoTarget) -> tuple[Phase, ...]:
         _workers_phase(target),
         undo_release_phase(target, target.hosts_with_step(StepName.RELEASE_HOSTS), lambda _: (), held=True),
     )
+    pods = PodStopPlanner(target.inventory, target.facts_by_host, target.distro, target.pods, target.plan.run)
+    if target.has_phase_started(PhaseName.RELEASE):
+        return pods.add_to(phases)
+    return with_kubelet_releases(pods.add_to(phases), releases_after(target.plan, target.inventory, replaces_data=True))
 
 
 def check_rollback(plan: Plan, superseded_by: Sequence[str]) -> Iterator[Finding]:

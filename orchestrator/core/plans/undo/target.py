@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 from orchestrator.core import timeouts
 from orchestrator.core.hosts.distro import Distro
 from orchestrator.core.hosts.host_facts import Claim, HostFacts
+from orchestrator.core.hosts.pods import PodCensus
 from orchestrator.core.inventory.declared import Restart
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.call import Script
@@ -60,6 +61,7 @@ class UndoTarget:
         holds: For each host whose services are kept from starting (held), the id of the run that holds them.
         other_leftovers: The leftovers of other runs that `finish` also deletes, by run and then by host.
         down: The components that are down, by host. The target run stopped them, or a run from which it took over.
+        pods: For a rollback, the pods on the hosts.
     """
 
     plan: Plan
@@ -74,6 +76,7 @@ class UndoTarget:
     holds: Mapping[str, str] = field(default_factory=dict)
     other_leftovers: Mapping[str, Mapping[str, RunLeftovers]] = field(default_factory=dict)
     down: DownComponents = field(default_factory=dict)
+    pods: PodCensus = field(default_factory=PodCensus)
 
     @property
     def masters(self) -> tuple[Master, ...]:
@@ -302,8 +305,10 @@ def estimate_undo(kind: PlanKind, target: UndoTarget) -> Estimate:
     it.
     """
     if kind is PlanKind.ROLLBACK and target.plan.snapshot:
-        restore = estimate_restore(target.inventory, target.plan.snapshot, target.facts_by_host, target.plan.strategy)
+        restore = estimate_restore(
+            target.inventory, target.plan.snapshot, target.facts_by_host, target.plan.strategy, pods=target.pods
+        )
         total_s = restore.total_s - restore.upload_bytes // UPLINK_BYTES_PER_S
-        return Estimate(upload_bytes=0, kept_bytes=0, outage_s=restore.outage_s, total_s=total_s)
+        return Estimate(upload_bytes=0, kept_bytes=0, outage_s=restore.outage_s, total_s=total_s, pods_s=restore.pods_s)
     outage_s = RESTART_S if kind is PlanKind.ABORT and target.holds else 0
     return Estimate(upload_bytes=0, kept_bytes=0, outage_s=outage_s, total_s=outage_s + CLEAN_UP_S)

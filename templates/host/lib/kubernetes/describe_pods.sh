@@ -1,16 +1,14 @@
 # Describes pods from what the host itself knows. Needs pods.sh, inspect_container.sh and the variable `host_volumes`,
 # which has a word NAME=PATH for each PersistentVolume of the type hostPath: kubelet keeps no record of those.
 
-without_static_pods() { grep -E '^[0-9a-f]{8}-[0-9a-f-]{27}$' | sort -u; } # A static pod's UID is a hash without dashes.
-running_pods() { containers_of_pods | cut -d ' ' -f 3 | without_static_pods; }
 find_pod_directory() { # Sets `pod_directory`. If kubelet has another --root-dir, the mounts of its pods show it.
     pod_directory=$(sed -nE 's#^[^ ]+ (/[^ ]*/pods)/[0-9a-f-]{36}/volumes/kubernetes\.io~.*#\1#p' /proc/self/mounts | head -n 1)
     pod_directory=${pod_directory:-/var/lib/kubelet/pods}
 }
 volumes_of() ( # POD_UID: prints `volume NAME` for each volume that kubelet has set up, and that outlives the pod.
     for directory in "$pod_directory/$1"/volumes/*/* "$pod_directory/$1"/volumeDevices/*/*; do
-        [ -e "$directory" ] || continue
         case ${directory%/*} in
+        *'/*') continue ;; # Nothing has matched. `test -e` would hang on a dead NFS mount.
         *~configmap | *~downward-api | *~empty-dir | *~git-repo | *~image | *~projected | *~secret) continue ;;
         *~csi) if grep -qs '"volumeLifecycleMode":"Ephemeral"' "$directory/vol_data.json"; then continue; fi ;;
         esac

@@ -1,0 +1,263 @@
+"""The steps that stop pods with their grace period, before a restored cluster or a restarted kubelet can harm them.
+
+A pod is newer if the data on which etcd starts does not bind it to its host. Two rules hold on every reachable host:
+
+1. No API server starts while a newer pod with a StatefulSet's identity or a persistent volume runs. Otherwise its
+   counterpart from the snapshot would run beside it.
+2. No restarted kubelet reaches an API server while its host runs a newer pod. It would kill that pod within two seconds
+   (Kubernetes, pkg/kubelet/kubelet_pods.go, HandlePodCleanups).
+
+The first kind stops in the down phase, when no API server is left to create more. Other newer pods serve until their
+kubelet restarts. Each host decides which pods are newer when its step runs, because pods come and go after planning.
+The census only supplies the snapshot's UIDs, and what the plan tells the operator.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from functools import cached_property
+
+from orchestrator.core import timeouts
+from orchestrator.core.hosts.distro import Distro
+from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.hosts.pods import HostPod, PodCensus, host_volume_words
+from orchestrator.core.inventory.declared import Restart, Volumes
+from orchestrator.core.inventory.inventory import Host, Inventory, Role
+from orchestrator.core.model.call import Script
+from orchestrator.core.model.plan import Pause, Phase, Plan, Step
+from orchestrator.core.model.script_header import ScriptValues
+from orchestrator.core.model.step_name import PhaseName, StepName, step_name_with_part
+from orchestrator.core.plans.services import managed_units
+from orchestrator.core.plans.steps import step_script
+from orchestrator.core.text import format_duration, join_names, truncate_list
+
+DROP_INS = "/run/systemd/system"
+"""Where a held kubelet's drop-in goes. A reboot empties this directory."""
+UID_DIGITS = 8
+"""How much of each UID a plan stores. On a full host, one in 40 million newer pods is taken for a known one."""
+
+
+@dataclass(frozen=True)
+class PodStopPlanner:
+    """Adds the steps for pods to the phases of a restore or a rollback.
+
+    Attributes:
+        undone: In a rollback, the id of the restore.
+    """
+
+    inventory: Inventory
+    facts_by_host: Mapping[str, HostFacts]
+    distro: Distro
+    census: PodCensus
+    undone: str = ""
+
+    def add_to(self, phases: Sequence[Phase]) -> tuple[Phase, ...]:
+        amend = {PhaseName.DOWN: self._down, PhaseName.VOLUMES: self._volumes, PhaseName.API: self._api}
+        amended = [amend[phase.name](phase) if phase.name in amend else phase for phase in phases]
+        return with_kubelet_releases(amended, [self._release_step(host) for host in self._hosts_with_live_kubelet])
+
+    @property
+    def _hosts_with_live_kubelet(self) -> list[Host]:
+        """The hosts whose kubelet keeps running unless a pod must stop. A master with units may have such a kubelet."""
+        masters = [host for host in self.inventory.hosts_to_stop if not self._stops(host, host.units.kubelet)]
+        with_kubelet = [host for host in masters if self.facts_by_host[host.name].kubelet.runtime]
+        return [*with_kubelet, *_touched_workers(self.inventory)]
+
+    def _stops(self, host: Host, service: str) -> bool:
+        return host.role is not Role.WORKER and f"{service}.service" in managed_units(self.distro, host)
+
+    @property
+    def _limit_s(self) -> int:
+        return self.inventory.policies.pods.grace_limit_s
+
+    @cached_property
+    def _host_volumes(self) -> str:
+        return host_volume_words(self.census.volumes)
+
+    def _down(self, phase: Phase) -> Phase:
+        steps = list(phase.steps)
+        for host in self.inventory.hosts_to_stop:
+            if self._stops(host, host.units.kubelet):
+                # The step comes after kubelet has stopped, but before Docker stops and takes the pods with it.
+                stops_runtime = f"{step_name_with_part(StepName.DOWN_UNIT, host.units.runtime)}/{host.name}"
+                index = next((index for index, step in enumerate(steps) if step.id == stops_runtime), len(steps))
+                steps.insert(index, self._master_step(host))
+        title = "stop the newer pods that have an identity or a volume; hold kubelet only if there is one"
+        pod_steps = tuple(
+            self._stop_step(host, title, (), kubelet_units(self.distro, host)) for host in self._hosts_with_live_kubelet
+        )
+        return phase.model_copy(update={"steps": tuple(steps), "pod_steps": pod_steps, "note": self._note()})
+
+    def _master_step(self, host: Host) -> Step:
+        if self._stops(host, host.units.runtime):
+            return self._stop_step(
+                host, "stop the pods that are newer, or have an identity or a volume", ("newer", "stateful")
+            )
+        if self._serves_until_api(host):
+            return self._stop_step(host, "stop the newer pods that have an identity or a volume", ())
+        return self._stop_step(host, "stop the newer pods", ("newer",))
+
+    def _serves_until_api(self, host: Host) -> bool:
+        """Return whether a master's stateless pods get a later step. That costs a round trip during the outage."""
+        starts_api_later = self.distro.control.manifests_to_move(self.facts_by_host[host.name])
+        return bool(starts_api_later) and any(not pod.is_stateful for pod in self.census.newer_pods(host))
+
+    def _stop_step(self, host: Host, title: str, also: tuple[str, ...], units: tuple[str, ...] = ()) -> Step:
+        if _stops_for_volumes(self.inventory):
+            also += ("volumes",)
+            title += "; also stop every pod with a volume"
+        known = (self.census.known_by_node or {}).get(host.node, ())
+        values: ScriptValues = {
+            "drop_ins": DROP_INS,
+            "known": " ".join(sorted(uid[:UID_DIGITS] for uid in known)),
+            "undone": self.undone,
+            "also": " ".join(also),
+            "host_volumes": self._host_volumes,
+            "units": units,
+        }
+        return _step(StepName.DOWN_WORKLOADS, host.name, title, values, self._limit_s)
+
+    def _api(self, phase: Phase) -> Phase:
+        hosts = filter(self._serves_until_api, self.inventory.hosts_to_stop)
+        steps = [
+            _step(StepName.API_WORKLOADS, host.name, "stop the other newer pods", {}, self._limit_s) for host in hosts
+        ]
+        return phase.model_copy(update={"steps": (*steps, *phase.steps)})
+
+    def _release_step(self, host: Host) -> Step:
+        values = {"drop_ins": DROP_INS, **kubelet_login(host, self.facts_by_host)}
+        title = "if kubelet is held: stop the other newer pods, and start it"
+        return _step(StepName.API_KUBELET, host.name, title, values, self._limit_s)
+
+    def _note(self) -> str:
+        stopping = pods_stopped_in_outage(self.inventory, self.census)
+        limit = f"each has its grace period, up to {format_duration(self._limit_s)}"
+        if self.undone:
+            notes = [f"pods that started since the restore stop first if they have an identity or a volume; {limit}"]
+            notes.append("on a host that the restore did not reach, every such pod stops")
+        elif self.census.known_by_node is None:
+            notes = [f"the snapshot's pods are unreadable, so every pod with an identity or a volume stops; {limit}"]
+        elif stopping:
+            notes = [f"pods that stop during the outage: {join_names(_names(stopping))}; {limit}"]
+        else:
+            notes = []
+        if cut_short := [pod for pod in stopping if pod.grace_s > self._limit_s]:
+            notes.append(f"raise `policies.pods.grace_limit_s` if {join_names(_names(cut_short))} may need longer")
+        if not _touched_workers(self.inventory) and self.inventory.workers:
+            notes.append("by your policy no pod stops on a worker, so a pod that has moved may run twice")
+        return "; ".join(notes)
+
+    def _volumes(self, phase: Phase) -> Phase:
+        warning = self._describe_writers() if phase.steps else None
+        if not warning:
+            return phase
+        steps = tuple(_with_warning(step, warning) for step in phase.steps)
+        note = f"{phase.note}. {warning}" if phase.note else warning
+        return phase.model_copy(update={"steps": steps, "note": note})
+
+    def _describe_writers(self) -> str:
+        """Name the pods that go on writing to their volumes while the operator puts those back."""
+        hosts = (*self.inventory.hosts_to_stop, *self.inventory.workers)
+        stopped = {pod.uid for pod in pods_stopped_in_outage(self.inventory, self.census)}
+        if self.undone and not _stops_for_volumes(self.inventory):  # only the hosts know which pods are newer
+            stopped = set()
+        writers = [
+            f"{pod.namespace}/{pod.name} on {host.name}"
+            for host in hosts
+            for pod in self.census.by_host.get(host.name, ())
+            if pod.volumes and pod.uid not in stopped and not self._stops(host, host.units.runtime)
+        ]
+        sentences = []
+        if writers:
+            sentences.append(f"These pods may still write to volumes: {', '.join(truncate_list(sorted(writers)))}.")
+        if writers and not _stops_for_volumes(self.inventory):
+            sentences.append("A run that is planned with `policies.pods.stop_for_volumes: true` stops them first.")
+        if silent := [host.name for host in (*hosts, *self.inventory.skipped) if host.name not in self.census.by_host]:
+            sentences.append(f"Nothing is known about the pods on {join_names(silent)}.")
+        return " ".join(sentences)
+
+
+def pods_stopped_in_outage(inventory: Inventory, census: PodCensus) -> list[HostPod]:
+    """Return the pods for which the control plane would wait, if the run started when the census was taken."""
+    workers = _touched_workers(inventory)
+    pods = [pod for host in inventory.hosts_to_stop for pod in census.newer_pods(host)]
+    pods += [pod for host in workers for pod in census.newer_pods(host) if pod.is_stateful]
+    if _stops_for_volumes(inventory):
+        for host in (*inventory.hosts_to_stop, *workers):
+            pods += [pod for pod in census.by_host.get(host.name, ()) if pod.volumes]
+    return pods
+
+
+def estimate_pod_wait_s(inventory: Inventory, census: PodCensus) -> int:
+    """Return how much longer the outage is if every pod uses its whole grace period. Stateless pods stop second."""
+    limit_s = inventory.policies.pods.grace_limit_s
+    pods = pods_stopped_in_outage(inventory, census)
+    stateful_s = max((pod.grace_s for pod in pods if pod.is_stateful), default=0)
+    stateless_s = max((pod.grace_s for pod in pods if not pod.is_stateful), default=0)
+    return min(stateful_s, limit_s) + min(stateless_s, limit_s)
+
+
+def kubelet_units(distro: Distro, host: Host) -> tuple[str, ...]:
+    """Return kubelet's unit, after any unit that would start it again."""
+    kubelet = f"{host.units.kubelet}.service"
+    units = managed_units(distro, host)
+    return units[: units.index(kubelet) + 1] if kubelet in units else (kubelet,)
+
+
+def kubelet_login(host: Host, facts_by_host: Mapping[str, HostFacts]) -> dict[str, str]:
+    """Return the script values with which a host asks for its own pods. The kubeconfig is empty if it is unknown."""
+    facts = facts_by_host.get(host.name)
+    return {"node": host.node, "kubeconfig": facts.kubelet.kubeconfig if facts else ""}
+
+
+def releases_after(plan: Plan, inventory: Inventory, *, replaces_data: bool) -> list[Step]:
+    """Return the steps that start every kubelet which the run of ``plan`` may have held, whatever today's policy is."""
+    holding = (StepName.API_KUBELET, StepName.WORKERS_RESTART)
+    names = {step.host for phase in plan.phases for step in phase.all_steps if step.name in holding}
+    limit_s = inventory.policies.pods.grace_limit_s if replaces_data else 0
+    return [
+        _step(StepName.API_KUBELET, host.name, "if kubelet is held, start it", {"drop_ins": DROP_INS}, limit_s)
+        for host in (*inventory.hosts_to_stop, *inventory.workers, *inventory.skipped)
+        if host.name in names
+    ]
+
+
+def with_kubelet_releases(phases: Sequence[Phase], releases: Iterable[Step]) -> tuple[Phase, ...]:
+    """Add the steps to the last phase that starts services, or else to the claim phase. A host gets only one."""
+    last = [phase for phase in phases if phase.name in (PhaseName.CLAIM, PhaseName.START, PhaseName.API)][-1]
+    by_host = {step.host: step for step in (*releases, *last.pod_steps)}
+    amended = last.model_copy(update={"pod_steps": tuple(by_host.values())})
+    return tuple(amended if phase is last else phase for phase in phases)
+
+
+def _step(name: StepName, host: str, title: str, values: ScriptValues, limit_s: int) -> Step:
+    given = {key: value for key, value in values.items() if value}
+    if limit_s:
+        given["limit_s"] = str(limit_s)
+    action = Script(
+        file=step_script(name),
+        values=given,
+        timeout_s=limit_s + timeouts.STOP_PODS_S,
+        leaves_daemon=name is StepName.API_KUBELET,
+    )
+    return Step(id=f"{name}/{host}", host=host, title=title, act=action, rerunnable=True)
+
+
+def _touched_workers(inventory: Inventory) -> Sequence[Host]:
+    return () if inventory.policies.workers.restart is Restart.NONE else inventory.workers
+
+
+def _stops_for_volumes(inventory: Inventory) -> bool:
+    return inventory.policies.pods.stop_for_volumes and inventory.policies.volumes not in (None, Volumes.NONE)
+
+
+def _names(pods: Iterable[HostPod]) -> list[str]:
+    return sorted({f"{pod.namespace}/{pod.name}" for pod in pods})
+
+
+def _with_warning(step: Step, warning: str) -> Step:
+    if not isinstance(step.act, Pause):
+        return step
+    pause = step.act.model_copy(update={"question": f"{warning} {step.act.question}"})
+    return step.model_copy(update={"act": pause})

@@ -1,0 +1,5 @@
+# Stops the newer pods that have served until now. This master's kubelet has restarted, and would kill them as soon as it
+# reaches an API server.
+# values: limit_s
+{% include "host/lib/services/stop_containers.sh" %}
+stop_pods "$(cat "$STATE/$RUN/newer")"

@@ -1,0 +1,45 @@
+# Stops the newer pods that have a StatefulSet's identity or a persistent volume, before any API server can start their
+# counterparts. A pod is newer if the data on which etcd will start does not bind it to this host.
+# values: limit_s drop_ins [known] [undone] [also] [host_volumes] units...
+#   known    the first digits of the UID of each pod that the snapshot binds to this host
+#   undone   in a rollback, the restore: the pods that it found here are those that the old data knows
+#   also     which other pods stop: any of the words `newer`, `stateful` and `volumes`
+#   units    kubelet's units, which are held only if a pod must stop; none if the run holds them already
+{% include "host/lib/services/stop_containers.sh" %}
+{% include "host/lib/kubernetes/describe_pods.sh" %}
+{% include "host/lib/kubernetes/hold_kubelet.sh" %}
+all_pods() { # kubelet also has a directory for a pod that is between two crashes, or is pulling its image.
+    find_pod_directory
+    { running_pods; ls "$pod_directory" 2>/dev/null; } | without_static_pods
+}
+record() { # NAME LINES
+    echo "$2" >"$STATE/$RUN/$1.part" && mv "$STATE/$RUN/$1.part" "$STATE/$RUN/$1"
+}
+stateful_pods() { describe_pods "$@" | awk '$2 == "yes" || $5 != "-" { print $1 }'; }
+pods_to_stop() {
+    case $also in
+    *newer*) echo "$newer" ;;
+    *) stateful_pods $newer ;;
+    esac
+    case $also in
+    *stateful*) stateful_pods $pods ;;
+    *volumes*) describe_pods $pods | awk '$5 != "-" { print $1 }' ;;
+    esac
+}
+
+# The run does not wait for a silent worker. If this step arrives after the worker's release, nothing would end its hold.
+for started in "$STATE/$RUN"/steps/api.kubelet/*/started "$STATE/$RUN"/steps/workers.restart/*/started; do
+    if [ -e "$started" ]; then exit 0; fi
+done
+
+pods=$(all_pods)
+if [ -n "$undone" ]; then known=$(cat "$STATE/$undone/pods" 2>/dev/null); fi
+newer=$(echo "$pods" | except_pods "$(printf '%s\n' $known)")
+[ -e "$STATE/$RUN/pods" ] || record pods "$pods" || exit 1
+record newer "$newer" || exit 1
+[ -n "$newer$also" ] || exit 0
+
+stopping=$(pods_to_stop | without_static_pods)
+[ -n "$stopping" ] || exit 0
+hold_kubelet "$@" || exit 1
+stop_pods "$stopping"

@@ -1,0 +1,29 @@
+# Keeps kubelet down, or it would start the containers that a run stops. Needs the variable `drop_ins`, systemd's unit
+# directory under /run. So a reboot ends this hold, just as it ends the pods that needed it.
+kubelet_hold=$STATE/kubelet.hold # lists the held units; starting the first one starts the others
+hold_kubelet() { # UNIT...
+    [ $# -gt 0 ] || return 0
+    echo "$*" >"$kubelet_hold.part" || return 1
+    mv "$kubelet_hold.part" "$kubelet_hold" || return 1
+    for unit; do
+        mkdir -p "$drop_ins/$unit.d" || return 1
+        printf '[Unit]\nConditionPathExists=!%s\n' "$kubelet_hold" >"$drop_ins/$unit.d/50-orchestrator-pods.conf" || return 1
+    done
+    systemctl daemon-reload || return 1
+    for unit; do systemctl stop -- "$unit" || return 1; done
+}
+lift_kubelet_hold() { # Allows the held units to start.
+    [ -e "$kubelet_hold" ] || return 0
+    read -r held_units <"$kubelet_hold"
+    for unit in $held_units; do
+        rm -f "$drop_ins/$unit.d/50-orchestrator-pods.conf"
+        rmdir "$drop_ins/$unit.d" 2>/dev/null || :
+    done
+    systemctl daemon-reload
+}
+release_kubelet() { # Starts the held units. The file goes last, so that an interrupted release is repeated.
+    [ -e "$kubelet_hold" ] || return 0
+    lift_kubelet_hold || return 1
+    systemctl start -- "${held_units%% *}" || return 1
+    rm -f "$kubelet_hold"
+}

@@ -1,0 +1,18 @@
+# Stops every pod with its grace period, which systemd's shutdown does not know, and reboots the worker.
+# values: limit_s drop_ins kubelet_units
+{% include "host/lib/services/stop_containers.sh" %}
+{% include "host/lib/kubernetes/hold_kubelet.sh" %}
+stopping=$(running_pods)
+if [ -n "$stopping" ]; then
+    if ! hold_kubelet $kubelet_units; then
+        release_kubelet
+        exit 1
+    fi
+    stop_pods "$(running_pods)"
+fi
+lift_kubelet_hold
+rm -f "$kubelet_hold"
+if ! systemctl reboot; then
+    systemctl start -- "${kubelet_units%% *}"
+    exit 1
+fi
