@@ -10,6 +10,7 @@ from orchestrator.core.checks.bump import AUTO_REVISIONS
 from orchestrator.core.hosts.distro import Distro
 from orchestrator.core.hosts.etcd_tools import RestoreTool, ToolLocation
 from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.hosts.pods import PodCensus
 from orchestrator.core.inventory.declared import LateMaster
 from orchestrator.core.inventory.inventory import Host, Inventory
 from orchestrator.core.model.plan import Estimate, Plan, PlanKind, StrategyName
@@ -21,9 +22,10 @@ from orchestrator.core.scripts import scripts_used_by
 from orchestrator.distros import KUBLR
 from orchestrator.etcd.details import Bump
 from orchestrator.etcd.snapshot import SnapshotFacts
-from tests.sim.history import OLD, MemberHistory, to_file
+from tests.sim.history import OLD, RESTORED, MemberHistory, to_file
 from tests.sim.host import DB, RESTORE_DB, WAL, SimHost, VendorBehaviour
 from tests.sim.invariants import SHARED_ETCD_SIZE, InvariantChecker
+from tests.sim.pods import BOUND
 from tests.sim.world import World
 from tests.support import builders
 
@@ -111,7 +113,8 @@ def make_plan(
     restore_strategy = make_strategy(
         strategy, snapshot_facts(), build_masters(inventory, views, run), KUBLR, run, bump=bump
     )
-    phases = RestorePlanner(inventory, views, KUBLR, restore_strategy, run, laptop).phases()
+    census = PodCensus(known_by_node=BOUND[RESTORED])
+    phases = RestorePlanner(inventory, views, KUBLR, restore_strategy, run, laptop, pods=census).phases()
     return Plan(
         kind=PlanKind.RESTORE,
         strategy=strategy,

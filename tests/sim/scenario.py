@@ -181,7 +181,9 @@ def _check_part_files(host: SimHost, run: str) -> list[str]:
 def check_host_released(host: SimHost) -> list[str]:
     """Return violations for what a completed run may not leave: files outside its directory, and stopped units."""
     paths = [path for path in host.disk.files if path.startswith((f"{UNIT_DIR}/", "/etc/hosts."))]
-    paths += [path for name in ("hold", "claim", "alive") if host.disk.is_file(path := f"{STATE}/{name}")]
+    paths += [
+        path for name in ("hold", "kubelet.hold", "claim", "alive") if host.disk.is_file(path := f"{STATE}/{name}")
+    ]
     violations = [f"{host.name}: {path} is left behind" for path in paths]
     violations += [f"{host.name}: {unit} is left stopped" for unit in ALL if not host.units.is_active(unit)]
     return (

@@ -12,6 +12,7 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import Literal
 
+from orchestrator.core.plans.reconcile import credible_records
 from orchestrator.app.restore.put_back import check_undo_put_back, plan_undo_put_back
 from orchestrator.app.restore.settings import require_kept_manifests, returning_manifests, staged_replacements
 from orchestrator.app.restore.stored_data import read_all_stored_data
@@ -268,7 +269,8 @@ async def fence_and_replan(undo: PlannedUndo) -> Plan:
     """
     await _fence(undo)
     loaded, run = undo.target, undo.target.plan.run
-    refreshed = replace(loaded, state=await require_run(loaded.cluster, run))
+    state = await require_run(loaded.cluster, run)
+    refreshed = replace(loaded, state=replace(state, records=credible_records(loaded.plan, state.records)))
     new_plan = await _build_plan(undo.kind, refreshed, undo.facts_by_host, undo.pods, undo.plan.run, undo.other_runs)
     if new_plan.phases != undo.plan.phases:
         raise NotConfirmedError(

@@ -280,7 +280,9 @@ def test_master_containers_restart_unless_revision_is_bumped() -> None:
 def test_restart_of_pods_restarts_kubelet_and_then_containers(restart: Restart, pods: str) -> None:
     action = kubeadm_workers_phase(restart, BUMP).steps[0].act
     assert isinstance(action, Script)
-    assert (action.values, action.leaves_daemon) == ({"pods": pods, "units": ("kublr-kubelet.service",)}, True)
+    assert action.values["pods"] == pods
+    assert action.values["units"] == ("kublr-kubelet.service",)
+    assert action.leaves_daemon
 
 
 def test_standalone_worker_restart() -> None:
