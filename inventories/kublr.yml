@@ -35,6 +35,11 @@ policies:
     restart: reboot        # the default: reboots each machine, without a drain; also: pods, services (kubelet), none
     max_failures: 0        # after more failures than this, no new batch starts
     ready_timeout_s: 600   # how long a worker may take until its Node is Ready
+  # Pods that the snapshot does not know are stopped, each with its grace period.
+  pods:
+    grace_limit_s: 600       # a stopping pod is killed after this many seconds, whatever its grace period
+    ready_timeout_s: 120     # how long the next batch of workers waits for the pods of the last one
+    stop_for_volumes: false  # true stops every pod with a persistent volume before the volumes' pause or hook
   # A manual restore raises the revision, so that every watching client relists. `auto` raises it by 1000000000 if the
   # etcd tools of all masters support that. You can also set a number, or `off`.
   bump_revision: auto

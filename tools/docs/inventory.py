@@ -41,7 +41,11 @@ SECTIONS = (
     ("Paths", "Paths", "`paths` names files and directories on the hosts."),
     ("Policies", "Policies", "`policies` records what you decide before a restore."),
     ("Workers", "WorkerPolicy", "`policies.workers` decides how a restore restarts the workers."),
-    ("Pods", "PodPolicy", "`policies.pods` limits the waits for pods: see [workers](../workers.md#how-pods-stop)."),
+    (
+        "Pods",
+        "PodPolicy",
+        "`policies.pods` limits the waits for pods: see [how pods stop](../how-it-works.md#how-pods-stop).",
+    ),
     ("A hook for the volumes", "VolumesHook", "`policies.volumes` may be this mapping: see [volumes](../volumes.md)."),
 )
 LINKS = {

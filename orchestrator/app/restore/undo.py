@@ -12,7 +12,6 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import Literal
 
-from orchestrator.core.plans.reconcile import credible_records
 from orchestrator.app.restore.put_back import check_undo_put_back, plan_undo_put_back
 from orchestrator.app.restore.settings import require_kept_manifests, returning_manifests, staged_replacements
 from orchestrator.app.restore.stored_data import read_all_stored_data
@@ -43,6 +42,7 @@ from orchestrator.core.model.finding import Finding, apply_overrides
 from orchestrator.core.model.plan import Phase, Plan, PlanKind
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.plans.leave_out import drop_waits_without_quorum
+from orchestrator.core.plans.reconcile import credible_records
 from orchestrator.core.plans.undo import abort, finish, rollback
 from orchestrator.core.plans.undo.finish import NothingLeftError
 from orchestrator.core.plans.undo.paths import with_planned_paths

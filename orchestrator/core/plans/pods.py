@@ -87,7 +87,13 @@ class PodStopPlanner:
         pod_steps = tuple(
             self._stop_step(host, title, (), kubelet_units(self.distro, host)) for host in self._hosts_with_live_kubelet
         )
-        return phase.model_copy(update={"steps": tuple(steps), "pod_steps": pod_steps, "note": self._note()})
+        changes = {
+            "title": f"stop etcd, and give newer pods up to {format_duration(self._limit_s)} to stop",
+            "steps": tuple(steps),
+            "pod_steps": pod_steps,
+            "note": self._note(),
+        }
+        return phase.model_copy(update=changes)
 
     def _master_step(self, host: Host) -> Step:
         if self._stops(host, host.units.runtime):
@@ -132,14 +138,13 @@ class PodStopPlanner:
 
     def _note(self) -> str:
         stopping = pods_stopped_in_outage(self.inventory, self.census)
-        limit = f"each has its grace period, up to {format_duration(self._limit_s)}"
         if self.undone:
-            notes = [f"pods that started since the restore stop first if they have an identity or a volume; {limit}"]
+            notes = ["pods that started since the restore stop first if they have an identity or a volume"]
             notes.append("on a host that the restore did not reach, every such pod stops")
         elif self.census.known_by_node is None:
-            notes = [f"the snapshot's pods are unreadable, so every pod with an identity or a volume stops; {limit}"]
+            notes = ["the snapshot's pods are unreadable, so every pod with an identity or a volume stops"]
         elif stopping:
-            notes = [f"pods that stop during the outage: {join_names(_names(stopping))}; {limit}"]
+            notes = [f"pods that stop during the outage: {join_names(_names(stopping))}"]
         else:
             notes = []
         if cut_short := [pod for pod in stopping if pod.grace_s > self._limit_s]:

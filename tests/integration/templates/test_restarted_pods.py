@@ -1,10 +1,11 @@
-"""Finding pod containers on a host, and stopping those that predate a restart.
+"""Finding pod containers on a host, and stopping those that a restore or a restart would harm.
 
 The processes are real. A `grep` stub reports their cgroups in the formats of both cgroup drivers.
 """
 
 from __future__ import annotations
 
+import json
 import subprocess
 import time
 from collections.abc import Iterator
@@ -13,17 +14,27 @@ from pathlib import Path
 
 import pytest
 
+from orchestrator.core.hosts.pods import HostPod, PodParser
 from orchestrator.core.proof.old_pods import ContainerAges, read_ages
+from tests.integration.templates import host as host_module
 from tests.integration.templates.host import RUN, WITHOUT_APPLETS, FakeHost
 from tests.support.builders import scripts
 
 BOOT = Path("/proc/sys/kernel/random/boot_id").read_text().strip()
-UID = "0a1b2c3d-0000-4000-8000-{:012d}"
+KUBELET = "kubelet.service"
+UID = "{:08d}-0000-4000-8000-0a1b2c3d0000"
 STATIC_UID = "0123456789abcdef0123456789abcdef"
 SYSTEMD = "/kubepods.slice/kubepods-burstable.slice/kubepods-burstable-pod{}.slice/{}{:064x}.scope"
 CGROUPFS = "/lab/kubepods/besteffort/pod{}/{}{:064x}"
 MIXED = "/system.slice/containerd.service/kubepods-burstable-pod{}.slice:{}{:064x}"
 """The format when kubelet uses the systemd driver and containerd does not."""
+
+DOCKER = """case $* in
+inspect*) cat {root}/$2 ;;
+exec*) shift 2; "$@" ;;
+*pod-name=db-*|*pod.name=*) echo sandbox ;;
+esac"""
+"""Only the pods `db-N` have a StatefulSet's label."""
 
 pytestmark = WITHOUT_APPLETS
 
@@ -63,6 +74,41 @@ class Pods:
     def is_alive(self, pid: int) -> bool:
         return next(process for process in self.started if process.pid == pid).poll() is None
 
+    def run(self, number: int, name: str, command: str = "exec sleep 60", **settings: object) -> int:
+        """Start a pod that the runtime describes with these settings."""
+        described = {"io.kubernetes.pod.namespace": "shop", "io.kubernetes.pod.name": name, **settings}
+        (self.host.root / f"{number:064x}").write_text(json.dumps(described, indent=1).replace(">", r"\\u003e"))
+        return self.start(UID.format(number), number, command=command)
+
+    def act(self, file: str, /, **values: object) -> str:
+        result = self.host.act(file, drop_ins=self.host.root / "units", **({"limit_s": 20} | values))
+        assert result.returncode == 0, result
+        return result.stdout
+
+    def stop_newer(self, **values: object) -> str:
+        return self.act("down/workloads.sh", units=(KUBELET,), **values)
+
+    def restart(self, **values: object) -> str:
+        return self.act(
+            "workers/restart.sh", kubelet_units=KUBELET, node="worker-1", **({"units": (KUBELET,)} | values)
+        )
+
+    def serve(self, *items: object) -> Path:
+        """Let the API server list these pods, and return kubelet's kubeconfig."""
+        (self.host.root / "list").write_text(json.dumps({"items": items}, indent=2))
+        self.host.program("curl", f"cat {self.host.root}/list")
+        kubeconfig = self.host.root / "kubelet.conf"
+        kubeconfig.write_text("server: https://127.0.0.1:1\ntoken: abc\n")
+        return kubeconfig
+
+    @property
+    def alive(self) -> list[bool]:
+        return [process.poll() is None for process in self.started]
+
+    @property
+    def unit_changes(self) -> list[str]:
+        return [call.split()[1] for call in self.host.calls if call.startswith("systemctl") and "reload" not in call]
+
     def kill_all(self) -> None:
         for process in self.started:
             process.kill()
@@ -70,7 +116,18 @@ class Pods:
 
 
 @pytest.fixture
-def pods(host: FakeHost) -> Iterator[Pods]:
+def pods(host: FakeHost, monkeypatch: pytest.MonkeyPatch) -> Iterator[Pods]:
+    """Point the scripts at a stub of Docker and at directories below the host's root, not at this machine's."""
+    texts = {
+        name: text.replace('[ -S "$3" ] && grep -qsx "$1" /proc/[0-9]*/comm', '[ "$1" = dockerd ]')
+        .replace("/proc/self/mounts", "/dev/null")
+        .replace("/var/l", f"{host.root}/var/l")
+        for name, text in scripts().items()
+    }
+    monkeypatch.setattr(host_module, "scripts", lambda: texts)
+    host.program("docker", DOCKER.format(root=host.root))
+    host.program("systemctl", "")
+    host.program("journalctl", "")
     pods = Pods(host)
     yield pods
     pods.kill_all()
@@ -98,7 +155,7 @@ def test_other_processes_are_not_containers(pods: Pods) -> None:
     pods.assign_cgroup(pods.start(UID.format(3), 3, "/system.slice/{}{}{}"), "/system.slice/kubepods-exporter.service")
     assert names(pods) == [f"pod {UID.format(1)}"]
     pods.mark_started("start.lift", start_ticks(first) + 1)
-    assert pods.host.act("workers/pods.sh").returncode == 0
+    assert pods.host.act("workers/pods.sh", limit_s=1).returncode == 0
     assert [pods.is_alive(process.pid) for process in pods.started] == [False, True, True, True]
 
 
@@ -128,18 +185,17 @@ def test_master_stops_only_containers_older_than_restore(pods: Pods) -> None:
     pods.mark_started("start.lift", start_ticks(new))
     result = pods.host.look("workers/is_renewed.sh", state=state)
     assert (result.returncode, result.stdout) == (1, f"pod {UID.format(1)} is older than the restored cluster\n")
-    assert pods.host.act("workers/pods.sh").returncode == 0
+    assert pods.host.act("workers/pods.sh", limit_s=1).returncode == 0
     assert (pods.is_alive(old), pods.is_alive(new)) == (False, True)
     assert pods.host.look("workers/is_renewed.sh", state=state).returncode == 0
 
 
-def test_container_that_ignores_sigterm_is_killed_after_grace_period(pods: Pods) -> None:
-    pods.host.program("sleep", "exec /usr/bin/sleep 0.001")
+def test_container_that_ignores_sigterm_is_killed_at_the_limit(pods: Pods) -> None:
     stubborn = pods.start(UID.format(1), 1, command='trap "" TERM; while :; do /usr/bin/sleep 0.1; done')
     pods.mark_started("start.lift", start_ticks(stubborn) + 1)
-    log = pods.host.act("workers/pods.sh").stdout
+    log = pods.host.act("workers/pods.sh", limit_s=1).stdout
     name = f"pod {UID.format(1)}"
-    assert log.splitlines() == [f"{name} has 30 s to end", f"{name} did not end within 30 s: SIGKILL"]
+    assert log.splitlines() == [f"{name} did not end within 1 s: SIGKILL"]
     pods.started[0].wait(10)
 
 
@@ -147,10 +203,10 @@ def test_worker_stops_containers_older_than_first_attempt(pods: Pods) -> None:
     old, renewed = (pods.start(UID.format(number), number) for number in (1, 2))
     pods.mark_started("a.step", start_ticks(renewed))
     pods.mark_started("a.step", start_ticks(renewed) + 100, "2-c3d4")
-    pods.host.program("systemctl", "")
-    assert pods.host.act("workers/restart.sh", units=("kubelet.service",)).returncode == 0
+    (pods.host.folder / "newer").write_text("\n")
+    pods.restart()
     assert pods.is_alive(old)
-    assert pods.host.act("workers/restart.sh", pods="yes", units=("kubelet.service",)).returncode == 0
+    pods.restart(pods="yes")
     assert (pods.is_alive(old), pods.is_alive(renewed)) == (False, True)
 
 
@@ -166,16 +222,133 @@ def test_worker_is_restarted_once_its_pods_are(pods: Pods) -> None:
     assert not pods.is_alive(old)
 
 
-@pytest.mark.parametrize("line", ['"StopSignal":"SIGUSR1"', '"org.opencontainers.image.stopSignal": "10"'])
-def test_container_gets_the_stop_signal_of_its_image(pods: Pods, line: str) -> None:
-    pid = pods.start(UID.format(1), 1, command="exec sleep 60")
-    runtime = f"inspect_container() {{ echo '{line}'; }}\nstop_container {start_ticks(pid)} {pid} pod id"
-    subprocess.run(
-        [
-            *pods.host.shell,
-            "-c",
-            f"{scripts()['workers/pods.sh'].rpartition('stop_containers_older_than')[0]}{runtime}",
-        ],
-        check=True,
-    )
+@pytest.mark.parametrize("setting", [{"StopSignal": "SIGUSR1"}, {"org.opencontainers.image.stopSignal": "10"}])
+def test_container_gets_the_stop_signal_of_its_image(pods: Pods, setting: dict[str, str]) -> None:
+    pods.run(1, "db-0", **setting)
+    pods.stop_newer()
     assert pods.started[0].wait(10) == -10
+
+
+def add_volume(pods: Pods, number: int, path: str) -> None:
+    (pods.host.root / "var/lib/kubelet/pods" / UID.format(number) / f"volumes/kubernetes.io~{path}").mkdir(parents=True)
+
+
+def test_host_describes_its_pods_without_their_environment(pods: Pods) -> None:
+    settings = {
+        "Image": "sha256:0a",
+        "image": "postgres:17",
+        "io.kubernetes.container.name": "db",
+        "annotation.io.kubernetes.pod.terminationGracePeriod": "60",
+        "Source": "/disks/a",
+        "Env": ['SECRET={"image":"hunter2"}'],
+    }
+    pods.run(1, "db-0", **settings)
+    pods.start(STATIC_UID, 2)
+    add_volume(pods, 1, "csi/data")
+    add_volume(pods, 1, "secret/token")
+    (pods.host.root / f"var/log/pods/pay_job-x_{UID.format(3)}").mkdir(parents=True)
+    text = pods.host.look("observe/host_pods.sh", host_volumes="a=/disks/a b=/disks").stdout
+    assert PodParser().parse(text) == (
+        HostPod(UID.format(1), "shop", "db-0", (f"{1:064x}",), {"db": "postgres:17"}, 60, True, ("data", "a")),
+        HostPod(UID.format(3), "pay", "job-x"),
+    )
+    assert PodParser().parse(text[:-50]) is None
+
+
+def test_stateful_pods_stop_first_and_other_newer_pods_before_kubelet_starts(pods: Pods) -> None:
+    for number, name in enumerate(("db-0", "db-1", "files", "web-24567"), start=1):
+        pods.run(number, name)
+    pods.start(STATIC_UID, 5)
+    add_volume(pods, 3, "nfs/files")
+    pods.stop_newer(known="00000001 00000009")
+    assert pods.alive == [True, False, False, True, True]
+    assert pods.unit_changes == ["stop"]
+    pods.act("api/kubelet.sh")
+    assert pods.alive == [True, False, False, False, True]
+    assert pods.unit_changes == ["stop", "start"]
+    assert not list((pods.host.root / "units").iterdir())
+    assert not (pods.host.state / "kubelet.hold").exists()
+
+
+def test_kubelet_is_left_alone_unless_a_pod_must_stop(pods: Pods) -> None:
+    pods.run(1, "db-0")
+    pods.run(2, "web")
+    add_volume(pods, 1, "csi/data")
+    pods.stop_newer(known="00000001")
+    pods.act("api/kubelet.sh")
+    assert pods.unit_changes == []
+    pods.stop_newer(known="00000001", also="volumes")
+    pods.act("api/kubelet.sh", limit_s="")  # as in an abort
+    assert pods.alive == [False, True]
+    assert pods.unit_changes == ["stop", "start"]
+
+
+def test_stop_that_arrives_after_the_release_does_nothing(pods: Pods) -> None:
+    pods.run(1, "db-0")
+    pods.mark_started("api.kubelet", 1)
+    pods.stop_newer()
+    assert pods.unit_changes == []
+
+
+def test_rollback_stops_the_pods_that_started_since_the_restore(pods: Pods) -> None:
+    pods.run(1, "db-0")
+    pods.stop_newer(known="00000001")
+    pods.run(2, "db-1")
+    pods.stop_newer(undone=RUN)
+    assert pods.alive == [True, False]
+
+
+def test_pre_stop_hook_gets_its_exact_words(pods: Pods) -> None:
+    word = 'a "b" \\n $(c) %s\nd'
+    command = ["sh", "-c", f'printf %s "$0" >{pods.host.root}/hook', word]
+    hook = json.dumps({"exec": {"command": command}}, separators=(",", ":"))
+    pods.run(1, "db-0", **{"io.kubernetes.container.preStopHandler": hook})
+    assert pods.stop_newer() == ""
+    assert (pods.host.root / "hook").read_text() == word
+
+
+def test_container_that_kubelet_is_stopping_gets_no_second_signal(pods: Pods) -> None:
+    asked = pods.host.root / "asked"
+    pods.host.program("journalctl", f"touch {asked}; echo 'StopContainer for {1:064x} with timeout 30'")
+    pods.run(1, "web", f"until [ -e {asked} ]; do sleep 0.1; done; sleep 1")
+    pods.restart()
+    assert pods.started[0].poll() == 0
+
+
+def test_restart_stops_only_what_it_would_kill(pods: Pods) -> None:
+    pods.run(1, "known")
+    pods.run(2, "newer")
+    kubeconfig = pods.serve({"metadata": {"uid": UID.format(1)}})
+    pods.restart(kubeconfig=kubeconfig)
+    assert pods.alive == [True, False]
+    assert pods.unit_changes == ["stop", "restart"]
+    pods.restart(kubeconfig=kubeconfig, units=(KUBELET, "docker.service"))
+    assert pods.alive == [False, False]
+
+
+def test_reboot_stops_every_pod_first(pods: Pods) -> None:
+    pods.run(1, "web")
+    pods.act("workers/reboot.sh", kubelet_units=KUBELET)
+    assert pods.alive == [False]
+    assert pods.unit_changes == ["stop", "reboot"]
+
+
+def test_batch_waits_for_a_fresh_ready_status(pods: Pods) -> None:
+    def listed(name: str, ready: str, container: int, day: int = 22, phase: str = "Running") -> object:
+        condition = {"type": "Ready", "status": ready, "lastTransitionTime": f"2026-11-{day}T04:00:00Z"}
+        statuses = [{"name": "app", "containerID": f"containerd://{container:064x}"}]
+        status = {"phase": phase, "conditions": [condition], "containerStatuses": statuses}
+        return {"metadata": {"name": name, "namespace": "shop"}, "status": status}
+
+    pods.run(1, "back")
+    kubeconfig = pods.serve(
+        listed("stale", "True", 2),
+        listed("back", "True", 1),
+        listed("starting", "False", 1),
+        listed("broken-before", "False", 3, day=21),
+        listed("done", "False", 4, phase="Succeeded"),
+    )
+    values = {"private": pods.host.folder, "node": "worker-1", "kubeconfig": kubeconfig, "since": RUN}
+    result = pods.host.look("workers/are_pods_ready.sh", **values)
+    assert result.returncode == 1
+    assert result.stdout.splitlines() == ["shop/stale is not ready", "shop/starting is not ready"]

@@ -52,11 +52,11 @@ def test_verbose_shows_every_command(printed: Printed, full_plan: Plan) -> None:
         probes = [phase.requires, phase.barrier, *(step.done_if for step in phase.steps)]
         for query in (query for probe in probes if probe for query in probe.looks):
             assert shell_line(full_plan.command(query.call).words) in shown
-        for step in phase.steps:
+        for step in phase.all_steps:
             if isinstance(step.act, Script):
                 assert shell_line(full_plan.command(step.act).words) in shown
             elif isinstance(step.act, Reboot):
-                assert shell_line(step.act.argv) in shown
+                assert shell_line(full_plan.command(step.act.call).words) in shown
 
 
 def test_verbose_shows_where_commands_run(printed: Printed, full_plan: Plan) -> None:

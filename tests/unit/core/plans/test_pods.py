@@ -1,0 +1,73 @@
+"""What a plan does about pods, and what it tells the operator."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from orchestrator.core.hosts.pods import HostPod, PodCensus
+from orchestrator.core.inventory.declared import PodPolicy, Restart, Volumes
+from orchestrator.core.inventory.inventory import Inventory
+from orchestrator.core.model.plan import Phase, Plan
+from orchestrator.core.model.step_name import PhaseName, StepName
+from orchestrator.core.plans.pods import estimate_pod_wait_s, releases_after, with_kubelet_releases
+from orchestrator.core.runs.pod_steps import pod_steps
+from tests.support import builders
+
+KNOWN = HostPod("11111111-a", "shop", "files", ("c1",), grace_s=90, volumes=("disk",))
+NEWER = HostPod("22222222-b", "shop", "db-0", ("c2",), grace_s=60, has_identity=True)
+STATELESS = HostPod("33333333-c", "shop", "web", ("c3",), grace_s=300)
+CENSUS = PodCensus({"worker-1": (KNOWN, NEWER, STATELESS)}, {"worker-1": (KNOWN.uid,), "worker-2": (NEWER.uid,)})
+
+
+def with_policy(pods: PodPolicy) -> Inventory:
+    inventory = builders.inventory()
+    policies = inventory.policies.model_copy(update={"volumes": Volumes.PAUSE, "pods": pods})
+    return inventory.model_copy(update={"policies": policies})
+
+
+def phase_of(plan: Plan, name: PhaseName) -> Phase:
+    phase = plan.phase(name)
+    assert phase
+    return phase
+
+
+def test_outage_counts_only_the_pods_that_it_waits_for() -> None:
+    assert estimate_pod_wait_s(with_policy(PodPolicy()), CENSUS) == 60
+    assert estimate_pod_wait_s(with_policy(PodPolicy(grace_limit_s=20)), CENSUS) == 20
+    assert estimate_pod_wait_s(with_policy(PodPolicy(stop_for_volumes=True)), CENSUS) == 90
+    assert estimate_pod_wait_s(builders.inventory(restart=Restart.NONE), CENSUS) == 0
+
+
+def test_plan_names_the_pods_and_the_limit() -> None:
+    down = phase_of(builders.plan(with_policy(PodPolicy(grace_limit_s=20)), pods=CENSUS), PhaseName.DOWN)
+    assert "up to 20 s" in down.title
+    assert "if shop/db-0 may need longer" in down.note
+
+
+def test_unreadable_pods_all_count_as_newer() -> None:
+    plan = builders.plan(pods=replace(CENSUS, known_by_node=None))
+    assert "every pod with an identity or a volume stops" in phase_of(plan, PhaseName.DOWN).note
+
+
+def test_masters_stop_their_pods_before_docker_kills_them() -> None:
+    names = [step.name for step in phase_of(builders.plan(), PhaseName.DOWN).steps if step.host == "master-2"]
+    assert names.index(StepName.DOWN_WORKLOADS) < names.index("down.unit.docker")
+
+
+def test_pause_names_the_pods_that_still_write() -> None:
+    def question(pods: PodPolicy) -> str:
+        (step,) = phase_of(builders.plan(with_policy(pods), pods=CENSUS), PhaseName.VOLUMES).steps
+        assert step.act.kind == "pause"
+        return step.act.question
+
+    assert "write to volumes: shop/files on worker-1." in question(PodPolicy())
+    assert "shop/files" not in question(PodPolicy(stop_for_volumes=True))
+    assert "Nothing is known about the pods on" in question(PodPolicy(stop_for_volumes=True))
+
+
+def test_policy_none_touches_only_the_workers_that_an_earlier_run_may_hold() -> None:
+    plan = builders.plan(builders.inventory(restart=Restart.NONE), pods=CENSUS)
+    assert {step.host for phase in plan.phases for step in phase.all_steps} == set(plan.masters)
+    phases = with_kubelet_releases(plan.phases, releases_after(builders.plan(), plan.inventory, replaces_data=True))
+    releases = pod_steps(plan.model_copy(update={"phases": phases}), StepName.API_KUBELET)
+    assert [step.host for step in releases] == ["worker-1", "worker-2"]
