@@ -87,12 +87,9 @@ class PodStopPlanner:
         pod_steps = tuple(
             self._stop_step(host, title, (), kubelet_units(self.distro, host)) for host in self._hosts_with_live_kubelet
         )
-        changes = {
-            "title": f"stop etcd, and give newer pods up to {format_duration(self._limit_s)} to stop",
-            "steps": tuple(steps),
-            "pod_steps": pod_steps,
-            "note": self._note(),
-        }
+        changes = {"steps": tuple(steps), "pod_steps": pod_steps, "note": self._note()}
+        if any(self.census.by_host.values()):
+            changes["title"] = f"stop etcd, and give newer pods up to {format_duration(self._limit_s)} to stop"
         return phase.model_copy(update=changes)
 
     def _master_step(self, host: Host) -> Step:

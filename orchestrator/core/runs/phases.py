@@ -42,7 +42,7 @@ Theory of operation
    port but stays alive for a minute, and would then serve its old cache on top of the restored data.
    A stopped process could still start again. The run moves the data without waiting to rule that out, because the move
    can be undone. But the barrier of the commit phase opens only if nothing has started for two seconds. An action that
-   moves data also takes the lock of etcd's database.
+   moves data also takes the lock of etcd's database. `core.plans.pods` explains when pods stop and workers are held.
 7. A run never deletes files that it did not create. It renames them instead, and adds the run's id to their names.
 8. No master starts until every master is verified to be in the same state, or is late and held.
 9. A host's failure is a value. Only a failure of this tool itself is an exception.

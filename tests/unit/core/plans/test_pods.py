@@ -40,7 +40,7 @@ def test_outage_counts_only_the_pods_that_it_waits_for() -> None:
 
 def test_plan_names_the_pods_and_the_limit() -> None:
     down = phase_of(builders.plan(with_policy(PodPolicy(grace_limit_s=20)), pods=CENSUS), PhaseName.DOWN)
-    assert "up to 20 s" in down.title
+    assert "up to 20s" in down.title
     assert "if shop/db-0 may need longer" in down.note
 
 
