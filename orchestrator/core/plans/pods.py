@@ -78,7 +78,8 @@ class PodStopPlanner:
     def _down(self, phase: Phase) -> Phase:
         steps = list(phase.steps)
         for host in self.inventory.hosts_to_stop:
-            if self._stops(host, host.units.kubelet):
+            kubelet = self.facts_by_host[host.name].machine.units.get(f"{host.units.kubelet}.service", "not-found")
+            if self._stops(host, host.units.kubelet) and kubelet != "not-found":
                 # The step comes after kubelet has stopped, but before Docker stops and takes the pods with it.
                 stops_runtime = f"{step_name_with_part(StepName.DOWN_UNIT, host.units.runtime)}/{host.name}"
                 index = next((index for index, step in enumerate(steps) if step.id == stops_runtime), len(steps))

@@ -181,7 +181,7 @@ class WorkerRestartPlanner:
         timeout_s = self._grace_s + timeouts.STOP_UNIT_S
         if mode is Restart.REBOOT:
             script = Script(file="workers/reboot.sh", values=values, timeout_s=timeout_s, leaves_daemon=True)
-            return "stop its pods, then reboot, without a drain", Reboot(script=script)
+            return "reboot, without a drain, once its pods have stopped", Reboot(script=script)
         stops_pods = mode is Restart.PODS
         values.update(kubelet_login(worker, self.facts_by_host))
         return (

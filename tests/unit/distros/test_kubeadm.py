@@ -108,7 +108,7 @@ def test_pods_stop_together_and_start_tier_by_tier() -> None:
     )
     assert stop == ["stop.hold", "stop.pods", "stop.processes"]
     expected = ["down.last", "down.pods", "down.processes", "down.unit.kublr-kubelet"]
-    assert down == expected, "kubelet stops the containers before it is stopped"
+    assert down == [*expected, "down.workloads"], "kubelet stops the containers before it is stopped"
 
 
 def test_no_probe_waits_for_etcd_while_its_manifest_is_moved_away() -> None:

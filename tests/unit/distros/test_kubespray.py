@@ -148,7 +148,7 @@ def test_a_master_stops_pods_then_etcd_then_kubelet() -> None:
     phases = plan_phases(apart=False)
     assert steps(phases, "master-1") == {
         "stop": ["stop.hold", "stop.pods", "stop.processes"],
-        "down": ["down.last", "down.unit.etcd", "down.unit.kublr-kubelet", "down.processes"],
+        "down": ["down.last", "down.unit.etcd", "down.unit.kublr-kubelet", "down.processes", "down.workloads"],
         "start": ["start.lift", "start.services"],
         "api": ["api.proven", "api.start", "api.wait", "api.controllers", "api.leases"],
         "release": ["release.hold", "release.claim"],
