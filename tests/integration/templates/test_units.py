@@ -193,22 +193,29 @@ def test_host_without_member_is_down(host: FakeHost) -> None:
 ALL_UNITS = ("kublr.service", "kublr-kubelet.service", "docker.socket", "docker.service")
 
 
+def restart_worker(host: FakeHost, units: tuple[str, ...]) -> int:
+    """Restart a worker that has no pods, and return the exit status."""
+    (host.programs / "grep").symlink_to("/bin/false")  # hides this machine's own pods
+    values = {"limit_s": 1, "drop_ins": host.root, "kubelet_units": units[0], "node": "worker-1"}
+    return host.act("workers/restart.sh", units=units, **values).returncode
+
+
 def test_worker_services_stop_in_vendor_order(host: FakeHost) -> None:
     stub_unit_states(host)
-    assert host.act("workers/restart.sh", units=ALL_UNITS).returncode == 0
+    assert restart_worker(host, ALL_UNITS) == 0
     assert host.calls == [*(f"systemctl stop {unit}" for unit in ALL_UNITS), "systemctl restart kublr.service"]
 
 
 def test_single_kubelet_is_restarted_without_separate_stop(host: FakeHost) -> None:
     stub_unit_states(host)
-    assert host.act("workers/restart.sh", units=("kubelet.service",)).returncode == 0
+    assert restart_worker(host, ("kubelet.service",)) == 0
     assert host.calls == ["systemctl restart kubelet.service"]
 
 
 @pytest.mark.parametrize("stuck", ALL_UNITS)
 def test_action_fails_if_service_does_not_stop(host: FakeHost, stuck: str) -> None:
     host.program("systemctl", f'[ "$2" != {stuck} ]')
-    assert host.act("workers/restart.sh", units=ALL_UNITS).returncode == 1
+    assert restart_worker(host, ALL_UNITS) == 1
     assert host.calls == [f"systemctl stop {unit}" for unit in ALL_UNITS[: ALL_UNITS.index(stuck) + 1]]
 
 

@@ -169,7 +169,7 @@ def test_separate_etcd_and_api_hosts_stop_and_start_in_order() -> None:
     }
     assert steps(phases, "api-1") == {
         "stop": ["stop.hold", "stop.pods", "stop.processes"],
-        "down": ["down.unit.kubelet"],
+        "down": ["down.unit.kubelet", "down.workloads"],
         "api": ["api.lift", "api.start", "api.wait", "api.controllers", "api.leases"],
         "release": ["release.hold"],
     }
