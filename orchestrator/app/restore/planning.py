@@ -29,6 +29,7 @@ from orchestrator.app.session.session import Session
 from orchestrator.app.session.snapshot_scan import SnapshotScan, scan_snapshot
 from orchestrator.app.snapshots import SnapshotRequest
 from orchestrator.core.applications.forecast import forecast_applications
+from orchestrator.core.applications.volumes import newer_volumes
 from orchestrator.core.checks import blockers
 from orchestrator.core.checks.bump import bump_amount
 from orchestrator.core.checks.manual import RestoreMethod
@@ -120,7 +121,7 @@ async def make_plan(request: PlanRequest, source: ReadableSnapshot, session: Ses
         discover_links_and_wals(cluster, masters, scan.facts),
         compute_cost(cluster, scan, masters, every_name=request.lists_objects, replay=source.replay),
         _explain_outage(cluster, checked),
-        read_host_pods(cluster),
+        read_host_pods(cluster, scan.contents.volumes),
     )
     checked = replace(checked, preflight=replace(checked.preflight, findings=findings))
     situation = await gather_situation(cluster, source, scan, masters, costing, host_pods, protects=request.protects)
@@ -140,7 +141,8 @@ async def make_plan(request: PlanRequest, source: ReadableSnapshot, session: Ses
         file = await write_protected_copy(session, scan, forecast.writes, situation.live)
         restored = await scan_snapshot(cluster, file, request.overrides)
         fields["cost"] = count_copy(costing.cost, restored)
-    plan = _plan_restore(cluster, checked, restored, relay, PodCensus(host_pods, forecast.known_by_node))
+    pods = PodCensus(host_pods, forecast.known_by_node, (*scan.contents.volumes, *newer_volumes(situation)))
+    plan = _plan_restore(cluster, checked, restored, relay, pods)
     if checked.predecessor:
         plan = take_over_from(checked.predecessor, plan, cluster, facts_by_host)
     preview = PlanPreview(plan.model_copy(update=fields), costing.rows, lists_objects=request.lists_objects)
@@ -262,7 +264,16 @@ def _plan_restore(
         run,
         facts_by_host,
         RestorePlanner(
-            inventory, facts_by_host, cluster.distro, strategy_plan, run, laptop_name(), relay, settings.manifests, pods
+            inventory,
+            facts_by_host,
+            cluster.distro,
+            strategy_plan,
+            run,
+            laptop_name(),
+            relay,
+            settings.manifests,
+            pods,
+            checked.scan.facts,
         ).phases(),
         estimate_restore(inventory, scan.facts, facts_by_host, strategy, origin=origin, relay=relay, pods=pods),
         strategy=strategy,

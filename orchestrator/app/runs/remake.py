@@ -40,5 +40,5 @@ def missing_snapshot_error(plan: Plan, problem: str) -> UsageError:
 
 
 def _unprotected_sha256(plan: Plan) -> str:
-    assert plan.snapshot is not None
-    return plan.protection.base_sha256 if plan.protection else plan.snapshot.sha256
+    assert plan.unprotected_snapshot is not None
+    return plan.unprotected_snapshot.sha256

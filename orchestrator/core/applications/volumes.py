@@ -7,11 +7,14 @@ or has another UID, is reclaimed. A reference without a UID reserves the volume 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator
+from contextlib import suppress
 
 from orchestrator.core.applications.situation import Harm, Situation
 from orchestrator.core.model.applications import EffectKind, ProtectiveWrite, WriteKind
+from orchestrator.kubernetes.fields import ObjectError
 from orchestrator.kubernetes.outline_store import OutlineStore
 from orchestrator.kubernetes.outlines import CUSTOM, KINDS, Outline, is_terminating
+from orchestrator.kubernetes.volumes import Volume, read_volume
 
 VOLUME = "PersistentVolume"
 CLAIM = "PersistentVolumeClaim"
@@ -28,6 +31,15 @@ def volume_harms(situation: Situation) -> Iterator[Harm]:
             yield _newer_volume_harm(situation, _claim_name(today), write)
     if situation.live is None:
         yield from _mounted_volume_harms(situation)
+
+
+def newer_volumes(situation: Situation) -> Iterator[Volume]:
+    """Yield the readable volumes that only the live data has."""
+    if situation.live is None:
+        return
+    for name in situation.created(VOLUME):
+        with suppress(ObjectError):
+            yield read_volume(situation.live.value(VOLUME, name))
 
 
 def _stored_volume_harms(situation: Situation, name: str, volume: Outline, release: str | None) -> Iterator[Harm]:

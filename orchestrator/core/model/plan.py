@@ -475,6 +475,14 @@ class Plan(Frozen):
             return None
         return restored_state(self.snapshot, self.bump)
 
+    @property
+    def unprotected_snapshot(self) -> SnapshotFacts | None:
+        """The snapshot with the hash and revision that it had before the one transaction of `--protect`."""
+        if self.snapshot and self.protection and self.protection.writes:
+            before = {"sha256": self.protection.base_sha256, "revision": self.snapshot.revision - 1}
+            return self.snapshot.model_copy(update=before)
+        return self.snapshot
+
     def phase(self, name: PhaseName) -> Phase | None:
         return next((phase for phase in self.phases if phase.name is name), None)
 

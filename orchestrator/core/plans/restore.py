@@ -96,6 +96,7 @@ class RestorePlanner:
     Attributes:
         relay: How the masters can forward the snapshot to each other, or None if that was not examined.
         manifests: The manifests that go back together with the data.
+        unprotected: The snapshot without the writes of `--protect`. A hook may choose volumes by its hash.
     """
 
     inventory: Inventory
@@ -107,6 +108,7 @@ class RestorePlanner:
     relay: Relay | None = None
     manifests: Sequence[ManifestChange] = ()
     pods: PodCensus | None = None
+    unprotected: SnapshotFacts | None = None
 
     def phases(self) -> tuple[Phase, ...]:
         """Return all phases in the order of ``core.runs.phases``.
@@ -219,7 +221,9 @@ class RestorePlanner:
         )
 
     def _volumes(self) -> Phase:
-        context = HookContext(PlanKind.RESTORE, self.run, self.inventory.cluster, self.strategy.snapshot)
+        context = HookContext(
+            PlanKind.RESTORE, self.run, self.inventory.cluster, self.unprotected or self.strategy.snapshot
+        )
         held = probe_all(self.machines, self.services.held_query)
         return volumes_phase(self.inventory.policies.volumes, self.masters, context, held)
 

@@ -16,7 +16,7 @@ _MINOR = (EffectKind.RETURNS, EffectKind.SOME_REPLICAS_STOP)
 
 def effect_lines(plan: Plan) -> tuple[str, ...]:
     """Return every effect, every write of `--protect`, and what is unknown."""
-    if plan.applications is None:
+    if plan.applications is None or plan.is_undo:
         return ()
     lines = [*map(_describe_effect, plan.applications.effects), *plan.applications.unknown]
     lines += [f"--protect: {line}" for line in (*write_lines(plan), *_gap_lines(plan))]

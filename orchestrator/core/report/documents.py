@@ -91,6 +91,8 @@ class ResultDocument(Document):
         old_pods: The pods that still watch with revisions from before the restore, by host. They are listed only if
             the run does not bump the revision.
         failed_workers: The workers that could not be restarted.
+        unstopped_hosts: The hosts on which the newer pods could not be stopped in time.
+        unreleased_hosts: The hosts on which kubelet could not be started, in case the run had held it.
         old_data: The path at which each master keeps its old etcd data, by host.
         hosts_file_kept: The masters whose hosts file still contains the lines that the run added.
         report: The path of the run's HTML report on this laptop.
@@ -118,6 +120,8 @@ class ResultDocument(Document):
     api: ApiCheckResult | None
     old_pods: dict[str, tuple[str, ...]]
     failed_workers: tuple[str, ...]
+    unstopped_hosts: tuple[str, ...] = ()
+    unreleased_hosts: tuple[str, ...] = ()
     old_data: dict[str, str]
     hosts_file_kept: tuple[str, ...]
     report: str

@@ -13,7 +13,7 @@ from orchestrator.core.hosts.host_facts import member_key
 from orchestrator.core.inventory.declared import HookPlace, Volumes, VolumesHook
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.cost import ResourceCost
-from orchestrator.core.model.plan import Phase, Plan, PlanKind, Reboot
+from orchestrator.core.model.plan import Phase, Plan, PlanKind, Reboot, Step
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.report.applications import application_lines
 from orchestrator.core.report.cost import cost_warnings
@@ -101,6 +101,8 @@ def summary_lines(plan: Plan, *, names_objects: bool = True) -> Lines:
         lines.append(("outage", f"about {format_duration(plan.estimate.outage_s)}; the whole run takes about {total}"))
     else:
         lines.append(("time", f"about {total}"))
+    if plan.estimate.pods_s:
+        lines.append(("", f"pods may take up to {format_duration(plan.estimate.pods_s)} of the outage to stop"))
     lines += _reboot_lines(plan)
     if plan.snapshot and (phase := point_of_no_return(plan)):
         lines.append(("undo", _describe_undo(plan, phase)))
@@ -310,12 +312,18 @@ def reboots_workers(plan: Plan) -> bool:
 def _reboot_lines(plan: Plan) -> Lines:
     """Return lines that warn if the run reboots workers. With a revision bump, they also suggest a gentler policy."""
     phase = plan.phase(PhaseName.WORKERS)
+    if plan.snapshot and phase and any(map(_restarts_containers, phase.steps)):
+        return (("reboots", "none, but every container on the workers restarts"),)
     if phase is None or not reboots_workers(plan):
         return (("reboots", "none"),) if plan.snapshot else ()
     workers = pluralize(len(restarted_workers(plan)), "worker")
     warning = ("reboots", f"{workers}, without a drain, {phase.batch} at a time: their pods stop")
     gentler = "with `policies.workers.restart: services`, the pods that the snapshot knows would keep running"
     return (warning, ("", gentler)) if plan.bump else (warning,)
+
+
+def _restarts_containers(step: Step) -> bool:
+    return isinstance(step.act, Script) and bool(step.act.values.get("pods"))
 
 
 def _describe_restarts(plan: Plan) -> str:

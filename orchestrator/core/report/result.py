@@ -88,6 +88,7 @@ class CompletedRun(Summary, Suggesting):
             lines += api_check_lines(served, are_pods_checked=bool(self.health and self.health.total))
         if plan.phase(PhaseName.WORKERS):
             lines.append(("workers", _describe_workers(plan, result)))
+        lines += _missed_host_lines(result)
         lines += [("old pods", f"{host}: {', '.join(truncate_list(names))}") for host, names in result.old_pods.items()]
         if result.old_pods:
             lines.append(("", "they started before this run, and miss changes until you restart them"))
@@ -129,6 +130,8 @@ class CompletedRun(Summary, Suggesting):
             api=self.served,
             old_pods=dict(result.old_pods),
             failed_workers=result.failed_workers,
+            unstopped_hosts=result.unstopped_hosts,
+            unreleased_hosts=result.unreleased_hosts,
             old_data=old_data_paths(plan),
             hosts_file_kept=tuple(masters_keeping_hosts_entries(plan)),
             report=self.report,
@@ -138,6 +141,15 @@ class CompletedRun(Summary, Suggesting):
             applications=self.health,
             held_back=tuple(SuggestedCommand(command=command, meaning=text) for text, command in release_lines(plan)),
         )
+
+
+def _missed_host_lines(result: RunResult) -> Lines:
+    lines = []
+    if hosts := join_names(result.unstopped_hosts):
+        lines.append(("not stopped", f"the newer pods on {hosts}, which may have run beside those of the snapshot"))
+    if hosts := join_names(result.unreleased_hosts):
+        lines.append(("not reached", f"{hosts}: if kubelet stays down there, reboot the host to end this run's hold"))
+    return tuple(lines)
 
 
 def _held_back_lines(plan: Plan) -> Lines:
