@@ -165,12 +165,12 @@ class PodStopPlanner:
         stopped = {pod.uid for pod in pods_stopped_in_outage(self.inventory, self.census)}
         if self.undone and not _stops_for_volumes(self.inventory):  # only the hosts know which pods are newer
             stopped = set()
-        writers = [
-            f"{pod.namespace}/{pod.name} on {host.name}"
-            for host in hosts
-            for pod in self.census.by_host.get(host.name, ())
-            if pod.volumes and pod.uid not in stopped and not self._stops(host, host.units.runtime)
-        ]
+        writers = []
+        for host in hosts:
+            if self._stops(host, host.units.runtime):
+                continue
+            with_volumes = [pod for pod in self.census.by_host.get(host.name, ()) if pod.volumes]
+            writers += [f"{pod.namespace}/{pod.name} on {host.name}" for pod in with_volumes if pod.uid not in stopped]
         sentences = []
         if writers:
             sentences.append(f"These pods may still write to volumes: {', '.join(truncate_list(sorted(writers)))}.")

@@ -4,4 +4,5 @@
 {% include "host/lib/kubernetes/newer_pods.sh" %}
 [ -e "$kubelet_hold" ] || exit 0
 if [ -n "$limit_s" ]; then stop_pods_on_ready_node "$(newer_pods)"; fi
-release_kubelet
+release_kubelet || exit 1
+touch "$STATE/$RUN/kubelet.fresh" # saves the worker a second restart

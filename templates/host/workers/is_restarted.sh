@@ -4,6 +4,7 @@
 #   restarts   the directory of the step that restarts the worker
 #   how        what that step restarts: `reboot` (the host), `services`, or `pods` (the services and all pods)
 {% include "host/lib/kubernetes/pods.sh" %}
+{% include "host/lib/kubernetes/stale_containers.sh" %}
 start_ticks() { # PID: prints when the process started, in clock ticks since boot.
     stat=$(cat "/proc/$1/stat" 2>/dev/null) || return 1
     set -- ${stat##*) } # the fields after `PID (NAME)`; the 20th is the start time
@@ -20,6 +21,7 @@ if [ "$how" = reboot ]; then
     since=$(start_ticks 1)
     is_after_step "$since" || { echo "not rebooted yet"; exit 1; }
 else
+    if [ -e "${restarts%/steps/*}/kubelet.fresh" ]; then began=0; fi # The end of its hold was its restart.
     pid=$(systemctl show --property=MainPID -- "$kubelet")
     if ! since=$(start_ticks "${pid#*=}") || ! is_after_step "$since"; then # `pid` is MainPID=NUMBER.
         echo "$kubelet is not back yet"
@@ -27,8 +29,7 @@ else
     fi
 fi
 if [ "$how" = pods ]; then
-    first_attempt=$(began_at "$restarts"/*/started | head -n 1)
-    old_pods=$(containers_older_than "$first_attempt" | while read -r _ _ pod _; do pod_name "$pod"; done)
+    old_pods=$(stale_containers "$restarts" | while read -r _ _ pod _; do pod_name "$pod"; done)
     if [ -n "$old_pods" ]; then
         echo "$old_pods" | while read -r name; do echo "$name is not restarted yet"; done
         exit 1

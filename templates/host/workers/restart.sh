@@ -4,24 +4,31 @@
 #   pods    not empty to stop every container that is older than this restart, so that kubelet restarts it
 #   units   the units, in the order in which they stop; starting the first one starts the others
 {% include "host/lib/kubernetes/newer_pods.sh" %}
+{% include "host/lib/kubernetes/stale_containers.sh" %}
 trap release_kubelet EXIT # A failure must not leave kubelet down.
-if [ "$*" = "$kubelet_units" ]; then
-    stopping=$(newer_pods)
-else
-    stopping=$(running_pods) # Docker restarts too, and would give every container ten seconds.
-fi
-if [ -n "$stopping" ]; then
-    hold_kubelet $kubelet_units || exit 1
-    stop_pods_on_ready_node "$stopping"
-fi
-if [ $# -gt 1 ]; then
-    for unit; do systemctl stop "$unit" || exit 1; done
-fi
-lift_kubelet_hold || exit 1
-systemctl restart "$1" || exit 1
-rm -f "$kubelet_hold"
+restart_units() {
+    if [ "$*" = "$kubelet_units" ]; then
+        stopping=$(newer_pods)
+    else
+        stopping=$(running_pods) # Docker restarts too, and would give every container ten seconds.
+    fi
+    if [ -n "$stopping" ]; then
+        hold_kubelet $kubelet_units || exit 1
+        stop_pods_on_ready_node "$stopping"
+    fi
+    if [ $# -gt 1 ]; then
+        for unit; do systemctl stop "$unit" || exit 1; done
+    fi
+    lift_kubelet_hold || exit 1
+    systemctl restart "$1" || exit 1
+    rm -f "$kubelet_hold"
+}
+# A held kubelet has only just started, and a second restart would delay its pods. A later attempt does restart it.
+attempts=$(began_at "$STATE/$RUN/steps/$STEP"/*/started | wc -l)
+if [ "$*" != "$kubelet_units" ] || [ "$attempts" -gt 1 ]; then rm -f "$STATE/$RUN/kubelet.fresh"; fi
+[ -e "$STATE/$RUN/kubelet.fresh" ] || restart_units "$@"
 # Containers come last, because the old kubelet would restart them from its stale state. Containers that a previous attempt
 # has already restarted keep running.
 if [ -n "$pods" ]; then
-    containers_older_than "$(began_at "$STATE/$RUN/steps/$STEP"/*/started | head -n 1)" | stop_containers
+    stale_containers "$STATE/$RUN/steps/$STEP" | stop_containers
 fi

@@ -12,6 +12,7 @@ from orchestrator.errors import NotConfirmedError
 from tests.e2e.lab.truth import back_up
 
 MASTERS = 3
+WORKERS = 2
 
 
 def test_plan_and_apply_gather_facts_once(fresh: Lab, laptop: Laptop, tmp_path: Path) -> None:
@@ -31,6 +32,7 @@ def test_plan_and_apply_gather_facts_once(fresh: Lab, laptop: Laptop, tmp_path: 
 
     planning = calls("plan", "--snapshot", backup.path, "--override", "quorum-healthy", "-o", saved)
     fact_calls = calls("apply", saved, code=NotConfirmedError.exit_code)
-    assert planning == fact_calls + MASTERS + 1  # each master's links and WALs, and one page of live keys
+    # Each master's links and WALs, each host's pods, and one page of live keys.
+    assert planning == fact_calls + MASTERS + (MASTERS + WORKERS) + 1
     # Each member's hash and API server. In a new cluster, also its earlier data, schedule and backups.
     assert calls("check") <= fact_calls + 5 * MASTERS

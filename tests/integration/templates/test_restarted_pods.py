@@ -283,6 +283,32 @@ def test_kubelet_is_left_alone_unless_a_pod_must_stop(pods: Pods) -> None:
     assert pods.unit_changes == ["stop", "start"]
 
 
+def test_released_kubelet_restarts_again_only_in_a_later_attempt(pods: Pods) -> None:
+    pods.run(1, "db-0")
+    pods.stop_newer()
+    pods.act("api/kubelet.sh")
+    kubelet = pods.start("", 0, "/system.slice/{}{}{}")
+    pods.mark_started("a.step", start_ticks(kubelet) + 1)
+    pods.restart()
+    assert pods.unit_changes == ["stop", "start"]
+    pods.host.program("systemctl", f"echo MainPID={kubelet}")
+    values = {"restarts": pods.host.steps("a.step"), "kubelet": KUBELET, "how": "services"}
+    assert pods.host.look("workers/is_restarted.sh", **values).returncode == 0
+    pods.mark_started("a.step", start_ticks(kubelet) + 2, "2-c3d4")
+    pods.restart()
+    assert pods.unit_changes[-1] == "restart"
+
+
+def test_pods_that_a_released_kubelet_has_started_are_not_restarted(pods: Pods) -> None:
+    pods.run(1, "cache")
+    released_at = start_ticks(pods.run(2, "db-0"))
+    pods.mark_started("api.kubelet", released_at)
+    pods.mark_started("a.step", released_at + 1)
+    (pods.host.folder / "kubelet.fresh").touch()
+    pods.restart(pods="yes")
+    assert pods.alive == [False, True]
+
+
 def test_stop_that_arrives_after_the_release_does_nothing(pods: Pods) -> None:
     pods.run(1, "db-0")
     pods.mark_started("api.kubelet", 1)
