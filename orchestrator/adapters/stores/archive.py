@@ -17,6 +17,7 @@ from orchestrator.core.backups.host_files import (
     ArchiveMetadata,
     FileKind,
     HostFile,
+    ScheduledArchiveMetadata,
     find_unsafe_paths,
 )
 from orchestrator.formats import load_stored, validate_stored
@@ -95,7 +96,7 @@ def write_host_archive(files: Iterable[HostFile]) -> bytes:
 
 
 def read_archive(content: bytes) -> tuple[ArchiveMetadata, dict[str, tuple[HostFile, ...]]]:
-    """Read a secrets archive that `write_archive` created. Return its metadata and each host's files.
+    """Read a secrets archive of `write_archive` or of a schedule. Return its metadata and each host's files.
 
     Raises ValueError if this program did not write the archive, or if a path in it escapes the archived directories.
     """
@@ -108,7 +109,9 @@ def read_archive(content: bytes) -> tuple[ArchiveMetadata, dict[str, tuple[HostF
             top_level[host] = file
     if ARCHIVE_METADATA_FILE not in top_level:
         raise InvalidValueError(f"it has no {ARCHIVE_METADATA_FILE}")
-    about = validate_stored(ArchiveMetadata, load_stored(top_level[ARCHIVE_METADATA_FILE].content, newest=1))
+    document = load_stored(top_level[ARCHIVE_METADATA_FILE].content, newest=2)
+    model = ScheduledArchiveMetadata if document.get("format") == 2 else ArchiveMetadata
+    about = validate_stored(model, document)
     for host, files in files_by_host.items():
         for fault in find_unsafe_paths(files, about.folders.get(host, ())):
             raise InvalidValueError(f"{host}: {fault}")

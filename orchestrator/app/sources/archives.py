@@ -1,22 +1,58 @@
-"""Read an archive of `backup --with-secrets` into the laptop's memory, without ever writing it to disk."""
+"""Find secrets archives and read them into the laptop's memory, without ever writing them to disk."""
 
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Mapping
-from dataclasses import dataclass
+import posixpath
+import re
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from orchestrator.adapters.push_source import BytesSource
 from orchestrator.adapters.stores import age
 from orchestrator.adapters.stores.archive import read_archive, write_host_archive
 from orchestrator.app.session.cluster import Cluster
-from orchestrator.app.sources.locations import open_location
-from orchestrator.core.backups.host_files import MAX_HOST_FILES_BYTES, ArchiveMetadata, HostFile
-from orchestrator.core.backups.locations import LocalLocation, Location, parse_location
-from orchestrator.errors import UsageError
+from orchestrator.app.session.local_snapshot import ReadableSnapshot
+from orchestrator.app.sources.catalog import newest_backup_at, newest_scheduled_backup
+from orchestrator.app.sources.locations import open_directory, open_location
+from orchestrator.core.backups.archive_choice import (
+    ALL_HOSTS,
+    Moment,
+    archives_around,
+    is_of_other_cluster,
+    parse_archive_names,
+    rank_fit,
+    unchanged_since_s,
+)
+from orchestrator.core.backups.catalog import (
+    SECRETS_SUFFIX,
+    describe_stored_backup,
+    parse_timestamp,
+    strip_backup_suffix,
+)
+from orchestrator.core.backups.host_files import (
+    MAX_HOST_FILES_BYTES,
+    ArchiveMetadata,
+    HostFile,
+    ScheduledArchiveMetadata,
+)
+from orchestrator.core.backups.locations import (
+    HostLocation,
+    LatestScheduled,
+    LocalLocation,
+    Location,
+    NewestInDirectory,
+    parent_of,
+    parse_location,
+    parse_snapshot,
+)
+from orchestrator.core.text import format_utc, join_names
+from orchestrator.errors import OrchestratorError, RefusedError, UsageError
 from orchestrator.formats import NewerFormatError
 from orchestrator.reasons import reason_for
+
+_BETWEEN_ADDRESSES = re.compile(rf"(?<={re.escape(SECRETS_SUFFIX)}), ")
 
 
 @dataclass(frozen=True, slots=True)
@@ -24,7 +60,8 @@ class Archive:
     """A decrypted archive of the masters' files.
 
     Attributes:
-        address: The archive's location. A local path is absolute.
+        address: The archive's location. A local path is absolute. If each host has saved its own files, this
+            lists their locations, separated by commas.
         about: The metadata in the archive, which describes the archive and its cluster.
         files: The archived files, by host.
     """
@@ -35,8 +72,148 @@ class Archive:
 
 
 async def open_archive(address: str, identity: Path | None, cluster: Cluster) -> Archive:
-    """Read and decrypt a local or remote archive. Raises OrchestratorError."""
-    location = parse_location(address)
+    """Read and decrypt a local or remote archive. Raises OrchestratorError.
+
+    ``address`` may also name a backup as `--snapshot` does, and then stands for the archive that fits that backup.
+    """
+    parts = _BETWEEN_ADDRESSES.split(address)
+    if len(parts) > 1:
+        return _combine([await _read(parse_location(part), identity, cluster) for part in parts])
+    location = await _locate(address, cluster)
+    if not strip_backup_suffix(str(location)):
+        return await _read(location, identity, cluster)
+    async with open_location(location, cluster) as stored:
+        moment = _moment_of_backup(str(location), await stored.read_metadata(), cluster)
+    return await _find(location, moment, identity, cluster)
+
+
+async def find_archive(source: ReadableSnapshot, identity: Path | None, cluster: Cluster) -> Archive:
+    """Open the files that the masters had at the time of the snapshot's data, from the snapshot's directory.
+
+    Raises OrchestratorError, which says what is missing.
+    """
+    moment = _moment_of_backup(source.address, source.metadata, cluster)
+    if source.replay:
+        replayed_s = parse_timestamp(source.replay.time_utc or "") or 0
+        moment = replace(moment, at_s=max(moment.at_s, replayed_s), is_replayed=True)
+    return await _find(parse_location(source.address), moment, identity, cluster)
+
+
+async def _locate(address: str, cluster: Cluster) -> Location:
+    requested = parse_snapshot(address)
+    if isinstance(requested, LatestScheduled):
+        return (await newest_scheduled_backup(cluster))[0]
+    if isinstance(requested, NewestInDirectory):
+        return (await newest_backup_at(requested.location, cluster.inventory.cluster, cluster))[0]
+    return requested
+
+
+def _moment_of_backup(address: str, metadata: bytes, cluster: Cluster) -> Moment:
+    backup = describe_stored_backup(posixpath.basename(address), 0, metadata)
+    if not backup.taken_at_s:
+        cluster.reporter.note(f"the time of {address} is unknown: looking for the newest secrets archive")
+        return Moment(cluster.clock.time())
+    return Moment(backup.taken_at_s, backup.metadata.shared_files if backup.metadata else {})
+
+
+async def _find(snapshot: Location, moment: Moment, identity: Path | None, cluster: Cluster) -> Archive:
+    directory = parent_of(snapshot)
+    own = strip_backup_suffix(posixpath.basename(str(snapshot))) + SECRETS_SUFFIX
+    locations, problems = await _list_files(directory, cluster)
+    if problems and not locations:  # a store may allow reading, but not listing
+        locations[own] = directory.child(own)
+    if own in locations and not moment.is_replayed:
+        return await _read(locations[own], identity, cluster)
+
+    names = parse_archive_names(locations, cluster.inventory.cluster)
+    if names:
+        identity = age.require_identity(identity, f"the secrets archive in {directory}")
+    best = {}
+    for host in sorted({name.host for name in names}):
+        candidates = [locations[name.file] for name in archives_around(names, host, moment.at_s)]
+        archives, reasons = await _read_candidates(candidates, moment, identity, cluster)
+        problems += reasons
+        if archives:
+            best[host] = max(archives, key=lambda archive: rank_fit(archive.about, moment))
+    if not best:
+        lack = f"{directory} has no secrets archive for this snapshot; only backups with --with-secrets have one"
+        raise RefusedError("\n  ".join((lack, *problems)))
+
+    chosen, missing = _choose_set(best, moment)
+    if missing:
+        problems.insert(0, f"{directory} has no usable secrets archive of {join_names(missing)}")
+    lacking = set(missing).difference(*(archive.files for archive in chosen))
+    if any(host.name in lacking for host in cluster.inventory.hosts_to_stop):
+        raise RefusedError("\n  ".join(problems))
+    for archive in chosen:
+        if unchanged_since_s(archive.about) > moment.at_s:
+            problems.append(f"{archive.address} may have changes from after {format_utc(moment.at_s)}")
+    for problem in problems:
+        cluster.reporter.note(f"warning: {problem}")
+    return _combine(chosen)
+
+
+async def _list_files(directory: Location, cluster: Cluster) -> tuple[dict[str, Location], list[str]]:
+    """Return the files by name, and why a directory was not read. On the masters, each has only its own archives."""
+    directories = [directory]
+    if isinstance(directory, HostLocation):
+        directories = [replace(directory, host=host.name) for host in cluster.inventory.hosts_to_stop]
+    locations = {}
+    problems = []
+    for place in directories:
+        try:
+            async with open_directory(place, cluster) as opened:
+                locations.update({file.name: place.child(file.name) for file in await opened.list_files()})
+        except OrchestratorError as error:
+            problems.append(error.message)
+    return locations, problems
+
+
+async def _read_candidates(
+    locations: Sequence[Location], moment: Moment, identity: Path | None, cluster: Cluster
+) -> tuple[list[Archive], list[str]]:
+    """Return the usable archives, and why the others are not. One may be encrypted for a key that was replaced."""
+    archives = []
+    problems = []
+    for location in locations:
+        try:
+            archive = await _read(location, identity, cluster)
+        except UsageError as error:
+            problems.append(error.message)
+            continue
+        if is_of_other_cluster(archive.about, moment):
+            problems.append(f"{location} has the keys of another cluster")
+        else:
+            archives.append(archive)
+    return archives, problems
+
+
+def _choose_set(best: Mapping[str, Archive], moment: Moment) -> tuple[list[Archive], list[str]]:
+    """Return the archives of the hosts that the cluster had at that moment, and those of its hosts that have none."""
+    leading = max(best.values(), key=lambda archive: rank_fit(archive.about, moment))
+    if not isinstance(leading.about, ScheduledArchiveMetadata):
+        return [leading], []
+    hosts = leading.about.hosts
+    missing = [host for host in hosts if host not in best]
+    if missing and ALL_HOSTS in best:
+        return [best[ALL_HOSTS]], missing
+    return [best[host] for host in hosts if host in best], missing
+
+
+def _combine(archives: Sequence[Archive]) -> Archive:
+    if len({archive.about.cluster for archive in archives}) != 1:
+        raise UsageError("these secrets archives are not of one cluster")
+    about = ArchiveMetadata(
+        cluster=archives[0].about.cluster,
+        taken_at_utc=max(archive.about.taken_at_utc for archive in archives),
+        folders={host: paths for archive in archives for host, paths in archive.about.folders.items()},
+        shared_files={path: digest for archive in archives for path, digest in archive.about.shared_files.items()},
+    )
+    files = {host: files for archive in archives for host, files in archive.files.items()}
+    return Archive(", ".join(archive.address for archive in archives), about, files)
+
+
+async def _read(location: Location, identity: Path | None, cluster: Cluster) -> Archive:
     cluster.reporter.note(f"reading {location}")
     content, max_bytes = bytearray(), MAX_HOST_FILES_BYTES * len(cluster.inventory.hosts)
     async with open_location(location, cluster) as stored:

@@ -2,17 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
-from pathlib import Path
-
-from orchestrator.adapters.stores.directory import BackupDirectory
-from orchestrator.adapters.stores.master import MasterDirectory
 from orchestrator.app.session.cluster import Cluster
-from orchestrator.app.sources.locations import master_connection, open_external_storage
+from orchestrator.app.sources.locations import open_directory
 from orchestrator.core.backups.catalog import strip_backup_suffix
 from orchestrator.core.backups.foreign import ListedFile, possible_snapshots
-from orchestrator.core.backups.locations import HostLocation, LocalLocation, Location
+from orchestrator.core.backups.locations import Location
 from orchestrator.errors import OrchestratorError
 from orchestrator.ports import ReadableDirectory
 
@@ -27,7 +21,7 @@ async def find_foreign_snapshots(location: Location, cluster: Cluster | None) ->
     """Return the names of the last modified snapshots, and of the files that may or may not contain one."""
     snapshots: list[str] = []
     undecided: list[str] = []
-    async with _open_directory(location, cluster) as directory:
+    async with open_directory(location, cluster) as directory:
         for number, file in enumerate(possible_snapshots(await directory.list_files())):
             # A damaged `.db` counts too, so that an older file does not silently take its place.
             answer = True if strip_backup_suffix(file.name) else None
@@ -52,14 +46,3 @@ async def _is_snapshot(directory: ReadableDirectory, file: ListedFile) -> bool |
     except OrchestratorError:
         return None
     return contains_snapshot(head, is_whole=len(head) == file.size_bytes)
-
-
-@asynccontextmanager
-async def _open_directory(location: Location, cluster: Cluster | None) -> AsyncIterator[ReadableDirectory]:
-    if isinstance(location, LocalLocation):
-        yield BackupDirectory(Path(location.path))
-    elif isinstance(location, HostLocation):
-        yield MasterDirectory(master_connection(location, cluster), location.path, cluster.scripts if cluster else {})
-    else:
-        async with open_external_storage(location) as files:
-            yield files

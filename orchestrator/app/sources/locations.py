@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from orchestrator.adapters.stores.directory import BackupDirectory, LocalSnapshot
-from orchestrator.adapters.stores.master import MasterSnapshot
+from orchestrator.adapters.stores.master import MasterDirectory, MasterSnapshot
 from orchestrator.adapters.stores.spool import Spool, private_spool
 from orchestrator.core.backups.locations import (
     Destination,
@@ -19,7 +19,7 @@ from orchestrator.core.backups.locations import (
     SftpLocation,
 )
 from orchestrator.errors import OrchestratorError, UsageError, suggest_command, suggest_external
-from orchestrator.ports import BackupStore, Remote, StoredSnapshot
+from orchestrator.ports import BackupStore, ReadableDirectory, Remote, StoredSnapshot
 
 if TYPE_CHECKING:
     from orchestrator.adapters.stores.objects import ObjectStoreFiles
@@ -81,11 +81,22 @@ async def open_external_storage(
             yield files
 
 
+@contextlib.asynccontextmanager
+async def open_directory(location: Location, cluster: Cluster | None) -> AsyncIterator[ReadableDirectory]:
+    if isinstance(location, LocalLocation):
+        yield BackupDirectory(Path(location.path))
+    elif isinstance(location, HostLocation):
+        yield MasterDirectory(master_connection(location, cluster), location.path, cluster.scripts if cluster else {})
+    else:
+        async with open_external_storage(location) as files:
+            yield files
+
+
 def master_connection(location: HostLocation, cluster: Cluster | None) -> Remote:
     """Return the connection to the master that has the file. Raises OrchestratorError."""
     if cluster is None:
         raise UsageError(f"{location} is on a host: name the inventory with -i; for a local file, write ./NAME")
-    names = [host.name for host in cluster.inventory.masters]
+    names = [host.name for host in cluster.inventory.hosts_to_stop]
     if location.host not in names:
         raise UsageError(
             f"{location.host} is not a master of the inventory (expected one of {', '.join(names)}); "

@@ -208,8 +208,8 @@ def describe_stored_backup(file: str, size_bytes: int, metadata_text: bytes) -> 
         metadata = read_backup_metadata(metadata_text) if metadata_text.strip() else None
     except FormatError as error:
         metadata_error = printable(str(error))
-    taken_at_s = _timestamp(name[-len("20261123t030000z") :]) or (
-        _timestamp(metadata.taken_at_utc) if metadata else None
+    taken_at_s = parse_timestamp(name[-len("20261123t030000z") :]) or (
+        parse_timestamp(metadata.taken_at_utc) if metadata else None
     )
     good = metadata is not None and metadata.file.size_bytes == size_bytes
     return StoredBackup(name, taken_at_s or 0.0, good, file, size_bytes, metadata, metadata_error)
@@ -230,7 +230,7 @@ def is_backup_of(file: str, cluster: str) -> bool:
     name = strip_backup_suffix(file)
     if not cluster:
         return bool(name)
-    return name.startswith(f"{cluster}-") and _timestamp(name.removeprefix(f"{cluster}-")) is not None
+    return name.startswith(f"{cluster}-") and parse_timestamp(name.removeprefix(f"{cluster}-")) is not None
 
 
 def make_backup_name(cluster: str, at_utc: str) -> str:
@@ -238,7 +238,7 @@ def make_backup_name(cluster: str, at_utc: str) -> str:
     return f"{cluster}-{at_utc.replace('-', '').replace(':', '').lower()}"
 
 
-def _timestamp(text: str) -> float | None:
+def parse_timestamp(text: str) -> float | None:
     """Convert a time from a backup's name or metadata to seconds since 1970, or to None if it is invalid."""
     try:
         compact = text.replace("-", "").replace(":", "").lower()

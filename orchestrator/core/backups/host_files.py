@@ -62,6 +62,19 @@ class ArchiveMetadata(Frozen):
     shared_files: dict[str, str]
 
 
+class ScheduledArchiveMetadata(ArchiveMetadata):
+    """The metadata of one host's archive, which that host writes with ``templates/units/secrets.sh``.
+
+    Attributes:
+        hosts: All hosts that save their files under the same schedule.
+        changed_at_s: When any of the files last changed, in seconds since 1970.
+    """
+
+    format: int = 2
+    hosts: tuple[str, ...]
+    changed_at_s: int
+
+
 @dataclass(frozen=True, slots=True)
 class StoredArchive:
     """An archive that was stored.

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import posixpath
 import re
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from orchestrator.errors import UsageError
 
@@ -126,6 +126,13 @@ def parse_location(text: str) -> Location:
     if scheme == "sftp":
         return SftpLocation(authority, path if path.startswith("~/") else f"/{path}")
     return ObjectStoreLocation(scheme, authority, path.strip("/"))
+
+
+def parent_of(location: Location) -> Location:
+    if isinstance(location, ObjectStoreLocation):
+        return replace(location, key=posixpath.dirname(location.key))
+    directory = posixpath.dirname(location.path)
+    return replace(location, path="~/" if directory == "~" else directory)
 
 
 def parse_destination(text: str) -> Destination:
