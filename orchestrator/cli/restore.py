@@ -12,6 +12,7 @@ from orchestrator.cli import options
 commands = typer.Typer()
 Salvage = Annotated[bool, typer.Option("--salvage", help="Use the newest data that is left on the masters.")]
 Protect = Annotated[bool, typer.Option("--protect", help="Keep disks and newer Nodes, and repeat no Job.")]
+WithSecrets = Annotated[bool, typer.Option("--with-secrets", help="Also rebuild masters that have lost their files.")]
 WithSettings = Annotated[bool, typer.Option("--with-settings", help="Also put back the manifests, to undo an upgrade.")]
 
 
@@ -62,6 +63,7 @@ def plan(
     place: options.SnapshotArgument = None,
     snapshot: options.SnapshotOption = None,
     salvage: Salvage = False,
+    with_secrets: WithSecrets = False,
     with_settings: WithSettings = False,
     protect: Protect = False,
     at: options.At = "",
@@ -110,7 +112,7 @@ def plan(
         options.optional_snapshot(snapshot, place) if salvage else options.required_snapshot("plan", snapshot, place)
     )
     source = parse_source(typed or "", identity, at, wal, overrides, etcd, salvages=salvage)
-    wanted = PlanRequest(source, overrides, strategy, etcdutl, take_over, diff, with_settings, protect)
+    wanted = PlanRequest(source, overrides, strategy, etcdutl, take_over, diff, with_settings, protect, with_secrets)
     request = use_cases.PreviewRequest(wanted, out, runbook)
     session = Session(
         inventory,
@@ -132,6 +134,7 @@ def restore(
     place: options.SnapshotArgument = None,
     snapshot: options.SnapshotOption = None,
     salvage: Salvage = False,
+    with_secrets: WithSecrets = False,
     with_settings: WithSettings = False,
     protect: Protect = False,
     at: options.At = "",
@@ -176,7 +179,7 @@ def restore(
         options.optional_snapshot(snapshot, place) if salvage else options.required_snapshot("restore", snapshot, place)
     )
     source = parse_source(typed or "", identity, at, wal, overrides, etcd, salvages=salvage)
-    wanted = PlanRequest(source, overrides, strategy, etcdutl, take_over, diff, with_settings, protect)
+    wanted = PlanRequest(source, overrides, strategy, etcdutl, take_over, diff, with_settings, protect, with_secrets)
     request = use_cases.RestoreRequest(wanted, RunOptions(volumes_done, limit_rate, identity, require_healthy), dry_run)
     session = Session(
         inventory,

@@ -55,7 +55,7 @@ def salvage(
 def put_back(
     inventory: options.Inventory,
     archive: Annotated[
-        str, typer.Option("--from", metavar=options.LOCATION, help="Archive made by `backup --with-secrets`.")
+        str, typer.Option("--from", metavar=options.LOCATION, help="Secrets archive, or its backup or directory.")
     ],
     identity: options.Identity = None,
     dry_run: options.DryRun = False,

@@ -19,6 +19,10 @@ KUBLR = Distro(
     new_master_instructions="let Kublr set up the machine first",
     default_units=MappingProxyType({"kubelet": "kublr-kubelet", "runtime": "docker"}),
     restart_ends_pods=True,
+    other_machines_instructions=(
+        "Kublr's agent makes its own machines: let Kublr create the masters from the cluster's specification first, "
+        "with the workers cut off from them, then restore without --with-secrets"
+    ),
     settings_instructions=(
         "Kublr's agent writes the manifests: give the masters the agent and the cluster specification of the "
         "snapshot's time first"

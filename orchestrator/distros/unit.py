@@ -62,20 +62,30 @@ def parse_service(properties: str, files: Sequence[str]) -> Service:
     ``properties`` has one line of `busctl get-property` for each of PROPERTIES. ``files`` has the text of each
     environment file, in order.
     """
-    values = dict(zip(PROPERTIES, (_values(line) for line in properties.splitlines()), strict=False))
-    start, plain = values.get("ExecStart", []), values.get("Environment", [])
-    environment = dict(pair.partition("=")[::2] for pair in plain[1:])
+    settings = read_properties(properties)
+    environment = dict(pair.partition("=")[::2] for pair in settings["Environment"])
     for text in files:  # "Settings from these files override settings made with Environment="; the later file wins
         environment.update(parse_environment_file(text))
+    expansions = ExpansionBudget()
+    argv = tuple(word for raw in settings["ExecStart"] for word in _expand_variables(raw, environment, expansions))
+    user, directory, root = ("".join(settings[name][:1]) for name in PROPERTIES[3:])
+    environment_files = tuple(settings["EnvironmentFiles"])
+    return Service(unwrap_shell(argv), environment, environment_files, user, directory.lstrip("!") or "/", root)
+
+
+def read_properties(properties: str) -> dict[str, list[str]]:
+    """Return the words of each of PROPERTIES, without the counts and flags that D-Bus adds."""
+    values: dict[str, list[str]] = {name: [] for name in PROPERTIES}
+    values.update(zip(PROPERTIES, map(_values, properties.splitlines()), strict=False))
     # ExecStart has the D-Bus type a(sasbttttuii): the number of commands, then the first command's executable, its
     # number of words, the words, and the status of its last run.
+    start = values["ExecStart"]
     count = to_int(start[2]) if len(start) > 2 else 0
-    expansions = ExpansionBudget()
-    argv = tuple(word for raw in start[3 : 3 + count] for word in _expand_variables(raw, environment, expansions))
-    user, directory, root = ("".join(values.get(name, [])[:1]) for name in PROPERTIES[3:])
+    values["ExecStart"] = start[3 : 3 + count]
+    values["Environment"] = values["Environment"][1:]
     # EnvironmentFiles has the type a(sb): the count, then each path followed by whether it may be missing.
-    environment_files = tuple(values.get("EnvironmentFiles", [])[1::2])
-    return Service(unwrap_shell(argv), environment, environment_files, user, directory.lstrip("!") or "/", root)
+    values["EnvironmentFiles"] = values["EnvironmentFiles"][1::2]
+    return values
 
 
 def read_service(name: str, facts: Mapping[str, str]) -> Service:

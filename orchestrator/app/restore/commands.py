@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from orchestrator.app.restore.planning import PlanRequest, make_plan
+from orchestrator.app.restore.rebuild import planned_files
 from orchestrator.app.restore.saved_plan import refuse_stale_plan, stale_plan_error, write_plan, write_runbook
 from orchestrator.app.restore.settings import planned_manifests
 from orchestrator.app.restore.source import load_source
@@ -39,6 +40,8 @@ class PreviewRequest:
             )
         if self.runbook and self.plan.protects:
             raise UsageError("--runbook does not work with --protect: only this tool can write the protected copy")
+        if self.runbook and self.plan.with_secrets:
+            raise UsageError("--runbook does not work with --with-secrets: run `put-back` first, and plan without it")
         if self.runbook and self.plan.with_settings:
             raise UsageError(
                 "--runbook does not work with --with-settings: manifests may contain secrets, so no page has them"
@@ -112,7 +115,9 @@ class ApplyRequest:
 async def apply(request: ApplyRequest, session: Session) -> CompletedRun:
     cluster = await session.cluster()
     manifests = await planned_manifests(request.plan, session, request.options.identity)
-    await refuse_stale_plan(cluster, request.plan, manifests)
+    files = await planned_files(cluster, request.plan, request.options.identity)
+    with cluster.assuming_files(files):
+        await refuse_stale_plan(cluster, request.plan, manifests)
     file = None
     if request.plan.protection and request.plan.protection.writes:
         try:

@@ -13,6 +13,7 @@ from orchestrator.adapters.tool_version import tool_version
 from orchestrator.app.replay.hint import describe_at_end
 from orchestrator.app.restore.applications import gather_situation
 from orchestrator.app.restore.cost import compute_cost, count_copy
+from orchestrator.app.restore.rebuild import PreparedRebuild, prepare_rebuild
 from orchestrator.app.restore.relay_links import discover_links_and_wals
 from orchestrator.app.restore.settings import find_old_settings
 from orchestrator.app.runs.protected_copy import write_protected_copy
@@ -76,6 +77,7 @@ class PlanRequest:
         lists_objects: Whether to name every object that the restore deletes, reverts or recreates.
         with_settings: Whether the control plane's manifests go back together with the data.
         protects: Whether to add the writes that prevent what cannot be undone.
+        with_secrets: Whether masters that have lost their files get those of the snapshot's archive.
     """
 
     snapshot: SnapshotRequest | SalvageRequest
@@ -86,6 +88,13 @@ class PlanRequest:
     lists_objects: bool = False
     with_settings: bool = False
     protects: bool = False
+    with_secrets: bool = False
+
+    def __post_init__(self) -> None:
+        if self.with_secrets and isinstance(self.snapshot, SalvageRequest):
+            raise UsageError("--with-secrets does not work with --salvage: run `put-back` first, then salvage")
+        if self.with_secrets and self.with_settings:
+            raise UsageError("--with-secrets does not work with --with-settings: the archive has its own manifests")
 
 
 @dataclass(frozen=True, slots=True)
@@ -107,12 +116,23 @@ class _CheckedRestore:
     tool: ToolFile | None
     settings: PlannedSettings
     predecessor: Predecessor | None
+    rebuild: PreparedRebuild | None
 
 
 async def make_plan(request: PlanRequest, source: ReadableSnapshot, session: Session) -> PlannedRestore:
     """Check the cluster and build the plan of a restore. Raises OrchestratorError if no plan can be made."""
     cluster = await session.cluster()
-    checked = await _refuse_if_blocked(request, source, cluster)
+    if not request.with_secrets:
+        scan = await scan_snapshot(cluster, source.path, request.overrides)
+        return await _plan_checked(request, await _refuse_if_blocked(request, source, scan, cluster), session)
+    scan, rebuild = await prepare_rebuild(cluster, source, request.snapshot.identity, request.overrides)
+    with cluster.assuming_files(rebuild.assumed):
+        return await _plan_checked(request, await _refuse_if_blocked(request, source, scan, cluster, rebuild), session)
+
+
+async def _plan_checked(request: PlanRequest, checked: _CheckedRestore, session: Session) -> PlannedRestore:
+    cluster = await session.cluster()
+    source = checked.source
     scan = checked.scan
     facts_by_host = checked.preflight.observation.facts_by_host
     # A master that is left out of the restore may have responded, but the data loss is computed without its data.
@@ -149,15 +169,24 @@ async def make_plan(request: PlanRequest, source: ReadableSnapshot, session: Ses
     return PlannedRestore(preview, file)
 
 
-async def _refuse_if_blocked(request: PlanRequest, source: ReadableSnapshot, cluster: Cluster) -> _CheckedRestore:
+async def _refuse_if_blocked(
+    request: PlanRequest,
+    source: ReadableSnapshot,
+    scan: SnapshotScan,
+    cluster: Cluster,
+    rebuild: PreparedRebuild | None = None,
+) -> _CheckedRestore:
     take_over = request.take_over
     needs_manual = source.salvage_losses and _needs_manual_strategy(cluster)
     strategy = resolve_strategy(cluster, request.strategy or ("manual" if needs_manual else ""))
     tool = describe_tool(request.tool) if request.tool else None
-    scan = await scan_snapshot(cluster, source.path, request.overrides)
     _refuse_unconfirmed_replay(source, scan)
     predecessor = await find_predecessor(cluster, take_over) if take_over else None
     preflight, settings = await _check(request, source, scan, restore_method(strategy, tool, take_over), cluster)
+    if rebuild:
+        own_findings = rebuild.check(cluster, preflight.observation.facts_by_host)
+        findings = (*preflight.findings, *(apply_overrides(finding, request.overrides) for finding in own_findings))
+        preflight = replace(preflight, findings=sort_findings(findings))
     await refuse_open_run(cluster, preflight.observation, take_over)
     choices: dict[str, Change] = {"snapshot": source.address, "at": source.point, "salvage": None}
     try:
@@ -166,10 +195,10 @@ async def _refuse_if_blocked(request: PlanRequest, source: ReadableSnapshot, clu
         if strategy == "aided" and _needs_manual_strategy(cluster):
             error.next_step = error.next_step or suggest_variant("plan", strategy="manual", **choices)
         is_curable = any(finding.name in CURED_BY_SETTINGS for finding in blockers(preflight.findings))
-        if settings.offers_restore and is_curable:
+        if settings.offers_restore and is_curable and not rebuild:
             error.next_step = suggest_variant("plan", with_settings=True, **choices)
         raise
-    return _CheckedRestore(source, scan, preflight, strategy, tool, settings, predecessor)
+    return _CheckedRestore(source, scan, preflight, strategy, tool, settings, predecessor, rebuild)
 
 
 async def _describe_savable_writes(
@@ -223,7 +252,7 @@ def _needs_manual_strategy(cluster: Cluster) -> bool:
 async def _explain_outage(cluster: Cluster, checked: _CheckedRestore) -> tuple[Finding, ...]:
     source = checked.source
     findings = checked.preflight.findings
-    if needs_diagnosis(findings):
+    if needs_diagnosis(findings) and not checked.rebuild:
         from orchestrator.app.check.diagnosis import add_remedy
 
         versions = checked.scan.versions(source.metadata)
@@ -258,23 +287,29 @@ def _plan_restore(
     bump = predict_bump(scan.parsed.keys, amount) if amount else None
     strategy_plan = make_strategy(strategy, scan.facts, masters, cluster.distro, run, tool, origin, bump)
     members = restored_members(inventory, facts_by_host, strategy)
+    planner = RestorePlanner(
+        inventory,
+        facts_by_host,
+        cluster.distro,
+        strategy_plan,
+        run,
+        laptop_name(),
+        relay,
+        settings.manifests,
+        pods,
+        checked.scan.facts,
+    )
+    rebuild = None
+    if checked.rebuild:
+        phases, rebuild = checked.rebuild.plan(planner)
+    else:
+        phases = planner.phases()
     return assemble_plan(
         cluster,
         PlanKind.RESTORE,
         run,
         facts_by_host,
-        RestorePlanner(
-            inventory,
-            facts_by_host,
-            cluster.distro,
-            strategy_plan,
-            run,
-            laptop_name(),
-            relay,
-            settings.manifests,
-            pods,
-            checked.scan.facts,
-        ).phases(),
+        phases,
         estimate_restore(inventory, scan.facts, facts_by_host, strategy, origin=origin, relay=relay, pods=pods),
         strategy=strategy,
         token=cluster_token(run) if strategy == "manual" else "",
@@ -283,6 +318,7 @@ def _plan_restore(
         members=members,
         relay=relay,
         settings=settings,
+        rebuild=rebuild,
         snapshot=scan.facts,
         snapshot_path=source.address,
         replay=source.replay,
@@ -290,6 +326,7 @@ def _plan_restore(
         lost=(
             *(source.salvage_losses or describe_data_loss(checked.scan.facts, facts_by_host, source.replay)),
             *describe_tenant_loss(scan.contents.tenants),
+            *(checked.rebuild.outfit.lost if checked.rebuild else ()),
             *left_out_warnings(inventory, strategy, members),
         ),
         volumes=scan.contents.volumes,

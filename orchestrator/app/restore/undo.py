@@ -47,6 +47,7 @@ from orchestrator.core.plans.reconcile import credible_records
 from orchestrator.core.plans.undo import abort, finish, rollback
 from orchestrator.core.plans.undo.finish import NothingLeftError
 from orchestrator.core.plans.undo.paths import with_planned_paths
+from orchestrator.core.plans.undo.rebuild import with_files_undone, with_planned_facts
 from orchestrator.core.plans.undo.replacement import is_replacement, plan_unlock_replacement
 from orchestrator.core.plans.undo.target import UndoTarget, describe_undo_loss, estimate_undo
 from orchestrator.core.report.plan import PlanPreview
@@ -194,7 +195,7 @@ async def _plan_undo(
     else:
         manifests = await staged_replacements(loaded.cluster, undone)
     with loaded.cluster.assuming(manifests):
-        facts_by_host = await _observe_hosts(loaded.cluster, undone)
+        facts_by_host = await _observe_hosts(loaded)
     loaded.cluster.inventory = complete_from_plan(loaded.cluster.inventory, undone.inventory, facts_by_host)
     # Two competing runs may each have claimed some masters, and either run may be unlocked.
     if kind is not PlanKind.UNLOCK:
@@ -233,7 +234,8 @@ async def _check_start(undo: Plan, loaded: LoadedRun, facts_by_host: Mapping[str
     if undo.phase(PhaseName.START) is None:
         return ()
     facts_by_host = with_planned_paths(facts_by_host, undone)
-    starting = {host.name: facts_by_host[host.name] for host in cluster.inventory.hosts_to_stop}
+    names = (host.name for host in cluster.inventory.hosts_to_stop)
+    starting = {name: facts_by_host[name] for name in names if name not in undone.rebuilt_hosts}
     data_by_host = await read_all_stored_data(cluster, starting, "the data from before the restore", kept_by=undone.run)
     if undo.kind is PlanKind.ABORT:
         return tuple(check_abort(undone, starting, data_by_host))
@@ -281,13 +283,18 @@ async def fence_and_replan(undo: PlannedUndo) -> Plan:
     return new_plan.model_copy(update={"lost": lost, "findings": undo.plan.findings, "overrides": undo.plan.overrides})
 
 
-async def _observe_hosts(cluster: Cluster, undone: Plan) -> dict[str, HostFacts]:
+async def _observe_hosts(loaded: LoadedRun) -> dict[str, HostFacts]:
+    cluster = loaded.cluster
+    undone = loaded.plan
     cluster.reporter.note(f"checking {pluralize(len(cluster.connections.hosts), 'host')}")
     observation = await cluster.observe(afresh=True)
     if undone.kind is PlanKind.PUT_BACK or is_replacement(undone):  # such a run writes a missing configuration
         return observation.facts_by_host
-    refuse_blocked(fault for host in cluster.inventory.masters for fault in observation.facts_by_host[host.name].faults)
-    return observation.facts_by_host
+    facts_by_host = observation.facts_by_host
+    if not has_phase_started(loaded.state.records, PhaseName.START):
+        facts_by_host = with_planned_facts(facts_by_host, undone)
+    refuse_blocked(fault for host in cluster.inventory.masters for fault in facts_by_host[host.name].faults)
+    return facts_by_host
 
 
 def _suggest_again(undo: PlannedUndo) -> NextStep:
@@ -340,7 +347,7 @@ async def _build_plan(
         down=await down_in_run(cluster, state, plan) if plan.undoes else {},
         pods=pods,
     )
-    phases = drop_waits_without_quorum(kind, cluster.inventory, planner(undone))
+    phases = drop_waits_without_quorum(kind, cluster.inventory, with_files_undone(kind, undone, planner(undone)))
     undo = assemble_plan(
         cluster,
         kind,

@@ -27,7 +27,8 @@ async def find_leftovers(cluster: Cluster, run: str, facts_by_host: Mapping[str,
 
 async def _query_leftovers(cluster: Cluster, master: Master) -> RunLeftovers:
     wal = (master.kept_wal_path, master.staged_wal_path) if master.kept_wal_path else ()
-    others = (master.tool_path, f"{master.run_dir}/etcd", master.staged_path, master.kept_manifests, *wal)
+    uploads = (master.tool_path, f"{master.run_dir}/etcd", master.archive_path, master.unpack_dir)
+    others = (*uploads, master.staged_path, master.kept_manifests, *wal)
     paths = {"data": master.etcd.data, "member": master.etcd.member_path, "kept": master.kept_path}
     values = {"state": master.state, "run": master.run, **paths, "others": others}
     output = await cluster.query(master.name, Script(file="observe/leftovers.sh", values=values))

@@ -12,12 +12,12 @@ from pathlib import Path
 
 from orchestrator.adapters.listing import suggest_listing
 from orchestrator.adapters.push_source import BytesSource, FileSource, RemoteSource
+from orchestrator.app.runs.archived_files import archive_address, open_bundles
 from orchestrator.app.runs.manifests import PlannedManifests
 from orchestrator.app.runs.newcomer import open_carried_settings
 from orchestrator.app.runs.remake import missing_snapshot_error, remake_snapshot
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.session import Session
-from orchestrator.app.sources.archives import archive_push_sources
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.outcome import Command
 from orchestrator.core.model.plan import Plan, PlanKind, Push
@@ -54,7 +54,8 @@ class PushSources:
 
     async def open(self, push: Push) -> PushSource:
         """Return the source of a push. Raises UsageError or HaltedError if its bytes are not available."""
-        if self.plan.kind is PlanKind.PUT_BACK:
+        bundles = {host.sha256 for host in self.plan.rebuilt_hosts.values()}
+        if self.plan.kind is PlanKind.PUT_BACK or push.sha256 in bundles:
             return await self._from_archive(push)
         if change := self.plan.pushed_manifest(push):
             async with self._lock:
@@ -77,11 +78,9 @@ class PushSources:
     async def _from_archive(self, push: Push) -> PushSource:
         """Return one master's files from the archive, which is read and decrypted only once for all masters."""
         async with self._lock:
-            self._archive = self._archive or await archive_push_sources(
-                self.plan.snapshot_path, self.identity, self.cluster
-            )
+            self._archive = self._archive or await open_bundles(self.cluster, self.plan, self.identity)
         if push.sha256 not in self._archive:
-            raise UsageError(f"{self.plan.snapshot_path} has changed: it is not the archive of run {self.plan.run}")
+            raise UsageError(f"{archive_address(self.plan)} has changed: it is not the archive of run {self.plan.run}")
         return self._archive[push.sha256]
 
     async def _from_host(self, push: Push) -> PushSource:

@@ -6,7 +6,7 @@ import asyncio
 import os
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iterable, Iterator, Mapping, Sequence
-from contextlib import asynccontextmanager, contextmanager
+from contextlib import AbstractContextManager, asynccontextmanager, contextmanager
 from dataclasses import dataclass, field, replace
 
 from orchestrator.adapters.clock import SystemClock
@@ -14,7 +14,7 @@ from orchestrator.adapters.templates import read_templates
 from orchestrator.app.session.sudo import SudoPasswords
 from orchestrator.app.session.terminal import stop_on_signals
 from orchestrator.core.hosts.completion import complete_inventory, overruled_runtime_warnings
-from orchestrator.core.hosts.distro import Distro
+from orchestrator.core.hosts.distro import AssumedFiles, Distro
 from orchestrator.core.inventory.inventory import Host, Inventory, Role
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.outcome import Command, Failure, Output
@@ -50,6 +50,7 @@ class Cluster:
         presumed_lost: The left-out masters for which the checks did not wait. A run does, before its first change.
             Unlike the connections, this is not shared with a copy, which may leave out other masters.
         started_s: When the command started, on the monotonic clock.
+        archived_keys: The encryption configurations in the archive that this command has opened.
         was_unclaimed: Whether the latest call of ``observe`` showed all control plane hosts to be free: no run had
             reserved any of them or was keeping their services stopped.
     """
@@ -73,6 +74,7 @@ class Cluster:
     was_unclaimed: bool = False
     inventory_path: str = ""
     render: Render = render_nothing
+    archived_keys: tuple[bytes, ...] = field(default=(), repr=False)
     _known: KnownFacts = field(default_factory=KnownFacts)
 
     @property
@@ -146,14 +148,21 @@ class Cluster:
         self.was_unclaimed = all(host.name in unclaimed for host in self.inventory.hosts_to_stop)
         return observation
 
-    @contextmanager
-    def assuming(self, manifests: Mapping[str, Mapping[str, str]]) -> Iterator[None]:
+    def assuming(self, manifests: Mapping[str, Mapping[str, str]]) -> AbstractContextManager[None]:
         """Make ``observe`` see the hosts as if they had these manifests, which are given by host and file name."""
+        return self._observing_with(replace(self.distro, assumed_manifests=manifests), manifests)
+
+    def assuming_files(self, files: Mapping[str, AssumedFiles]) -> AbstractContextManager[None]:
+        """Make ``observe`` see the hosts as if they had these files."""
+        return self._observing_with(replace(self.distro, assumed_files=files), files)
+
+    @contextmanager
+    def _observing_with(self, assuming: Distro, hosts: Collection[str]) -> Iterator[None]:
         distro = self.distro
         known = self._known
-        if manifests:
-            self.distro = replace(distro, assumed_manifests=manifests)
-            self._known = KnownFacts({host: facts for host, facts in known.whole.items() if host not in manifests})
+        if hosts:
+            self.distro = assuming
+            self._known = KnownFacts({host: facts for host, facts in known.whole.items() if host not in hosts})
         try:
             yield
         finally:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from contextlib import suppress
 from pathlib import Path
 
 from orchestrator.adapters.listing import suggest_listing
@@ -49,6 +50,9 @@ async def collect_master_keys(cluster: Cluster) -> EncryptionKeys:
     hosts = {host.name for host in cluster.inventory.hosts_to_stop}
     observation = await cluster.observe(hosts & cluster.remotes.keys(), all_must_answer=False, with_members=False)
     key_sets: list[EncryptionKeys] = []
+    for configuration in cluster.archived_keys:
+        with suppress(UsageError):  # a file that only mentions such a configuration
+            key_sets.append(parse_keys(configuration, "the archive"))
     faults = group_reasons(observation.reasons)
     for name, facts in observation.facts_by_host.items():
         if facts.api.encryption:

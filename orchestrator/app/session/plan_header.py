@@ -12,6 +12,7 @@ from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.finding import Finding
 from orchestrator.core.model.newcomer import Newcomer
 from orchestrator.core.model.plan import Estimate, Phase, Plan, PlanKind, StrategyName, ToolFile
+from orchestrator.core.model.rebuild import Rebuild
 from orchestrator.core.model.replay import ReplayFacts
 from orchestrator.core.model.settings import PlannedSettings
 from orchestrator.core.plans.summary import binding_facts
@@ -35,6 +36,7 @@ class OptionalPlanFields(TypedDict, total=False):
     snapshot: SnapshotFacts
     snapshot_path: str
     settings: PlannedSettings
+    rebuild: Rebuild | None
     newcomer: Newcomer
     replay: ReplayFacts | None
     inventory_path: str

@@ -15,6 +15,7 @@ from orchestrator.core.model.check_name import Check
 from orchestrator.core.settings.snapshot import SnapshotSettings
 from orchestrator.core.settings.upgrade import Versions
 from orchestrator.etcd.keyindex import KeyIndex
+from orchestrator.etcd.live import KeyConsumer
 from orchestrator.etcd.snapshot import ParsedSnapshot, SnapshotFacts
 from orchestrator.kubernetes.contents import Contents, ContentsReader
 from orchestrator.kubernetes.outline_store import OutlineCollector, OutlineStore
@@ -47,7 +48,7 @@ class SnapshotScan:
         return Versions(own.kubernetes or recorded_kubernetes_versions(metadata, self.facts), own.etcd)
 
 
-async def scan_snapshot(cluster: Cluster, path: Path, overrides: frozenset[str]) -> SnapshotScan:
+async def scan_snapshot(cluster: Cluster, path: Path, overrides: frozenset[str], *others: KeyConsumer) -> SnapshotScan:
     """Read a snapshot file in one pass, showing progress. Raises UsageError or SnapshotError."""
     cluster.reporter.note(f"reading {path}")
     reader = ContentsReader()
@@ -61,6 +62,7 @@ async def scan_snapshot(cluster: Cluster, path: Path, overrides: frozenset[str])
             index,
             settings_reader,
             collector,
+            *others,
             allow_unhashed=Check.UNHASHED in overrides,
             progress=progress,
         )

@@ -2,16 +2,14 @@
 
 from __future__ import annotations
 
-import hashlib
 import posixpath
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from orchestrator.adapters.push_source import BytesSource
 from orchestrator.adapters.stores import age
-from orchestrator.adapters.stores.archive import read_archive, write_host_archive
+from orchestrator.adapters.stores.archive import read_archive
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.sources.catalog import newest_backup_at, newest_scheduled_backup
@@ -239,10 +237,3 @@ def _decrypt_if_needed(content: bytes, name: str, identity: Path | None) -> byte
 
 def _absolute_address(location: Location) -> str:
     return str(Path(location.path).absolute()) if isinstance(location, LocalLocation) else str(location)
-
-
-async def archive_push_sources(address: str, identity: Path | None, cluster: Cluster) -> dict[str, BytesSource]:
-    """Return the bundle of files to upload to each master, keyed by the bundle's sha256. Raises OrchestratorError."""
-    archive = await open_archive(address, identity, cluster)
-    contents = [write_host_archive(files) for files in archive.files.values()]
-    return {hashlib.sha256(content).hexdigest(): BytesSource(content) for content in contents}

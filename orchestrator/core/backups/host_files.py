@@ -114,11 +114,11 @@ def find_unsafe_paths(files: Sequence[HostFile], roots: Sequence[str]) -> Iterat
             yield f"{file.path} is outside the requested paths"
         elif kinds.get(posixpath.dirname(file.path), FileKind.DIRECTORY) is not FileKind.DIRECTORY:
             yield f"{file.path} is below a file or link"
-        elif file.kind is FileKind.LINK and not _is_within(_link_target(file), roots):
+        elif file.kind is FileKind.LINK and not _is_within(link_target(file), roots):
             yield f"{file.path} is a link to {printable(file.target)}, which is not part of the archive"
 
 
-def _link_target(link: HostFile) -> str:
+def link_target(link: HostFile) -> str:
     return posixpath.normpath(posixpath.join(posixpath.dirname(link.path), link.target))
 
 

@@ -31,7 +31,8 @@ def check_kubelet_and_runtime(host: Host, facts: HostFacts) -> Iterator[Finding]
             what = f"{kubelet} is {state}: run {facts.markers.hold} holds it down"
             yield warn(Check.KUBELET_DOWN, host.name, what, "see `status`; then `resume`, `abort` or `rollback`")
         return
-    yield from _check_kubelet(host, facts, kubelet, state)
+    if not facts.is_rebuilt:  # kubelet cannot stay up before it is configured
+        yield from _check_kubelet(host, facts, kubelet, state)
     yield from _check_runtime(host, facts)
 
 
@@ -106,8 +107,15 @@ def check_start_requirements(host: Host, facts: HostFacts) -> Iterator[Finding]:
     for path in facts.needs.missing_files:
         what = f"{path} does not exist: {components_using(path, facts.pods)} runs, but cannot start again"
         remedy = "copy it from another master, or correct the manifest"
+        if facts.is_rebuilt:
+            what = f"{components_using(path, facts.pods)} needs {path}, which is neither in the archive nor on the host"
+            remedy = "put it on the host"
         yield block(Check.MISSING_FILE, host.name, what, remedy, can_override=True)
     for image in facts.needs.missing_images:
+        if facts.is_rebuilt:
+            what = f"the run pulls the image {image} before it stops anything"
+            yield Finding(name=Check.MISSING_IMAGE, severity=Severity.INFO, host=host.name, what=what)
+            continue
         what = (
             f"the image {image} of {components_using(image, facts.pods)} is not on this host: kubelet would "
             "have to pull it"

@@ -70,6 +70,8 @@ def check_certificate_expiry(facts_by_host: Mapping[str, HostFacts]) -> Iterator
 
 
 def _renewal_remedy(facts: HostFacts, paths: set[str]) -> str:
+    if facts.is_rebuilt:
+        return "they are the archive's: use a newer backup, or write them with `put-back` and renew them on the hosts"
     if not facts.renewal:
         return _RENEW_REMEDY
     steps = [f"run `{shell_line(facts.renewal)}`"] if paths - {KUBELET_KUBECONFIG} else []

@@ -155,6 +155,25 @@ class ControlPlaneSetup(Protocol):
     def controllers(self, host: Host, facts: HostFacts) -> Controllers: ...
 
 
+class AssumedFiles(Protocol):
+    """Files that a host does not have yet, but that its facts are to include."""
+
+    @property
+    def manifests(self) -> Mapping[str, str]: ...
+
+    def fact_script_inputs(self) -> ScriptValues:
+        """Return what `observe/host.sh` must look up on the host because these files name it."""
+        ...
+
+    def amend_output(self, printed: Mapping[str, str]) -> dict[str, str]:
+        """Return the output of the first query as it will be."""
+        ...
+
+    def amend_facts(self, facts: HostFacts) -> HostFacts:
+        """Return the facts after the second query as they will be."""
+        ...
+
+
 @dataclass(frozen=True, slots=True)
 class Distro:
     """The two parts of a distribution, and what depends on both.
@@ -169,6 +188,8 @@ class Distro:
         renewal: The command that renews the control plane's certificates; empty if there is none.
         settings_instructions: Why a restore cannot put the old settings back, and what the operator does instead. Empty
             if a restore can.
+        other_machines_instructions: What to do if new machines lack the old masters' names or addresses.
+        assumed_files: The files that the facts include, by host.
         assumed_manifests: Texts that the facts take for a host's manifests, by host and file name.
     """
 
@@ -179,6 +200,8 @@ class Distro:
     restart_ends_pods: bool = False
     renewal: tuple[str, ...] = ()
     settings_instructions: str = ""
+    other_machines_instructions: str = "give the machines the old masters' names and addresses"
+    assumed_files: Mapping[str, AssumedFiles] = field(default_factory=dict, repr=False)
     assumed_manifests: Mapping[str, Mapping[str, str]] = field(default_factory=dict, repr=False)
 
     @property
@@ -205,6 +228,8 @@ class Distro:
             "kubelet": service_name(host.units.kubelet),
         }
         values = {**basics, **etcd, **control, "units": units}
+        if assumed := self.assumed_files.get(host.name):
+            values.update(assumed.fact_script_inputs())
         return Script(file="observe/host.sh", values=values, timeout_s=timeouts.QUERY_S)
 
     def read_host(self, host: Host, facts: dict[str, str], clock_offset_s: float) -> HostFacts:
@@ -213,6 +238,8 @@ class Distro:
         The result's ``faults`` list what could not be read. ``clock_offset_s`` is how far the host's clock is ahead of
         the laptop's.
         """
+        if assumed := self.assumed_files.get(host.name):
+            facts = _with_manifests(assumed.amend_output(facts), host.paths.manifests, assumed.manifests)
         host_facts = parse_host.read_basics(host, facts, clock_offset_s)
         if host.role is Role.WORKER:
             return replace(host_facts, restart_ends_pods=self.restart_ends_pods)
@@ -263,7 +290,9 @@ class Distro:
         return Script(file="observe/volume.sh", values=values, timeout_s=timeouts.QUERY_S)
 
     def read_volume(self, host_facts: HostFacts, facts: dict[str, str]) -> HostFacts:
-        return parse_host.read_volume(host_facts, facts)
+        host_facts = parse_host.read_volume(host_facts, facts)
+        assumed = self.assumed_files.get(host_facts.host)
+        return assumed.amend_facts(host_facts) if assumed else host_facts
 
     def units_stopped_with_etcd(self, host: Host) -> tuple[tuple[str, ...], ...]:
         """Return all groups of units to stop in the same phase as etcd: etcd's own, then the control plane's."""

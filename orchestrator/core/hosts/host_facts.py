@@ -340,6 +340,7 @@ class HostFacts:
         restart_ends_pods: Whether restarting this worker's services (the restart policy `services`) also stops its
             containers, which ends their stale watches.
         seeders: The state of each unit that may replace or restart the vendor's agent.
+        is_rebuilt: Whether these facts include files that the host is yet to get from an archive.
     """
 
     host: str
@@ -356,6 +357,7 @@ class HostFacts:
     unmet_prerequisites: tuple[Finding, ...] = ()
     restart_ends_pods: bool = False
     seeders: dict[str, str] = field(default_factory=dict)
+    is_rebuilt: bool = False
     renewal: tuple[str, ...] = ()
     wal_archivers: str = ""  # unparsed, because only `check` needs it: see `core.backups.wal_archive`
 

@@ -7,6 +7,7 @@ from collections.abc import Iterable, Iterator, Mapping
 
 from orchestrator.core.hosts.etcd_config import EtcdConfig
 from orchestrator.core.hosts.flags import FlagPairs, input_files
+from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent, StaticPod
 from orchestrator.core.hosts.trust import StartRequirements, parse_certificates
 
@@ -30,7 +31,7 @@ def format_requirements(pods: Iterable[StaticPod]) -> str:
         lines += [f"image {image} {qualified_image_name(image)}" for image in pod.images]
         lines += hash_lines(pod.etcd_settings or pod.flags)
         if pod.component is not ControlPlaneComponent.ETCD:
-            lines += _certificate_lines(pod)
+            lines += _certificate_lines(pod.flags)
     return "\n".join(dict.fromkeys(lines))
 
 
@@ -38,8 +39,17 @@ def hash_lines(flags: FlagPairs) -> list[str]:
     return [f"hash {path}" for path in input_files(flags)]
 
 
-def _certificate_lines(pod: StaticPod) -> Iterator[str]:
-    for name, path in pod.flags:
+def credential_files(facts: HostFacts) -> list[str]:
+    """Return the paths of the certificates and kubeconfigs that kubelet and the control plane use."""
+    flags = tuple(flag for pod in facts.pods if pod.component for flag in pod.flags)
+    paths = [line.partition(" ")[2] for line in _certificate_lines((*flags, *facts.api.flags))]
+    if etcd := facts.member.config:
+        paths += [tls.cert for tls in etcd.server_files]
+    return list(dict.fromkeys((KUBELET_KUBECONFIG, *paths)))
+
+
+def _certificate_lines(flags: FlagPairs) -> Iterator[str]:
+    for name, path in flags:
         if path.startswith("/") and name.endswith(_CERTIFICATE_FLAG_SUFFIXES):
             yield f"certificate {path}"
         elif path.startswith("/") and name.endswith("kubeconfig"):

@@ -17,12 +17,14 @@ class Certificate:
             the certificate is fine.
         ends: The expiry date as openssl prints it.
         names: The subject alternative names.
+        subject: The subject, if the laptop has read the certificate.
     """
 
     path: str
     state: str
     ends: str
     names: frozenset[str]
+    subject: str = ""
 
 
 def parse_certificates(text: str, limit: int) -> tuple[Certificate, ...]:

@@ -23,6 +23,7 @@ from orchestrator.core.model.hooks import Hook, LocalHook
 from orchestrator.core.model.newcomer import Newcomer
 from orchestrator.core.model.outcome import Command
 from orchestrator.core.model.proof import RestoredState, restored_state
+from orchestrator.core.model.rebuild import Rebuild, RebuiltHost
 from orchestrator.core.model.replay import ReplayFacts
 from orchestrator.core.model.settings import ManifestChange, PlannedSettings
 from orchestrator.core.model.step_name import PhaseName
@@ -41,7 +42,7 @@ Format 2 adds the host role `skipped` and the steps `commit.disarm`, `api.wait` 
 Format 3 adds ``replay`` and ``wal_hint``; older plans need no migration.
 Format 4 adds ``settings``, ``newcomer`` and the step `api.leases`. An older release that undid such a run would leave
 the manifests behind.
-Format 5 adds ``applications`` and ``protection``.
+Format 5 adds ``applications``, ``protection`` and ``rebuild``.
 """
 MIGRATED_FORMAT = 0
 """The format number of a plan that was converted from the layout of the first release.
@@ -340,6 +341,7 @@ class Plan(Frozen):
         replay: How the snapshot was rolled forward with `--at`, if it was.
         wal_hint: Without `--at`: what `--at end` would save, if the masters' WALs reach past the snapshot.
         settings: How the hosts' settings differ from the snapshot's, and which manifests the restore puts back.
+        rebuild: What `--with-secrets` installs, or None without that option.
         newcomer: How the empty machine of a `join` gets its settings.
         facts: The facts of each master on which the plan depends.
         overrides: The names of the preflight checks that the operator has overridden.
@@ -372,6 +374,7 @@ class Plan(Frozen):
     replay: ReplayFacts | None = None
     wal_hint: str = ""
     settings: PlannedSettings | None = None
+    rebuild: Rebuild | None = None
     newcomer: Newcomer | None = None
     inventory_path: str = ""
     facts: tuple[MasterFacts, ...] = ()
@@ -434,6 +437,22 @@ class Plan(Frozen):
             return ()
         hosts = {host.name for host in self.inventory.hosts_to_stop}
         return tuple(change for change in self.settings.manifests if change.host in hosts)
+
+    @property
+    def rebuilt_hosts(self) -> dict[str, RebuiltHost]:
+        """The hosts to which this run gives their files."""
+        if self.rebuild is None or self.is_undo:
+            return {}
+        hosts = {host.name for host in self.inventory.hosts_to_stop}
+        return {name: host for name, host in self.rebuild.hosts.items() if name in hosts}
+
+    @property
+    def rebuilds_quorum(self) -> bool:
+        """Whether the masters that keep their files are too few for a quorum."""
+        if not self.rebuilt_hosts:
+            return False
+        others = set(self.masters) - set(self.rebuilt_hosts)
+        return 2 * len(others) <= len(self.masters) + len(self.inventory.left_out)
 
     def pushed_manifest(self, push: Push) -> ManifestChange | None:
         return next((change for change in self.manifests if change.sha256 == push.sha256), None)

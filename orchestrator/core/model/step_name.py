@@ -43,7 +43,10 @@ class StepName(StrEnum):
     STAGE_ETCD = "stage.etcd"  # provide an etcd binary for `join`
     STAGE_RESTORE = "stage.restore"  # restore the snapshot into a directory beside the live data
     STAGE_MANIFEST = "stage.manifest"  # send a manifest of the snapshot's time; the part is a serial number
-    STAGE_UNPACK = "stage.unpack"  # unpack the archive of `put-back`
+    STAGE_FILES = "stage.files"  # send a host's archived files, in a restore
+    STAGE_UNPACK = "stage.unpack"  # unpack a host's archived files
+    STAGE_IMAGES = "stage.images"  # pull the images that a new machine lacks
+    STAGE_DIRECTORY = "stage.directory"  # create etcd's data directory on a new machine
     STAGE_CREDENTIALS = "stage.credentials"  # pack the shared keys and a token for an empty machine
     STAGE_INVITE = "stage.invite"  # make that token valid
     STAGE_CARRY = "stage.carry"  # send another master's settings to the empty machine
@@ -79,7 +82,10 @@ class StepName(StrEnum):
     COMMIT_UNPLACE = "commit.unplace"  # undo commit.place and keep.aside
     COMMIT_UNSCHEDULE = "commit.unschedule"  # undo commit.schedule
     COMMIT_PUTBACK = "commit.putback"  # undo keep.copy; unrelated to the `put-back` command
-    COMMIT_FILES = "commit.files"  # install the files of `put-back`
+    COMMIT_FILES = "commit.files"  # install a host's archived files
+    COMMIT_ENABLE = "commit.enable"  # make a rebuilt host's units start at boot
+    COMMIT_DISABLE = "commit.disable"  # undo commit.enable
+    COMMIT_PODS = "commit.pods"  # move a rebuilt host's manifests back, before commit.old-files
     COMMIT_OLD_FILES = "commit.old-files"  # undo commit.files
     VOLUMES_HOOK = "volumes.hook"  # run the operator's command that restores the persistent volumes
     VOLUMES_PAUSE = "volumes.pause"  # wait until the operator has restored or reverted the persistent volumes
@@ -99,6 +105,7 @@ class StepName(StrEnum):
     API_SERVICES = "api.services"  # like start.services, for such a host
     API_WORKLOADS = "api.workloads"  # on a master, stop the remaining newer pods
     API_KUBELET = "api.kubelet"  # start a kubelet that down.workloads has held
+    API_NODE = "api.node"  # start the kubelet of a rebuilt host whose control plane runs as units
     API_PROVEN = "api.proven"  # record that every member was verified to have the snapshot's data
     API_CLEAR_ALARMS = "api.clear-alarms"  # clear the etcd alarms that came with the snapshot
     API_START = "api.start"  # start the API server

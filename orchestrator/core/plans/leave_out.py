@@ -69,10 +69,10 @@ def drop_waits_without_quorum(kind: PlanKind, inventory: Inventory, phases: tupl
     """
     if not kind.reverts_a_run or len(inventory.masters) > len(inventory.left_out):
         return phases
-    return tuple(_without_quorum_wait(phase) for phase in phases)
+    return tuple(without_quorum_wait(phase) for phase in phases)
 
 
-def _without_quorum_wait(phase: Phase) -> Phase:
+def without_quorum_wait(phase: Phase) -> Phase:
     note = "too few masters are left for a quorum: "
     if phase.name is PhaseName.WORKERS:
         return phase.model_copy(update={"steps": (), "barrier": None, "note": f"{note}no worker is restarted"})

@@ -11,14 +11,18 @@ from dataclasses import dataclass
 
 from orchestrator.core import timeouts
 from orchestrator.core.backups.catalog import FileFingerprint
-from orchestrator.core.inventory.inventory import Inventory, Role
+from orchestrator.core.hosts.distro import Distro
+from orchestrator.core.inventory.inventory import Host, Inventory, Role
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.plan import Order, Phase, Plan, Push, Step
 from orchestrator.core.model.script_header import ScriptValues
-from orchestrator.core.model.step_name import PhaseName, StepName
+from orchestrator.core.model.step_name import PhaseName, StepName, step_name_with_part
 from orchestrator.core.plans.master import RunHost
+from orchestrator.core.plans.services import managed_units
 from orchestrator.core.plans.steps import claim_phase, claim_query, probe_all, probe_one, query_script, script_step
 from orchestrator.core.text import pluralize
+
+_DELETE_TITLE = "delete the files that the run has replaced"
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,55 +61,81 @@ class PutBackPlanner:
             Phase(
                 name=PhaseName.STAGE,
                 title="copy each master's files to it",
-                steps=tuple(step for host in changing for step in self._stage_steps(host)),
+                steps=tuple(step for host in changing for step in stage_file_steps(host, self.changes[host.name])),
                 barrier=probe_all(changing, _unpacked_query),
             ),
             Phase(
                 name=PhaseName.COMMIT,
                 title="install the files",
-                steps=tuple(self._write_step(host) for host in changing),
+                steps=tuple(write_step(host, self.changes[host.name], {}) for host in changing),
                 requires=probe_all(changing, _unpacked_query),
-                barrier=probe_all(changing, self._in_place_query),
+                barrier=probe_all(changing, lambda host: in_place_query(host, self.changes[host.name], {})),
             ),
             _release_phase(hosts, self.run),
         )
 
-    def _stage_steps(self, host: RunHost) -> Iterable[Step]:
-        archive = self.changes[host.name].archive
-        push = Push(path=host.archive_path, sha256=archive.sha256, size_bytes=archive.size_bytes)
-        done = probe_one(host, _unpacked_query(host))  # a resuming laptop may lack the archive, or the key to it
-        yield Step(
-            id=f"{StepName.STAGE_PUSH}/{host.name}",
-            host=host.name,
-            title="send its files",
-            act=push,
-            done_if=done,
-            rerunnable=True,
-        )
-        values = {"archive": host.archive_path, "folder": host.unpack_dir}
-        title = "unpack them in the run's directory"
-        yield script_step(StepName.STAGE_UNPACK, host, title, values, done_if=done, rerunnable=True)
 
-    def _write_step(self, host: RunHost) -> Step:
-        change = self.changes[host.name]
-        return script_step(
-            StepName.COMMIT_FILES,
-            host,
-            f"write {pluralize(len(change.paths), 'path')}; existing files are renamed with the run's id",
-            {
-                "from": host.unpack_dir,
-                "units": " ".join(change.units),
-                "relabel": "" if change.has_labels else "yes",
-                "paths": change.paths,
-            },
-            timeout_s=timeouts.COPY_S,
-            rerunnable=True,
-            undo="put the replaced files back",
-        )
+def stage_file_steps(host: RunHost, change: HostFileSet, push_name: StepName = StepName.STAGE_PUSH) -> Iterable[Step]:
+    push = Push(path=host.archive_path, sha256=change.archive.sha256, size_bytes=change.archive.size_bytes)
+    done = probe_one(host, _unpacked_query(host))  # a resuming laptop may lack the archive, or the key to it
+    yield Step(
+        id=f"{push_name}/{host.name}", host=host.name, title="send its files", act=push, done_if=done, rerunnable=True
+    )
+    values = {"archive": host.archive_path, "folder": host.unpack_dir}
+    title = "unpack them in the run's directory"
+    yield script_step(StepName.STAGE_UNPACK, host, title, values, done_if=done, rerunnable=True)
 
-    def _in_place_query(self, host: RunHost) -> Script:
-        values: ScriptValues = {"from": host.unpack_dir, "paths": self.changes[host.name].paths}
-        return query_script("commit/is_in_place.sh", values, "each path is as in the archive: content, owner and mode")
+
+def write_step(host: RunHost, change: HostFileSet, detour: ScriptValues) -> Step:
+    """``detour`` has the script's values for manifests that must not reach kubelet yet."""
+    return script_step(
+        StepName.COMMIT_FILES,
+        host,
+        f"write {pluralize(len(change.paths), 'path')}; existing files are renamed with the run's id",
+        {
+            "from": host.unpack_dir,
+            "units": " ".join(change.units),
+            "relabel": "" if change.has_labels else "yes",
+            "paths": change.paths,
+            **detour,
+        },
+        timeout_s=timeouts.COPY_S,
+        rerunnable=True,
+        undo="put the replaced files back",
+    )
+
+
+def in_place_query(host: RunHost, change: HostFileSet, detour: ScriptValues) -> Script:
+    values: ScriptValues = {"from": host.unpack_dir, "paths": change.paths, **detour}
+    return query_script("commit/is_in_place.sh", values, "each path is as in the archive: content, owner and mode")
+
+
+def old_files_step(host: RunHost, undone: str, units: tuple[str, ...]) -> Step:
+    title = "put the replaced files back, and delete those from the archive"
+    values: ScriptValues = {"undone": undone, "units": units}
+    return script_step(StepName.COMMIT_OLD_FILES, host, title, values, timeout_s=timeouts.COPY_S, rerunnable=True)
+
+
+def delete_old_files_step(host: RunHost, undone: str) -> Step:
+    return script_step(StepName.RELEASE_OLD_FILES, host, _DELETE_TITLE, {"undone": undone}, rerunnable=True)
+
+
+def unstage_step(host: RunHost, staging_run: str) -> Step:
+    """Return the step that deletes the staged files, which contain private keys."""
+    staged = RunHost(host.host, staging_run)
+    paths = (staged.archive_path, staged.unpack_dir, f"{staged.unpack_dir}.part")
+    name = step_name_with_part(StepName.RELEASE_UNSTAGE, "files")
+    values: ScriptValues = {"undone": staging_run, "paths": paths}
+    return script_step(name, host, "delete the copies of its files", values, rerunnable=True)
+
+
+def control_plane_units(distro: Distro, host: Host) -> tuple[str, ...]:
+    """Return the systemd units that start the control plane on a host.
+
+    The container runtime is not included. It may keep running, because it starts nothing without these units.
+    """
+    runtimes = (host.units.runtime_socket, f"{host.units.runtime}.service")
+    return tuple(unit for unit in managed_units(distro, host) if unit not in runtimes)
 
 
 @dataclass(frozen=True, slots=True)
@@ -127,17 +157,7 @@ class PutBackUndoPlanner:
     def undo_phases(self) -> tuple[Phase, ...]:
         """Return the phases that restore the old files and delete the new ones."""
         hosts = build_bare_hosts(self.inventory, self.run)
-        steps = (
-            script_step(
-                StepName.COMMIT_OLD_FILES,
-                host,
-                "put the replaced files back, and delete those from the archive",
-                {"undone": self.undone, "units": self.units[host.name]},
-                timeout_s=timeouts.COPY_S,
-                rerunnable=True,
-            )
-            for host in hosts
-        )
+        steps = (old_files_step(host, self.undone, self.units[host.name]) for host in hosts)
         barrier = probe_all(hosts, self._undone_query)
         title = "put the replaced files back"
         return (
@@ -149,10 +169,9 @@ class PutBackUndoPlanner:
     def finish_phases(self) -> tuple[Phase, ...]:
         """Return the phases that delete the old files which the `put-back` run set aside."""
         hosts = build_bare_hosts(self.inventory, self.run)
-        title, values = "delete the files that the run has replaced", {"undone": self.undone}
-        steps = [script_step(StepName.RELEASE_OLD_FILES, host, title, values, rerunnable=True) for host in hosts]
+        steps = [delete_old_files_step(host, self.undone) for host in hosts]
         release = [script_step(StepName.RELEASE_HOST, host, "release the host", rerunnable=True) for host in hosts]
-        phase = Phase(name=PhaseName.RELEASE, title=title, steps=(*steps, *release), destructive=True)
+        phase = Phase(name=PhaseName.RELEASE, title=_DELETE_TITLE, steps=(*steps, *release), destructive=True)
         return (self._claim_phase(hosts, takes_over=False), phase)
 
     def _claim_phase(self, hosts: Iterable[RunHost], *, takes_over: bool) -> Phase:
@@ -192,16 +211,10 @@ def _unpacked_query(host: RunHost) -> Script:
 def _release_phase(
     hosts: Iterable[RunHost], staging_run: str, release_name: StepName = StepName.RELEASE_CLAIM
 ) -> Phase:
-    """Return the phase that deletes the staged files, which contain private keys, and releases the masters."""
+    """Return the phase that deletes the staged files, and releases the masters."""
     steps = []
     for host in hosts:
-        staged = RunHost(host.host, staging_run)
-        values: ScriptValues = {
-            "undone": staging_run,
-            "paths": (staged.archive_path, staged.unpack_dir, f"{staged.unpack_dir}.part"),
-        }
-        title = "delete the copies of its files"
-        steps.append(script_step(StepName.RELEASE_UNSTAGE, host, title, values, rerunnable=True))
+        steps.append(unstage_step(host, staging_run))
         if host.host.role is Role.MASTER:
             steps.append(script_step(release_name, host, "release the host", rerunnable=True))
     return Phase(name=PhaseName.RELEASE, title="release the hosts", steps=tuple(steps))

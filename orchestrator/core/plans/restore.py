@@ -135,7 +135,7 @@ class RestorePlanner:
             self.inventory,
             self.masters,
             has_bump=expected.revision > self.strategy.snapshot.revision,
-            swaps_manifests=bool(self.manifests),
+            swaps_manifests=bool(self.manifests) or any(machine.facts.is_rebuilt for machine in self.machines),
         )
 
     def phases_from_stop(self) -> tuple[Phase, ...]:

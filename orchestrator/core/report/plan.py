@@ -92,7 +92,7 @@ def _describe_workers(plan: Plan) -> str:
 
 def summary_lines(plan: Plan, *, names_objects: bool = True) -> Lines:
     """Return what the operator decides on: the snapshot, the loss, the outage, the reboots and the way back."""
-    lines = [*(cost_warnings(plan.cost) if plan.cost else ()), *snapshot_lines(plan)]
+    lines = [*(cost_warnings(plan.cost) if plan.cost else ()), *snapshot_lines(plan), *_rebuild_lines(plan)]
     losses = describe_losses(plan, names_objects=names_objects)
     lines += [("" if number else "lost", text) for number, text in enumerate(losses)]
     lines += application_lines(plan, shows_all=not names_objects)
@@ -123,6 +123,19 @@ def snapshot_lines(plan: Plan) -> Lines:
     )
 
 
+def _rebuild_lines(plan: Plan) -> Lines:
+    if plan.rebuild is None or plan.is_undo:
+        return ()
+    if not plan.rebuilt_hosts:
+        return (("files", "none are written: every master has its own"),)
+    paths = {path for host in plan.rebuilt_hosts.values() for path in host.paths}
+    directories = sorted({"/".join(path.split("/")[:3]) for path in paths})
+    return (
+        ("files", f"for {join_names(list(plan.rebuilt_hosts))}, as saved at {plan.rebuild.taken_at_utc}"),
+        ("", f"{pluralize(len(paths), 'path')}, written as root in {', '.join(directories)}"),
+    )
+
+
 def _describe_age(plan: Plan) -> str:
     """Date the snapshot by its last Lease renewal, because a file's own date changes when it is copied."""
     if not (plan.cost and plan.cost.snapshot_clock_utc):
@@ -146,6 +159,8 @@ def identity_lines(plan: Plan) -> Lines:
         ("run", f"{plan.run}, {_describe_relation(plan)}" if plan.undoes else plan.run),
         ("plan", f"{plan.sha256[:12]}, made at {plan.made_at_utc} by {plan.made_by}"),
     ]
+    if plan.rebuild and not plan.is_undo:
+        lines.append(("archive", plan.rebuild.archive))
     if snapshot := plan.snapshot:
         version = snapshot.cluster_version or "unknown"
         names = (

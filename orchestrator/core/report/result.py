@@ -238,12 +238,12 @@ def _next_after_success(plan: Plan) -> NextStep:
         return suggest_command("backup status")
     if plan.kind is PlanKind.PUT_BACK:
         return _next_after_put_back(plan)
-    if plan.kind is PlanKind.ABORT and any(
+    if plan.kind is PlanKind.ABORT and plan.snapshot_path:  # the cluster had no quorum before the restore
+        return suggest_command("plan", **restore_choices(plan))
+    if plan.kind.reverts_a_run and any(
         step.name == StepName.COMMIT_OLD_FILES for phase in plan.phases for step in phase.steps
     ):
         return suggest_command("check")
-    if plan.kind is PlanKind.ABORT and plan.snapshot_path:  # the cluster had no quorum before the restore
-        return suggest_command("plan", **restore_choices(plan))
     if _lacks_quorum(plan):
         return suggest_command("check", without=absent_hosts(plan))
     if plan.inventory.left_out and plan.kind is PlanKind.RESTORE:
@@ -293,6 +293,9 @@ def _verdict(plan: Plan, result: RunResult) -> str:
     verdict = "restored: every member is proven to hold the snapshot"
     if _lacks_quorum(plan):
         verdict = f"undone: run {plan.undoes} is undone, but too few masters are left for a quorum; restore on them"
+    elif plan.kind.reverts_a_run and plan.rebuild and plan.rebuild.hosts:
+        hosts = join_names(list(plan.rebuild.hosts))
+        verdict = f"undone: run {plan.undoes} is undone; the archive's files are gone from {hosts}, as before that run"
     elif plan.is_undo:
         verdict = _UNDO_VERDICTS[plan.kind].format(run=plan.undoes)
         verdict += "; the cluster has no quorum, as before that run" if plan.snapshot_path else ""

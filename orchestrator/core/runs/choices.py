@@ -23,22 +23,22 @@ def restore_choices(plan: Plan) -> dict[str, Change]:
         "strategy": "manual" if is_manual else None,
         "etcdutl": plan.tool.path if plan.tool else None,
         "with_settings": plan.settings is not None and plan.settings.are_restored,
+        "with_secrets": plan.rebuild is not None,
         "protect": plan.protection is not None,
     }
 
 
 def with_choices_of(restore: Plan, abort: Plan) -> Plan:
     """Return the abort with what `restore_choices` needs to know about the restore that it undoes."""
-    fields = ("snapshot_path", "overrides", "replay", "strategy", "tool", "settings", "protection")
+    fields = ("snapshot_path", "overrides", "replay", "strategy", "tool", "settings", "protection", "rebuild")
     return abort.model_copy(update={name: getattr(restore, name) for name in fields})
 
 
 def with_overrides_of(restore: Plan, undo: Plan) -> Plan:
     """Return the undo with the overrides and settings that the restore needs again, to take over from the undo."""
     overrides = tuple(name for name in restore.overrides if name != Check.QUORUM_HEALTHY)
-    return undo.model_copy(
-        update={"overrides": overrides, "settings": restore.settings, "protection": restore.protection}
-    )
+    kept = {name: getattr(restore, name) for name in ("settings", "protection", "rebuild")}
+    return undo.model_copy(update={"overrides": overrides, **kept})
 
 
 def absent_hosts(plan: Plan) -> list[str]:

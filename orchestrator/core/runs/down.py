@@ -45,6 +45,9 @@ def still_down(plan: Plan, records: RecordsByHost, before: DownComponents | None
         for host in steps
         if host in records
     }
+    if plan.kind.reverts_a_run and plan.rebuild:  # a host that had lost its files was down before the undone run too
+        for host in plan.rebuild.hosts.keys() & down.keys():
+            down[host] = tuple(part for part in down[host] if part is Component.HOLD)
     for host in steps.keys() - records.keys():
         is_stopped_too = any(step.name == StepName.STOP_HOLD for step in steps[host]) and any(down.values())
         if host in before or is_stopped_too or _was_left_behind(host, records):

@@ -1,8 +1,8 @@
 # Exits 0 if these paths match their copies in FROM, the directory with the files of the backup archive.
-# values: from paths...
+# values: from [aside] [waiting] paths...
 {% include "host/lib/data/put_files.sh" %}
 code=0
 for path; do
-    is_same "$from$path" "$path" || { echo "$path is not as in the archive"; code=1; }
+    is_same "$from$path" "$(destination "$path")" || { echo "$path is not as in the archive"; code=1; }
 done
 exit $code

@@ -1,10 +1,11 @@
 # Gathers facts about one host: the machine, and how etcd and the API server are installed on it. Changes nothing.
-# values: state hosts [kubelet] [manifests] [agent] [etcd_unit] [api_unit] units...
+# values: state hosts [kubelet] [manifests] [agent] [etcd_unit] [api_unit] [urls] [etcd_user] units...
 #   state, hosts          this tool's directory on the host, and the hosts file
 #   kubelet               kubelet's unit
 #   manifests             kubelet's manifest directory, if control plane components may be static pods
 #   agent                 the vendor's binary that manages etcd, if there is one
 #   etcd_unit, api_unit   the unit names, if etcd and the API server may be units
+#   urls, etcd_user       the URLs and etcd's user in files that are yet to be installed
 {% include "host/lib/facts/host_facts.sh" %}
 {% include "host/lib/facts/kubelet_facts.sh" %}
 {% include "host/lib/facts/node_facts.sh" %}
@@ -20,8 +21,10 @@ configuration_facts() {
     if [ -n "$manifests" ]; then static_pod_facts; fi
     if [ -n "$api_unit" ]; then unit_facts api "$api_unit"; fi
     if [ -n "$etcd_unit" ]; then etcd_unit_facts; fi
+    if [ -n "$etcd_user" ]; then owner_fact "$etcd_user"; fi
     # Resolve the host names in every file that may configure etcd.
     {
+        echo "$urls"
         if [ -n "$manifests" ]; then
             cat "$manifests"/* "$manifests".kr-*/*
             for file in "$manifests"/*; do pod_configs "$file"; done

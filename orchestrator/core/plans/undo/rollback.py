@@ -54,9 +54,11 @@ def plan_rollback(target: UndoTarget) -> tuple[Phase, ...]:
         undo_release_phase(target, target.hosts_with_step(StepName.RELEASE_HOSTS), lambda _: (), held=True),
     )
     pods = PodStopPlanner(target.inventory, target.facts_by_host, target.distro, target.pods, target.plan.run)
+    if not target.plan.rebuilds_quorum:  # without a control plane, a stopped pod would never start again
+        phases = pods.add_to(phases)
     if target.has_phase_started(PhaseName.RELEASE):
-        return pods.add_to(phases)
-    return with_kubelet_releases(pods.add_to(phases), releases_after(target.plan, target.inventory, replaces_data=True))
+        return phases
+    return with_kubelet_releases(phases, releases_after(target.plan, target.inventory, replaces_data=True))
 
 
 def check_rollback(plan: Plan, superseded_by: Sequence[str]) -> Iterator[Finding]:
@@ -86,6 +88,8 @@ def _require_old_quorum(target: UndoTarget) -> None:
     run, and releases them for a new restore.
     """
     target.require_old_data(is_set_aside=True)
+    if all(master.name in target.plan.rebuilt_hosts for master in target.masters_without_data):
+        return  # they lose their files again, so none of them can start an empty cluster
     if (
         target.masters_without_data
         and len(target.masters_with_data) <= (len(target.masters) + len(target.inventory.left_out)) // 2

@@ -27,3 +27,9 @@ refuse_if_units_run() { # UNIT...: a running unit would start the control plane 
         esac
     done
 }
+destination() { # PATH: prints where the file goes. The manifests in WAITING go to ASIDE, out of kubelet's sight.
+    case " ${waiting-} " in
+    *" $1 "*) echo "${aside-}/${1##*/}" ;;
+    *) echo "$1" ;;
+    esac
+}

@@ -47,6 +47,8 @@ etcd_unit_facts() {
     fi
     program=$(echo "$unit_settings" | sed -n '1s/^[^"]*"\([^"]*\)".*/\1/p') # the first quoted word of ExecStart
     if [ "$(head -c 2 "$program" 2>/dev/null)" = '#!' ]; then head -c 10000 "$program" | fact script; fi
-    user=$(echo "$properties" | sed -n 's/^User=//p')
-    id=$(id -u "$user" 2>/dev/null) && echo "$id:$(id -g "$user")" | fact owner
+    owner_fact "$(echo "$properties" | sed -n 's/^User=//p')"
+}
+owner_fact() { # USER
+    id=$(id -u "$1" 2>/dev/null) && echo "$id:$(id -g "$1")" | fact owner
 }

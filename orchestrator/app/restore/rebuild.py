@@ -1,0 +1,136 @@
+"""Prepare `--with-secrets`: choose the hosts and their files, and check those files. This changes nothing."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from functools import partial
+from pathlib import Path
+
+from orchestrator.adapters.certificates import read_certificate
+from orchestrator.app.restore.host_files import compare_hosts, refuse_all, require_own_archive
+from orchestrator.app.restore.saved_plan import stale_plan_error
+from orchestrator.app.runs.archived_files import planned_outfit
+from orchestrator.app.session.cluster import Cluster
+from orchestrator.app.session.encrypted_values import EncryptedValues
+from orchestrator.app.session.local_snapshot import ReadableSnapshot
+from orchestrator.app.session.snapshot_scan import SnapshotScan, scan_snapshot
+from orchestrator.app.sources.archives import Archive, find_archive, open_archive
+from orchestrator.core.backups.file_tree import FileTree
+from orchestrator.core.checks.rebuild import check_same_machine, has_lost_files, needs_rebuilding
+from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.model.finding import Finding
+from orchestrator.core.model.plan import Phase, Plan
+from orchestrator.core.model.rebuild import Rebuild
+from orchestrator.core.plans.put_back import HostFileSet
+from orchestrator.core.plans.rebuild import Outfit, RebuildPlanner
+from orchestrator.core.plans.restore import RestorePlanner
+from orchestrator.core.text import join_names
+from orchestrator.distros.archived_host import ArchivedHost
+from orchestrator.errors import RefusedError
+
+
+@dataclass(frozen=True, slots=True)
+class PreparedRebuild:
+    """The hosts to rebuild. ``present`` has their facts of today, and ``assumed`` turns them into the future's."""
+
+    archive: Archive
+    outfit: Outfit
+    present: Mapping[str, HostFacts]
+    changes: Mapping[str, HostFileSet]
+    assumed: Mapping[str, ArchivedHost]
+    encrypted: EncryptedValues
+
+    def check(self, cluster: Cluster, facts_by_host: Mapping[str, HostFacts]) -> Iterator[Finding]:
+        """Yield what the ordinary checks cannot see in the facts that the hosts will have."""
+        yield from self.outfit.findings
+        for name, archived in self.assumed.items():
+            facts = facts_by_host[name]
+            yield from check_same_machine(archived.host, facts, cluster.distro.other_machines_instructions)
+            if configuration := archived.tree.content(facts.api.encryption):
+                yield from self.encrypted.check_keys(name, configuration, facts.api.encryption)
+
+    def plan(self, restore: RestorePlanner) -> tuple[tuple[Phase, ...], Rebuild]:
+        planner = RebuildPlanner(restore, self.outfit, self.present, self.changes)
+        record = Rebuild(
+            archive=self.archive.address,
+            taken_at_utc=self.archive.about.taken_at_utc,
+            hosts=planner.describe_hosts(),
+        )
+        return planner.phases(), record
+
+
+async def prepare_rebuild(
+    cluster: Cluster, source: ReadableSnapshot, identity: Path | None, overrides: frozenset[str]
+) -> tuple[SnapshotScan, PreparedRebuild]:
+    """Open the snapshot's archive, and read the snapshot with its keys. Raises OrchestratorError."""
+    archive = await find_archive(source, identity, cluster)
+    _adopt(cluster, archive)
+    encrypted = EncryptedValues()
+    scan = await scan_snapshot(cluster, source.path, overrides, encrypted)
+    present = await _observe(cluster)
+    outfit = await choose_outfit(cluster, archive, scan, present)
+    return scan, await _prepare(cluster, archive, outfit, present, encrypted)
+
+
+async def choose_outfit(
+    cluster: Cluster, archive: Archive, scan: SnapshotScan, present: Mapping[str, HostFacts]
+) -> Outfit:
+    """Return the files for each host. Raises RefusedError if a host needs files, and the archive has none for it."""
+    hosts = cluster.inventory.hosts_to_stop
+    lost = (host.name for host in hosts if has_lost_files(host, present[host.name]))
+    if unknown := [name for name in lost if name not in archive.files]:
+        raise RefusedError(
+            f"{archive.address} has the files of {join_names(sorted(archive.files))}, but none of "
+            f"{join_names(unknown)}; {cluster.distro.other_machines_instructions}"
+        )
+    return Outfit(archive.files)
+
+
+async def planned_files(cluster: Cluster, plan: Plan, identity: Path | None) -> Mapping[str, ArchivedHost]:
+    """Return the files that a saved plan assumes. Raises NotConfirmedError if it would write other files today."""
+    if plan.rebuild is None:
+        return {}
+    archive = await open_archive(plan.rebuild.archive, identity, cluster)
+    _adopt(cluster, archive)
+    present = await _observe(cluster)
+    prepared = await _prepare(cluster, archive, planned_outfit(plan, archive), present, EncryptedValues())
+    today = {name: (change.archive.sha256, change.paths) for name, change in prepared.changes.items()}
+    planned = {name: (host.sha256, host.paths) for name, host in plan.rebuilt_hosts.items()}
+    is_used = any(plan.run in facts.markers.attempts for facts in present.values())  # that has its own message
+    if today != planned and not is_used:
+        raise stale_plan_error(plan, "the files on the hosts or in the archive changed")
+    return prepared.assumed
+
+
+def _adopt(cluster: Cluster, archive: Archive) -> None:
+    """Let the archive's encryption keys stand in for those that the masters have lost."""
+    require_own_archive(cluster, archive)
+    contents = (file.content for files in archive.files.values() for file in files)
+    cluster.archived_keys = tuple(dict.fromkeys(content for content in contents if b"EncryptionConfig" in content))
+
+
+async def _observe(cluster: Cluster) -> dict[str, HostFacts]:
+    cluster.require_masters_connected()
+    declared = cluster.inventory
+    observation = await cluster.observe([host.name for host in declared.hosts_to_stop])
+    cluster.inventory = declared  # an empty machine's guesses must not outlast what its files will say
+    return observation.facts_by_host
+
+
+async def _prepare(
+    cluster: Cluster, archive: Archive, outfit: Outfit, present: Mapping[str, HostFacts], encrypted: EncryptedValues
+) -> PreparedRebuild:
+    compared = await compare_hosts(cluster, archive, outfit.files)
+    rebuilt = [each for each in compared if needs_rebuilding(each.host, present[each.host.name], each.states)]
+    refuse_all(reason for each in rebuilt for reason in each.obstacles())
+    changes = {}
+    assumed = {}
+    for each in rebuilt:
+        name = each.host.name
+        issued = outfit.issued.get(name, ())
+        tree = FileTree(each.files)
+        read = partial(read_certificate, tree, now_s=cluster.clock.time())
+        changes[name] = each.change(issued)
+        assumed[name] = ArchivedHost(each.host, tree, read, issued, cluster.distro.etcd.aided)
+    return PreparedRebuild(archive, outfit, present, changes, assumed, encrypted)

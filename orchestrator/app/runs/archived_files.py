@@ -1,0 +1,30 @@
+"""The files that a plan sends from an archive. `apply` and `resume` derive them again, because no plan has secrets."""
+
+from __future__ import annotations
+
+import hashlib
+from pathlib import Path
+
+from orchestrator.adapters.push_source import BytesSource
+from orchestrator.adapters.stores.archive import write_host_archive
+from orchestrator.app.session.cluster import Cluster
+from orchestrator.app.sources.archives import Archive, open_archive
+from orchestrator.core.model.plan import Plan
+from orchestrator.core.plans.rebuild import Outfit
+
+
+def archive_address(plan: Plan) -> str:
+    return plan.rebuild.archive if plan.rebuild else plan.snapshot_path
+
+
+def planned_outfit(plan: Plan, archive: Archive) -> Outfit:
+    """Return the files from which the plan was made."""
+    names = {host.name for host in plan.inventory.hosts_to_stop}
+    return Outfit({name: files for name, files in archive.files.items() if name in names})
+
+
+async def open_bundles(cluster: Cluster, plan: Plan, identity: Path | None) -> dict[str, BytesSource]:
+    """Return the bundle of files for each host, by the bundle's sha256. Raises OrchestratorError."""
+    archive = await open_archive(archive_address(plan), identity, cluster)
+    contents = map(write_host_archive, planned_outfit(plan, archive).files.values())
+    return {hashlib.sha256(content).hexdigest(): BytesSource(content) for content in contents}

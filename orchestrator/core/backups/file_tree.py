@@ -1,0 +1,52 @@
+"""One host's archived files, read as the host will read them."""
+
+from __future__ import annotations
+
+import posixpath
+from collections.abc import Iterable
+from fnmatch import fnmatchcase
+
+from orchestrator.core.backups.host_files import FileKind, HostFile, link_target
+
+_MAX_LINKS = 40
+
+
+class FileTree:
+    def __init__(self, files: Iterable[HostFile]) -> None:
+        self._files = {file.path: file for file in files}
+
+    def __contains__(self, path: str) -> bool:
+        return self._resolve(path) in self._files
+
+    def content(self, path: str) -> bytes | None:
+        file = self._files.get(self._resolve(path))
+        return file.content if file and file.kind is FileKind.FILE else None
+
+    def text(self, path: str) -> str:
+        """Return the file's text, which is empty if there is no such file."""
+        return (self.content(path) or b"").decode("utf-8", "replace")
+
+    def texts(self) -> dict[str, str]:
+        return {path: self.text(path) for path in sorted(self._files) if self.content(path) is not None}
+
+    def glob(self, pattern: str) -> dict[str, str]:
+        """Return the matching files of one directory, by path. As in a shell, `*` matches no leading dot."""
+        directory, wanted = posixpath.split(pattern)
+        found = {}
+        for path, text in self.texts().items():
+            parent, name = posixpath.split(path)
+            is_hidden = name.startswith(".") and not wanted.startswith(".")
+            if parent == directory and fnmatchcase(name, wanted) and not is_hidden:
+                found[path] = text
+        return found
+
+    def _resolve(self, path: str) -> str:
+        """Follow the symbolic links in a path. kubespray, for one, links the directory `pki` to `ssl`."""
+        path = posixpath.normpath(path)
+        links = [file for file in self._files.values() if file.kind is FileKind.LINK]
+        for _ in range(_MAX_LINKS):
+            link = next((link for link in links if f"{path}/".startswith(f"{link.path}/")), None)
+            if link is None:
+                break
+            path = link_target(link) + path.removeprefix(link.path)
+        return path
