@@ -76,7 +76,9 @@ class BackupStore(Protocol):
         """Return the backups of the given cluster, or of all clusters, sorted by name."""
         ...
 
-    async def remove(self, file: str) -> None:
+    async def list_files(self) -> list[ListedFile]: ...
+
+    async def remove(self, file: str, *, with_archive: bool = True) -> None:
         """Delete a backup file, and then its metadata file and its secrets archive."""
         ...
 

@@ -54,11 +54,23 @@ def with_values(text: str, *excluded: str) -> str:
 def unit_scripts(templates: Mapping[str, str]) -> dict[str, str]:
     """Render a schedule's scripts, with every optional part."""
     terms = ScheduleSettings(
-        3600, 1, "/backups", 3, 7, encrypt_to=("age1example",), verify_s=86400, wal=True, upload="true"
+        3600,
+        1,
+        "/backups",
+        3,
+        7,
+        encrypt_to=("age1example",),
+        verify_s=86400,
+        wal=True,
+        upload="true",
+        with_secrets=True,
     )
     tools = (RestoreTool(ToolLocation.HOST, "/usr/bin/etcdutl", "3.5.1"),)
     views = {name: builders.altered(view, tools=tools) for name, view in builders.masters().items()}
-    files = render_schedule_files(builders.inventory(), views, KUBLR, Scripts(templates), templates, terms)["master-1"]
+    paths = dict.fromkeys(views, ("/etc/kubernetes",))
+    files = render_schedule_files(builders.inventory(), views, KUBLR, Scripts(templates), templates, terms, paths)[
+        "master-1"
+    ]
     # SC2034: both scripts share their first lines, and `backup status` reads a setting from the text.
     head = f"#!/bin/sh\n# shellcheck disable={','.join(EXCLUDED)},SC2034\n"
     return {f"units/{Path(name).name}": head + text for name, text in files.items() if name.endswith(".sh")}

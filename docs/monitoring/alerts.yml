@@ -85,6 +85,14 @@ groups:
           summary: The etcd backups on {{ or $labels.exported_host $labels.host }} of {{ or $labels.exported_cluster $labels.cluster }} are not being uploaded.
           description: "See journalctl -u 'orchestrator-upload-*' on {{ or $labels.exported_host $labels.host }}."
 
+      - alert: EtcdBackupCannotRebuild
+        expr: etcd_backup_can_rebuild == 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: The uploaded backups of {{ or $labels.exported_cluster $labels.cluster }} may not be enough to rebuild its masters.
+          description: "For what is missing, run orchestrator backup status -i INVENTORY"
+
       - alert: EtcdBackupUploadTooOld
         expr: abs(time() - max by (cluster, exported_cluster) (etcd_backup_upload_last_success_timestamp_seconds)) > 86400
         for: 1h

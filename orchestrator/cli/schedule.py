@@ -28,6 +28,9 @@ def schedule(
         str, typer.Option("--folder", metavar="PATH", help="Directory for the backups on the masters.")
     ] = "",
     encrypt_to: options.EncryptTo = None,
+    with_secrets: Annotated[
+        bool, typer.Option("--with-secrets", help="Also save the masters' files and keys when they change.")
+    ] = False,
     verify: Annotated[
         str, typer.Option("--verify", metavar="PERIOD", help="Test-restore the newest backup this often, e.g. 1w.")
     ] = "",
@@ -70,12 +73,14 @@ def schedule(
     unit = parse_unit(on_failure) if on_failure else ""
     if verify and encrypt_to:
         raise UsageError("--verify: masters cannot read encrypted backups; use `orchestrator fleet verify --identity`")
+    if with_secrets and not encrypt_to:
+        raise UsageError("--with-secrets stores every key of the cluster: name a public key with --encrypt-to")
     period = timer_period(every)
     keys = read_public_keys(encrypt_to or ())
     verify_s = timer_period(verify, weekly=True) if verify else 0
     days = None if keep_days is None else whole_retention_days(keep_days)
     command = "" if upload is None else validate_upload_command(upload, with_wal=wal)
-    settings = ScheduleSettings(period, on, folder, keep, days, unit, keys, verify_s, wal, command)
+    settings = ScheduleSettings(period, on, folder, keep, days, unit, keys, verify_s, wal, command, with_secrets)
     session = Session(inventory, host_timeout=host_timeout, quiet=quiet, verbose=verbose, confirm=confirm)
     print_change = partial(print_schedule_change, verbose=verbose)
     preview = partial(print_change, stderr_console())
@@ -105,7 +110,8 @@ def status(
 ) -> None:
     """Show the scheduled backups of every master.
 
-    Prints the last good backup with its age and size, the WAL archive's recoverable window, and any failures.
+    Prints the last good backup with its age and size, the WAL archive's recoverable window, and any failures. Says
+    whether the uploaded files could rebuild the masters.
 
     Example: orchestrator backup status -i cluster.yml --nagios --warn-after 12h
     """

@@ -7,6 +7,9 @@
 # format: {{ format }}
 keep='{{ keep }}' days='{{ days }}' lock=.lock last=.last
 {% include "units/begin.sh" %}
+{%- if with_secrets %}
+timeout 600 sh '{{ secrets_script }}' 8>&- # It records its own failure, which must not prevent the backup.
+{%- endif %}
 began=$(time_for_name)
 work='{{ work }}'
 remove_temporary_files() { rm -rf "$work" "$folder/.encrypted" "$folder/.facts"; }

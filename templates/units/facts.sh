@@ -49,16 +49,7 @@ encryption_names() { # FILE: prints `"PROVIDER NAME"` for each key, separated by
         fi
     done
 }
-checksums() { # PATH JSON...: prints `JSON:"SHA256"` for each readable file, separated by commas.
-    comma=
-    while [ "$#" -gt 1 ]; do
-        if sum=$(sha256sum <"$1"); then
-            printf '%s%s:"%s"' "$comma" "$2" "${sum%% *}"
-            comma=,
-        fi
-        shift 2
-    done 2>/dev/null
-}
+{% include "units/checksums.sh" %}
 version=$(query_peer /version | grep -o '"etcdserver":"[0-9A-Za-z.+-]*"' | cut -d '"' -f 4)
 id=$(query_peer /members | grep -io '^x-etcd-cluster-id: *[0-9a-f]*' | cut -d ' ' -f 2)
 uid=$(query_kube_system "$prefix" | grep -o '"value":"[^"]*"' | cut -d '"' -f 4 | base64 -d |

@@ -39,6 +39,9 @@ segment_files() {
     done
 }
 finished_files() ( # Prints first what a restore needs most. No name contains a space.
+{%- if with_secrets %}
+    find . -maxdepth 1 -name "$cluster-????????t??????z.{{ host }}.secrets.tar.age" | cut -c 3- | sort -r
+{%- endif %}
     backups=$(backup_files)
     echo "$backups" | head -n 1 | with_metadata
     if [ -n "$archives_wal" ]; then segment_files; fi

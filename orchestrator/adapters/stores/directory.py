@@ -115,9 +115,9 @@ class BackupDirectory:
         with _read_errors(path), path.open("rb") as file:
             return file.read(size_bytes)
 
-    async def remove(self, file: str) -> None:
+    async def remove(self, file: str, *, with_archive: bool = True) -> None:
         """Delete a backup file, its metadata file and its secrets archive."""
-        for name in backup_file_names(file):
+        for name in backup_file_names(file, with_archive=with_archive):
             (self.path / name).unlink(missing_ok=True)
 
 

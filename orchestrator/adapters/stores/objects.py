@@ -216,9 +216,9 @@ class ObjectStoreFiles:
         with self._translated_errors(f"cannot read {self._location.child(name)}"):
             return bytes(await obstore.get_range_async(self._store, self._key(name), start=0, end=size_bytes))
 
-    async def remove(self, file: str) -> None:
+    async def remove(self, file: str, *, with_archive: bool = True) -> None:
         with self._translated_errors(f"cannot remove {self._location.child(file)}"):
-            for name in backup_file_names(file):
+            for name in backup_file_names(file, with_archive=with_archive):
                 try:
                     await obstore.delete_async(self._store, self._key(name))
                 except FileNotFoundError:

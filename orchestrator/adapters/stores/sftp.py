@@ -208,9 +208,9 @@ class SftpFiles:
         assert isinstance(content, bytes)
         return content
 
-    async def remove(self, file: str) -> None:
+    async def remove(self, file: str, *, with_archive: bool = True) -> None:
         with self._translated_errors(f"{self._location}: cannot remove {file}"):
-            for name in backup_file_names(file):
+            for name in backup_file_names(file, with_archive=with_archive):
                 with contextlib.suppress(asyncssh.SFTPNoSuchFile):
                     await self._client.remove(self._path(name))
 

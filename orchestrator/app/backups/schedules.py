@@ -17,6 +17,7 @@ from orchestrator.app.session.ids import laptop_name, new_run_id
 from orchestrator.app.session.plan_header import assemble_plan, no_outage_estimate
 from orchestrator.app.session.session import Session
 from orchestrator.app.sources.catalog import query_schedules
+from orchestrator.core.backups.rebuild_status import judge_rebuild
 from orchestrator.core.backups.schedule_status import (
     MasterSchedule,
     NagiosResult,
@@ -46,6 +47,7 @@ from orchestrator.core.text import (
     printable,
 )
 from orchestrator.core.times import parse_period
+from orchestrator.distros.host_files import config_paths
 from orchestrator.errors import (
     OrchestratorError,
     RefusedError,
@@ -87,10 +89,14 @@ async def read_schedule_status(metrics_file: Path | None, session: Session) -> S
     cluster = await session.cluster()
     schedules, unreachable = await query_schedules(cluster)
     statuses = backup_statuses(schedules.values())
+    rebuild = judge_rebuild(schedules, unreachable)
+    if not rebuild.secrets:  # a host with only an API server then has no part in the schedule
+        for host in cluster.inventory.api_hosts:
+            unreachable.pop(host.name, None)
     if metrics_file:
         is_up = {host.name: host.name in schedules for host in cluster.inventory.masters}
-        write_metrics(metrics_file, prometheus_metrics(cluster.inventory.cluster, statuses, is_up))
-    return ScheduleStatus(statuses, unreachable)
+        write_metrics(metrics_file, prometheus_metrics(cluster.inventory.cluster, statuses, is_up, rebuild))
+    return ScheduleStatus(statuses, unreachable, rebuild)
 
 
 @dataclass(frozen=True, slots=True)
@@ -109,7 +115,9 @@ async def judge_for_nagios(request: NagiosRequest, session: Session) -> NagiosRe
     except OrchestratorError as error:
         reason = error.message.replace("|", "/")  # Nagios treats the text after a `|` as performance data
         return NagiosResult(code=3, line=f"ETCD BACKUP UNKNOWN - {reason}")
-    return nagios_result(status.statuses, status.unreachable, warn_after_s=warn_s, critical_after_s=critical_s)
+    return nagios_result(
+        status.statuses, status.unreachable, warn_after_s=warn_s, critical_after_s=critical_s, rebuild=status.rebuild
+    )
 
 
 async def plan_schedule(cluster: Cluster, terms: ScheduleSettings | None) -> ScheduleChange:
@@ -120,20 +128,23 @@ async def plan_schedule(cluster: Cluster, terms: ScheduleSettings | None) -> Sch
     cluster.require_masters_connected()
     masters = {host.name for host in cluster.inventory.masters}
     observation = await cluster.observe({host.name for host in cluster.inventory.hosts_to_stop})
-    facts_by_master = {name: facts for name, facts in observation.facts_by_host.items() if name in masters}
+    facts_by_host = observation.facts_by_host
     refusals.refuse_claimed(observation)
-    refusals.refuse_blocked(fault for facts in facts_by_master.values() for fault in facts.faults)
+    concerned = facts_by_host.keys() if terms and terms.with_secrets else masters & facts_by_host.keys()
+    refusals.refuse_blocked(fault for name in sorted(concerned) for fault in facts_by_host[name].faults)
     installed, unreachable = await query_schedules(cluster)
     if unreachable:
         reasons = group_reasons(unreachable)
         raise UnreachableError(one_per_line("cannot read the schedule", reasons), suggest_retry())
     templates = read_templates()
-    desired: dict[str, dict[str, str]] = {name: {} for name in masters}
+    desired: dict[str, dict[str, str]] = {name: {} for name in installed}
     if terms:
         if terms.master_count and terms.master_count > len(masters):
             raise UsageError(f"--on {terms.master_count}: the inventory has {pluralize(len(masters), 'master')}")
+        hosts = cluster.inventory.hosts_to_stop
+        paths = {host.name: config_paths(cluster.distro, host, facts_by_host[host.name]) for host in hosts}
         desired = render_schedule_files(
-            cluster.inventory, facts_by_master, cluster.distro, cluster.scripts, templates, terms
+            cluster.inventory, facts_by_host, cluster.distro, cluster.scripts, templates, terms, paths
         )
     _require_systemd(installed, desired)
     if terms:
@@ -147,12 +158,12 @@ async def plan_schedule(cluster: Cluster, terms: ScheduleSettings | None) -> Sch
     if not changing:
         return ScheduleChange((), restore_blockers=restore_blockers, summary=summary)
     run = new_run_id(cluster.clock)
-    phases = SchedulePlanner(cluster.inventory, facts_by_master, changing, run, laptop_name()).phases()
+    phases = SchedulePlanner(cluster.inventory, facts_by_host, changing, run, laptop_name()).phases()
     plan = assemble_plan(
         cluster,
         PlanKind.SCHEDULE,
         run,
-        facts_by_master,
+        facts_by_host,
         phases,
         no_outage_estimate(5),
         inventory_path=cluster.inventory_path,
@@ -180,6 +191,7 @@ async def _require_ready_hosts(cluster: Cluster, names: list[str], terms: Schedu
     unit = on_failure_unit(terms.on_failure, cluster.inventory.cluster)
     values = {"folder": terms.directory, "on_failure": unit, "wal": "yes" if terms.wal else ""}
     values |= {"upload": terms.upload, "program": upload_program(terms.upload)}
+    values["secrets"] = "yes" if terms.with_secrets else ""
     script = query_script("backup/is_ready.sh", {**values, "recipients": terms.age_options})
     outputs = await asyncio.gather(*(cluster.query(name, script) for name in names))
     for name, output in zip(names, outputs, strict=True):

@@ -23,7 +23,9 @@ from orchestrator.app.session.session import Session
 from orchestrator.app.session.snapshot_settings import SettingsReader
 from orchestrator.app.sources.locations import open_backup_store
 from orchestrator.app.sources.remote_snapshot import SnapshotJobError, take_snapshot
+from orchestrator.core.backups.archive_choice import needed_archives, parse_archive_names
 from orchestrator.core.backups.catalog import (
+    SECRETS_SUFFIX,
     BackupMetadata,
     StoredBackup,
     backup_candidates,
@@ -268,9 +270,11 @@ async def _delete_old_backups(
     expired = backups_to_remove(backups, max_count=keep_count, max_age_days=keep_days, now_s=cluster.clock.time())
     removed = set[str]()
     try:
+        archives = parse_archive_names((file.name for file in await store.list_files()), cluster.inventory.cluster)
+        needed = needed_archives(archives, backups, expired)
         for backup in backups:
             if backup.name in expired:
-                await store.remove(backup.file)
+                await store.remove(backup.file, with_archive=backup.name + SECRETS_SUFFIX not in needed)
                 removed.add(backup.name)
     except OrchestratorError as error:
         return tuple(name for name in expired if name in removed), error

@@ -188,14 +188,16 @@ async def _read_candidates(
 
 def _choose_set(best: Mapping[str, Archive], moment: Moment) -> tuple[list[Archive], list[str]]:
     """Return the archives of the hosts that the cluster had at that moment, and those of its hosts that have none."""
-    leading = max(best.values(), key=lambda archive: rank_fit(archive.about, moment))
-    if not isinstance(leading.about, ScheduledArchiveMetadata):
-        return [leading], []
-    hosts = leading.about.hosts
+    ranked = sorted(best.values(), key=lambda archive: rank_fit(archive.about, moment), reverse=True)
+    hosts = next((each.about.hosts for each in ranked if isinstance(each.about, ScheduledArchiveMetadata)), ())
     missing = [host for host in hosts if host not in best]
-    if missing and ALL_HOSTS in best:
-        return [best[ALL_HOSTS]], missing
-    return [best[host] for host in hosts if host in best], missing
+    chosen = {host: best[host] for host in hosts if host in best}
+    common = best.get(ALL_HOSTS)
+    if common is ranked[0]:
+        return [ranked[0], *(chosen[host] for host in chosen if host not in ranked[0].files)], missing
+    if common and missing:
+        return [common, *chosen.values()], missing  # a host's own archive replaces its part of the common one
+    return list(chosen.values()), missing
 
 
 def _combine(archives: Sequence[Archive]) -> Archive:

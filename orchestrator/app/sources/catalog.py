@@ -204,6 +204,9 @@ async def list_scheduled_backups(cluster: Cluster) -> dict[HostLocation, tuple[S
     """Return the cluster's backups in the directory of each master's schedule."""
     name = cluster.inventory.cluster
     schedules, unreachable = await query_schedules(cluster)
+    for api_host in cluster.inventory.api_hosts:  # they take no backups
+        schedules.pop(api_host.name, None)
+        unreachable.pop(api_host.name, None)
     _warn_skipped(cluster.reporter, (f"the backups on {reason}" for reason in group_reasons(unreachable)))
     locations = [HostLocation(host, backup_directory(name, schedule.directory)) for host, schedule in schedules.items()]
     listings = await asyncio.gather(
@@ -242,11 +245,11 @@ def _warn_skipped(reporter: Reporter | None, skipped: Iterable[str]) -> None:
 
 
 async def query_schedules(cluster: Cluster) -> tuple[dict[str, MasterSchedule], dict[str, str]]:
-    """Query every master for its schedule and backups.
+    """Query every host of the control plane for its schedule and backups.
 
     Return two mappings by master: the schedules that were read, and the reasons why the others could not be read.
     """
-    masters = [host for host in cluster.inventory.masters if host.name in cluster.connections.hosts]
+    masters = [host for host in cluster.inventory.hosts_to_stop if host.name in cluster.connections.hosts]
     files = {host.name: tuple(schedule_file_paths(host, cluster.inventory.cluster).values()) for host in masters}
     scripts = {name: query_script("observe/timer.sh", {"files": paths}) for name, paths in files.items()}
     outputs = await asyncio.gather(*(cluster.query(host, script) for host, script in scripts.items()))

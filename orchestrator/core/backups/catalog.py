@@ -197,9 +197,11 @@ def metadata_path_for(path: str) -> str:
     return f"{name}{METADATA_SUFFIX}" if name else ""
 
 
-def backup_file_names(file: str) -> tuple[str, ...]:
-    """Return the names of all files that belong to a backup: the snapshot, its metadata and its secrets archive."""
-    return file, metadata_path_for(file), f"{strip_backup_suffix(file)}{SECRETS_SUFFIX}"
+def backup_file_names(file: str, *, with_archive: bool = True) -> tuple[str, ...]:
+    """Return the names of the files that belong to a backup: the snapshot, its metadata and its secrets archive."""
+    if with_archive:
+        return file, metadata_path_for(file), f"{strip_backup_suffix(file)}{SECRETS_SUFFIX}"
+    return file, metadata_path_for(file)
 
 
 def describe_stored_backup(file: str, size_bytes: int, metadata_text: bytes) -> StoredBackup:

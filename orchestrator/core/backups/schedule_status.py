@@ -12,6 +12,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from enum import Enum, auto
 
+from orchestrator.core.backups.rebuild_status import RebuildStatus, SecretsStatus, read_secrets_status
 from orchestrator.core.backups.schedules import SCHEDULE_FORMAT
 from orchestrator.core.backups.uploads import UploadStatus, read_upload_status
 from orchestrator.core.backups.wal_archive import WalStatus, describe_gap, read_wal_status
@@ -76,6 +77,7 @@ class MasterSchedule:
         verification: The status of the verifications, or None if the master verifies no backups.
         wal: The status of the WAL archive, or None if the master archives no WAL.
         upload: The status of the uploads, or None if the master uploads nothing.
+        secrets: The status of its secrets archives, or None if it does not save its files.
     """
 
     host: str
@@ -93,6 +95,12 @@ class MasterSchedule:
     verification: VerificationStatus | None = None
     wal: WalStatus | None = None
     upload: UploadStatus | None = None
+    secrets: SecretsStatus | None = None
+    has_uploaded_backup: bool = False
+
+    @property
+    def only_saves_files(self) -> bool:
+        return self.secrets is not None and not self.directory
 
     @property
     def age_s(self) -> int | None:
@@ -140,6 +148,8 @@ def read_schedule(host: str, output: str) -> MasterSchedule:
         ),
         wal=read_wal_status(facts.get("wal_archivers", "")),
         upload=read_upload_status(facts),
+        secrets=read_secrets_status(facts),
+        has_uploaded_backup=any(file.endswith(".json") for file in facts.get("uploaded", "").split()),
     )
 
 
@@ -249,7 +259,7 @@ def backup_statuses(schedules: Iterable[MasterSchedule]) -> tuple[BackupStatus, 
             upload=schedule.upload,
         )
         for schedule in schedules
-        if schedule.files or schedule.last_s is not None
+        if (schedule.files or schedule.last_s is not None) and not schedule.only_saves_files
     )
 
 
@@ -296,7 +306,12 @@ class NagiosResult:
 
 
 def nagios_result(
-    master_statuses: Sequence[BackupStatus], unreachable: Mapping[str, str], *, warn_after_s: int, critical_after_s: int
+    master_statuses: Sequence[BackupStatus],
+    unreachable: Mapping[str, str],
+    *,
+    warn_after_s: int,
+    critical_after_s: int,
+    rebuild: RebuildStatus | None = None,
 ) -> NagiosResult:
     """Return the Nagios result, based on the age of the newest good backup on any master.
 
@@ -314,6 +329,8 @@ def nagios_result(
     problem_hosts = [status.host for status in master_statuses if status.has_problem] + [
         f"{host} (no response)" for host in unreachable
     ]
+    if rebuild:
+        problem_hosts += [f"{host} (secrets archive)" for host in rebuild.failing]
     if newest_age_s > critical_after_s:
         code = 2
     elif newest_age_s > warn_after_s or problem_hosts:
@@ -348,7 +365,10 @@ def _describe_wal(master_statuses: Sequence[BackupStatus]) -> str:
 
 
 def prometheus_metrics(
-    cluster: str, master_statuses: Sequence[BackupStatus], is_up: Mapping[str, bool] | None = None
+    cluster: str,
+    master_statuses: Sequence[BackupStatus],
+    is_up: Mapping[str, bool] | None = None,
+    rebuild: RebuildStatus | None = None,
 ) -> str:
     """Format the status as a file for node_exporter's textfile collector (Prometheus, "Exposition formats").
 
@@ -399,6 +419,10 @@ def prometheus_metrics(
         metric = f"etcd_backup_{name}"
         lines += [f"# HELP {metric} {help_text}", f"# TYPE {metric} gauge"]
         lines += [f'{metric}{{cluster="{cluster}",host="{host}"}} {value}' for host, value in values.items()]
+    if rebuild:
+        metric = "etcd_backup_can_rebuild"
+        lines += [f"# HELP {metric} Whether the uploaded files could rebuild the masters.", f"# TYPE {metric} gauge"]
+        lines.append(f'{metric}{{cluster="{cluster}"}} {int(rebuild.is_possible)}')
     return "".join(f"{line}\n" for line in lines)
 
 

@@ -17,6 +17,7 @@ from jinja2 import DictLoader, Environment, StrictUndefined
 from orchestrator.core.backups.wal_archive import ARCHIVE_PERIOD_S
 from orchestrator.core.hosts.distro import Distro
 from orchestrator.core.hosts.etcd_tools import ToolLocation, best_tool
+from orchestrator.core.hosts.flags import INPUT_FILE_FLAG_SUFFIXES
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent
 from orchestrator.core.hosts.queries import client_values, peer_values
@@ -30,15 +31,15 @@ from orchestrator.errors import RefusedError, UsageError
 _DEFAULT_MASTER_COUNT = 2
 _UPLOAD_DELAY_S = 30  # after the archiver starts, which has usually finished by then
 _WEEKDAYS = ("Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun")
-_JOBS = ("backup", "verify", "wal", "upload")
+_JOBS = ("backup", "verify", "wal", "secrets", "upload")
 _UNIT_SUFFIXES = ("timer", "service")
 _UNIT_TYPES = ("service", "target", "socket", "timer", "path", "mount", "automount", "swap", "slice")
 UNIT_TEMPLATE_PREFIX = "units/"
 """The directory of the schedule's templates."""
-SCHEDULE_FORMAT = 3
+SCHEDULE_FORMAT = 4
 """The newest format version of a schedule's files and status files. A script that states no version has version 1.
 
-Version 2 adds the WAL archiver, and version 3 the uploader.
+Version 2 adds the WAL archiver, version 3 the uploader, and version 4 the secrets archives.
 """
 
 
@@ -56,6 +57,7 @@ class ScheduleSettings:
         verify_s: The time between two verifications of a master's newest backup, or 0 for no verification.
         wal: Whether the masters that take backups also archive etcd's closed WAL segments.
         upload: The shell command that copies one file off the master, or an empty string.
+        with_secrets: Whether every host of the control plane saves its configuration, certificates and keys.
     """
 
     period_s: int
@@ -68,10 +70,13 @@ class ScheduleSettings:
     verify_s: int = 0
     wal: bool = False
     upload: str = ""
+    with_secrets: bool = False
 
     @property
     def format(self) -> int:
         """The lowest format that has these settings, so that earlier releases can still manage the schedule."""
+        if self.with_secrets:
+            return 4
         if self.upload:
             return 3
         return 2 if self.wal else 1
@@ -203,44 +208,86 @@ def render_schedule_files(
     scripts: Mapping[str, str],
     templates: Mapping[str, str],
     settings: ScheduleSettings,
+    config_paths: Mapping[str, tuple[str, ...]] | None = None,
 ) -> dict[str, dict[str, str]]:
     """Render the schedule's files, and return their content by host and path.
 
-    Masters that take no backups get no files.
+    ``config_paths`` has what each host saves for `--with-secrets`. Without that option, a host that takes no backups
+    gets no files.
     """
+    cluster = inventory.cluster
     offsets_s = backup_offsets(inventory, settings)
-    chosen = [host for host in inventory.masters if host.name in offsets_s]
-    files_by_host: dict[str, dict[str, str]] = {host.name: {} for host in inventory.masters}
-    for index, host in enumerate(chosen):
-        cluster = inventory.cluster
-        facts = facts_by_host[host.name]
-        offset_s = offsets_s[host.name]
-        archive_offset_s = index * ARCHIVE_PERIOD_S // len(chosen)
-        snapshot_script = distro.etcd.take_snapshot(host, facts)
+    files_by_host: dict[str, dict[str, str]] = {}
+    for index, host in enumerate(inventory.hosts_to_stop):
+        jobs = _wanted_jobs(settings, takes_backups=host.name in offsets_s)
+        archive_offset_s = index * ARCHIVE_PERIOD_S // len(offsets_s) % ARCHIVE_PERIOD_S
         values = _common_values(host, cluster, settings) | {
-            "calendar": _timer_value(settings.period_s, offset_s),
-            "values": shell_assignments(snapshot_script.command(scripts[snapshot_script.file]).values),
-            "take": scripts[snapshot_script.file],
-            "facts": shell_assignments(_metadata_values(cluster, facts) | _api_server_values(host, facts)),
             "upload_calendar": on_calendar(ARCHIVE_PERIOD_S, (archive_offset_s + _UPLOAD_DELAY_S) % ARCHIVE_PERIOD_S),
+            "secrets_calendar": on_calendar(ARCHIVE_PERIOD_S, archive_offset_s),
             "turn": index if settings.upload else 0,
-            "turns": len(chosen) if settings.upload else 1,
-            "shared": shlex.join(_shared_file_arguments(facts)),
+            "turns": len(offsets_s) if settings.upload else 1,
         }
-        if settings.verify_s:
-            values |= _verify_values(facts, settings, offset_s + index * settings.verify_s // len(chosen))
-        if settings.wal:
-            values |= _wal_values(facts, archive_offset_s)
-        is_wanted = {
-            "backup": True,
-            "verify": bool(settings.verify_s),
-            "wal": settings.wal,
-            "upload": bool(settings.upload),
-        }
+        if "backup" in jobs:
+            values |= _backup_values(host, cluster, facts_by_host[host.name], distro, scripts)
+            values["calendar"] = _timer_value(settings.period_s, offsets_s[host.name])
+        if "verify" in jobs:
+            verify_offset_s = offsets_s[host.name] + index * settings.verify_s // len(offsets_s)
+            values |= _verify_values(facts_by_host[host.name], settings, verify_offset_s)
+        if "wal" in jobs:
+            values |= _wal_values(facts_by_host[host.name], archive_offset_s)
+        if "secrets" in jobs:
+            assert config_paths is not None
+            values |= _secrets_values(inventory, facts_by_host[host.name], config_paths[host.name])
         paths = schedule_file_paths(host, cluster).items()
-        files = {path: name for name, path in paths if is_wanted[name.partition(".")[0]]}
+        files = {path: name for name, path in paths if name.partition(".")[0] in jobs}
         files_by_host[host.name] = {path: _render(templates, name, values) for path, name in files.items()}
     return files_by_host
+
+
+def _wanted_jobs(settings: ScheduleSettings, *, takes_backups: bool) -> set[str]:
+    jobs = set()
+    if takes_backups:
+        jobs.add("backup")
+        if settings.verify_s:
+            jobs.add("verify")
+        if settings.wal:
+            jobs.add("wal")
+    if settings.with_secrets:
+        jobs.add("secrets")
+    if jobs and settings.upload:
+        jobs.add("upload")
+    return jobs
+
+
+def _backup_values(
+    host: Host, cluster: str, facts: HostFacts, distro: Distro, scripts: Mapping[str, str]
+) -> dict[str, str]:
+    snapshot_script = distro.etcd.take_snapshot(host, facts)
+    return {
+        "values": shell_assignments(snapshot_script.command(scripts[snapshot_script.file]).values),
+        "take": scripts[snapshot_script.file],
+        "facts": shell_assignments(_metadata_values(cluster, facts) | _api_server_values(host, facts)),
+        "shared": shlex.join(_shared_file_arguments(facts)),
+    }
+
+
+def _secrets_values(inventory: Inventory, facts: HostFacts, paths: tuple[str, ...]) -> dict[str, str]:
+    """Return the values for ``templates/units/secrets.sh``. A host that lacks an ``essential`` file saves nothing."""
+    metadata = {"format": 2, "cluster": inventory.cluster, "hosts": [host.name for host in inventory.hosts_to_stop]}
+    essential = [facts.api.client_ca, *(pod.path for pod in facts.pods if pod.component)]
+    if facts.member.config:
+        essential.append(facts.member.config.peer_tls.key)
+    values = {
+        "host": facts.host,
+        "known": json.dumps(metadata)[1:-1],
+        "roots": "\n".join(paths),
+        "essential": "\n".join(essential),
+    }
+    return {
+        "secrets_values": shell_assignments(values).rstrip("\n"),
+        "input_flags": "|".join(INPUT_FILE_FLAG_SUFFIXES),
+        "shared": shlex.join(_shared_file_arguments(facts)),
+    }
 
 
 def _common_values(host: Host, cluster: str, settings: ScheduleSettings) -> dict[str, object]:
@@ -253,6 +300,9 @@ def _common_values(host: Host, cluster: str, settings: ScheduleSettings) -> dict
         "script": paths["backup.sh"],
         "verify_script": paths["verify.sh"],
         "wal_script": paths["wal.sh"],
+        "secrets_script": paths["secrets.sh"],
+        "with_secrets": settings.with_secrets,
+        "host": host.name,
         "upload_script": paths["upload.sh"],
         "upload": shlex.quote(settings.upload) if settings.upload else "",
         "archiver": f"{cluster}.{host.name}",

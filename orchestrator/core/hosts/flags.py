@@ -11,7 +11,7 @@ FlagPairs = tuple[tuple[str, str], ...]
 MAX_FLAGS = 500
 """The limit on a component's flags. kube-apiserver has about 200."""
 
-_INPUT_FILE_FLAG_SUFFIXES = (
+INPUT_FILE_FLAG_SUFFIXES = (
     *("cert-file", "key-file", "ca-file", "certfile", "keyfile", "cafile", "config-file", "policy-file", "auth-file"),
     *("crl-file", "config", "-certificate", "-certificate-authority", "-key"),
 )
@@ -43,7 +43,7 @@ def extract_flags(words: Sequence[str]) -> FlagPairs:
 
 def names_input_file(flag: str, value: str) -> bool:
     """Return whether the value is the path of a file that the component reads, unlike a log."""
-    return value.startswith("/") and flag.endswith(_INPUT_FILE_FLAG_SUFFIXES)
+    return value.startswith("/") and flag.endswith(INPUT_FILE_FLAG_SUFFIXES)
 
 
 def input_files(flags: FlagPairs) -> tuple[str, ...]:

@@ -12,7 +12,7 @@ from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.plan import Phase, Step
 from orchestrator.core.model.step_name import PhaseName, StepName
-from orchestrator.core.plans.master import Master, build_masters
+from orchestrator.core.plans.master import Machine, build_api_hosts, build_masters
 from orchestrator.core.plans.steps import claim_phase, probe_one, query_script, release_step, script_step
 
 
@@ -32,7 +32,8 @@ class SchedulePlanner:
     laptop: str
 
     def phases(self) -> tuple[Phase, ...]:
-        masters = build_masters(self.inventory, self.facts_by_host, self.run)
+        masters: list[Machine] = [*build_masters(self.inventory, self.facts_by_host, self.run)]
+        masters += build_api_hosts(self.inventory, self.facts_by_host, self.run)
         steps = tuple(self._step(master) for master in masters if master.name in self.files_by_host)
         release = tuple(release_step(master) for master in masters)
         writes_files = any(self.files_by_host.values())
@@ -43,7 +44,7 @@ class SchedulePlanner:
             Phase(name=PhaseName.RELEASE, title="release the hosts", steps=release),
         )
 
-    def _step(self, master: Master) -> Step:
+    def _step(self, master: Machine) -> Step:
         texts, paths = (
             self.files_by_host[master.name],
             tuple(schedule_file_paths(master.host, self.inventory.cluster).values()),

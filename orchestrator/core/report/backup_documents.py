@@ -7,6 +7,7 @@ from typing import Literal
 from orchestrator.core.backups.catalog import BackupMetadata
 from orchestrator.core.backups.host_changes import FileState
 from orchestrator.core.backups.host_files import StoredArchive
+from orchestrator.core.backups.rebuild_status import RebuildStatus
 from orchestrator.core.backups.schedule_status import BackupStatus
 from orchestrator.core.backups.wal_archive import WalCoverage
 from orchestrator.core.model.finding import Finding
@@ -167,3 +168,4 @@ class BackupStatusDocument(Document):
     kind: Literal["backup-status"] = "backup-status"
     masters: tuple[BackupStatus, ...]
     silent: dict[str, str]
+    rebuild: RebuildStatus | None = None

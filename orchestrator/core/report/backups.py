@@ -9,6 +9,7 @@ from orchestrator.core.backups.catalog import BackupMetadata, StoredBackup
 from orchestrator.core.backups.consistency import ConsistencyResult
 from orchestrator.core.backups.host_changes import FileState
 from orchestrator.core.backups.host_files import StoredArchive
+from orchestrator.core.backups.rebuild_status import RebuildStatus
 from orchestrator.core.backups.salvage import SalvageCandidate
 from orchestrator.core.backups.schedule_status import BackupStatus, status_lines
 from orchestrator.core.backups.wal_archive import WalCoverage, describe_gap, describe_window, merge_coverages
@@ -240,12 +241,16 @@ class BackupList(Result):
 class ScheduleStatus(Summary):
     statuses: Sequence[BackupStatus]
     unreachable: Mapping[str, str]
+    rebuild: RebuildStatus | None = None
 
     def lines(self) -> Lines:
-        return status_lines(self.statuses, self.unreachable)
+        lines = status_lines(self.statuses, self.unreachable)
+        if self.rebuild and (self.statuses or self.rebuild.secrets):
+            return (*lines, ("rebuild", self.rebuild.summary))
+        return lines
 
     def document(self) -> BackupStatusDocument:
-        return BackupStatusDocument(masters=tuple(self.statuses), silent=dict(self.unreachable))
+        return BackupStatusDocument(masters=tuple(self.statuses), silent=dict(self.unreachable), rebuild=self.rebuild)
 
 
 @dataclass(frozen=True)

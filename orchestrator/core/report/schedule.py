@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Mapping
 
 from orchestrator.core.backups.schedule_status import MasterSchedule
@@ -14,7 +15,20 @@ from orchestrator.core.text import format_duration, pluralize
 from orchestrator.core.times import DAY_S, HOUR_S, WEEK_S
 
 _MAX_TIMES = 4
-_JOB_NAMES = {"backup": "backups", "verify": "test restores", "wal": "WAL archiving", "upload": "uploads"}
+_JOB_NAMES = {
+    "backup": "backups",
+    "verify": "test restores",
+    "wal": "WAL archiving",
+    "secrets": "saving certificates and keys",
+    "upload": "uploads",
+}
+_OPTIONS = {
+    r"^OnFailure=(.+)": "starting {} after a failure",
+    r"^keep='(\d+)'": "using --keep {}",
+    r"^keep='\d*' days='(\d+)'": "using --keep-days {}",
+    r"^state=.* folder='([^']+)'": "using {}",
+}
+"""How an option is written in a schedule's files, and what stops if it changes."""
 
 
 def schedule_lines(
@@ -37,7 +51,7 @@ def schedule_lines(
 
     changes = [
         (host.name, _describe_change(host, inventory.cluster, installed[host.name], changing[host.name]))
-        for host in inventory.masters
+        for host in inventory.hosts_to_stop
         if host.name in changing
     ]
     for number, (change, hosts) in enumerate(group_hosts_by_message(changes).items()):
@@ -55,6 +69,11 @@ def _backup_lines(inventory: Inventory, settings: ScheduleSettings) -> Iterator[
         yield "encrypted", f"for {', '.join(settings.encrypt_to)}"
     else:
         yield "encrypted", "no (see --encrypt-to)"
+    if settings.with_secrets:
+        hosts = ", ".join(host.name for host in inventory.hosts_to_stop)
+        yield "secrets", f"certificates and keys of {hosts}, whenever they change"
+    else:
+        yield "secrets", "not saved, so the masters cannot be rebuilt (see --with-secrets)"
 
 
 def _other_job_lines(cluster: str, settings: ScheduleSettings) -> Iterator[tuple[str, str]]:
@@ -93,6 +112,28 @@ def _describe_retention(settings: ScheduleSettings) -> str:
     return f"{kept}, for at most {pluralize(settings.keep_days, 'day')}; the newest backup always stays"
 
 
+def _recipients(scripts: str) -> set[str]:
+    match = re.search(r'\bage -r (.*?) [<>]"', scripts)
+    return set(match[1].split(" -r ")) if match else set()
+
+
+def _ending_options(before: str, after: str) -> Iterator[str]:
+    """Compare the texts of two schedules, which are the only record of their options."""
+    old_keys = _recipients(before)
+    new_keys = _recipients(after)
+    if old_keys and not new_keys:
+        yield "encryption"
+    elif old_keys - new_keys:
+        yield f"encryption for {' '.join(sorted(old_keys - new_keys))}"
+    for pattern, text in _OPTIONS.items():
+        old = re.search(pattern, before, re.MULTILINE)
+        if old and old[1] not in re.findall(pattern, after, re.MULTILINE):
+            yield text.format(old[1])
+    commands = {*re.findall(r"^upload_command=.*", f"{before}\n{after}", re.MULTILINE)}
+    if len(commands) > 1:
+        yield "uploads with the installed command"
+
+
 def _describe_change(host: Host, cluster: str, installed: MasterSchedule, files: Mapping[str, str]) -> str:
     if not installed.files:
         return "install this schedule"
@@ -100,6 +141,8 @@ def _describe_change(host: Host, cluster: str, installed: MasterSchedule, files:
         return "start the timers, which are not running"
     remaining = scheduled_jobs(host, cluster, files)
     ending = [_JOB_NAMES[job] for job in scheduled_jobs(host, cluster, installed.files) if job not in remaining]
+    if files:
+        ending += _ending_options("\n".join(installed.files.values()), "\n".join(files.values()))
     effect = f", which STOPS {', '.join(ending)}" if ending else ""
     if files:
         return f"replace the installed schedule and all its options{effect}"

@@ -1,26 +1,6 @@
 # Writes an archive of configuration, certificates and keys to standard output, and lists omitted files on standard error.
 # values: paths...
-# The archive omits old data that `kubeadm upgrade` or this tool (names with `.kr-`) has set aside, and the systemd
-# drop-ins with which this tool keeps units stopped.
+{% include "host/lib/data/config_files.sh" %}
 command -v tar >/dev/null || { echo "tar is not installed" >&2; exit 1; }
-for path; do # Keep in "$@" only the paths to archive.
-    shift
-    case $path in
-    *.service)
-        if [ -L "$path" ]; then
-            echo "left out: $path is a link" >&2
-            continue
-        fi
-        ;;
-    esac
-    if [ -e "$path" ]; then set -- "$@" "$path"; fi
-done
-[ "$#" -gt 0 ] || { echo "none of the expected files exists" >&2; exit 1; }
-excluded='-name *.kr-* -o -name 50-orchestrator-hold.conf -o -path */kubernetes/tmp'
-selinux_option=
-if [ -e /sys/fs/selinux/enforce ]; then selinux_option=--selinux; fi
-set -f # The patterns are for find, not for the shell.
-find "$@" \( $excluded \) -prune -o -type f -size +2048k -printf 'left out: %p is larger than 2 MiB\n' >&2 || exit
-find "$@" \( $excluded \) -prune -o \( -type d -o -type l -o -type f ! -size +2048k \) -print0 |
-    tar --create --file=- --format=posix --pax-option=delete=atime,delete=ctime --absolute-names \
-        --null --no-recursion --files-from=- $selinux_option
+list_config_files "$@" >/dev/null || exit # The pipeline below would hide its failure.
+list_config_files "$@" 2>/dev/null | pack_config_files --file=-

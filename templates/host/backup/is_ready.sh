@@ -1,8 +1,9 @@
 # Exits 0 if this host can take scheduled backups, and otherwise prints the reason. Only root may be able to change the
 # backup directory FOLDER. If backups are encrypted, `age` must accept the recipients' keys.
-# values: folder [on_failure] [wal] [upload] [program] recipients...
+# values: folder [on_failure] [wal] [secrets] [upload] [program] recipients...
 #   on_failure   a unit that systemd must be able to load
 #   wal          not empty if the WAL is archived, which needs gzip
+#   secrets      not empty if the host saves its files, which needs GNU tar
 #   upload       the upload command, which is parsed but not run
 #   program      the program that it starts with, if that is known
 #   recipients   pairs of `-r` and a public key; none if backups are not encrypted
@@ -19,6 +20,9 @@ fi
 if [ -n "$wal" ]; then
     command -v gzip >/dev/null || { echo "the program gzip is not installed, which --wal needs"; exit 1; }
     is_private "$folder/wal" || exit 1
+fi
+if [ -n "$secrets" ]; then
+    tar --version 2>&1 | grep -q 'GNU tar' || { echo "GNU tar is not installed, which --with-secrets needs"; exit 1; }
 fi
 if [ -n "$upload" ]; then
     error=$(sh -nc "$upload" 2>&1) || { echo "sh cannot parse the command of --upload: $error"; exit 1; }

@@ -20,6 +20,22 @@ describe_uploader() ( # SCRIPT
         if [ -f "$record" ]; then echo "$kind $(head -n 1 "$record")"; fi
     done
 )
+uploaded_files() ( # SCRIPT: prints the metadata files and secrets archives that its command has uploaded.
+    ledger=$(schedule_setting folder "$1")/.upload.done.$(schedule_setting uploader "$1")
+    # Until a changed script has run, the list may be that of another destination.
+    [ -z "$(find "$1" -newer "$ledger" 2>/dev/null)" ] || exit 0
+    grep -s -e '\.json$' -e '\.secrets\.tar\.age$' "$ledger"
+)
+describe_saver() ( # SCRIPT
+    echo "unit orchestrator-secrets-$(schedule_setting cluster "$1")"
+    echo "installed $(stat -c %Y "$1")"
+    saver=$(schedule_setting saver "$1")
+    cd "$(schedule_setting folder "$1")" || exit 0
+    echo "last $(head -n 1 ".secrets.last.$saver")"
+    read -r good_s newest <".secrets.good.$saver" || exit 0
+    echo "good $good_s"
+    if [ -s "$newest" ]; then echo "archive $newest"; fi
+)
 units_in_state active "$@" | fact active
 units_in_state failed "$@" | fact failed
 folder=
@@ -28,7 +44,11 @@ for path; do
     fact "file:$path" <"$path"
     # Read the verification period and the backup directory from the installed scripts.
     case ${path##*/} in
-    upload-*.sh) describe_uploader "$path" | fact uploader ;;
+    secrets-*.sh) describe_saver "$path" 2>/dev/null | fact saver ;;
+    upload-*.sh)
+        describe_uploader "$path" | fact uploader
+        uploaded_files "$path" | fact uploaded
+        ;;
     verify-*.sh)
         period=$(grep -o "^every='[0-9]*'" "$path" | cut -d "'" -f 2)
         echo "$period $(stat -c %Y "$path")" | fact verify_since

@@ -6,6 +6,7 @@ import json
 import os
 import shlex
 import subprocess
+import sys
 import time
 from collections.abc import Mapping
 from pathlib import Path
@@ -18,6 +19,13 @@ from orchestrator.core.inventory.declared import Paths
 from orchestrator.distros import KUBLR
 from tests.integration.templates.host import FakeHost
 from tests.support import builders
+
+AGE = f"""exec {shlex.quote(sys.executable)} -c '
+import sys, pyrage
+keys = [pyrage.x25519.Recipient.from_str(word) for word in sys.argv[1:] if word != "-r"]
+pyrage.encrypt_io(sys.stdin.buffer, sys.stdout.buffer, keys)
+' "$@"
+"""
 
 
 def script(

@@ -6,8 +6,6 @@ A stub built on pyrage replaces the `age` binary here. The contract tests use th
 from __future__ import annotations
 
 import asyncio
-import shlex
-import sys
 from datetime import datetime
 from pathlib import Path
 
@@ -16,15 +14,8 @@ import pytest
 from orchestrator.adapters.stores.codec import decrypt
 from orchestrator.adapters.stores.directory import BackupDirectory
 from tests.integration.templates.host import FakeHost
-from tests.integration.templates.scheduled import backups, read_metadata, read_status, run, script, write_backup
+from tests.integration.templates.scheduled import AGE, backups, read_metadata, read_status, run, script, write_backup
 from tests.support.age_keys import make_age_key
-
-AGE = f"""exec {shlex.quote(sys.executable)} -c '
-import sys, pyrage
-keys = [pyrage.x25519.Recipient.from_str(word) for word in sys.argv[1:] if word != "-r"]
-pyrage.encrypt_io(sys.stdin.buffer, sys.stdout.buffer, keys)
-' "$@"
-"""
 
 
 @pytest.fixture

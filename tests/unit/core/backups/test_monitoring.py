@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 import yaml
 
+from orchestrator.core.backups.rebuild_status import judge_rebuild
 from orchestrator.core.backups.schedule_status import backup_statuses, prometheus_metrics
 from tests.unit.core.backups.sample_schedule import ARCHIVED, UPLOADED, VERIFIED, master_schedule
 from tools.docs.markdown import ROOT, read
@@ -25,6 +26,7 @@ METRICS = prometheus_metrics(
     "prod-1",
     backup_statuses((master_schedule(verification=VERIFIED, wal=ARCHIVED, upload=UPLOADED),)),
     {"master-1": True},
+    judge_rebuild({}, {}),
 )
 
 

@@ -201,7 +201,7 @@ def test_disabling_verification_removes_its_files() -> None:
     assert isinstance(step.act, Script)
     arguments = step.act.values["files"]
     absent = [path for path, text in zip(arguments[::2], arguments[1::2], strict=True) if not text]
-    assert sorted(path for path in absent if "wal-" not in path and "upload-" not in path) == removed
+    assert sorted(path for path in absent if not any(job in path for job in ("wal-", "upload-", "secrets-"))) == removed
 
 
 def test_diff_names_host_and_path_and_is_empty_without_changes() -> None:

@@ -4,14 +4,16 @@ from dataclasses import replace
 
 from harness.next_steps import render_after
 from orchestrator.adapters.screen.backup_tables import print_schedule_change
+from orchestrator.adapters.templates import read_templates
 from orchestrator.core.backups.schedule_status import MasterSchedule
-from orchestrator.core.backups.schedules import ScheduleSettings, schedule_file_paths
+from orchestrator.core.backups.schedules import ScheduleSettings, render_schedule_files, schedule_file_paths
 from orchestrator.core.model.plan import PlanKind
 from orchestrator.core.plans.schedule import SchedulePlanner
 from orchestrator.core.report.backups import ScheduleChange
 from orchestrator.core.report.result import CompletedRun
 from orchestrator.core.report.schedule import schedule_lines
 from orchestrator.core.runs.result import RunResult
+from orchestrator.distros import KUBLR
 from tests.support import builders
 from tests.support.screens import assert_golden
 
@@ -46,6 +48,34 @@ def test_verbose_shows_the_scripts_with_their_indentation_before_the_summary(pri
     lines = printed(print_schedule_change, change(PLAIN, (), ("backup",)), verbose=1).splitlines()
     assert lines[0] == "+    exit 1"
     assert lines[-1].endswith("install this schedule")
+
+
+def test_replacement_names_every_option_that_stops():
+    def render(settings: ScheduleSettings) -> dict[str, str]:
+        paths = dict.fromkeys(builders.masters(), ("/etc/kubernetes",))
+        return render_schedule_files(
+            INVENTORY, builders.masters(), KUBLR, builders.scripts(), read_templates(), settings, paths
+        )["master-1"]
+
+    old = replace(FULL, master_count=1, verify_s=0, wal=False, encrypt_to=("age1a", "age1b"), with_secrets=True)
+    installed = {"master-1": MasterSchedule("master-1", render(old))}
+
+    def stopped(new: ScheduleSettings) -> list[str]:
+        changes = dict(schedule_lines(INVENTORY, new, installed, {"master-1": render(new)}))["changes"]
+        return changes.partition("STOPS ")[2].split(", ")
+
+    assert stopped(PLAIN) == [
+        "saving certificates and keys",
+        "uploads",
+        "encryption",
+        "starting alert@.service after a failure",
+        "using --keep-days 14",
+    ]
+    assert stopped(replace(old, encrypt_to=("age1a",), upload="other $FILE", directory="/b")) == [
+        "encryption for age1b",
+        "using /var/backups/etcd-prod-1",
+        "uploads with the installed command",
+    ]
 
 
 def test_stopped_timers_are_only_started():
