@@ -77,10 +77,15 @@ def _changed_workload_harms(situation: Situation, workload: Workload, group: Pod
             yield Harm(EffectKind.RUNS_AGAIN, subject, "may run again: it had not ended in the snapshot")
         return
     images = _describe_images(situation, workload, group, pod)
-    if images and _has_lasting_data(pod, group):
-        yield Harm(EffectKind.OLDER_IMAGE, subject, f"{images}, on today's files")
+    change = _describe_replicas(situation, workload, group)
+    sources = _volume_sources(pod, group)
+    if images and sources:
+        images += ", on today's files"
+    # Agents mount a host's directory for its logs or sockets, so that alone does not rank with a database.
+    if images and sources - {"hostPath"}:
+        yield Harm(EffectKind.OLDER_IMAGE, subject, images)
         images = None
-    if change := _describe_replicas(situation, workload, group):
+    if change:
         kind, what = change
         yield Harm(kind, subject, f"{what}; it {images}" if images else what)
 
@@ -106,10 +111,13 @@ def _describe_replicas(situation: Situation, workload: Workload, group: PodGroup
     return EffectKind.ALL_REPLICAS_STOP, f"loses all {stopping} pods at once, until the older ones are ready"
 
 
-def _has_lasting_data(pod: Outline | None, group: PodGroup) -> bool:
+def _volume_sources(pod: Outline | None, group: PodGroup) -> set[str]:
+    """Return the types of the volumes that outlast a pod."""
     if any(newer.volumes for newer in group.newer):
-        return True
-    return pod is not None and any(volume.inlined.ListFields() for volume in pod.spec.volumes)
+        return {"persistentVolumeClaim"}
+    if pod is None:
+        return set()
+    return {field.name for volume in pod.spec.volumes for field, _ in volume.inlined.ListFields()}
 
 
 def _describe_images(situation: Situation, workload: Workload, group: PodGroup, pod: Outline | None) -> str | None:

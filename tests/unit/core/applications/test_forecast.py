@@ -92,6 +92,14 @@ def test_a_job_is_safe_only_if_it_is_seen_to_go_on(live, pods, expected):
     assert effects(JOB, live, pods) == [f"Job shop/pay {what}" for what in expected]
 
 
+def test_a_directory_of_the_host_does_not_rank_with_a_database():
+    snapshot = [pod("agent", volumes=[{"hostPath": {"path": "/var/log"}}])]
+
+    (effect,) = effects(snapshot, None, [running("agent", "another", "app:2")])
+
+    assert effect.endswith("is ready; it goes back from app:2 to app:1, on today's files")
+
+
 def cron_job(day, schedule="0 2 * * *", **spec):
     status = {"lastScheduleTime": f"2030-01-0{day}T02:00:00Z"}
     return [stored("CronJob", "shop/night", {"schedule": schedule, **spec}, status)]
