@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from orchestrator.core.hosts.flags import MAX_FLAGS, FlagPairs, extract_flags
-from orchestrator.core.hosts.kubelet import StaticPod
+from orchestrator.core.hosts.kubelet import StaticPod, printed_version
 from orchestrator.core.hosts.network import is_address, parse_names
 from orchestrator.core.hosts.node_marks import NodeMarks, Taint
 from orchestrator.core.hosts.parse_host import parse_disk
@@ -16,6 +16,7 @@ from orchestrator.core.hosts.replacement import KubeadmCluster, KubeadmMachine
 from orchestrator.distros.host_yaml import read_documents
 from orchestrator.distros.pod import ManifestError
 from orchestrator.distros.static_pods import read_static_pod
+from orchestrator.kubernetes.bindings import Grant
 from orchestrator.reasons import InvalidValueError
 
 _PRESENCE_CHECKS = ("FileAvailable-", "DirAvailable-")
@@ -46,6 +47,8 @@ def read_cluster(facts: Mapping[str, str], api_port: int) -> KubeadmCluster:
         nodes=_node_names(facts.get("nodes", "")),
         master_nodes=_master_nodes(facts.get("master_nodes", "")),
         answering=frozenset(facts.get("answering", "").split()),
+        topology_keys=frozenset(facts.get("topology_keys", "").split()),
+        grants=_grants(facts.get("grants", "")),
     )
 
 
@@ -58,6 +61,7 @@ def read_machine(facts: Mapping[str, str]) -> KubeadmMachine:
     errors = re.findall(r"\[ERROR ([\w.-]+)\]: (.*)", facts.get("preflight", ""))
     return KubeadmMachine(
         minors={name: minor for name in ("kubeadm", "kubelet") if (minor := _minor(facts.get(name, "")))},
+        kubeadm_version=printed_version(facts.get("kubeadm", "")),
         objections={name: text for name, text in errors if not name.startswith(_PRESENCE_CHECKS)},
         was_checked="Running pre-flight checks" in facts.get("preflight", ""),
         has_swap=bool(facts.get("swaps", "").strip()),
@@ -97,6 +101,17 @@ def _master_nodes(text: str) -> dict[str, NodeMarks]:
         except (AttributeError, TypeError, RecursionError) as error:
             raise InvalidValueError("a Node's labels or taints are not valid") from error
     return nodes
+
+
+def _grants(text: str) -> frozenset[Grant]:
+    """Parse lines with a role and its subjects."""
+    grants = set()
+    for line in text.splitlines():
+        role, *subjects = line.split("\t")
+        for subject in subjects:
+            kind, _, name = subject.partition(" ")
+            grants.add(Grant(role, kind, name))
+    return frozenset(grants)
 
 
 def _taint(entry: Mapping[str, object]) -> Taint:

@@ -14,6 +14,7 @@ from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.refusals import refuse_blocked, refuse_claimed
 from orchestrator.core.backups.catalog import recorded_kubernetes_versions
 from orchestrator.core.checks.backup_metadata import check_metadata
+from orchestrator.core.checks.bindings import check_snapshot_bindings
 from orchestrator.core.checks.cluster import (
     check_left_out_masters,
     check_unexamined_left_out,
@@ -81,7 +82,9 @@ async def run_preflight(
     if snapshot and settings:
         settings = replace(settings, backup_versions=recorded_kubernetes_versions(backup_metadata, snapshot))
         versions = check_snapshot_version(settings, cluster.inventory, observation.facts_by_host, cluster.distro)
-        findings += tuple(apply_overrides(finding, overrides) for finding in versions)
+        restored = (facts for name, facts in observation.facts_by_host.items() if name not in left_out)
+        bindings = check_snapshot_bindings(restored, settings.grants)
+        findings += tuple(apply_overrides(finding, overrides) for finding in (*versions, *bindings))
     if snapshot and backup_metadata.strip():
         metadata_findings = check_metadata(backup_metadata, snapshot, cluster.inventory, observation.facts_by_host)
         findings = sort_findings((*findings, *(apply_overrides(finding, overrides) for finding in metadata_findings)))

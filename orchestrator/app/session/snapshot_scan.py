@@ -68,7 +68,7 @@ async def scan_snapshot(cluster: Cluster, path: Path, overrides: frozenset[str],
         )
     contents = reader.result()
     outlines = collector.result(contents.prefix.encode())
-    if any(use.resource in KINDS for use in contents.encryption):
+    if settings_reader.needs_keys or any(use.resource in KINDS for use in contents.encryption):
         from orchestrator.app.session.encryption_keys import collect_master_keys
 
         outlines.decrypt = (await collect_master_keys(cluster)).decrypt

@@ -12,6 +12,7 @@ from orchestrator.core.settings.snapshot import SnapshotSettings
 from orchestrator.distros.host_yaml import write_document
 from orchestrator.distros.static_pods import read_static_pod
 from orchestrator.etcd.live import read_value
+from orchestrator.kubernetes.bindings import Grant, read_grants
 from orchestrator.kubernetes.fields import ENCRYPTED_PREFIX, ObjectError
 from orchestrator.kubernetes.mirror_pods import MIRROR_ANNOTATION, read_mirror_pod
 from orchestrator.kubernetes.nodes import Node, read_node
@@ -21,6 +22,7 @@ if TYPE_CHECKING:
 
 _SYSTEM_PODS = b"/pods/kube-system/"
 _NODES = b"/minions/"
+_BINDINGS = b"/clusterrolebindings/"
 _COMPONENT_WORDS = (b"apiserver", b"controller-manager", b"scheduler", b"etcd")
 """Some installers give every worker a static pod, such as a proxy. Those are not worth decoding."""
 
@@ -31,10 +33,11 @@ class SettingsReader:
     def __init__(self) -> None:
         self._pods: dict[str, list[StaticPod]] = {}
         self._nodes: dict[str, Node] = {}
+        self._grants: set[Grant] = set()
         self._encrypted: dict[bytes, memoryview] = {}
 
     def add(self, user_key: bytes, pair: memoryview, _mod_revision: int) -> None:
-        if _SYSTEM_PODS not in user_key and _NODES not in user_key:
+        if _SYSTEM_PODS not in user_key and _NODES not in user_key and _BINDINGS not in user_key:
             return
         value = read_value(pair)
         if value.startswith(ENCRYPTED_PREFIX):
@@ -43,11 +46,13 @@ class SettingsReader:
             self.add_value(user_key, value)
 
     def add_value(self, key: bytes, value: bytes) -> None:
-        """Take a Node or a pod. One that cannot be read is left out, so its settings count as not compared."""
+        """Take a Node, a pod or a binding. One that cannot be read is left out, so it counts as not compared."""
         with suppress(ObjectError, ValueError):
             if _NODES in key:
                 node = read_node(value)
                 self._nodes[node.name] = node
+            elif _BINDINGS in key:
+                self._grants.update(read_grants(value))
             elif MIRROR_ANNOTATION.encode() in value and any(word in value for word in _COMPONENT_WORDS):
                 self._add_pod(value)
 
@@ -59,7 +64,7 @@ class SettingsReader:
 
     @property
     def needs_keys(self) -> bool:
-        """Whether pods or Nodes are encrypted at rest."""
+        """Whether any of these objects are encrypted at rest."""
         return bool(self._encrypted)
 
     def decrypt_with(self, decrypt: Callable[[bytes, bytes], bytes]) -> None:
@@ -71,7 +76,10 @@ class SettingsReader:
 
     def result(self, etcd_version: str = "") -> SnapshotSettings:
         return SnapshotSettings(
-            {node: tuple(pods) for node, pods in self._pods.items()}, dict(self._nodes), etcd_version
+            {node: tuple(pods) for node, pods in self._pods.items()},
+            dict(self._nodes),
+            etcd_version,
+            grants=frozenset(self._grants),
         )
 
 

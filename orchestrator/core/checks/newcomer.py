@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
+from orchestrator.core.checks.bindings import check_bindings, issued_subjects
 from orchestrator.core.hosts.flags import FlagPairs
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import StaticPod
@@ -38,6 +39,8 @@ def check_newcomer(new: Replacement, expected: Settings, peers: Mapping[str, Hos
     yield from _report_carried(new, expected)
     yield from _check_remaining(new, expected)
     yield from _check_swap(new, expected)
+    subjects = issued_subjects(new.machine.kubeadm_version)
+    yield from check_bindings(new.host.name, subjects, new.cluster.grants, is_live=True)
     yield _report_marks(new)
 
 
@@ -127,4 +130,6 @@ def _report_marks(new: Replacement) -> Finding:
     taints = ", ".join(map(str, marks.taints)) or "none"
     source = f"the old Node {join_names(new.predecessors)}" if new.predecessors else "the other masters"
     what = printable(f"from {source}, it gets the labels {labels}; taints: {taints}")
+    if marks.left_out:
+        what += printable(f"; left out, because they describe another machine: {', '.join(marks.left_out)}")
     return Finding(name=Check.NODE_LABELS, severity=Severity.INFO, host=new.host.name, what=what)

@@ -13,6 +13,7 @@ from orchestrator.core.hosts.kubelet import DOCKER, ControlPlaneComponent, Stati
 from orchestrator.core.hosts.network import is_address, is_loopback, url_host
 from orchestrator.core.hosts.node_marks import NodeMarks, inherited_marks
 from orchestrator.core.inventory.inventory import Host
+from orchestrator.kubernetes.bindings import Grant
 
 SHARED_FILES = (
     *("ca.crt", "ca.key", "sa.pub", "sa.key"),
@@ -50,6 +51,8 @@ class KubeadmCluster:
         allows_swap: Whether the configuration that kubeadm gives a new kubelet lets it run with swap.
         learner_gate: The feature gate EtcdLearnerMode, if it is set.
         answering: The peer URLs at which a member responds.
+        topology_keys: The labels that CSI drivers set on Nodes.
+        grants: What the ClusterRoleBindings grant.
     """
 
     minor: int
@@ -64,6 +67,8 @@ class KubeadmCluster:
     nodes: frozenset[str] = frozenset()
     master_nodes: Mapping[str, NodeMarks] = field(default_factory=dict)
     answering: frozenset[str] = frozenset()
+    topology_keys: frozenset[str] = frozenset()
+    grants: frozenset[Grant] = frozenset()
 
     @property
     def adds_learner(self) -> bool:
@@ -101,6 +106,7 @@ class KubeadmMachine:
     endpoint_addresses: frozenset[str] = frozenset()
     reaches_endpoint: bool = False
     paths: Mapping[str, str] = field(default_factory=dict)
+    kubeadm_version: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -159,7 +165,7 @@ class Replacement:
 
     @property
     def marks(self) -> NodeMarks | None:
-        return inherited_marks(self.cluster.master_nodes, self.predecessors)
+        return inherited_marks(self.cluster.master_nodes, self.predecessors, self.node, self.cluster.topology_keys)
 
     @property
     def etcd(self) -> EtcdConfig:

@@ -9,7 +9,7 @@ from orchestrator.core.hosts.etcd_config import EtcdConfig
 from orchestrator.core.hosts.flags import FlagPairs, input_files
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent, StaticPod
-from orchestrator.core.hosts.trust import StartRequirements, parse_certificates
+from orchestrator.core.hosts.trust import StartRequirements, Subject, parse_certificates
 
 KUBELET_KUBECONFIG = "/etc/kubernetes/kubelet.conf"
 """kubelet's own kubeconfig (Kubernetes documentation, "PKI certificates and requirements")."""
@@ -54,6 +54,8 @@ def _certificate_lines(flags: FlagPairs) -> Iterator[str]:
             yield f"certificate {path}"
         elif path.startswith("/") and name.endswith("kubeconfig"):
             yield f"kubeconfig {path}"
+        if path.startswith("/") and name == "kubelet-client-certificate":
+            yield f"subject {path}"
 
 
 def qualified_image_name(image: str) -> str:
@@ -105,4 +107,5 @@ def read_start_requirements(facts: Mapping[str, str]) -> StartRequirements:
         servers=tuple(servers),
         logins=tuple(logins),
         hashes={path: sha256 for sha256, path in hashes},
+        subjects=tuple(map(Subject.parse, facts.get("subjects", "").splitlines()[:_MAX_REQUIREMENTS])),
     )

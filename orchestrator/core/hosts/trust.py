@@ -27,6 +27,20 @@ class Certificate:
     subject: str = ""
 
 
+@dataclass(frozen=True, slots=True)
+class Subject:
+    """Who the holder of a client certificate is to Kubernetes."""
+
+    user: str
+    groups: tuple[str, ...] = ()
+
+    @classmethod
+    def parse(cls, name: str) -> Subject:
+        """Read a name in the form of RFC 2253, such as `CN=kubernetes-admin,O=system:masters`."""
+        users = re.findall(r"\bCN=([^,+]*)", name)
+        return cls(users[0] if users else "", tuple(re.findall(r"\bO=([^,+]*)", name)))
+
+
 def parse_certificates(text: str, limit: int) -> tuple[Certificate, ...]:
     """Parse at most ``limit`` lines of the output of `templates/host/lib/kubernetes/certificate.sh`."""
     rows = (line.split("\t") for line in text.splitlines()[:limit])
@@ -66,6 +80,7 @@ class StartRequirements:
         logins: Whether each kubeconfig can be used to log in to the API server, as pairs of its path and its problem.
             The problem is an empty string if the kubeconfig works.
         hashes: The sha256 of each file that a flag names, by path; `missing` if the host lacks the file.
+        subjects: Those of the certificates with which the host logs in to the API server, and that server to kubelet.
     """
 
     certificates: tuple[Certificate, ...] = ()
@@ -75,3 +90,4 @@ class StartRequirements:
     servers: tuple[tuple[str, str], ...] = ()
     logins: tuple[tuple[str, str], ...] = ()
     hashes: dict[str, str] = field(default_factory=dict, repr=False)
+    subjects: tuple[Subject, ...] = ()

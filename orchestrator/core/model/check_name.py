@@ -101,6 +101,7 @@ class Check(StrEnum):
     QUOTA = "quota"
     QUOTA_SMALLER = "quota-smaller"
     REFUSED_VERSION = "refused-version"
+    ROLE_BINDING = "role-binding"
     RUNTIME = "runtime"
     RUNTIME_DOWN = "runtime-down"
     SECOND_ETCD = "second-etcd"

@@ -80,6 +80,11 @@ class ApiCheckResult(Frozen):
 _RESTART_REMEDY = "restart this API server: stop its process, and its supervisor will start it again"
 _READ_LOG_REMEDY = "read the API server's log on this host"
 _KUBELET_REMEDY = "start its kubelet; if the machine is gone for good, delete its Node"
+_BINDING_REMEDY = (
+    "bind a role to that user; kubeadm's certificates need the ClusterRoleBinding kubeadm:cluster-admins or "
+    "kubeadm:apiserver-kubelet-client, which the user of /etc/kubernetes/super-admin.conf may create"
+)
+_FORBIDDEN = "HTTP 403"
 _SHOW_READY = ("get", "--raw", "/readyz?verbose")
 _SHOW_LEASES = ("get", "leases", "--all-namespaces")
 
@@ -104,7 +109,12 @@ def judge_api_servers(
     renewed = {name for server in checked for name in server.renewed if is_node_ready(server.nodes.get(name, ""))}
     return ApiCheckResult(
         answers=tuple(responses),
-        failures=(*liveness_failures(plan, responses, proof), *differences, *_dead_endpoints(evidence)),
+        failures=(
+            *_refusals(responses),
+            *liveness_failures(plan, responses, proof),
+            *differences,
+            *_dead_endpoints(evidence),
+        ),
         counted=len(counted),
         uncounted=tuple(sorted(expected.keys() - counted - unlistable)) if checked else (),
         unchecked=tuple(dict.fromkeys((*_skipped_checks(responses, renewed), *unchecked))),
@@ -115,13 +125,13 @@ def judge_api_servers(
 def _skipped_checks(responses: Sequence[ApiServerResponses], renewed: set[str]) -> Iterator[str]:
     hosts: dict[str, list[str]] = {}
     for server in responses:
-        if server.unasked:
+        if server.unasked and not server.forbidden:
             hosts.setdefault(server.unasked, []).append(server.host)
     for reason, names in hosts.items():
         yield f"objects, watches, controllers and Nodes on {join_names(names)}: {reason}"
     checked = [server for server in responses if server.is_fully_queried]
     for resource, error in (item for server in checked for item in server.errors.items()):
-        if not _is_server_fault(error):
+        if not _is_server_fault(error) and not error.startswith(_FORBIDDEN):
             yield f"{resource.lstrip('/')}: {error}"
     for name in ("kube-controller-manager", "kube-scheduler") if checked else ():
         if all(server.leaders.get(name) is None for server in checked):
@@ -141,6 +151,17 @@ def _is_server_fault(error: str) -> bool:
     A failing conversion webhook does not count, because its pod may not have started yet.
     """
     return error.startswith("HTTP 5") and "conversion webhook" not in error
+
+
+def _refusals(responses: Sequence[ApiServerResponses]) -> Iterator[ApiFailure]:
+    """Yield a failure for each lack of rights. Rights are in the data, so the restore may have taken them away."""
+    for server in responses:
+        problems = [server.forbidden]
+        if refused := [name.lstrip("/") for name, error in server.errors.items() if error.startswith(_FORBIDDEN)]:
+            problems.append(f"the user of its kubeconfig may not list {join_names(refused)}")
+        for problem in filter(None, problems):
+            what = f"{problem} ({_FORBIDDEN})"
+            yield ApiFailure(host=server.host, what=what, remedy=_BINDING_REMEDY, kubectl=("auth", "can-i", "--list"))
 
 
 def _list_failures(checked: Sequence[ApiServerResponses]) -> Iterator[ApiFailure]:

@@ -46,6 +46,7 @@ class ApiServerResponses(Frozen):
         readyz: `ok`, or the readiness checks that fail.
         unasked: The reason why only `/readyz` was requested, such as a missing kubeconfig. Otherwise it is empty.
         fault: The reason why the requests other than `/readyz` got no usable response. Otherwise it is empty.
+        forbidden: The refusal with HTTP 403 of the list of Nodes, or of the API server's request to a kubelet.
         counts: The number of objects for each `GROUP/RESOURCE`, or null if the resource could not be listed.
         errors: The HTTP status and message for each resource that is served but could not be listed.
         renewed: The nodes for which a watch delivered a lease renewal.
@@ -58,6 +59,7 @@ class ApiServerResponses(Frozen):
     readyz: str = ""
     unasked: str = ""
     fault: str = ""
+    forbidden: str = ""
     counts: dict[str, int | None] = Field(default_factory=dict)
     errors: dict[str, str] = Field(default_factory=dict)
     renewed: tuple[str, ...] = ()
@@ -167,7 +169,10 @@ def read_api_responses(host: str, output: str) -> ApiServerResponses:
     """Parse the output of `observe/api.sh` on one host. Unreadable parts are left out."""
     facts = parse_facts(output)
     responses = ApiServerResponses(
-        host=host, readyz=_readyz_summary(facts.get("readyz", "")), unasked=facts.get("unasked", "").strip()
+        host=host,
+        readyz=_readyz_summary(facts.get("readyz", "")),
+        unasked=facts.get("unasked", "").strip(),
+        forbidden=printable(facts.get("forbidden", "").strip()[:300]),
     )
     if not responses.is_ready or responses.unasked:
         return responses

@@ -10,6 +10,7 @@ from orchestrator.core.hosts.kubelet import ControlPlaneComponent, StaticPod, pr
 from orchestrator.core.settings.old_manifests import sole_pod
 from orchestrator.core.settings.value import API_SERVER, KUBELET, ComponentSettings, Settings, pod_settings
 from orchestrator.etcd.versions import split_version
+from orchestrator.kubernetes.bindings import Grant
 from orchestrator.kubernetes.nodes import Node
 
 
@@ -21,12 +22,14 @@ class SnapshotSettings:
         pods: The control plane's pods. Their ``text`` is a manifest that was derived from the mirror pod.
         etcd_version: The cluster version in the database, which every snapshot has.
         backup_versions: The versions of Kubernetes in the backup's metadata, which has those of units too.
+        grants: What the ClusterRoleBindings grant.
     """
 
     pods: Mapping[str, tuple[StaticPod, ...]] = field(default_factory=dict)
     nodes: Mapping[str, Node] = field(default_factory=dict)
     etcd_version: str = ""
     backup_versions: tuple[str, ...] = ()
+    grants: frozenset[Grant] = frozenset()
 
     def is_external_etcd(self, node: str, facts: HostFacts) -> bool:
         """Return whether the host runs only etcd and is no Node. Its kubelet, if any, publishes no mirror pods."""

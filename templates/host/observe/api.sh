@@ -39,6 +39,7 @@ if [ -z "$problem" ]; then
         if is_tls_error $?; then problem="$kubeconfig does not fit the API server's certificate"; fi
     fi
     case $(tail -n 1 "$folder/nodes") in 401 | 403) problem="the user of $kubeconfig may not list nodes" ;; esac
+    if [ "$(tail -n 1 "$folder/nodes")" = 403 ]; then printf %s "$problem" | fact forbidden; fi
     if needs_login; then ready=$(readyz_with_login); fi
     if is_kubernetes_before 17 "$(api_request /version)"; then
         problem="Kubernetes before 1.17 lacks the Leases and the counts that this check reads"
@@ -90,6 +91,11 @@ while [ "$waited" -lt "$seconds" ] && kill -0 "$watcher" 2>/dev/null && [ "$(ren
     waited=$((waited + 1))
 done
 renewed | fact renewed
+# Logs and exec take this way. kubelet refuses in plain text, whereas the API server would refuse our user in JSON.
+node=$(sed -n 's/.*"cells": *\["\([a-z0-9.-]*\)", *"Ready.*/\1/p' "$folder/nodes" | head -n 1)
+if [ -n "$node" ] && refusal=$(api_request "/api/v1/nodes/$node/proxy/healthz" --max-time 2 | grep '^Forbidden'); then
+    printf %s "kubelet refuses this API server, so logs and exec fail: $refusal" | fact forbidden
+fi
 list_by_name "$leases/kube-system/leases" kube-controller-manager | fact controller_manager
 list_by_name "$leases/kube-system/leases" kube-scheduler | fact scheduler
 fact nodes <"$folder/nodes"

@@ -43,6 +43,10 @@ masters=$(own_kubectl get nodes --output "jsonpath=$marks" --selector node-role.
 fact configuration printf %s "$configuration"
 fact nodes printf %s "$nodes"
 fact master_nodes printf %s "$masters"
+own_kubectl get csinodes --output 'jsonpath={.items[*].spec.drivers[*].topologyKeys[*]}' |
+    tr ' ' '\n' | sort -u | fact topology_keys
+grants='{range .items[*]}{.roleRef.name}{range .subjects[*]}{"\t"}{.kind}{" "}{.name}{end}{"\n"}{end}'
+own_kubectl get clusterrolebindings --output "jsonpath=$grants" | fact grants
 kubelet_configuration | grep '^failSwapOn:' | fact fail_swap_on
 rendered_facts
 for url; do

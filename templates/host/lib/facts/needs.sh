@@ -9,11 +9,13 @@
 #   image NAME FULL    a container runtime must have the image under one of these names
 #   hash PATH          the file's sha256 is reported, or `missing`
 #   login PATH         a kubeconfig to try for logging in to the API server; one usable kubeconfig is enough
+#   subject PATH       the certificate's subject is reported, as is that of the first login
 needs_facts() {
     echo "$needs" | fact missing_needs missing_needs
     echo "$needs" | fact file_hashes file_hashes
     if command -v openssl >/dev/null; then
         echo "$needs" | fact needed_certificates needed_certificates
+        echo "$needs" | fact subjects client_subjects
     fi
     begin_fact kubeconfig_servers
     echo "$needs" | while read -r kind path _; do
@@ -60,6 +62,18 @@ needed_certificates() {
             if [ -n "$pem" ]; then certificate "$need" "$pem"; fi
             ;;
         esac
+    done
+}
+client_subjects() {
+    pem=
+    while read -r kind need _; do
+        [ -r "$need" ] || continue
+        if [ "$kind" = subject ]; then
+            x509 "$need" '' -subject -nameopt RFC2253
+        elif [ "$kind" = login ] && [ -z "$pem" ]; then
+            pem=$(kubeconfig=$need && kubeconfig_file client-certificate)
+            if [ -n "$pem" ]; then x509 "$need" "$pem" -subject -nameopt RFC2253; fi
+        fi
     done
 }
 shared_file_facts() { # FILE...: reports the hash of each file that can be read.
