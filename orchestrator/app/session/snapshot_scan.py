@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from orchestrator.adapters.stores.snapshot_file import open_snapshot
@@ -45,7 +45,7 @@ class SnapshotScan:
     def versions(self, metadata: bytes) -> Versions:
         """Return the snapshot's versions. Without mirror pods, only the backup's ``metadata`` has Kubernetes'."""
         own = Versions.of_snapshot(self.settings)
-        return Versions(own.kubernetes or recorded_kubernetes_versions(metadata, self.facts), own.etcd)
+        return replace(own, kubernetes=own.kubernetes or recorded_kubernetes_versions(metadata, self.facts))
 
 
 async def scan_snapshot(cluster: Cluster, path: Path, overrides: frozenset[str], *others: KeyConsumer) -> SnapshotScan:

@@ -13,7 +13,7 @@ from orchestrator.core.diagnosis.state import Answer, Data, Member, Outlook, Sou
 from orchestrator.core.hosts.new_cluster import NEW_CLUSTER_S
 from orchestrator.core.hosts.symptoms import Symptoms, WalFiles
 from orchestrator.core.replay.forecast import began_later, snapshot_time_s
-from orchestrator.core.settings.upgrade import Versions, has_upgrade_begun
+from orchestrator.core.settings.upgrade import Versions, has_newer_manifests, has_upgrade_begun
 from orchestrator.etcd.snapshot import SnapshotFacts
 
 
@@ -70,8 +70,8 @@ def _stop_before_upgrade(source: Source, recorded: Versions, clues: Clues, membe
     wal_images = [image for wal in _wals(clues, members) for image in wal.images]
     if not has_upgrade_begun(recorded, hosts, wal_images):
         return source
-    can_undo = clues.can_restore_settings and has_upgrade_begun(recorded, hosts)
-    needs_settings = can_undo and should_restore_settings(recorded.kubernetes, hosts)
+    can_undo = clues.can_restore_settings and has_newer_manifests(recorded, hosts)
+    needs_settings = can_undo and should_restore_settings(recorded.serving, hosts)
     return replace(source, wal_until_s=0, precedes_upgrade=True, needs_settings=needs_settings)
 
 

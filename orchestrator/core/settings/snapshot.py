@@ -51,6 +51,11 @@ class SnapshotSettings:
         return sorted_versions(self.of_node(name).component(component).version for name in names)
 
     @property
+    def live_masters(self) -> list[str]:
+        """The Nodes with mirror pods whose kubelet was reporting. A dead master's mirror pods stay in the data."""
+        return [name for name in self.pods if name in self.nodes and self.nodes[name].ready != "Unknown"]
+
+    @property
     def kubernetes_versions(self) -> tuple[str, ...]:
         """The versions of the API servers; empty if they are unknown."""
         return self.versions_of(API_SERVER) or sorted_versions(self.backup_versions)

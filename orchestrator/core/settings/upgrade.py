@@ -6,62 +6,102 @@ with them the mirror pods from which `--with-settings` takes the manifests.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
 
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.settings.snapshot import SnapshotSettings, sorted_versions
-from orchestrator.core.settings.value import API_SERVER, ETCD, host_settings
+from orchestrator.core.settings.value import API_SERVER, ETCD, Settings, host_settings
 from orchestrator.etcd.versions import format_version, image_version, minor_version, split_version
+
+_REPLACED = "replaced/"
 
 
 @dataclass(frozen=True, slots=True)
 class Versions:
-    """The versions of a cluster's API servers and members, the oldest first. etcd's may lack the patch number."""
+    """The versions of a cluster's API servers and members, the oldest first.
+
+    Attributes:
+        etcd: Without a patch number, it is the version of one member, and the others may have been ahead.
+        by_node: The versions of each master that was alive. A backup's metadata does not have them.
+    """
 
     kubernetes: tuple[str, ...] = ()
     etcd: tuple[str, ...] = ()
+    by_node: Mapping[str, Versions] = field(default_factory=dict)
 
     @classmethod
     def of_snapshot(cls, snapshot: SnapshotSettings) -> Versions:
-        return cls(snapshot.kubernetes_versions, snapshot.versions_of(ETCD) or _without_patch(snapshot.etcd_version))
+        by_node = {name: cls.of_settings([snapshot.of_node(name)]) for name in snapshot.live_masters}
+        etcd = snapshot.versions_of(ETCD) or _without_patch(snapshot.etcd_version)
+        return cls(snapshot.kubernetes_versions, etcd, by_node)
 
     @classmethod
     def of_backup(cls, kubernetes: Iterable[str], member_version: str) -> Versions:
-        """Drop etcd's patch number: the metadata has that of one member, and the others' may have differed."""
         return cls(sorted_versions(kubernetes), _without_patch(member_version))
 
     @classmethod
-    def of_hosts(cls, hosts: Iterable[HostFacts]) -> Versions:
-        installed = [host_settings(facts) for facts in hosts]
+    def of_settings(cls, masters: Sequence[Settings]) -> Versions:
         return cls(
-            sorted_versions(settings.component(API_SERVER).version for settings in installed),
-            sorted_versions(settings.component(ETCD).version for settings in installed),
+            sorted_versions(settings.component(API_SERVER).version for settings in masters),
+            sorted_versions(settings.component(ETCD).version for settings in masters),
         )
 
     @classmethod
     def of_images(cls, images: Sequence[str]) -> Versions:
         """Read the output of `mirrored_images.sh`."""
         return cls(
-            sorted_versions(image_version(image) for image in images if not image.startswith(ETCD)),
-            sorted_versions(image_version(image) for image in images if image.startswith(ETCD)),
+            sorted_versions(image_version(image) for image in images if ETCD not in image),
+            sorted_versions(image_version(image) for image in images if ETCD in image),
         )
+
+    @property
+    def serving(self) -> tuple[str, ...]:
+        """The versions of the API servers, without those of the masters that are known to have been dead."""
+        alive = sorted_versions(version for own in self.by_node.values() for version in own.kubernetes)
+        return alive or self.kubernetes
 
 
 def has_upgrade_begun(recorded: Versions, hosts: Iterable[HostFacts], wal_images: Sequence[str] = ()) -> bool:
-    """Compare a snapshot's versions with the installed ones, and with those of the mirror pods in the WALs.
+    """Return whether a version is shown to have risen. That the masters differ from one another shows nothing.
 
-    The WALs still show an upgrade if its manifests are back, or if the only upgraded master is lost.
+    In doubt there is no upgrade, because the advice to undo one gives up writes. The WALs still show an upgrade if its
+    manifests are back, or if the only upgraded master is lost.
     """
-    installed = Versions.of_hosts(hosts)
-    logged = Versions.of_images(wal_images)
-    servers = sorted_versions((*recorded.kubernetes, *installed.kubernetes, *logged.kubernetes))
-    # The oldest one counts, because a snapshot with several was itself taken during the upgrade. A snapshot that
-    # records none may be as old as any that is seen.
-    oldest_server = (recorded.kubernetes or servers)[:1]
-    if _any_newer(servers, oldest_server):
+    masters = [host_settings(facts) for facts in hosts]
+    if any(_has_master_risen(recorded, master) for master in masters):
         return True
-    return _any_newer((*installed.etcd, *logged.etcd), recorded.etcd[-1:])
+    installed = Versions.of_settings(masters)
+    logged = Versions.of_images(wal_images)
+    replaced = Versions.of_images([image for image in wal_images if image.startswith(_REPLACED)])
+    # A snapshot that records no version may be as old as any that a pod has left behind.
+    if _has_new_version(recorded.kubernetes or replaced.kubernetes[:1], installed.kubernetes, logged.kubernetes):
+        return True
+    is_still_installed = any(_without_patch(version) == recorded.etcd for version in installed.etcd)
+    if is_still_installed:  # only one member is recorded, and the others may have been ahead all along
+        has_left_it = any(_without_patch(version) == recorded.etcd for version in replaced.etcd)
+        if not has_left_it or len(recorded.kubernetes) > 1:
+            return False
+    return _has_new_version(recorded.etcd, installed.etcd, logged.etcd)
+
+
+def has_newer_manifests(recorded: Versions, hosts: Collection[HostFacts]) -> bool:
+    """Return whether an upgrade that has begun is still installed."""
+    installed = Versions.of_settings([host_settings(facts) for facts in hosts])
+    return has_upgrade_begun(recorded, hosts) or _any_newer(installed.etcd, recorded.etcd[-1:])
+
+
+def _has_master_risen(recorded: Versions, master: Settings) -> bool:
+    today = Versions.of_settings([master])
+    own = (versions for node, versions in recorded.by_node.items() if node in master.own_names)
+    then = next(own, Versions())
+    return _any_newer(today.kubernetes, then.kubernetes) or _any_newer(today.etcd, then.etcd)
+
+
+def _has_new_version(recorded: Sequence[str], installed: Sequence[str], logged: Sequence[str]) -> bool:
+    unrecorded = [version for version in installed if version not in recorded]
+    # A WAL also reaches back before the snapshot, so it may have any version below the newest.
+    return _any_newer(unrecorded, recorded[:1]) or _any_newer(logged, recorded[-1:])
 
 
 def _any_newer(versions: Sequence[str], references: Sequence[str]) -> bool:

@@ -30,7 +30,9 @@ def test_only_the_wanted_members_have_their_end_read(host, wanted, read):
 @pytest.mark.every_shell
 def test_only_mirror_pods_show_an_upgrade(host):
     values = (
-        pod_bytes("kube-apiserver", "a", "v1.34.3"),
+        b"/pods/kube-system/a\x12" + pod_bytes("kube-apiserver", "a", "v1.33.4"),
+        b"/pods/kube-system/a\x12" + pod_bytes("kube-apiserver", "a", "v1.34.3"),
+        b"/pods/kube-system/b\x12" + pod_bytes("kube-apiserver", "b", "v1.33.4"),
         pod_bytes("etcd", "a", "3.6.4-0"),
         pod_bytes("kube-scheduler", "a", "v1.34.3"),
         pod_bytes("etcd", "a", "3.7.0", is_mirror=False),
@@ -41,4 +43,9 @@ def test_only_mirror_pods_show_an_upgrade(host):
     (host.member / "wal" / segment_name()).write_bytes(segment)
     places = {"data": host.member.parent, "member": host.member, "state": host.state, "cluster": "test"}
     (source,) = parse_wal_listing("a", host.look("observe/wal.sh", owners=owner_pattern([LIVE]), **places).stdout)
-    assert source.images == ("etcd:3.6.4", "kube-apiserver:v1.34.3")
+    assert source.images == (
+        "etcd:3.6.4",
+        "kube-apiserver:v1.33.4",
+        "kube-apiserver:v1.34.3",
+        "replaced/kube-apiserver:v1.33.4",
+    )

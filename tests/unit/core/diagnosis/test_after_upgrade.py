@@ -1,6 +1,7 @@
 """A backup that an upgrade has followed is not rolled forward."""
 
 from dataclasses import replace
+from itertools import product
 
 import pytest
 
@@ -11,8 +12,10 @@ from orchestrator.core.hosts.earlier_data import EarlierData
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent
 from orchestrator.core.hosts.symptoms import read_symptoms
 from orchestrator.core.model.finding import block
+from orchestrator.core.settings.snapshot import SnapshotSettings
 from orchestrator.core.settings.upgrade import Versions, has_upgrade_begun
 from orchestrator.core.text import format_utc
+from orchestrator.kubernetes.nodes import Node
 from tests.support.builders import masters, snapshot_facts
 from tests.support.clues import NOW_S, clues
 
@@ -48,12 +51,13 @@ def advice(facts, wal_images="", findings=(), wal_begun_s=0, **changes):
     [
         (Versions((NEW,)), f"kube-apiserver:v{OLD} kube-apiserver:v{NEW}", False),
         (Versions(("1.33.9",)), "kube-apiserver:v1.33.10", True),
-        (Versions((OLD, NEW)), "", True),
+        (Versions((OLD, NEW)), f"kube-apiserver:v{OLD} kube-apiserver:v1.34.0 kube-apiserver:v{NEW}", False),
         (Versions((OLD,), ("3.5.16",)), "etcd:3.5.21", True),
         (Versions.of_backup((), "3.5.16"), "etcd:3.5.21", False),
         (Versions.of_backup((), "3.5.16"), "etcd:3.6.4", True),
         (Versions(), f"kube-apiserver:v{NEW} etcd:3.6.4", False),
-        (Versions(), f"kube-apiserver:v{OLD} kube-apiserver:v{NEW}", True),
+        (Versions(), f"kube-apiserver:v{OLD} kube-apiserver:v{NEW}", False),
+        (Versions(), f"replaced/kube-apiserver:v{OLD} kube-apiserver:v{NEW}", True),
         (Versions(("nonsense",)), "etcd: :", False),
     ],
 )
@@ -100,3 +104,27 @@ def test_wal_that_began_after_the_named_snapshot_is_not_promised(wal_age_s, opti
     facts = snapshot_facts().model_copy(update={"newest_renewal_utc": format_utc(NOW_S - 600)})
     named = {"snapshot": "b.db", "snapshot_facts": facts, "backups": {}}
     assert advice(running(OLD, OLD, OLD), wal_begun_s=NOW_S - wal_age_s, **named) == options
+
+
+@pytest.mark.parametrize("dead", [(), ("1.31.0",), ("1.35.0",)])
+def test_versions_that_have_not_changed_cost_no_writes(dead):
+    for servers in product((OLD, NEW), repeat=3):
+        recorded = Versions.of_backup((*servers, *dead), "")
+        images = "\n".join(f"kube-apiserver:v{version}" for version in recorded.kubernetes)
+        assert advice(running(*servers), images, snapshot="a.db", snapshot_versions=recorded) == "a.db --at end"
+
+
+@pytest.mark.parametrize(("ready", "has_begun"), [("True", True), ("Unknown", False)])
+def test_master_that_caught_up_counts_only_if_it_was_alive(ready, has_begun):
+    pods = {name: facts.pods for name, facts in running(OLD, NEW).items()}
+    nodes = {"master-1": Node("master-1", ready), "master-2": Node("master-2", "True")}
+    recorded = Versions.of_snapshot(SnapshotSettings(pods, nodes))
+    assert has_upgrade_begun(recorded, running(NEW, NEW).values()) == has_begun
+
+
+def test_backup_by_the_member_that_is_behind_shows_no_upgrade():
+    hosts = masters().values()
+    behind = masters()["master-1"].member.starting_version
+    recorded = Versions.of_backup((), behind)
+    assert not has_upgrade_begun(recorded, hosts, ["etcd:3.9.0"])
+    assert has_upgrade_begun(recorded, hosts, ["etcd:3.9.0", f"replaced/etcd:{behind}"])
