@@ -1,10 +1,14 @@
-"""Turn a mirror pod, which is kubelet's copy of a static pod in the API, back into a manifest.
+"""Read a mirror pod, which is kubelet's copy of a static pod in the API.
+
+Admission changes that copy, and not the pod that runs. The API server notes kubelet's fields in `managedFields` before
+admission (k8s.io/apiserver, pkg/endpoints/handlers/create.go). That reveals an added field, but not a changed value.
 
 Source: Kubernetes, pkg/kubelet/config/common.go (applyDefaults) and pkg/kubelet/pod/mirror_client.go.
 """
 
 from __future__ import annotations
 
+import json
 from typing import Any, NamedTuple
 
 MIRROR_ANNOTATION = "kubernetes.io/config.mirror"
@@ -14,8 +18,18 @@ _ADDED_TO_SPEC = ("nodeName", "ephemeralContainers", "serviceAccount", "serviceA
 
 
 class MirrorPod(NamedTuple):
+    """A mirror pod in the form of a manifest.
+
+    Attributes:
+        manifest: All of it, with the changes of admission.
+        sent: The same with only the fields that kubelet sent; None if those are not recorded.
+        running_images: What the container runtime reported, by container.
+    """
+
     node: str
     manifest: dict[str, Any]
+    sent: dict[str, Any] | None
+    running_images: dict[str, str]
 
 
 def read_mirror_pod(pod: dict[str, Any]) -> MirrorPod | None:
@@ -33,4 +47,45 @@ def read_mirror_pod(pod: dict[str, Any]) -> MirrorPod | None:
         "annotations": {key: text for key, text in annotations.items() if _KUBELET_ANNOTATIONS not in str(key)},
     }
     spec = {key: value for key, value in pod["spec"].items() if key not in _ADDED_TO_SPEC}
-    return MirrorPod(node, {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec})
+    manifest = {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}
+    sent = None
+    for entry in entries(pod["metadata"], "managedFields"):
+        match entry:
+            case {"fieldsV1": {"f:spec": {"f:nodeName": _} as fields}}:  # only the pod's creator has set its Node
+                sent = manifest | {"spec": _only_fields(spec, fields)}
+    statuses = entries(pod.get("status"), "containerStatuses")
+    images = {str(status.get("name")): str(status.get("image", "")) for status in statuses}
+    return MirrorPod(node, manifest, sent, images)
+
+
+def entries(parent: object, key: str) -> list[dict[str, Any]]:
+    """Return the objects in a list of a pod, whatever shape the pod really has."""
+    found = parent.get(key) if isinstance(parent, dict) else None
+    if not isinstance(found, list):
+        return []
+    return [entry for entry in found if isinstance(entry, dict)]
+
+
+def _only_fields(value: Any, fields: Any) -> Any:
+    """Keep what ``fields`` lists, in the format FieldsV1. A field without children stands for its whole value."""
+    if not fields or not isinstance(fields, dict):
+        return value
+    if isinstance(value, list):
+        return [_only_fields(item, own) for item in value for key, own in fields.items() if _is_key_of(item, key)]
+    if not isinstance(value, dict):
+        return value
+    kept = {}
+    for name, child in value.items():
+        own = fields.get(f"f:{name}")
+        was_empty = not own and name in ("resources", "securityContext")
+        if name == "image":  # `kubectl set image` takes this field away from kubelet
+            kept[name] = child
+        elif own is not None and not was_empty:
+            kept[name] = _only_fields(child, own)
+    return kept
+
+
+def _is_key_of(item: object, key: str) -> bool:
+    if not isinstance(item, dict) or not key.startswith("k:{"):
+        return False
+    return all(item.get(name) == value for name, value in json.loads(key.removeprefix("k:")).items())

@@ -28,10 +28,10 @@ from orchestrator.core.model.settings import ManifestChange, PlannedSettings
 from orchestrator.core.plans.master import RunHost
 from orchestrator.core.plans.steps import query_script
 from orchestrator.core.report.settings import differences_by_hosts
-from orchestrator.core.settings.old_manifests import choose_manifests
 from orchestrator.core.settings.since_snapshot import compare_with_snapshot, kubernetes_versions
 from orchestrator.core.settings.snapshot import SnapshotSettings
 from orchestrator.core.text import join_names
+from orchestrator.distros.old_manifests import choose_manifests
 from orchestrator.errors import OrchestratorError, RefusedError
 
 ManifestTexts = dict[str, dict[str, str]]

@@ -21,7 +21,9 @@ from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.settings import ManifestChange, Origin
 from orchestrator.core.report.settings import describe_origin
 from orchestrator.core.settings.old_manifests import Candidate
+from orchestrator.core.settings.snapshot import SnapshotSettings
 from orchestrator.core.text import printable
+from orchestrator.distros.old_manifests import derivable_manifests
 from orchestrator.distros.pod import ManifestError
 from orchestrator.distros.static_pods import manifest_texts, read_static_pod
 from orchestrator.errors import UnreachableError, UsageError, suggest_command
@@ -65,12 +67,14 @@ class PlannedManifests:
         self._session = session
         self._snapshot = snapshot
         self._identity = identity
+        self._settings: SnapshotSettings | None = None
         self._texts: dict[str, str] = {}
 
     async def text(self, change: ManifestChange) -> str:
         """Return the manifest. Raises OrchestratorError if its source is gone or has changed."""
         if change.sha256 not in self._texts:
-            self._texts |= {candidate.sha256: candidate.pod.text for candidate in await self._read_source(change)}
+            candidates = await self._read_source(change)
+            self._texts |= {candidate.sha256: candidate.pod.text for candidate in candidates}
         if change.sha256 not in self._texts:
             subject = printable(f"the old {change.file} of {change.host}, {describe_origin(change)}")
             raise UsageError(f"{subject}, is gone or has changed: give this plan up, and make a new one")
@@ -85,9 +89,18 @@ class PlannedManifests:
             case Origin.ARCHIVE:
                 return archived_manifests(await open_archive(change.source, self._identity, cluster), host)
             case Origin.MIRROR_POD:
-                return await self._derive(cluster)
+                return await self._derive(cluster, host)
 
-    async def _derive(self, cluster: Cluster) -> Iterable[Candidate]:
+    async def _derive(self, cluster: Cluster, host: Host) -> Iterable[Candidate]:
+        if self._settings is None:
+            self._settings = await self._read_settings(cluster)
+        # This also finds the manifests that a run has moved aside or replaced.
+        texts = await read_manifests(cluster, host.name, host.paths.manifests.rstrip("/"))
+        bases = [candidate.pod for candidate in _candidates(texts, Origin.MIRROR_POD)]
+        mirrors = self._settings.pods.get(self._plan.inventory.host(host.name).node, ())
+        return [Candidate(pod, Origin.MIRROR_POD) for mirror in mirrors for pod in derivable_manifests(mirror, bases)]
+
+    async def _read_settings(self, cluster: Cluster) -> SnapshotSettings:
         path = self._snapshot
         if path is None:
             request = SnapshotRequest(parse_location(self._plan.snapshot_path), self._identity)
@@ -98,4 +111,4 @@ class PlannedManifests:
         reader = SettingsReader()
         open_snapshot(path, reader, allow_unhashed=True)
         await decrypt_settings(reader, cluster)
-        return [Candidate(pod, Origin.MIRROR_POD) for pods in reader.result().pods.values() for pod in pods]
+        return reader.result()

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from contextlib import suppress
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from orchestrator.adapters.objects.kubernetes_schema import read_schema
@@ -58,9 +59,9 @@ class SettingsReader:
 
     def _add_pod(self, value: bytes) -> None:
         if mirror := read_mirror_pod(read_schema().decode(value).value):
-            pod = read_static_pod("", write_document(mirror.manifest))
+            pod = read_static_pod("", write_document(mirror.sent or mirror.manifest))
             if pod.component:
-                self._pods.setdefault(mirror.node, []).append(pod)
+                self._pods.setdefault(mirror.node, []).append(replace(pod, mirror=mirror))
 
     @property
     def needs_keys(self) -> bool:

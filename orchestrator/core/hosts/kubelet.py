@@ -10,6 +10,7 @@ from enum import StrEnum
 
 from orchestrator.core.hosts.flags import MAX_FLAGS, FlagPairs, extract_flags
 from orchestrator.core.hosts.trust import Certificate, parse_certificates
+from orchestrator.kubernetes.mirror_pods import MirrorPod
 
 DOCKER = "docker"
 CRI_RUNTIMES = ("containerd", "crio", "cri-o")
@@ -129,6 +130,7 @@ class StaticPod:
         etcd_settings: For etcd, its flags together with its variables or configuration file, if they can be read.
         containers_sha256: A hash over each container's image, command, variables and mounts, however they are written.
         text: The manifest, which may contain secrets.
+        mirror: The mirror pod, if the pod was read from one.
     """
 
     path: str
@@ -146,6 +148,7 @@ class StaticPod:
     etcd_settings: FlagPairs | None = field(default=None, repr=False)
     containers_sha256: str = field(default="", repr=False, compare=False)
     text: str = field(default="", repr=False, compare=False)
+    mirror: MirrorPod | None = field(default=None, repr=False, compare=False)
 
     @property
     def file(self) -> str:

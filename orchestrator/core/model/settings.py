@@ -53,6 +53,7 @@ class ManifestChange(Frozen):
         file: Its name in kubelet's directory.
         source: The address of the archive, or the path of kubeadm's copy.
         has_predecessor: Whether it replaces a manifest that kubelet could run. An undo returns only such a manifest.
+        edits: Every difference from the manifest that it replaces, in words. Secrets are hidden.
     """
 
     host: str
@@ -62,6 +63,7 @@ class ManifestChange(Frozen):
     sha256: str
     size_bytes: int
     has_predecessor: bool = True
+    edits: tuple[str, ...] = ()
 
 
 class PlannedSettings(Frozen):

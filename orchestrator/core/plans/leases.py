@@ -81,7 +81,7 @@ class LeasePlanner:
             "revision": "" if self.revision is None else str(self.revision),
             "stopped_by": self.stopped_by,
         }
-        title = "release the Leases of the stopped controllers"
+        title = "wait for the API server, then release the old Leases"
         return script_step(StepName.API_LEASES, machine, title, values, timeout_s=timeouts.LEASES_S, rerunnable=True)
 
 

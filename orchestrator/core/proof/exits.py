@@ -1,6 +1,7 @@
-"""Tell the exits of etcd that recur at every start from those that may pass.
+"""Tell the exits that recur at every start from those that may pass.
 
-Only known complaints count as lasting. A port, a lock, a name, a peer or a file may be available at the next start.
+For etcd, only known complaints count as lasting. A port, a lock, a name, a peer or a file may be available at the next
+start. The other components may be killed without a word, so their exits are counted.
 """
 
 from __future__ import annotations
@@ -15,6 +16,11 @@ from orchestrator.core.proof.restored import explain_no_response
 
 EXIT_GRACE_S = 20.0
 """How long a member must stay down. kubelet tries again after ten seconds, perhaps with a newer manifest."""
+
+_MAX_POD_EXITS = 3
+"""How many exits of a pod one wait must see. The first two may have a cause that has gone since the wait began."""
+_POD_EXIT = re.compile(r"([a-z-]{1,40}) keeps exiting \(restart ([0-9]+)\)")
+_POD_REMEDY = "waiting will not help: read its log in /var/log/pods, and check the limits and flags in its manifest"
 
 _PASSING = re.compile(r"resolve |lookup |: timeout|i/o timeout|deadline exceeded|no space left|cannot allocate|locked")
 _RESTART = "then restart kubelet there, or etcd's unit"
@@ -52,6 +58,9 @@ def explain_lasting_exit(fatal_log_line: str) -> str | None:
 
 def as_final(verdict: ProbeVerdict) -> ProbeVerdict:
     """Return the verdict with which a wait ends. If members cannot start, it names only those."""
+    dying = {host: f"{reason}; {_POD_REMEDY}" for host, reason in verdict.reasons.items() if _POD_EXIT.search(reason)}
+    if dying and verdict.answer is ProbeAnswer.NO:
+        return replace(verdict, answer=ProbeAnswer.WRONG, reasons={**verdict.reasons, **dying})
     if not verdict.exits:
         return verdict
     reasons = {host: explain_lasting_exit(line) or line for host, line in verdict.exits.items()}
@@ -70,10 +79,16 @@ class ExitWatch:
     started_earlier: Collection[str]
     _old_lines: dict[str, str] | None = None
     _down_since_s: dict[str, float] = field(default_factory=dict)
+    _pod_exits: dict[tuple[str, str], set[str]] = field(default_factory=dict)
 
     def is_hopeless(self, verdict: ProbeVerdict, now_s: float) -> bool:
         if verdict.answer is ProbeAnswer.UNKNOWN:
             return False
+        for host, reason in verdict.reasons.items():
+            for component, restart in _POD_EXIT.findall(reason):
+                self._pod_exits.setdefault((host, component), set()).add(restart)
+        if any(len(restarts) >= _MAX_POD_EXITS for restarts in self._pod_exits.values()):
+            return True
         if self._old_lines is None:
             self._old_lines = {host: line for host, line in verdict.exits.items() if host in self.started_earlier}
         down = [host for host, line in verdict.exits.items() if line != self._old_lines.get(host)]

@@ -39,11 +39,27 @@ def settings_lines(settings: PlannedSettings) -> Lines:
     lines = [
         ("goes back", f"{host}: {join_names(names)}, {_SOURCES[origin]}") for (host, origin), names in files.items()
     ]
+    lines += _edit_lines(settings)
     if settings.manifests:
         lines.append(("stays", "certificates, keys, kubelet and all other packages"))
     if settings.versions_differ and settings.manual_change:
         lines.append(("to go back", settings.manual_change))
     lines.append(("not compared", settings.uncompared))
+    return tuple(lines)
+
+
+def _edit_lines(settings: PlannedSettings) -> Lines:
+    hosts_by_edit: dict[tuple[str, str], list[str]] = {}
+    for change in settings.manifests:
+        for edit in change.edits:
+            hosts_by_edit.setdefault((change.file, edit), []).append(change.host)
+    edits_by_place: dict[str, list[str]] = {}
+    for (file, edit), hosts in hosts_by_edit.items():
+        edits_by_place.setdefault(f"{file} on {join_names(hosts)}:", []).append(edit)
+    lines = []
+    for place, edits in edits_by_place.items():
+        lines.append(("edits", place))
+        lines += [("", f"- {edit}") for edit in edits]
     return tuple(lines)
 
 

@@ -7,12 +7,13 @@ from dataclasses import replace
 
 from orchestrator.core.hosts.distro import Distro
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.hosts.kubelet import ControlPlaneComponent
+from orchestrator.core.hosts.kubelet import ControlPlaneComponent, StaticPod
 from orchestrator.core.inventory.inventory import Host, Inventory, Role
 from orchestrator.core.model.settings import Aspect, PlannedSettings
 from orchestrator.core.settings.compare import Comparison, compare
 from orchestrator.core.settings.describe import describe_uncompared
 from orchestrator.core.settings.old_manifests import manifests_sha256, runs_as_unit
+from orchestrator.core.settings.revert import old_image
 from orchestrator.core.settings.snapshot import SnapshotSettings, sorted_versions
 from orchestrator.core.settings.value import API_SERVER, ETCD, KUBELET, ComponentSettings, Settings, host_settings
 from orchestrator.core.text import join_names
@@ -60,12 +61,22 @@ def _keeps_other_etcd(snapshot: SnapshotSettings, host: Host, facts: HostFacts, 
 def _compare_host(snapshot: SnapshotSettings, host: Host, facts: HostFacts) -> Comparison:
     today = host_settings(facts)
     recorded = _with_cluster_versions(snapshot.of_node(host.node), snapshot, today)
-    comparison = compare(recorded, today)
+    comparison = compare(_with_images_that_ran(recorded, snapshot.pods.get(host.node, ()), today), today)
     if host.role is Role.API:
         return replace(comparison, uncompared=tuple(gap for gap in comparison.uncompared if gap[0] != ETCD))
     if facts.api.is_installed:
         return comparison
     return replace(comparison, uncompared=tuple(gap for gap in comparison.uncompared if gap[0] == ETCD))
+
+
+def _with_images_that_ran(recorded: Settings, pods: Iterable[StaticPod], today: Settings) -> Settings:
+    components = dict(recorded.components)
+    for pod in pods:
+        name = str(pod.component)
+        if pod.mirror and name in components and components[name].image == pod.image:
+            image = old_image(today.component(name).image, pod.image, pod.mirror.running_images.get(pod.container, ""))
+            components[name] = replace(components[name], image=image)
+    return replace(recorded, components=components)
 
 
 def _with_cluster_versions(recorded: Settings, snapshot: SnapshotSettings, today: Settings) -> Settings:

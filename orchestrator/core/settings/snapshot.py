@@ -19,7 +19,7 @@ class SnapshotSettings:
     """The settings of every master in a snapshot, by the name of its Node.
 
     Attributes:
-        pods: The control plane's pods. Their ``text`` is a manifest that was derived from the mirror pod.
+        pods: The control plane's mirror pods.
         etcd_version: The cluster version in the database, which every snapshot has.
         backup_versions: The versions of Kubernetes in the backup's metadata, which has those of units too.
         grants: What the ClusterRoleBindings grant.

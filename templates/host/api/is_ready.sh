@@ -20,4 +20,5 @@ if [ -z "$reason" ]; then
     if [ -n "$error" ]; then reason="it has exited: $error"; else reason="no response"; fi
 fi
 echo "the API server on port $port is not ready: $reason"
+keeps_exiting kube-apiserver "$starts"
 exit 1

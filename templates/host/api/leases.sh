@@ -8,7 +8,7 @@
 #   holders      the host names whose Leases may be released, separated by spaces
 #   revision     the revision of the data that etcd started on, if it is known
 #   stopped_by   the id of the run that stopped the controllers
-{% include "host/lib/kubernetes/api_ready.sh" %}
+{% include "host/lib/kubernetes/await_ready.sh" %}
 {% include "host/lib/kubernetes/leader_leases.sh" %}
 is_among_holders() { # IDENTITY: a controller calls itself HOSTNAME_UUID.
     case " $holders " in *" ${1%_*} "*) return 0 ;; esac

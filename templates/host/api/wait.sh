@@ -4,12 +4,13 @@
 #   overlaps   not empty to wait only for the server's first response, and not until it is ready
 #   private    a directory that holds the client's key while this script runs
 # Without an API server, a controller-manager may exit, and a scheduler retries at ever longer intervals.
-{% include "host/lib/kubernetes/api_ready.sh" %}
+{% include "host/lib/kubernetes/await_ready.sh" %}
 await_response() { # SECONDS ADDRESS...
     deadline=$(($(date +%s) + $1))
     shift
     until find_api "$port" "$@" && [ -n "$ready" ]; do
         [ "$(date +%s)" -lt "$deadline" ] || return 1
+        if api_keeps_exiting; then return 1; fi
         sleep 0.5
     done
 }

@@ -23,12 +23,3 @@ await_api() (
     printf %s "$ready"
     [ "$ready" = ok ] || is_unauthorized
 )
-# await_ready SECONDS ADDRESS...: is like await_api, but prints nothing, and also waits for a server that needs a login.
-await_ready() (
-    deadline=$(($(date +%s) + $1))
-    shift
-    until await_api 0 "$@" >/dev/null; do
-        [ "$(date +%s)" -lt "$deadline" ] || exit 1
-        sleep 0.5
-    done
-)

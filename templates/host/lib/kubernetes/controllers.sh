@@ -1,5 +1,6 @@
 {% include "host/lib/services/processes.sh" %}
 {% include "host/lib/kubernetes/fatal_log_line.sh" %}
+{% include "host/lib/kubernetes/keeps_exiting.sh" %}
 pod_runs() { control_plane_by_name | grep -q " $1\$" || [ -n "$(container_pids "$1")" ]; }
 unit_runs() { [ "$(systemctl show --property=ActiveState -- "$1")" = ActiveState=active ]; }
 
@@ -14,6 +15,7 @@ await_controllers() (
             if [ "$(date +%s)" -ge "$deadline" ]; then
                 error=$(fatal_log_line "$name" "$starts")
                 echo "$name does not run${error:+: $error}"
+                keeps_exiting "$name" "$starts"
                 code=1
                 break
             fi

@@ -21,11 +21,12 @@ from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.report.plan import PlanPreview
 from orchestrator.core.runs.choices import with_overrides_of
 from orchestrator.core.runs.way_out import take_over_command
-from orchestrator.core.settings.old_manifests import Candidate, choose_manifests
+from orchestrator.core.settings.old_manifests import Candidate
 from orchestrator.core.settings.since_snapshot import compare_with_snapshot
 from orchestrator.core.settings.snapshot import SnapshotSettings
 from orchestrator.distros import KUBEADM, KUBLR
 from orchestrator.distros.host_yaml import write_document
+from orchestrator.distros.old_manifests import choose_manifests
 from orchestrator.distros.static_pods import read_static_pod
 from orchestrator.kubernetes.nodes import Node
 from tests.support import builders
