@@ -118,7 +118,7 @@ class Prober:
             if verdict.answer is ProbeAnswer.WRONG or self.stop.requested:
                 return verdict
             if exits.is_hopeless(verdict, now) or (since is None and now >= deadline):
-                return as_final(verdict)
+                return as_final(verdict, [query.host for query in probe.looks])
             on_poll(verdict)
             remaining_s = probe.poll_s if since is None else probe.dwell_s - (now - since)
             await self.clock.sleep(min(probe.poll_s, remaining_s))

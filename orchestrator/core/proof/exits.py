@@ -56,11 +56,13 @@ def explain_lasting_exit(fatal_log_line: str) -> str | None:
     return None
 
 
-def as_final(verdict: ProbeVerdict) -> ProbeVerdict:
-    """Return the verdict with which a wait ends. If members cannot start, it names only those."""
+def as_final(verdict: ProbeVerdict, hosts: Collection[str]) -> ProbeVerdict:
+    """Return the verdict with which a wait for ``hosts`` ends. If members cannot start, it names only those."""
     dying = {host: f"{reason}; {_POD_REMEDY}" for host, reason in verdict.reasons.items() if _POD_EXIT.search(reason)}
     if dying and verdict.answer is ProbeAnswer.NO:
-        return replace(verdict, answer=ProbeAnswer.WRONG, reasons={**verdict.reasons, **dying})
+        # While one host serves, repairing the others is better than undoing the run.
+        answer = ProbeAnswer.WRONG if verdict.reasons.keys() >= set(hosts) else ProbeAnswer.NO
+        return replace(verdict, answer=answer, reasons={**verdict.reasons, **dying})
     if not verdict.exits:
         return verdict
     reasons = {host: explain_lasting_exit(line) or line for host, line in verdict.exits.items()}

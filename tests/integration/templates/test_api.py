@@ -45,6 +45,7 @@ class Behavior:
 
     ready: str = "ok"
     refusal: str = ""  # the reason with which /readyz rejects anonymous requests
+    kubelet_refusal: str = ""
     nodes_status: int = 200
     renews: tuple[str, ...] = ("m1", "w1")
     holds_watches: bool = False
@@ -66,6 +67,8 @@ class ApiHandler(BaseHTTPRequestHandler):
             self._send(200, self.behavior.ready)
         elif not is_authenticated:
             self._send(401, {"kind": "Status", "reason": self.behavior.refusal})
+        elif parts.path == "/api/v1/nodes/m1/proxy/healthz" and self.behavior.kubelet_refusal:
+            self._send(403, self.behavior.kubelet_refusal)
         elif parts.path == NODE_LEASES and "watch=1" in parts.query:
             self._watch(parts.query)
         elif self.path != self.behavior.hangs_up_on:
@@ -275,10 +278,15 @@ def test_unusable_kubeconfig_is_explained(host: FakeHost, server: Server, lines:
     assert host.calls == []
 
 
-def test_missing_permission_is_not_an_api_fault(host: FakeHost, server: Server, behavior: Behavior) -> None:
+def test_missing_permission_is_reported(host: FakeHost, server: Server, behavior: Behavior) -> None:
     behavior.nodes_status = 403
     path = kubeconfig(host, server.pki)
-    assert query_api(host, server, path).unasked == f"the user of {path} may not list nodes"
+    assert query_api(host, server, path).forbidden == f"the user of {path} may not list nodes"
+
+
+def test_kubelets_refusal_is_reported(host: FakeHost, server: Server, behavior: Behavior) -> None:
+    behavior.kubelet_refusal = "Forbidden (user=kube-apiserver-kubelet-client, verb=get, resource=nodes)"
+    assert query_api(host, server, kubeconfig(host, server.pki)).forbidden.endswith(behavior.kubelet_refusal)
 
 
 def test_server_error_is_a_fault(host: FakeHost, server: Server, behavior: Behavior) -> None:

@@ -10,17 +10,22 @@ import pytest
 
 from tests.integration.templates.host import WITHOUT_APPLETS, FakeHost
 
-LIBRARY = (Path(__file__).parents[3] / "templates/host/lib/kubernetes/fatal_log_line.sh").read_text()
+LIBRARIES = Path(__file__).parents[3] / "templates/host/lib/kubernetes"
+LIBRARY = (LIBRARIES / "fatal_log_line.sh").read_text()
 FATAL = '2026-12-18T18:43:54Z stderr F {"level":"fatal","msg":"discovery failed"}'
 FAILED = '2026-12-18T18:43:54Z stderr F E1218 18:43:54.7 1 run.go:72] "command failed" err="no such file"'
 
 
 def fatal_log_line(host: FakeHost, component: str = "etcd") -> str:
+    return call(host, f"{LIBRARY}\nfatal_log_line {component}")
+
+
+def call(host: FakeHost, script: str, *, check: bool = True) -> str:
     """Run the shell function with /var/log/pods redirected into the host's root."""
-    text = LIBRARY.replace("/var/log/pods", str(host.root / "pods"))
-    argv = [*host.shell, "-c", f'{text}\nfatal_log_line {component} "{host.root}/started"']
+    text = script.replace("/var/log/pods", str(host.root / "pods"))
+    argv = [*host.shell, "-c", f'{text} "{host.root}/started"']
     environment = {"PATH": f"{host.programs}:{os.environ['PATH']}"}
-    return subprocess.run(argv, capture_output=True, text=True, check=True, env=environment).stdout
+    return subprocess.run(argv, capture_output=True, text=True, check=check, env=environment).stdout
 
 
 def write_log(host: FakeHost, *lines: str, age_s: int = 0, component: str = "etcd") -> None:
@@ -67,3 +72,13 @@ def test_container_log_and_journal_are_searched(started: FakeHost) -> None:
 def test_exit_is_forgotten_once_etcd_has_served(started: FakeHost) -> None:
     write_log(started, FATAL, '... stderr F {"level":"info","msg":"ready to serve client requests"}')
     assert fatal_log_line(started) == ""
+
+
+@WITHOUT_APPLETS
+@pytest.mark.parametrize(("age_s", "runs", "is_dying"), [(0, "false", True), (0, "true", False), (60, "false", False)])
+def test_pod_that_is_killed_without_a_word_is_noticed(started: FakeHost, age_s: int, runs: str, is_dying: bool) -> None:
+    write_log(started, "serving", age_s=age_s, component="kube-apiserver")
+    started.program("journalctl", "echo 'Memory cgroup out of memory: Killed process 71 (kube-apiserver) total-vm:9kB'")
+    library = (LIBRARIES / "keeps_exiting.sh").read_text()
+    said = call(started, f"{library}\npod_runs() {{ {runs}; }}\nkeeps_exiting kube-apiserver", check=False)
+    assert said == "kube-apiserver keeps exiting (restart 3): it was killed for lack of memory\n" * is_dying

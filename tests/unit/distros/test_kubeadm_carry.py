@@ -167,6 +167,32 @@ def test_a_node_inherits_the_old_ones_marks_or_else_the_shared_ones():
     assert inherited_marks(nodes, []) == NodeMarks({"all": ""})
 
 
+@pytest.mark.parametrize(
+    ("key", "value", "stays"),
+    [
+        ("topology.ebs.csi.aws.com/zone", "a", False),
+        ("topology.topolvm.io/node", "x", False),
+        ("nodes.csi-baremetal.dell.com/uuid", "7f", False),
+        ("listed.example.com/pool", "a", False),
+        ("example.com/machine", "cp-1.example.com", False),
+        ("example.com/cp-1", "", False),
+        ("example.com/ip", "10.0.0.1", False),
+        ("feature.node.kubernetes.io/cpu-cpuid.AVX", "true", False),
+        ("topology.kubernetes.io/zone", "a", True),
+        ("example.com/pool", "cp-10", True),
+    ],
+)
+def test_labels_of_the_old_machine_are_left_out(key, value, stays):
+    marks = inherited_marks({"cp-1": NodeMarks({key: value})}, ["cp-1"], "cp-4", ["listed.example.com/pool"])
+    assert (key in marks.labels) == stays
+    assert (key in marks.left_out) != stays
+
+
+def test_cloud_sets_the_zone_itself():
+    labels = {"topology.kubernetes.io/zone": "a", "node.kubernetes.io/instance-type": "large"}
+    assert inherited_marks({"cp-1": NodeMarks(labels)}, ["cp-1"]).labels == {}
+
+
 def test_a_configured_master_must_fit_its_peers():
     own = master(2)
     peer = master(1)

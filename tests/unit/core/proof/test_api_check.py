@@ -249,8 +249,17 @@ def test_only_404_means_that_a_resource_is_not_served():
     errors = read_api_responses("m1", output).errors
     assert errors == {"/secrets": "HTTP 500 no key", "/pods": "HTTP 403"}
     result = check_api({"errors": errors})
-    assert failure_messages(result) == ["master-1: its API server cannot list secrets: HTTP 500 no key"]
-    assert result.unchecked == ("pods: HTTP 403",)
+    assert failure_messages(result) == [
+        "master-1: the user of its kubeconfig may not list pods (HTTP 403)",
+        "master-1: its API server cannot list secrets: HTTP 500 no key",
+    ]
+    assert result.unchecked == ()
+
+
+def test_refused_login_fails_the_proof():
+    result = check_api({"unasked": "it may not list nodes", "forbidden": "it may not list nodes"})
+    assert failure_messages(result) == ["master-1: it may not list nodes (HTTP 403)"]
+    assert result.unchecked == ()
 
 
 def test_partial_check_is_not_reported_as_proven(printed):

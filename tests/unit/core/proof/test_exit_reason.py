@@ -7,7 +7,7 @@ import pytest
 from orchestrator.core.model.call import Exec
 from orchestrator.core.model.outcome import Output, ProbeAnswer, ProbeVerdict
 from orchestrator.core.model.plan import Judge, Probe, Query
-from orchestrator.core.proof.exits import ExitWatch, explain_lasting_exit
+from orchestrator.core.proof.exits import ExitWatch, as_final, explain_lasting_exit
 from orchestrator.core.proof.judges import judge_probe
 from orchestrator.core.proof.restored import MAX_REASON_CHARS, explain_no_response
 from tests.support.facts_text import fact
@@ -70,3 +70,12 @@ def test_wait_for_a_joining_member_sees_its_exit() -> None:
     assert list(exited.exits) == ["m1"]
     response = fact("members", "HTTP/1.1 200 OK\r\nX-Etcd-Cluster-Id: 5f1c\r\n\r\n[]")
     assert judge_probe(probe, [Output(0, response.encode())]).answer is ProbeAnswer.YES
+
+
+def test_wait_ends_once_it_has_seen_a_pod_die_three_times():
+    watch = ExitWatch(())
+    for restart in (7, 7, 7, 8, 9):
+        verdict = ProbeVerdict(ProbeAnswer.NO, {"a": f"no response; kube-apiserver keeps exiting (restart {restart})"})
+        assert watch.is_hopeless(verdict, 0) == (restart == 9)
+    assert as_final(verdict, ["a"]).answer is ProbeAnswer.WRONG
+    assert as_final(verdict, ["a", "serving"]).answer is ProbeAnswer.NO
