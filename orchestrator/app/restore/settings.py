@@ -17,7 +17,6 @@ from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.refusals import refuse_blocked
 from orchestrator.app.session.session import Session
 from orchestrator.app.sources.archives import Archive, open_archive
-from orchestrator.core.backups.catalog import secrets_address
 from orchestrator.core.checks.settings import check_kubelet_versions, check_mirror_pods, check_same_place
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.inventory import Inventory
@@ -100,11 +99,10 @@ def _require_manifests(settings: PlannedSettings, cluster: Cluster) -> None:
 
 async def _archive_beside(snapshot: str, identity: Path | None, cluster: Cluster) -> Archive | None:
     """Return the backup's secrets archive if it exists and can be decrypted. The restore can do without it."""
-    address = secrets_address(snapshot)
-    if address is None:
+    if not snapshot.endswith(".age"):  # only an encrypted backup has an archive
         return None
     try:
-        return await open_archive(address, identity, cluster)
+        return await open_archive(snapshot, identity, cluster)
     except OrchestratorError as error:
         cluster.reporter.note(f"going on without a secrets archive: {error.message}")
         return None

@@ -153,14 +153,6 @@ class StoredBackup:
         return f"its metadata file is {self.metadata_error or 'missing'}"
 
 
-def secrets_address(snapshot: str) -> str | None:
-    """Return where a backup's secrets archive would be. Only an encrypted backup can have one."""
-    match = _BACKUP_FILE.fullmatch(snapshot)
-    if match is None or not snapshot.endswith(".age"):
-        return None
-    return match["name"] + SECRETS_SUFFIX
-
-
 def format_metadata(metadata: BackupMetadata | ScheduledBackupMetadata) -> str:
     return canonical_json(metadata) + "\n"
 
