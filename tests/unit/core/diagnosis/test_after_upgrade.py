@@ -123,8 +123,8 @@ def test_master_that_caught_up_counts_only_if_it_was_alive(ready, has_begun):
 
 
 def test_backup_by_the_member_that_is_behind_shows_no_upgrade():
-    hosts = masters().values()
-    behind = masters()["master-1"].member.starting_version
+    behind = "3.5.16"
+    hosts = [replace(facts, member=replace(facts.member, installed=behind)) for facts in masters().values()]
     recorded = Versions.of_backup((), behind)
     assert not has_upgrade_begun(recorded, hosts, ["etcd:3.9.0"])
     assert has_upgrade_begun(recorded, hosts, ["etcd:3.9.0", f"replaced/etcd:{behind}"])
