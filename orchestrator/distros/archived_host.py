@@ -13,8 +13,9 @@ from orchestrator.core.hosts.distro import service_name
 from orchestrator.core.hosts.etcd_tools import parse_tools
 from orchestrator.core.hosts.host_facts import HostFacts, MemberFacts, VolumeFacts
 from orchestrator.core.hosts.parse_host import parse_units
+from orchestrator.core.hosts.replacement import api_server_flags
 from orchestrator.core.hosts.start_requirements import KUBELET_KUBECONFIG, credential_files
-from orchestrator.core.hosts.trust import Certificate, StartRequirements
+from orchestrator.core.hosts.trust import Certificate, StartRequirements, Subject
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.script_header import ScriptValues
 from orchestrator.distros.encryption_file import read_encryption_rules
@@ -121,7 +122,12 @@ class ArchivedHost:
             servers=tuple((path, url) for path, url in servers if url),
             logins=tuple((path, "" if self._brings(path) else fault) for path, fault in needs.logins),
             hashes=hashes | self._hashes(hashes),
+            subjects=self._subjects(facts),
         )
+
+    def _subjects(self, facts: HostFacts) -> tuple[Subject, ...]:
+        paths = (self.host.paths.kubeconfig, api_server_flags(facts).get("kubelet-client-certificate", ""))
+        return tuple(Subject.parse(certificate.subject) for certificate in self._certificates(filter(None, paths), ()))
 
     def _member(self, facts: HostFacts) -> MemberFacts:
         member = facts.member

@@ -2,10 +2,14 @@
 
 import pytest
 
+from orchestrator.core.backups.file_tree import FileTree
 from orchestrator.core.checks import blockers
-from orchestrator.core.checks.bindings import check_bindings, issued_subjects
-from orchestrator.core.hosts.trust import Subject
+from orchestrator.core.checks.bindings import check_bindings, check_snapshot_bindings, issued_subjects
+from orchestrator.core.hosts.trust import Certificate, Subject
+from orchestrator.distros.archived_host import ArchivedHost
 from orchestrator.kubernetes.bindings import Grant
+from tests.unit.distros.kubeadm_host import host, read
+from tests.unit.distros.pods import part
 
 BUILT_IN = Grant("cluster-admin", "Group", "system:masters")
 ADMINS = Grant("cluster-admin", "Group", "kubeadm:cluster-admins")
@@ -40,3 +44,11 @@ def test_unknown_rights_are_not_checked(grants):
 def test_certificate_of_an_old_kubeadm_needs_nothing():
     subject = Subject.parse(f"subject=CN={CLIENT.name},O=system:masters")
     assert not list(check_bindings("a", [subject], [BUILT_IN]))
+
+
+def test_archived_certificates_are_checked_too():
+    subjects = {host().paths.kubeconfig: f"CN=admin,O={ADMINS.name}", "/client.crt": f"CN={CLIENT.name}"}
+    certificates = {path: Certificate(path, "", "", frozenset(), subject) for path, subject in subjects.items()}
+    facts = read({"kube-apiserver.yaml": part("kube-apiserver", "--kubelet-client-certificate=/client.crt")})
+    facts = ArchivedHost(host(), FileTree(()), certificates.get).amend_facts(facts)
+    assert len(blockers(list(check_snapshot_bindings([facts], [BUILT_IN])))) == 2
