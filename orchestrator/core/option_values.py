@@ -29,6 +29,7 @@ OVERRIDABLE = (
     "quorum-healthy",
     "quota",
     "refused-version",
+    "role-binding",
     "runtime-down",
     "service-account-keys",
     "settings-differ",
