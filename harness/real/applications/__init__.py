@@ -136,6 +136,16 @@ class Applications:
 
         self.real.wait(works, f"work of {app} {version} on {host}")
 
+    def wait_as_in_backup(self) -> None:
+        self.wait_working("db")
+        self.wait_working("queue", host=MASTER)
+        self.wait_working("web", version=1)
+
+    def wait_as_after_work(self) -> None:
+        self.wait_working("db")
+        self.wait_working("queue", host=WORKER)
+        self.wait_working("web", version=2)
+
     def assert_stopped_properly(self) -> None:
         """Assert that no StatefulSet's pod was killed, or ran twice at the same time."""
         logs = self.logs()

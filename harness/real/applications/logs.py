@@ -61,12 +61,3 @@ class Logs:
     def overlaps(self, app: str) -> list[tuple[Container, Container]]:
         """Return the pairs of containers that ran at the same time."""
         return [(older, newer) for older, newer in combinations(self.of(app), 2) if newer.first_s < older.last_s]
-
-    def longest_gap_s(self, app: str, since_s: float) -> float:
-        """Return the longest time between two replicas in which none worked."""
-        longest_s = 0.0
-        served_until_s = since_s
-        for container in self.logged(app, "working", since_s):
-            longest_s = max(longest_s, container.first_s - served_until_s)
-            served_until_s = max(served_until_s, container.events["working"])
-        return longest_s

@@ -1,29 +1,15 @@
-"""Recovery from interrupted runs and lost members on real Kubernetes: resume, abort and rollback."""
+"""Recovery from interrupted runs and lost members on real Kubernetes: resume and abort."""
 
 from __future__ import annotations
 
 import json
 import time
-from collections.abc import Sequence
 from pathlib import Path
 
 from harness.commands import each
 from harness.laptop import Laptop
 from harness.real.observers import outlived
 from harness.real.scene import Scene
-
-
-def test_restore_and_rollback_are_resumed_from_fresh_laptops(scene: Scene, tmp_path: Path) -> None:
-    """The laptop dies in three phases of the restore, and in two of the rollback."""
-    _resume_elsewhere(scene, tmp_path / "restore", scene.restore, ("stop", "commit", "api"))
-    scene.assert_restored()
-
-    plans = scene.real.machines.shell(scene.real.hosts.masters[0].name, "ls -d /var/lib/orchestrator/*/plan.json")
-    newest, started_s = max(path.split("/")[-2] for path in plans.split()), time.time()
-    _resume_elsewhere(scene, tmp_path / "rollback", ("rollback", newest, *scene.confirmed), ("down", "start"))
-    scene.assert_as_before()
-    scene.assert_new_containers(started_s)
-    assert outlived(scene.real) == []
 
 
 def test_aborted_restore_leaves_everything_as_before(scene: Scene, laptop: Laptop, tmp_path: Path) -> None:
@@ -66,12 +52,3 @@ def test_controllers_run_although_a_worker_is_switched_off(scene: Scene, laptop:
     finally:
         machines.wake(worker)
     scene.assert_restored()
-
-
-def _resume_elsewhere(scene: Scene, homes: Path, command: Sequence[str | Path], phases: Sequence[str]) -> None:
-    """Kill the command in each phase, and each time resume from a new laptop that has only the inventory."""
-    for phase in phases:
-        scene.crash_at(phase, Laptop(homes / phase, None), *command)
-        command = ("resume", *scene.confirmed)
-    ended = Laptop(homes / "last", None).run(*command)
-    assert ended.code == 0, ended

@@ -3,6 +3,7 @@
 import time
 
 from harness.commands import each
+from harness.real.applications import Applications
 from harness.real.observers import informers, outlived, probe, unsettled
 from tests.e2e.real.edits import assert_has_edits, edit_node, edit_settings
 from tests.e2e.real.orders import back_up
@@ -14,14 +15,19 @@ WRITES = 50
 
 def test_no_acknowledged_write_is_lost_when_all_databases_are_destroyed(scene, laptop, tmp_path):
     real = scene.real
+    apps = Applications(real)
+    apps.deploy()
     backup = back_up(scene, laptop, tmp_path / "backups")
+    apps.work(apps.replace_database, apps.move_queue, apps.finish_invoice, apps.upgrade_wiki)
+    containers = apps.logs().containers
     with informers(real, real.hosts.servers[-1].name) as (informer,), probe(real, "roll-forward") as probed:
         with writer(real, "default") as acknowledged:
             real.wait(lambda: len(acknowledged) >= WRITES, "acknowledged writes")
             each(real.hosts.masters, lambda host: real.damage_database(host.name))
         # For the join below. Here the edits cost no time, because the restore restarts everything anyway.
         each(real.hosts.masters, lambda host: edit_settings(real, host.name))
-        with laptop.start("restore", *scene.confirmed, "--snapshot", backup, "--at", "end") as process:
+        restore = ("restore", *scene.confirmed, "--snapshot", backup, "--at", "end", "--require-healthy")
+        with laptop.start(*restore) as process:
             process.until(" start: ")
             start_s = time.time()
             restored = process.end()
@@ -35,6 +41,11 @@ def test_no_acknowledged_write_is_lost_when_all_databases_are_destroyed(scene, l
     for host in real.hosts.servers:
         assert {f"default/{name}" for name in acknowledged} <= real.objects("configmaps", host.name).keys(), host.name
     scene.assert_as_before()
+    # The replayed data knows the pods from after the backup, so none of them had to stop.
+    apps.wait_working("db")
+    apps.wait_working("queue")
+    apps.wait_working("wiki", version=2)
+    assert apps.logs().containers[len(containers) :] == []
 
 
 def test_an_empty_machine_replaces_a_dead_master(scene, laptop):

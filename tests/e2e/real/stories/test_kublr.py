@@ -7,14 +7,29 @@ import yaml
 
 from harness.commands import each
 from harness.laptop import Laptop
+from harness.real.applications import Applications
+from harness.real.applications.logs import now_s
 from harness.real.kublr import ADMIN
 
 HELD = ("kublr", "kublr-kubelet", "kublr-seeder")
 
 
 @pytest.fixture
-def without_admin_kubeconfig(scene):
-    masters, machines = scene.real.hosts.masters, scene.real.machines
+def apps(shared_scene, laptop, tmp_path):
+    """Applications that are in the scene's backup, and have changed since."""
+    apps = Applications(shared_scene.real)
+    apps.work(shared_scene.begin, apps.deploy)
+    apps.schedule_report()
+    shared_scene.back_up(laptop, tmp_path / "backup")
+    apps.work(shared_scene.change_after_backup, apps.replace_database, apps.move_queue, apps.roll_out_web)
+    apps.work(apps.finish_invoice, apps.wait_for_report, apps.rescue_and_bind_volumes)
+    return apps
+
+
+@pytest.fixture
+def without_admin_kubeconfig(apps):
+    masters = apps.real.hosts.masters
+    machines = apps.real.machines
     each(masters, lambda host: machines.exec(host.name, ["mv", ADMIN, "/root/hidden"]))
     yield
     each(masters, lambda host: machines.exec(host.name, ["mv", "/root/hidden", ADMIN]))
@@ -31,10 +46,11 @@ def with_other_names(inventory):
 
 
 @pytest.mark.usefixtures("without_admin_kubeconfig")
-def test_aided_restore_survives_a_dead_laptop_and_a_reboot_and_is_rolled_back(scene, laptop, tmp_path):
+def test_aided_restore_survives_a_dead_laptop_and_a_reboot_and_is_rolled_back(apps, scene, laptop, tmp_path):
     machines, inventory, started_s = scene.real.machines, with_other_names(scene.real.inventory), time.time()
     confirmed = ("-i", inventory, "--confirm", machines.name)
-    scene.crash_at("keep", laptop, *scene.restore_by(inventory), "--strategy", "aided")
+    since_s = now_s()
+    scene.crash_at("keep", laptop, *scene.restore_by(inventory), "--strategy", "aided", "--protect")
 
     machines.kill("master-2")
     machines.wake("master-2")
@@ -43,7 +59,7 @@ def test_aided_restore_survives_a_dead_laptop_and_a_reboot_and_is_rolled_back(sc
     assert not machines.succeeds("master-2", ["pgrep", "-x", "etcd|kube-apiserver"])
 
     scene.expire_heartbeat()
-    restored = Laptop(tmp_path / "other", None).json("resume", *confirmed)
+    restored = Laptop(tmp_path / "other", None).json("resume", *confirmed, "--require-healthy")
     assert (restored["down"], restored["api"]["failures"]) == ({}, [])
     assert [answer["host"] for answer in restored["api"]["answers"]] == [f"ssh-master-{n}" for n in (1, 2, 3)]
     assert scene.released_leases(restored["run"]) == {"kube-controller-manager", "kube-scheduler"}
@@ -51,11 +67,17 @@ def test_aided_restore_survives_a_dead_laptop_and_a_reboot_and_is_rolled_back(sc
     scene.assert_restored()
     scene.assert_new_containers(started_s)
     assert machines.succeeds("master-2", ["systemctl", "is-active", "kublr-seeder"])
+    apps.wait_as_in_backup()
+    apps.assert_stopped_properly()
+    apps.assert_volumes_are_kept()
 
-    rolled_back = laptop.json("rollback", *confirmed)
+    rolled_back = laptop.json("rollback", *confirmed, "--require-healthy")
     # A scheduler that is stopped gracefully releases its own Lease.
     assert "kube-controller-manager" in scene.released_leases(rolled_back["run"])
     scene.assert_as_before()
+    apps.wait_as_after_work()
+    apps.assert_stopped_properly()
+    apps.assert_no_job_ran(since_s)
 
 
 def test_master_without_data_joins(scene, laptop):
