@@ -98,6 +98,7 @@ class StepRunner:
             return
         verdict = await self.prober.run_once(step.awaits)
         if verdict.answer is ProbeAnswer.NO:  # a host that cannot tell would cost the whole limit for nothing
+            self.actions.reporter.step(step.host, step.id, "acting", "wait until its pods are ready")
             verdict = await self.prober.poll(step.awaits, lambda interim: self._report_waiting(step, interim))
             self.actions.reporter.step(step.host, step.id, "done", "")
         if verdict.answer is not ProbeAnswer.YES and not self.prober.stop.requested:

@@ -291,6 +291,8 @@ def _verdict(plan: Plan, result: RunResult) -> str:
     if plan.kind is PlanKind.JOIN:
         return "rejoined: the member has the others' data, and all agree"
     verdict = "restored: every member is proven to hold the snapshot"
+    if plan.protection and plan.protection.writes:
+        verdict += ", with the writes of --protect"
     if _lacks_quorum(plan):
         verdict = f"undone: run {plan.undoes} is undone, but too few masters are left for a quorum; restore on them"
     elif plan.kind.reverts_a_run and plan.rebuild and plan.rebuild.hosts:
