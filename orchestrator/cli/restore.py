@@ -42,13 +42,16 @@ def check(
     """
     from orchestrator.adapters.screen.check_tables import print_check, print_verdict
     from orchestrator.app.check.command import CheckRequest, check_cluster
+    from orchestrator.app.restore.trial import try_rebuild
     from orchestrator.app.session.session import Session
     from orchestrator.app.snapshots import SnapshotRequest
     from orchestrator.cli.exit import run_command, show, show_around_error
 
     typed = options.optional_snapshot(snapshot, place)
     source = SnapshotRequest.parse(typed, identity) if typed else None
-    request = CheckRequest(source, frozenset(override or ()), take_over, compare_data, require_healthy)
+    request = CheckRequest(
+        source, frozenset(override or ()), take_over, compare_data, require_healthy, identity, try_rebuild
+    )
     session = Session(inventory, host_timeout=host_timeout, quiet=quiet, without=without, gone=gone)
     result = run_command(check_cluster, request, session)
     if result.has_state and not as_json:

@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, replace
+from pathlib import Path
 
 from orchestrator.app.check.diagnosis import examine_and_compare, first_clues, investigate
 from orchestrator.app.session import checking
 from orchestrator.app.session.health import report_full_database
+from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.refusals import refuse_claimed
 from orchestrator.app.session.session import Session
 from orchestrator.app.session.snapshot_scan import scan_snapshot
@@ -17,11 +20,16 @@ from orchestrator.core.diagnosis.advice import Diagnosis, diagnose
 from orchestrator.core.diagnosis.findings import cause_findings
 from orchestrator.core.diagnosis.verdict import is_healthy
 from orchestrator.core.inventory.inventory import Inventory
-from orchestrator.core.model.finding import sort_findings
+from orchestrator.core.model.finding import Finding, sort_findings
 from orchestrator.core.model.outcome import Failure
 from orchestrator.core.report.check import CheckResult, blocker_error, health_error
 from orchestrator.engine.observe import Observation
 from orchestrator.errors import OrchestratorError
+
+RebuildTrial = Callable[
+    [SnapshotRequest, ReadableSnapshot | None, frozenset[str], Session], Awaitable[tuple[Finding, ...]]
+]
+"""Returns the findings of `restore --with-secrets`. That command is in a higher layer, so the caller supplies this."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,6 +41,8 @@ class CheckRequest:
     take_over: str = ""
     compare_data: bool = False
     require_healthy: bool = False
+    identity: Path | None = None
+    try_rebuild: RebuildTrial | None = None
 
 
 async def check_cluster(request: CheckRequest, session: Session) -> CheckResult:
@@ -65,7 +75,12 @@ async def check_cluster(request: CheckRequest, session: Session) -> CheckResult:
     findings += (*check_agreement(cluster.inventory, clues.facts), *check_configured_version(configured, clues.facts))
     clues = await investigate(cluster, clues)
     diagnosis = diagnose(clues, findings)
-    if not is_healthy(diagnosis.state):
+    restore = diagnosis.verdict.restore
+    if restore and restore.with_secrets and request.try_rebuild:
+        wanted = request.snapshot or SnapshotRequest.parse(restore.source.address, request.identity)
+        findings = await request.try_rebuild(wanted, source, request.overrides, session)
+        diagnosis = diagnose(clues, findings)
+    elif not is_healthy(diagnosis.state):
         from orchestrator.app.check.evidence import gather_evidence
 
         evidence = await gather_evidence(session, clues, diagnosis, scan.settings if scan else None)

@@ -53,12 +53,13 @@ async def examine(cluster: Cluster, clues: Clues, *, tests_api: bool = True) -> 
     """Test what works, and read the logs of the members that do not serve."""
     if clues.open_run:  # a run stops services on purpose
         return clues
-    vitals, symptoms, earlier = await asyncio.gather(
+    vitals, symptoms, earlier, stray_data = await asyncio.gather(
         ask(cluster, inquiry.vitals_queries(clues, tests_api=tests_api), read_vitals),
         ask(cluster, inquiry.member_queries(clues), read_symptoms),
         ask(cluster, inquiry.earlier_data_queries(clues), read_earlier_data),
+        ask(cluster, inquiry.stray_data_queries(clues), lambda facts: facts.get("members", "").splitlines()),
     )
-    return replace(clues.with_vitals(vitals), symptoms=symptoms, earlier=earlier)
+    return replace(clues.with_vitals(vitals), symptoms=symptoms, earlier=earlier, stray_data=stray_data)
 
 
 async def examine_and_compare(cluster: Cluster, clues: Clues, *, even_if_large: bool) -> Clues:

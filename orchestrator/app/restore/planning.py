@@ -29,6 +29,7 @@ from orchestrator.app.session.refusals import refuse_blocked
 from orchestrator.app.session.session import Session
 from orchestrator.app.session.snapshot_scan import SnapshotScan, scan_snapshot
 from orchestrator.app.snapshots import SnapshotRequest
+from orchestrator.app.sources.archives import find_archive
 from orchestrator.core.applications.forecast import forecast_applications
 from orchestrator.core.applications.volumes import newer_volumes
 from orchestrator.core.checks import blockers
@@ -37,6 +38,7 @@ from orchestrator.core.checks.manual import RestoreMethod
 from orchestrator.core.checks.outage import needs_diagnosis
 from orchestrator.core.checks.settings import CURED_BY_SETTINGS
 from orchestrator.core.checks.snapshot import check_other_machines
+from orchestrator.core.hosts.bare import is_bare
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.pods import PodCensus
 from orchestrator.core.model.applications import Protection
@@ -60,7 +62,7 @@ from orchestrator.core.report.plan import PlanPreview
 from orchestrator.core.settings.since_snapshot import compare_with_snapshot
 from orchestrator.core.settings.upgrade import has_upgrade_begun
 from orchestrator.core.transfer.relay import Relay
-from orchestrator.errors import Change, RefusedError, UsageError, suggest_variant
+from orchestrator.errors import Change, RefusedError, UsageError, suggest_retry, suggest_variant
 from orchestrator.etcd.bbolt import read_meta
 from orchestrator.etcd.details import predict_bump
 
@@ -130,6 +132,13 @@ async def make_plan(request: PlanRequest, source: ReadableSnapshot, session: Ses
         return await _plan_checked(request, await _refuse_if_blocked(request, source, scan, cluster, rebuild), session)
 
 
+async def check_rebuild(request: PlanRequest, source: ReadableSnapshot, cluster: Cluster) -> tuple[Finding, ...]:
+    scan, rebuild = await prepare_rebuild(cluster, source, request.snapshot.identity, request.overrides)
+    with cluster.assuming_files(rebuild.assumed):
+        preflight, _ = await _check(request, source, scan, RestoreMethod(resolve_strategy(cluster, "")), cluster)
+    return rebuild.add_findings(preflight, cluster, request.overrides).findings
+
+
 async def _plan_checked(request: PlanRequest, checked: _CheckedRestore, session: Session) -> PlannedRestore:
     cluster = await session.cluster()
     source = checked.source
@@ -184,9 +193,7 @@ async def _refuse_if_blocked(
     predecessor = await find_predecessor(cluster, take_over) if take_over else None
     preflight, settings = await _check(request, source, scan, restore_method(strategy, tool, take_over), cluster)
     if rebuild:
-        own_findings = rebuild.check(cluster, preflight.observation.facts_by_host)
-        findings = (*preflight.findings, *(apply_overrides(finding, request.overrides) for finding in own_findings))
-        preflight = replace(preflight, findings=sort_findings(findings))
+        preflight = rebuild.add_findings(preflight, cluster, request.overrides)
     await refuse_open_run(cluster, preflight.observation, take_over)
     choices: dict[str, Change] = {"snapshot": source.address, "at": source.point, "salvage": None}
     try:
@@ -197,8 +204,30 @@ async def _refuse_if_blocked(
         is_curable = any(finding.name in CURED_BY_SETTINGS for finding in blockers(preflight.findings))
         if settings.offers_restore and is_curable and not rebuild:
             error.next_step = suggest_variant("plan", with_settings=True, **choices)
+        if rebuild and error.next_step and error.next_step.command == "check":  # it would only repeat the blockers
+            error.next_step = None
+        elif _should_rebuild(request, cluster, preflight):
+            await _advise_rebuild(error, request, source, cluster)
         raise
     return _CheckedRestore(source, scan, preflight, strategy, tool, settings, predecessor, rebuild)
+
+
+def _should_rebuild(request: PlanRequest, cluster: Cluster, preflight: PreflightResult) -> bool:
+    if request.with_secrets or isinstance(request.snapshot, SalvageRequest):
+        return False
+    masters = [preflight.observation.facts_by_host[host.name] for host in cluster.inventory.masters]
+    return any(map(is_bare, masters)) and not any(facts.member.has_quorum for facts in masters)
+
+
+async def _advise_rebuild(
+    refusal: RefusedError, request: PlanRequest, source: ReadableSnapshot, cluster: Cluster
+) -> None:
+    try:
+        await find_archive(source, request.snapshot.identity, cluster)
+    except (RefusedError, UsageError) as error:
+        refusal.message += f"\n  --with-secrets would rebuild empty masters, but {error.message}"
+    else:
+        refusal.next_step = suggest_retry(with_secrets=True, with_settings=None)
 
 
 async def _describe_savable_writes(

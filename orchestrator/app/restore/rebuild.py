@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 
@@ -11,6 +11,7 @@ from orchestrator.adapters.certificates import read_certificate
 from orchestrator.app.restore.host_files import compare_hosts, refuse_all, require_own_archive
 from orchestrator.app.restore.saved_plan import stale_plan_error
 from orchestrator.app.runs.archived_files import planned_outfit
+from orchestrator.app.session.checking import PreflightResult
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.encrypted_values import EncryptedValues
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
@@ -19,7 +20,7 @@ from orchestrator.app.sources.archives import Archive, find_archive, open_archiv
 from orchestrator.core.backups.file_tree import FileTree
 from orchestrator.core.checks.rebuild import check_same_machine, has_lost_files, needs_rebuilding
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.model.finding import Finding
+from orchestrator.core.model.finding import Finding, apply_overrides, sort_findings
 from orchestrator.core.model.plan import Phase, Plan
 from orchestrator.core.model.rebuild import Rebuild
 from orchestrator.core.plans.put_back import HostFileSet
@@ -41,7 +42,12 @@ class PreparedRebuild:
     assumed: Mapping[str, ArchivedHost]
     encrypted: EncryptedValues
 
-    def check(self, cluster: Cluster, facts_by_host: Mapping[str, HostFacts]) -> Iterator[Finding]:
+    def add_findings(self, preflight: PreflightResult, cluster: Cluster, overrides: frozenset[str]) -> PreflightResult:
+        own = self._check(cluster, preflight.observation.facts_by_host)
+        findings = (*preflight.findings, *(apply_overrides(finding, overrides) for finding in own))
+        return replace(preflight, findings=sort_findings(findings))
+
+    def _check(self, cluster: Cluster, facts_by_host: Mapping[str, HostFacts]) -> Iterator[Finding]:
         """Yield what the ordinary checks cannot see in the facts that the hosts will have."""
         yield from self.outfit.findings
         for name, archived in self.assumed.items():

@@ -42,7 +42,7 @@ def check_same_machine(host: Host, facts: HostFacts, remedy: str) -> Iterator[Fi
     for address in dict.fromkeys((etcd.address if etcd else "", facts.api.address)):
         if own and is_address(address) and not is_loopback(address) and address not in own:
             what = f"its files in the archive are for the address {address}, which this machine does not have"
-            yield block(Check.OTHER_MACHINES, host.name, what, remedy)
+            yield block(Check.OTHER_MACHINES, host.name, what, remedy, can_override=True)
     certified = facts.kubelet.certified_name
     name = facts.kubelet.configured_name or node_name(facts.machine.hostname)
     if certified and name != certified:

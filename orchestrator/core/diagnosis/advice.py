@@ -131,6 +131,8 @@ def _restore(restore: Restore, clues: Clues) -> NextStep:
     if source.kind is not SourceKind.BACKUP:
         return suggest_variant("restore", salvage=True, without=restore.left_out)
     options: dict[str, Change] = {"snapshot": source.address, "at": restore.at, "with_settings": source.needs_settings}
+    if restore.with_secrets:
+        options["with_secrets"] = True
     if clues.is_aided and 2 * len(restore.left_out) >= len(clues.master_hosts):
         options["strategy"] = "manual"  # the agent's cluster would lack a quorum
     return suggest_variant("restore", **options, without=restore.left_out, override=restore.overrides)

@@ -26,6 +26,7 @@ class Clues:
 
     Attributes:
         unreachable: The failure of each host that has no facts.
+        stray_data: The member directories on each bare machine, if no master knows where etcd keeps its data.
         comparison: What comparing the members' data has found; None if that was not tried.
         backups: The good backups that were found, by the value of `--snapshot` that names each.
         snapshot: The value of `--snapshot` that the operator has typed, if any.
@@ -41,6 +42,7 @@ class Clues:
     vitals: Mapping[str, Vitals] = field(default_factory=dict)
     symptoms: Mapping[tuple[str, ControlPlaneComponent], Symptoms] = field(default_factory=dict)
     earlier: Mapping[str, EarlierData] = field(default_factory=dict)
+    stray_data: Mapping[str, Sequence[str]] = field(default_factory=dict)
     comparison: Sequence[Finding] | None = None
     backups: Mapping[str, StoredBackup] = field(default_factory=dict)
     snapshot: str = ""

@@ -7,6 +7,7 @@ from orchestrator.core.diagnosis.links import listens, peers_of
 from orchestrator.core.diagnosis.lost_data import may_be_new
 from orchestrator.core.diagnosis.services import COMPONENTS
 from orchestrator.core.diagnosis.state import ClusterState, Data, Outlook
+from orchestrator.core.hosts.bare import is_bare, stray_data_query
 from orchestrator.core.hosts.earlier_data import earlier_data_query
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent
@@ -37,6 +38,13 @@ def member_queries(clues: Clues) -> ComponentQueries:
         if usual and not facts.member.has_quorum:
             queries[name, etcd] = symptoms_query(clues.inventory.host(name), facts, etcd, facts.member.config or usual)
     return queries
+
+
+def stray_data_queries(clues: Clues) -> dict[str, Script]:
+    if any(facts.member.config for facts in clues.masters.values()):
+        return {}
+    bare = (name for name, facts in clues.masters.items() if is_bare(facts))
+    return {name: stray_data_query(clues.inventory.host(name)) for name in bare}
 
 
 def idle_member_queries(clues: Clues) -> ComponentQueries:

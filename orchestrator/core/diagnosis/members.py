@@ -20,7 +20,7 @@ from orchestrator.core.hosts.symptoms import Symptoms
 from orchestrator.core.hosts.vitals import Vitals
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.outcome import Failure
-from orchestrator.core.text import shell_line
+from orchestrator.core.text import printable, shell_line
 
 SETTINGS_CHECKS = (Check.STATIC_POD_IGNORED, Check.ETCD_AMBIGUOUS, Check.STATIC_POD_PATH, Check.MANIFEST)
 """The checks that explain why a member's settings cannot be read, starting with the most telling."""
@@ -143,14 +143,20 @@ def _without_settings(facts: HostFacts, clues: Clues, *, is_running: bool) -> tu
     faults.sort(key=lambda fault: SETTINGS_CHECKS.index(fault.name))
     has_unusable_manifest = any(fault.name != Check.MANIFEST for fault in faults)
     has_traces = is_running or has_unusable_manifest or not is_empty(facts)
-    lacks_data = symptoms and not (symptoms.has_database or symptoms.wal)
+    stray = clues.stray_data.get(facts.host)
+    lacks_data = stray is not None and not stray
+    if symptoms:
+        lacks_data = not (symptoms.has_database or symptoms.wal)
     if lacks_data and not has_traces:
         return Data.ABSENT, Cause("there are neither settings nor data of etcd", outlook=Outlook.LOST)
+    if stray and not has_traces:
+        remedy = "keep that data, and bring only the files back from a backup, with `put-back --from BACKUP`"
+        return Data.UNKNOWN, Cause(f"the settings of etcd are gone, but {printable(stray[0])} has data", remedy)
     reason = f": {faults[0].what}" if faults else ""
     command = shell_line(("ls", "-la", clues.inventory.host(facts.host).paths.manifests))
     remedy = "correct them, or put them back"
     if not (has_traces or symptoms):
-        remedy += "; if the host was reset, `put-back` brings its files from a backup, and `restore` its data"
+        remedy += "; if the host was reset, `restore --with-secrets` brings its files and its data from a backup"
     return Data.UNKNOWN, Cause(f"the settings of etcd cannot be read{reason}", remedy, (command,))
 
 

@@ -67,6 +67,7 @@ class Restore:
         at: The point to which a backup is rolled forward, if it is.
         overrides: The checks that object to what the verdict has already weighed.
         blockers: The findings that would still refuse it.
+        with_secrets: Whether the masters are empty, and get their files from the backup too.
     """
 
     source: Source
@@ -74,6 +75,7 @@ class Restore:
     at: str | None
     overrides: tuple[str, ...]
     blockers: tuple[Finding, ...]
+    with_secrets: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -307,10 +309,21 @@ def _restore(state: ClusterState) -> Verdict:
     masters = [member for member in state.members if member.in_inventory]
     left_out = _hosts(member for member in masters if not member.can_be_restored)
     if len(left_out) == len(masters):
-        return Verdict(Question.WHICH_NEW_MACHINE, left_out)
+        return _rebuild(state, masters)
     if source := state.named or state.newest_source:
         return Verdict(Remedy.RESTORE, left_out, restore=_restore_from(source, left_out, state))
     return Verdict(Question.WHERE_IS_A_BACKUP)
+
+
+def _rebuild(state: ClusterState, masters: Sequence[Member]) -> Verdict:
+    """Advise a restore onto empty machines, because no master has its settings."""
+    lost = _hosts(member for member in masters if member.is_lost)
+    if len(lost) == len(masters):
+        return Verdict(Question.WHICH_NEW_MACHINE, lost)
+    source = state.named or state.newest_source
+    if source is None or source.kind is not SourceKind.BACKUP:
+        return Verdict(Question.WHERE_IS_A_BACKUP)
+    return Verdict(Remedy.RESTORE, lost, restore=replace(_restore_from(source, lost, state), with_secrets=True))
 
 
 def _requested_restore(state: ClusterState) -> Restore | None:

@@ -49,7 +49,9 @@ def describe(state: ClusterState, verdict: Verdict) -> tuple[str, ...]:
 
 def _conditions(state: ClusterState, verdict: Verdict) -> Iterator[str]:
     source = (verdict.if_lost or verdict).source
-    if source and source is not state.named and source.address.endswith(".age"):
+    if verdict.restore and verdict.restore.with_secrets:
+        yield "The masters are empty, so they get their files from the backup's secrets archive."
+    elif source and source is not state.named and source.address.endswith(".age"):
         yield "The backup is encrypted, and needs --identity FILE."
     if verdict.blockers and verdict.on_request:
         yield "To restore the named snapshot, resolve the blockers first."
@@ -221,7 +223,12 @@ def _question(state: ClusterState, verdict: Verdict) -> str:
         case Question.WHICH_NEW_MACHINE if state.has_quorum:
             return f"Set up a machine for {hosts}, and add it with `join`."
         case Question.WHICH_NEW_MACHINE:
-            return "Set up new masters, give them their files with `put-back`, and restore a backup."
+            return "Set up new machines with the same packages, and rebuild the masters with `restore --with-secrets`."
+        case Question.WHERE_IS_A_BACKUP if not any(member.configured for member in state.members):
+            return (
+                "The masters are empty, and no backup was found here. `restore --with-secrets` needs a backup with its "
+                "secrets archive: name it with --snapshot, and its key with --identity."
+            )
         case Question.WHERE_IS_A_BACKUP:
             point = f", for `restore --at {state.loss.at}`" if state.loss and state.loss.at else ""
             return f"Name a backup with --snapshot{point}: no usable data was found here or on the masters."

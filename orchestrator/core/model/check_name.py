@@ -100,6 +100,7 @@ class Check(StrEnum):
     QUORUM_MISSING = "quorum-missing"
     QUOTA = "quota"
     QUOTA_SMALLER = "quota-smaller"
+    REBUILD = "rebuild"
     REFUSED_VERSION = "refused-version"
     ROLE_BINDING = "role-binding"
     RUNTIME = "runtime"
