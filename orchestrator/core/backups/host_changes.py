@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 from hashlib import sha256
 
+from orchestrator.core.backups.catalog import SECRETS_SUFFIX
 from orchestrator.core.backups.host_files import ArchiveMetadata, FileKind, HostFile
 from orchestrator.core.text import join_names, pluralize, printable
 
@@ -145,4 +146,5 @@ def archive_directory(address: str) -> str:
 
     That value selects the newest backup in the directory, which is the backup that was taken with the archive.
     """
-    return f"{posixpath.dirname(address)}/"
+    first = address.partition(f"{SECRETS_SUFFIX}, ")[0]  # a schedule saves one archive for each host
+    return f"{posixpath.dirname(first)}/"

@@ -14,4 +14,4 @@ def is_bare(facts: HostFacts) -> bool:
 
 
 def stray_data_query(host: Host) -> Script:
-    return Script(file="observe/stray_data.sh", values={"data": host.paths.data})
+    return Script(file="observe/stray_data.sh", values={"data": host.paths.data or ""})

@@ -174,3 +174,19 @@ def test_parents_missing_from_archive_are_traversable(host: FakeHost) -> None:
     master = Master(replace(host, shell=("sh", "-c", 'umask 077; exec "$@"', "sh", *host.shell)))
     assert master.write() == ""
     assert [path.stat().st_mode & 0o777 for path in (master.kubernetes.parent, master.kubernetes)] == [0o755, 0o750]
+
+
+def test_waiting_file_is_written_only_under_the_hold_and_is_undone(master: Master) -> None:
+    host = master.host
+    directory = master.kubernetes / "pki"
+    aside = master.kubernetes / "aside"
+    values = {"from": host.folder / "files", "paths": master.paths, "aside": aside, "waiting": directory / "ca.key"}
+    assert "not held" in host.act("commit/files.sh", units="", **values).stdout
+    (host.state / "hold").write_text(RUN)
+    for _attempt in range(2):
+        assert host.act("commit/files.sh", units="", **values).returncode == 0
+    assert not (directory / "ca.key").exists()
+    assert host.look("commit/is_in_place.sh", **values).returncode == 0
+    assert host.act("commit/pods.sh", manifests=directory, aside=aside, files=("ca.key",)).returncode == 0
+    master.undo()
+    assert not master.kubernetes.exists()

@@ -53,7 +53,7 @@ def _planned_config(planned: MasterFacts, wal_dir: str) -> EtcdConfig:
         member_path=planned.member_path,
         peer_tls=Tls("", "", ""),
         client_tls=Tls("", "", ""),
-        address="",
+        address="127.0.0.1",
         wal_dir=wal_dir,
     )
 
@@ -64,7 +64,7 @@ def with_files_undone(kind: PlanKind, target: UndoTarget, phases: tuple[Phase, .
     if not machines:
         return phases
     if kind.reverts_a_run:
-        phases = tuple(_starting_only_others(target, phase) for phase in phases)
+        phases = tuple(_without_starting_them(target, phase) for phase in phases)
     adapted = []
     for phase in phases:
         first = (step for machine in machines for step in _steps(kind, target, phase.name, machine))
@@ -72,18 +72,21 @@ def with_files_undone(kind: PlanKind, target: UndoTarget, phases: tuple[Phase, .
     return tuple(adapted)
 
 
-def _starting_only_others(target: UndoTarget, phase: Phase) -> Phase:
+def _without_starting_them(target: UndoTarget, phase: Phase) -> Phase:
+    if phase.name is PhaseName.COMMIT:
+        return phase.model_copy(update={"title": "take the archive's files away, and put back any earlier data"})
     if phase.name not in _STARTING_PHASES:
         return phase
     rebuilt = target.plan.rebuilt_hosts
     lifts = (StepName.START_LIFT, StepName.API_LIFT)
     barrier = probe_without_hosts(phase.barrier, rebuilt) if phase.barrier else None
-    changes = {
+    changes: dict[str, object] = {
         "steps": tuple(step for step in phase.steps if step.host not in rebuilt or step.name in lifts),
         "pod_steps": tuple(step for step in phase.pod_steps if step.host not in rebuilt),
         "barrier": barrier if barrier and barrier.looks else None,
-        "note": "nothing starts on a host that had lost its files",
     }
+    if phase.name is PhaseName.START:
+        changes["title"] = "lift the hold, and start only the masters that have their own files"
     phase = phase.model_copy(update=changes)
     return without_quorum_wait(phase) if target.plan.rebuilds_quorum else phase
 
