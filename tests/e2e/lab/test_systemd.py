@@ -19,6 +19,7 @@ from tests.e2e.lab import truth
 from tests.e2e.lab.conftest import rebuild_lab
 from tests.e2e.lab.systemd import CONFIG_FILE_MASTER, DATA, MEMBER, UNITS, WAL, Systemd, initial_snapshot
 from tests.e2e.lab.truth import STATE
+from tests.support.age_keys import make_age_key
 
 LATER = f"{PREFIX}configmaps/namespace-later/"
 
@@ -116,6 +117,28 @@ def test_debian_etcd_is_restored_through_power_cuts_and_rolled_back(
     assert finished.code == 0, finished
     for master in MASTERS:
         assert lab.exec(master.name, ["sh", "-c", f"find {DATA} -name '*kr-*'"]) == ""
+
+
+def test_masters_with_only_their_programs_are_rebuilt(cluster: Systemd, laptop: Laptop, tmp_path: Path) -> None:
+    lab = cluster.lab
+    cluster.reset(initial_snapshot(lab))
+    identity, recipient = make_age_key(tmp_path / "key.txt")
+    laptop.json(
+        "backup", "-i", cluster.inventory, "--to", tmp_path / "copy", "--with-secrets", "--encrypt-to", recipient
+    )
+    wipe = f"""systemctl disable --now {" ".join(UNITS)}
+rm -rf /etc/systemd/system/etcd.service* /etc/systemd/system/kube-*.service /etc/default/etcd /etc/etcd
+rm -rf /etc/kubernetes {DATA}/default {WAL}/*.wal {WAL}/*.tmp
+systemctl daemon-reload"""
+    each(MASTERS, lambda master: lab.exec(master.name, ["sh", "-c", wipe]))
+
+    source = ("--snapshot", f"{tmp_path}/copy/", "--identity", identity, "--with-secrets")
+    restored = laptop.run("restore", "-i", cluster.inventory, *source, "--confirm", "lab", "--json")
+
+    assert restored.code == 0, restored
+    assert_restored(cluster, restored.out)
+    for master in MASTERS:
+        assert set(lab.exec(master.name, ["systemctl", "is-enabled", *UNITS]).split()) == {"enabled"}
 
 
 def test_single_member_with_debian_defaults_is_restored(cluster: Systemd, laptop: Laptop, tmp_path: Path) -> None:
