@@ -26,6 +26,7 @@ OVERRIDABLE = (
     "newer-version",
     "old-quorum",
     "other-cluster",
+    "other-machines",
     "quorum-healthy",
     "quota",
     "refused-version",

@@ -16,6 +16,8 @@ from types import ModuleType
 
 import orchestrator
 from harness.wal import MemoryScratch
+from orchestrator.core.backups.file_tree import FileTree
+from orchestrator.core.backups.host_files import FileKind, HostFile
 from orchestrator.core.checks.manual import RestoreMethod
 from orchestrator.core.checks.preflight import check_all
 from orchestrator.core.hosts.host_facts import HostFacts
@@ -114,6 +116,7 @@ ARGUMENT_FACTORIES: dict[object, Callable[[str], object]] = {
     str: str,
     bytes: lambda text: text.encode("utf-8", "replace"),
     Iterable[bytes]: lambda text: [text.encode("utf-8", "replace")],
+    FileTree: lambda text: FileTree([HostFile(text, FileKind.FILE, 0, content=text.encode("utf-8", "replace"))]),
     Contents: lambda _: ContentsReader().result(),
     Output: lambda text: Output(0, text.encode("utf-8", "replace")),
     Mapping[str, str]: replace_every_third_fact,

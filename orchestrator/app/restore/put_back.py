@@ -39,7 +39,7 @@ from orchestrator.core.plans.put_back import (
 from orchestrator.core.plans.steps import query_script
 from orchestrator.core.report.backups import PutBackPlan
 from orchestrator.core.report.result import CompletedRun
-from orchestrator.core.text import join_names, shell_line
+from orchestrator.core.text import shell_line
 from orchestrator.errors import RefusedError, UnreachableError, suggest_command, suggest_external
 
 _RUNNING_STATES = ("active", "activating", "reloading")
@@ -143,10 +143,10 @@ def _require_stopped(cluster: Cluster, names: Iterable[str], facts_by_host: Mapp
         suggest_on_host(name, [shell_line(("systemctl", "stop", *active))], cluster.inventory)
         for name, active in running.items()
     )
-    all_units = join_names(sorted({unit for active in running.values() for unit in active}))
+    all_units = " ".join(dict.fromkeys(unit for active in running.values() for unit in active))
     raise RefusedError(
-        f"{', '.join(running)}: {all_units} could start etcd without its data: stop that, and repeat this command; "
-        "if the data is lost too, `restore --with-secrets` does it all",
+        f"{', '.join(running)}: a running unit could start etcd without its data; run there: systemctl stop "
+        f"{all_units}; if the data is lost too, `restore --with-secrets` does it all",
         suggest_external(" && ".join(cluster.render(stop) for stop in stops if stop)),
     )
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from orchestrator.adapters.objects.at_rest import parse_keys
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, block, unchecked
 from orchestrator.core.text import pluralize, printable
@@ -44,6 +43,8 @@ class EncryptedValues:
             yield block(Check.ENCRYPTION_KEY, host, what, remedy, can_override=True)
 
     def _find_closed(self, configuration: bytes, path: str) -> Iterator[bytes]:
+        from orchestrator.adapters.objects.at_rest import parse_keys  # a plain restore needs no ciphers
+
         keys = parse_keys(configuration, f"the archive's {path}")
         for key, pair in self._pairs.items():
             if keys.try_decrypt(read_value(pair), key).startswith(ENCRYPTED_PREFIX):

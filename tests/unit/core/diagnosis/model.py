@@ -119,7 +119,8 @@ def apply(world, verdict):
             return world.without("run")
         case Remedy.RESTORE:
             assert not world.has("off", "locked")
-            assert list(verdict.hosts) == world.hosts("lost", "empty")
+            left_out = world.hosts("lost") if verdict.restore.with_secrets else world.hosts("lost", "empty")
+            assert list(verdict.hosts) == left_out
             restored = world.removing(verdict.hosts).healing(world.kinds.keys() - verdict.hosts)
             return restored.without("emptied", "stranger", "--snapshot")
     assert world.has_quorum

@@ -58,7 +58,12 @@ def follow_advice(world):
     diagnosis = diagnose(clues, (*findings, *clues.comparison))
     verdict = diagnosis.verdict
     assert all(diagnosis.sentences)
-    advised_commands_pass_their_checks(world, clues, diagnosis)
+    if verdict.restore and verdict.restore.with_secrets:  # `check` then takes the findings of the hosts as they will be
+        rebuilt = observe(world.turning(world.hosts("empty"), "damaged"))
+        findings = check_all(clues.inventory, SNAPSHOT, rebuilt.facts, frozenset(), METHOD)
+        advised_commands_pass_their_checks(world, rebuilt, diagnose(clues, findings))
+    else:
+        advised_commands_pass_their_checks(world, clues, diagnosis)
     world = as_it_appears(world)
     no_command_chooses_between_rivals(world, clues, diagnosis.state)
     fine_needs_every_yes(world, verdict)
