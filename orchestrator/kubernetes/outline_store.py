@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import re
 from collections import defaultdict
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
+from functools import cache, partial
 
+from orchestrator.etcd.keyspace import REVISION_BYTES, Keyspace, user_key
 from orchestrator.etcd.live import read_value
 from orchestrator.kubernetes.fields import ENCRYPTED_PREFIX, Decrypt, ObjectError, without_keys
 from orchestrator.kubernetes.outlines import CUSTOM, KINDS, Outline, read_outline
@@ -13,7 +15,6 @@ from orchestrator.kubernetes.registry import parse_key
 
 _DIRECTORIES = {kind: resource for resource, kind in KINDS.items()}
 _DIRECTORIES |= {"Node": "minions", "Endpoints": "services/endpoints"}
-_OUTLINED = re.compile(rf"/({'|'.join(_DIRECTORIES.values())})(/[^/]+)?$".encode())
 _DELETION_MARK = re.compile(b"deletionTimestamp")
 
 
@@ -24,19 +25,22 @@ class OutlineStore:
         unreadable: By kind, the names of the objects that were asked for, but could not be decoded.
     """
 
-    def __init__(self, prefix: bytes, decrypt: Decrypt = without_keys) -> None:
+    def __init__(
+        self, prefix: bytes, decrypt: Decrypt = without_keys, read_pair: Callable[[int], memoryview] | None = None
+    ) -> None:
+        self._read_pair = read_pair
         self.prefix = prefix
         self.decrypt = decrypt
         self.unreadable: dict[str, set[str]] = {}
-        self._stored: dict[str, dict[str, bytes | memoryview]] = defaultdict(dict)
+        self._stored: dict[str, dict[str, bytes | int]] = defaultdict(dict)
 
-    def put(self, kind: str, name: str, stored: bytes | memoryview) -> None:
-        """Add a value, or a view of the mvccpb.KeyValue that contains it."""
+    def put(self, kind: str, name: str, stored: bytes | int) -> None:
+        """Add a value, or the number with which ``read_pair`` finds it in a snapshot, which takes far less memory."""
         self._stored[kind][name] = stored
 
     def with_changes(self, values: Mapping[bytes, bytes | None]) -> OutlineStore:
         """Return a store with other values, which are given by etcd's key. None deletes an object."""
-        changed = OutlineStore(self.prefix, self.decrypt)
+        changed = OutlineStore(self.prefix, self.decrypt, self._read_pair)
         for kind, objects in self._stored.items():
             changed._stored[kind] = dict(objects)
         for etcd_key, value in values.items():
@@ -57,11 +61,14 @@ class OutlineStore:
     def value(self, kind: str, name: str) -> bytes:
         """Return the value as etcd has it; empty if there is none."""
         stored = self._stored[kind].get(name, b"")
-        return read_value(stored) if isinstance(stored, memoryview) else stored
+        if isinstance(stored, bytes):
+            return stored
+        assert self._read_pair is not None
+        return read_value(self._read_pair(stored))
 
     def shares(self, other: OutlineStore, kind: str, name: str) -> bool:
         """Return whether ``with_changes`` has left an object alone, so that it need not be decoded again."""
-        return self._stored[kind].get(name) is other._stored[kind].get(name)
+        return self._read_pair is other._read_pair and self._stored[kind].get(name) == other._stored[kind].get(name)
 
     def get(self, kind: str, name: str) -> Outline | None:
         """Return an object, or None if it is missing or unreadable."""
@@ -83,30 +90,20 @@ class OutlineStore:
                 yield name, outline
 
 
-class OutlineCollector:
-    """Receives a snapshot's live keys. Of the custom resources, it keeps only those that may be terminating."""
+def index_outlines(keys: Keyspace, prefix: bytes) -> OutlineStore:
+    """Index a snapshot's objects. Of the custom resources, take only those that may be terminating."""
 
-    def __init__(self) -> None:
-        self._is_outlined: dict[bytes, bool] = {}
-        self._pairs: dict[bytes, dict[bytes, memoryview]] = defaultdict(dict)
+    def read_pair(ordinal: int) -> memoryview:
+        return keys.buffer[keys.starts[ordinal] + REVISION_BYTES : keys.ends[ordinal]]
 
-    def add(self, user_key: bytes, pair: memoryview, _mod_revision: int) -> None:
-        directory, _, name = user_key.rpartition(b"/")
-        if directory not in self._is_outlined:
-            self._is_outlined[directory] = bool(_OUTLINED.search(directory))
-        if self._is_outlined[directory] or (b"." in directory and _DELETION_MARK.search(pair)):
-            self._pairs[directory][name] = pair
-
-    def result(self, prefix: bytes) -> OutlineStore:
-        """Hand the objects over. Kubernetes' ``prefix`` is known only after the last key."""
-        store = OutlineStore(prefix)
-        while self._pairs:
-            directory, pairs = self._pairs.popitem()
-            place = parse_key(prefix, directory + b"/")
-            for raw_name, pair in pairs.items():
-                name = place.full_name + raw_name.decode(errors="replace")
-                if place.resource in KINDS:
-                    store.put(KINDS[place.resource], name, pair)
-                elif "." in place.resource:
-                    store.put(CUSTOM, f"{place.resource} {name}", pair)
-        return store
+    store = OutlineStore(prefix, read_pair=read_pair)
+    parse_directory = cache(partial(parse_key, prefix))
+    for ordinal in keys.live_ordinals():
+        pair = read_pair(ordinal)
+        directory, slash, raw_name = user_key(pair).rpartition(b"/")
+        place = parse_directory(directory + slash)
+        if place.resource in KINDS:
+            store.put(KINDS[place.resource], place.full_name + raw_name.decode(errors="replace"), ordinal)
+        elif "." in place.resource and _DELETION_MARK.search(pair):
+            store.put(CUSTOM, f"{place.resource} {place.full_name}{raw_name.decode(errors='replace')}", ordinal)
+    return store

@@ -144,6 +144,7 @@ class ProgressBoard:
         line.state, line.detail = state, printable(detail)
         if state == ACTING:
             line.title = line.detail
+            line.took_s = None
         if state != WAITING:
             logging.getLogger(__name__).debug("%s: step %s %s", host, name, state)
         if not line.in_progress:

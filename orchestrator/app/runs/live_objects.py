@@ -16,7 +16,7 @@ from orchestrator.errors import OrchestratorError
 from orchestrator.etcd.members import ResponseError
 from orchestrator.etcd.snapshot import SnapshotFacts
 from orchestrator.kubernetes.contents import ContentsReader
-from orchestrator.kubernetes.outline_store import OutlineCollector, OutlineStore
+from orchestrator.kubernetes.outline_store import OutlineStore, index_outlines
 from orchestrator.ports import HostReadError
 
 
@@ -42,7 +42,6 @@ async def _read_database(cluster: Cluster, facts: HostFacts, snapshot: SnapshotF
     values = {"database": f"{facts.member.config.member_path}/snap/db"}
     command = cluster.command(Script(file="observe/database.sh", values=values, timeout_s=COPY_S))
     reader = ContentsReader()
-    collector = OutlineCollector()
     try:
         with private_spool() as spool:  # the file stays mapped after it is deleted
             chunks = cluster.stream(facts.host, command, size_bytes)
@@ -50,10 +49,10 @@ async def _read_database(cluster: Cluster, facts: HostFacts, snapshot: SnapshotF
                 "db", chunks, lambda done: cluster.reporter.transfer_progress(facts.host, done, size_bytes)
             )
             path = spool.part_path("db")
-            database = await asyncio.to_thread(open_snapshot, path, reader, collector, allow_unhashed=True)
+            database = await asyncio.to_thread(open_snapshot, path, reader, allow_unhashed=True)
     except (HostReadError, OrchestratorError):
         return None
     contents = reader.result()
     if contents.kube_system_uid != snapshot.kube_system_uid or database.facts.revision < snapshot.revision:
         return None
-    return collector.result(contents.prefix.encode())
+    return index_outlines(database.keys, contents.prefix.encode())

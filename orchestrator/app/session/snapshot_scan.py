@@ -18,7 +18,7 @@ from orchestrator.etcd.keyindex import KeyIndex
 from orchestrator.etcd.live import KeyConsumer
 from orchestrator.etcd.snapshot import ParsedSnapshot, SnapshotFacts
 from orchestrator.kubernetes.contents import Contents, ContentsReader
-from orchestrator.kubernetes.outline_store import OutlineCollector, OutlineStore
+from orchestrator.kubernetes.outline_store import OutlineStore, index_outlines
 from orchestrator.kubernetes.outlines import KINDS
 
 
@@ -54,20 +54,18 @@ async def scan_snapshot(cluster: Cluster, path: Path, overrides: frozenset[str],
     reader = ContentsReader()
     index = KeyIndex()
     settings_reader = SettingsReader()
-    collector = OutlineCollector()
     with reading_progress(path, cluster.reporter) as progress:
         snapshot = open_snapshot(
             path,
             reader,
             index,
             settings_reader,
-            collector,
             *others,
             allow_unhashed=Check.UNHASHED in overrides,
             progress=progress,
         )
     contents = reader.result()
-    outlines = collector.result(contents.prefix.encode())
+    outlines = index_outlines(snapshot.keys, contents.prefix.encode())
     if settings_reader.needs_keys or any(use.resource in KINDS for use in contents.encryption):
         from orchestrator.app.session.encryption_keys import collect_master_keys
 

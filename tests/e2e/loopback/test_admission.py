@@ -85,7 +85,13 @@ def plane(tmp_path_factory):
         plane.kubectl("create", "clusterrolebinding", "readers", "--clusterrole=view", "--user=a", "--group=b")
         (plane.folder / "kubeadm.yaml").write_text(KUBEADM)
         kubeadm = [plane.programs["kubeadm"], f"--rootfs={plane.folder}", "init", "phase"]
-        for phase in ("certs ca", "certs apiserver-kubelet-client", "kubeconfig admin", "control-plane all", "etcd local"):
+        for phase in (
+            "certs ca",
+            "certs apiserver-kubelet-client",
+            "kubeconfig admin",
+            "control-plane all",
+            "etcd local",
+        ):
             subprocess.run([*kubeadm, *phase.split(), "--config=/kubeadm.yaml"], check=True, env={})
         yield plane
 

@@ -2,11 +2,12 @@ import json
 
 import pytest
 
-from harness.kubernetes_objects import pair_of, volume_bytes
+from harness.kubernetes_objects import volume_bytes
+from harness.wal import base_snapshot
 from orchestrator.adapters.objects.kubernetes_schema import SCHEMA_PATH, read_schema
 from orchestrator.etcd import wire
 from orchestrator.kubernetes.fields import ObjectError
-from orchestrator.kubernetes.outline_store import OutlineCollector
+from orchestrator.kubernetes.outline_store import index_outlines
 from orchestrator.kubernetes.outlines import KINDS, patch_object, read_outline
 
 STRUCTS = json.loads(SCHEMA_PATH.read_text())["kinds"]
@@ -48,8 +49,7 @@ def test_a_damaged_object_is_refused(value):
 
 
 def test_only_kubernetes_own_keys_count_as_built_in_objects():
-    collector = OutlineCollector()
-    for key in (b"/k/jobs/shop/a", b"/k/secrets/jobs/b", b"/k/batch.example/jobs/shop/c", b"/other/jobs/shop/d"):
-        collector.add(key, pair_of(key, b"{}", 2), 2)
+    keys = (b"/k/jobs/shop/a", b"/k/secrets/jobs/b", b"/k/batch.example/jobs/shop/c", b"/other/jobs/shop/d")
+    snapshot = base_snapshot([(key, b"{}") for key in keys])
 
-    assert list(collector.result(b"/k/").names("Job")) == ["shop/a"]
+    assert [name for name, _ in index_outlines(snapshot.keys, b"/k/").items("Job")] == ["shop/a"]
