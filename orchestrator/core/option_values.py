@@ -2,6 +2,7 @@
 
 OVERRIDABLE = (
     "alarm-auth",
+    "api-endpoint",
     "api-server",
     "certificate-expiry",
     "certificate-unread",
@@ -24,6 +25,7 @@ OVERRIDABLE = (
     "missing-file",
     "missing-image",
     "newer-version",
+    "old-cluster",
     "old-quorum",
     "other-cluster",
     "other-machines",

@@ -97,6 +97,8 @@ PROOF_WAIT_S = 600.0
 """Waiting for a restored member to respond on its peer port, so that its data can be verified. This covers the start of
 the container runtime and kubelet, and a restore of up to 8 GiB inside the pod."""
 
+FIRST_WRITE_WAIT_S = 180
+"""How long a rebuilt master waits for its API server, which has just been started, to accept a write."""
 KUBEADM_S = 900
 """How long `kubeadm join` may take, and how long its token is valid."""
 

@@ -45,7 +45,8 @@ def carry_settings(newcomer: Newcomer, peers: Mapping[str, HostFacts]) -> Carrie
     """``peers`` are the other masters. Equal arguments give equal files, on which a resumed run relies."""
     sponsor = peers[newcomer.sponsor]
     others = (facts for facts in peers.values() if facts is not sponsor)
-    renamer = _Renamer(newcomer.renames, frozenset(text for facts in others for text in _host_texts(facts)))
+    shared = frozenset(text for facts in others for text in setting_texts(facts.pods, facts.kubelet.flags or ()))
+    renamer = Renamer(newcomer.renames, shared)
 
     configuration = json.loads(newcomer.configuration)
     flags = tuple(_kubelet_flags(sponsor, renamer))
@@ -59,7 +60,8 @@ def carry_settings(newcomer: Newcomer, peers: Mapping[str, HostFacts]) -> Carrie
     pods = []
     for pod in sponsor.pods:
         if pod.component:
-            document = _carry_pod(pod, renamer, newcomer.etcd_flags)
+            is_etcd = pod.component is ControlPlaneComponent.ETCD
+            document = carry_pod(pod, renamer, newcomer.etcd_flags if is_etcd else {})
             pods.append(read_static_pod(f"/etc/kubernetes/manifests/{pod.component}.yaml", _to_json(document)))
             patch = {"op": "replace", "path": "/spec", "value": document["spec"]}
             files[f"patches/{pod.component}+json.json"] = [patch]
@@ -68,7 +70,7 @@ def carry_settings(newcomer: Newcomer, peers: Mapping[str, HostFacts]) -> Carrie
 
 
 @dataclass(frozen=True, slots=True)
-class _Renamer:
+class Renamer:
     """Puts the new machine in the sponsor's place. ``shared`` has every text in the other masters' settings."""
 
     renames: Mapping[str, str]
@@ -96,25 +98,30 @@ class _Renamer:
         return self.rename(value) if isinstance(value, str) else value
 
 
-def _kubelet_flags(sponsor: HostFacts, renamer: _Renamer) -> Iterator[tuple[str, str]]:
+def is_personal_flag(name: str) -> bool:
+    """Return whether a flag of kubelet cannot be translated for another machine."""
+    return is_own_flag(KUBELET, name) and name != "node-ip"
+
+
+def _kubelet_flags(sponsor: HostFacts, renamer: Renamer) -> Iterator[tuple[str, str]]:
     for name, value in dict.fromkeys(sponsor.kubelet.flags or ()):
-        is_personal = is_own_flag(KUBELET, name) and name != "node-ip"
         # kubeadm writes the flags into a variable without quoting them. A check reports the flag that is left out.
         needs_quotes = re.search(r"""[\s"'\\]""", value)
-        if not (is_personal or needs_quotes or name in INSTALLER_FLAGS):
+        if not (is_personal_flag(name) or needs_quotes or name in INSTALLER_FLAGS):
             yield name, renamer.rename(f"--{name}={value}").partition("=")[2]
 
 
-def _carry_pod(pod: StaticPod, renamer: _Renamer, etcd_flags: Mapping[str, str]) -> Any:
+def carry_pod(pod: StaticPod, renamer: Renamer, flags: Mapping[str, str]) -> Any:
+    """Return the pod for the new machine, with these flags in place of its own."""
     document = renamer.rename_all(next(read_documents(pod.text)))
-    if pod.component is ControlPlaneComponent.ETCD:
+    if flags:
         for container in document["spec"]["containers"]:
             if isinstance(container, dict) and container.get("name") == pod.container:
-                _set_etcd_flags(container, etcd_flags)
+                _set_flags(container, flags)
     return document
 
 
-def _set_etcd_flags(container: dict[str, Any], flags: Mapping[str, str]) -> None:
+def _set_flags(container: dict[str, Any], flags: Mapping[str, str]) -> None:
     keys = [key for key in ("command", "args") if isinstance(container.get(key), list)]
     for key in keys:
         container[key] = list(_without_flags(container[key], flags))
@@ -135,11 +142,11 @@ def _without_flags(words: Sequence[object], flags: Mapping[str, str]) -> Iterato
             next(remaining, None)
 
 
-def _host_texts(facts: HostFacts) -> Iterator[str]:
-    for pod in facts.pods:
+def setting_texts(pods: Sequence[StaticPod], kubelet_flags: FlagPairs) -> Iterator[str]:
+    for pod in pods:
         if pod.component:
             yield from _texts(next(read_documents(pod.text)))
-    for name, value in facts.kubelet.flags or ():
+    for name, value in kubelet_flags:
         yield f"--{name}={value}"
 
 

@@ -1,15 +1,17 @@
-"""Parse the output of `observe/kubeadm_cluster.sh`, `observe/routes.sh` and `observe/kubeadm_machine.sh`."""
+"""Parse what hosts and snapshots tell about a cluster that kubeadm manages, and about its new machines."""
 
 from __future__ import annotations
 
 import json
 import re
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from typing import Any
 
 from orchestrator.core.hosts.flags import MAX_FLAGS, FlagPairs, extract_flags
 from orchestrator.core.hosts.kubelet import StaticPod, printed_version
-from orchestrator.core.hosts.network import is_address, parse_names
+from orchestrator.core.hosts.lost_cluster import SOCKET_ANNOTATION, EndpointView, LostCluster, LostMaster, MasterNode
+from orchestrator.core.hosts.network import is_address, parse_names, url_host
 from orchestrator.core.hosts.node_marks import NodeMarks, Taint
 from orchestrator.core.hosts.parse_host import parse_disk
 from orchestrator.core.hosts.replacement import KubeadmCluster, KubeadmMachine
@@ -19,6 +21,7 @@ from orchestrator.distros.static_pods import read_static_pod
 from orchestrator.kubernetes.bindings import Grant
 from orchestrator.reasons import InvalidValueError
 
+_SERVER_URL = re.compile(r"https://[\w.:/\[\]-]{1,300}")
 _PRESENCE_CHECKS = ("FileAvailable-", "DirAvailable-")
 """kubeadm's checks for existing files. Ours replace them, because the shared certificates may exist."""
 
@@ -50,6 +53,55 @@ def read_cluster(facts: Mapping[str, str], api_port: int) -> KubeadmCluster:
         topology_keys=frozenset(facts.get("topology_keys", "").split()),
         grants=_grants(facts.get("grants", "")),
     )
+
+
+def read_lost_cluster(
+    masters: Mapping[str, LostMaster], objects: Sequence[Mapping[str, Any]], versions: Sequence[str] = ()
+) -> LostCluster:
+    """``objects`` are a snapshot's Nodes, CSINodes and kubeadm-config, and ``versions`` those of its API servers."""
+    first = masters[min(masters)]
+    minor = _minor(f"{first.api_server.image} v{''.join(versions[-1:])}")
+    endpoint = first.server
+    configuration = {}
+    nodes = {}
+    topology_keys: set[str] = set()
+    for each in objects:
+        if text := _lookup(each, "data", "ClusterConfiguration"):
+            with suppress(ValueError):  # the archive has all that is indispensable
+                declared = read_cluster({"configuration": text}, first.port)
+                configuration = next(read_documents(text))
+                minor = minor or declared.minor
+                if declared.endpoint:
+                    endpoint = f"https://{declared.endpoint}"
+        for driver in _lookup(each, "spec", "drivers") or ():
+            topology_keys.update(driver.get("topologyKeys") or ())
+        name = _lookup(each, "metadata", "name")
+        has_role = "node-role.kubernetes.io/control-plane" in (_lookup(each, "metadata", "labels") or ())
+        is_archived = any(master.node == name for master in masters.values())
+        if each.get("kind") == "Node" and (has_role or is_archived):
+            nodes[name] = _master_node(each)
+    return LostCluster(masters, nodes, minor, endpoint, configuration, frozenset(topology_keys))
+
+
+def _master_node(node: Mapping[str, Any]) -> MasterNode:
+    metadata = node["metadata"]
+    addresses = _lookup(node, "status", "addresses") or ()
+    taints = _lookup(node, "spec", "taints") or ()
+    return MasterNode(
+        uid=metadata.get("uid", ""),
+        address=next((each["address"] for each in addresses if each["type"] == "InternalIP"), ""),
+        marks=NodeMarks(metadata.get("labels") or {}, tuple(map(_taint, taints))),
+        socket=_lookup(metadata, "annotations", SOCKET_ANNOTATION) or "",
+    )
+
+
+def read_endpoint(facts: Mapping[str, str]) -> EndpointView | None:
+    """Parse the output of `observe/endpoint.sh`. Return None if it is incomplete."""
+    url = facts.get("url", "").strip()
+    if "answering" not in facts or not _SERVER_URL.fullmatch(url):
+        return None
+    addresses = filter(is_address, (url_host(url), *facts.get("addresses", "").split()))
+    return EndpointView(url, frozenset(addresses), frozenset(_SERVER_URL.findall(facts["answering"])))
 
 
 def read_routes(facts: Mapping[str, str]) -> dict[str, str]:

@@ -42,7 +42,7 @@ class Applications:
     def deploy(self) -> None:
         """Start all applications anew, with empty logs."""
         self.remove()
-        each((WORKER, MASTER), self._install)
+        each((WORKER, MASTER), self.install)
         self.apply(manifests.namespace(NAMESPACE))
         self.real.wait(lambda: "default" in self.kubectl("get", "serviceaccounts"), "service account")
         self.apply(
@@ -64,7 +64,7 @@ class Applications:
         # A mistake, which takes effect only when the claim's pod ends.
         self.kubectl("delete", "pvc/archive", "--wait=false")
 
-    def _install(self, host: str) -> None:
+    def install(self, host: str) -> None:
         machines = self.real.machines
         machines.shell(host, f"rm -rf {FOLDER} {DISKS}")
         machines.write(host, f"{FOLDER}/app.sh", Path(__file__).with_name("app.sh").read_bytes())

@@ -35,6 +35,7 @@ from orchestrator.core.applications.volumes import newer_volumes
 from orchestrator.core.checks import blockers
 from orchestrator.core.checks.bump import bump_amount
 from orchestrator.core.checks.manual import RestoreMethod
+from orchestrator.core.checks.move import after_move
 from orchestrator.core.checks.outage import needs_diagnosis
 from orchestrator.core.checks.settings import CURED_BY_SETTINGS
 from orchestrator.core.checks.snapshot import check_other_machines
@@ -191,7 +192,8 @@ async def _refuse_if_blocked(
     tool = describe_tool(request.tool) if request.tool else None
     _refuse_unconfirmed_replay(source, scan)
     predecessor = await find_predecessor(cluster, take_over) if take_over else None
-    preflight, settings = await _check(request, source, scan, restore_method(strategy, tool, take_over), cluster)
+    moved = replace(scan, facts=after_move(scan.facts, rebuild.outfit.move)) if rebuild else scan
+    preflight, settings = await _check(request, source, moved, restore_method(strategy, tool, take_over), cluster)
     if rebuild:
         preflight = rebuild.add_findings(preflight, cluster, request.overrides)
     await refuse_open_run(cluster, preflight.observation, take_over)
@@ -351,11 +353,13 @@ def _plan_restore(
         snapshot=scan.facts,
         snapshot_path=source.address,
         replay=source.replay,
-        findings=(*checked.preflight.findings, *check_other_machines(inventory, scan.contents)),
+        findings=(
+            *checked.preflight.findings,
+            *check_other_machines(inventory, scan.contents, rebuild.move if rebuild else None),
+        ),
         lost=(
             *(source.salvage_losses or describe_data_loss(checked.scan.facts, facts_by_host, source.replay)),
             *describe_tenant_loss(scan.contents.tenants),
-            *(checked.rebuild.outfit.lost if checked.rebuild else ()),
             *left_out_warnings(inventory, strategy, members),
         ),
         volumes=scan.contents.volumes,

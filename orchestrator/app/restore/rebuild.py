@@ -9,6 +9,7 @@ from pathlib import Path
 
 from orchestrator.adapters.certificates import read_certificate
 from orchestrator.app.restore.host_files import compare_hosts, refuse_all, require_own_archive
+from orchestrator.app.restore.move import plan_move
 from orchestrator.app.restore.saved_plan import stale_plan_error
 from orchestrator.app.runs.archived_files import planned_outfit
 from orchestrator.app.session.checking import PreflightResult
@@ -62,6 +63,7 @@ class PreparedRebuild:
             archive=self.archive.address,
             taken_at_utc=self.archive.about.taken_at_utc,
             hosts=planner.describe_hosts(),
+            move=self.outfit.move,
         )
         return planner.phases(), record
 
@@ -83,6 +85,8 @@ async def choose_outfit(
     cluster: Cluster, archive: Archive, scan: SnapshotScan, present: Mapping[str, HostFacts]
 ) -> Outfit:
     """Return the files for each host. Raises RefusedError if a host needs files, and the archive has none for it."""
+    if outfit := await plan_move(cluster, archive, scan, present):
+        return outfit
     hosts = cluster.inventory.hosts_to_stop
     lost = (host.name for host in hosts if has_lost_files(host, present[host.name]))
     if unknown := [name for name in lost if name not in archive.files]:
@@ -128,7 +132,9 @@ async def _prepare(
     cluster: Cluster, archive: Archive, outfit: Outfit, present: Mapping[str, HostFacts], encrypted: EncryptedValues
 ) -> PreparedRebuild:
     compared = await compare_hosts(cluster, archive, outfit.files)
-    rebuilt = [each for each in compared if needs_rebuilding(each.host, present[each.host.name], each.states)]
+    rebuilt = [
+        each for each in compared if outfit.move or needs_rebuilding(each.host, present[each.host.name], each.states)
+    ]
     refuse_all(reason for each in rebuilt for reason in each.obstacles())
     changes = {}
     assumed = {}

@@ -144,7 +144,7 @@ def _advertised_address(cluster: Cluster, sponsor: HostFacts) -> str:
 
 async def _query_routes(cluster: Cluster, host: str, sponsor: HostFacts) -> dict[str, str]:
     values: ScriptValues = {"port": str(sponsor.api.port), "addresses": bound_addresses(sponsor)}
-    return read_routes(await _query(cluster, host, Script(file="observe/routes.sh", values=values)))
+    return read_routes(await query_facts(cluster, host, Script(file="observe/routes.sh", values=values)))
 
 
 async def _query_cluster(cluster: Cluster, sponsor: HostFacts) -> KubeadmCluster:
@@ -160,7 +160,7 @@ async def _query_cluster(cluster: Cluster, sponsor: HostFacts) -> KubeadmCluster
         "api_port": str(sponsor.api.port),
         "urls": tuple(url for urls in sponsor.member.live.members.values() for url in urls),
     }
-    facts = await _query(cluster, sponsor.host, Script(file="observe/kubeadm_cluster.sh", values=values))
+    facts = await query_facts(cluster, sponsor.host, Script(file="observe/kubeadm_cluster.sh", values=values))
     try:
         return read_cluster(facts, sponsor.api.port)
     except ValueError as error:
@@ -183,19 +183,21 @@ async def _query_machine(
         "data": etcd.data,
         "paths": (*kubeadm.shared_paths, *generated_paths(kubeadm.pki, etcd.member_path), *needed_paths(sponsor)),
     }
-    return read_machine(await _query(cluster, facts.host, Script(file="observe/kubeadm_machine.sh", values=values)))
+    return read_machine(
+        await query_facts(cluster, facts.host, Script(file="observe/kubeadm_machine.sh", values=values))
+    )
 
 
 async def _has_images(cluster: Cluster, host: str, sponsor: HostFacts) -> bool:
     """Ask the machine for the images of the sponsor's control plane."""
     pods = tuple(pod for pod in sponsor.pods if pod.component)
     values: ScriptValues = {"needs": format_requirements(pods), "runtime": sponsor.kubelet.runtime, "shared": ()}
-    facts = await _query(cluster, host, Script(file="observe/needs.sh", values=values))
+    facts = await query_facts(cluster, host, Script(file="observe/needs.sh", values=values))
     needs = cluster.distro.read_volume(HostFacts(host, pods=pods), facts).needs
     return not (needs.missing_images or needs.unknown_images)
 
 
-async def _query(cluster: Cluster, host: str, script: Script) -> dict[str, str]:
+async def query_facts(cluster: Cluster, host: str, script: Script) -> dict[str, str]:
     output = await cluster.query(host, script)
     if output.exit_code != 0:
         reason = output.detail or output.stderr.decode(errors="replace").strip().rpartition("\n")[2]

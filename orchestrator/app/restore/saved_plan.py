@@ -13,6 +13,7 @@ from orchestrator.app.session.checking import restore_method, run_preflight
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.refusals import refuse_blocked, refuse_claimed
 from orchestrator.core.checks.bump import stale_bump_reason
+from orchestrator.core.checks.move import after_move
 from orchestrator.core.model.plan import MasterFacts, Plan, parse_plan
 from orchestrator.core.plans.summary import binding_facts
 from orchestrator.core.runs.choices import restore_choices
@@ -48,8 +49,11 @@ async def refuse_stale_plan(cluster: Cluster, plan: Plan, manifests: ManifestTex
     method = restore_method(plan.strategy, plan.tool, plan.undoes)
     if plan.undoes:
         await find_predecessor(cluster, plan.undoes)
+    snapshot = plan.snapshot
+    if snapshot and plan.rebuild:
+        snapshot = after_move(snapshot, plan.rebuild.move)
     with cluster.assuming(manifests or {}):
-        preflight = await run_preflight(cluster, plan.snapshot, frozenset(plan.overrides), method)
+        preflight = await run_preflight(cluster, snapshot, frozenset(plan.overrides), method)
     for name, facts in preflight.observation.facts_by_host.items():
         if plan.run in facts.markers.attempts:
             raise NotConfirmedError(

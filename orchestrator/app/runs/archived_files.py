@@ -11,6 +11,7 @@ from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.sources.archives import Archive, open_archive
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.plans.rebuild import Outfit
+from orchestrator.distros.kubeadm_archive import adapt_files
 
 
 def archive_address(plan: Plan) -> str:
@@ -19,6 +20,9 @@ def archive_address(plan: Plan) -> str:
 
 def planned_outfit(plan: Plan, archive: Archive) -> Outfit:
     """Return the files from which the plan was made."""
+    if plan.rebuild and plan.rebuild.move:
+        files, issued = adapt_files(archive.files, plan.rebuild.move)
+        return Outfit(files, issued, move=plan.rebuild.move)
     names = {host.name for host in plan.inventory.hosts_to_stop}
     return Outfit({name: files for name, files in archive.files.items() if name in names})
 

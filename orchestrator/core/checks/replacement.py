@@ -12,6 +12,7 @@ from orchestrator.core.checks.join_settings import check_can_join
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.network import url_host
 from orchestrator.core.hosts.replacement import (
+    KubeadmMachine,
     Replacement,
     bound_addresses,
     choose_address,
@@ -24,7 +25,7 @@ from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, block, unchecked, warn
 from orchestrator.core.text import join_names, printable
 
-_OLDEST_MINOR = 22
+OLDEST_MINOR = 22
 """The first kubeadm that reads the configuration format v1beta3."""
 
 
@@ -144,15 +145,11 @@ def _check_endpoint(new: Replacement) -> Iterator[Finding]:
 def _check_packages(new: Replacement) -> Iterator[Finding]:
     name = new.host.name
     wanted = new.cluster.minor
-    if wanted < _OLDEST_MINOR:
+    if wanted < OLDEST_MINOR:
         yield block(
             Check.TOOLS, name, f"kubeadm 1.{wanted} is too old to be run by `join`", "run `kubeadm join` yourself"
         )
-    for program in ("kubeadm", "kubelet"):
-        minor = new.machine.minors.get(program)
-        if minor != wanted:
-            what = f"{program} is version 1.{minor}" if minor else f"{program} is not installed"
-            yield block(Check.TOOLS, name, what, f"install the cluster's version, 1.{wanted}")
+    yield from check_programs(name, new.machine, wanted)
     if new.machine.minors.get("kubeadm") == wanted and not new.machine.was_checked:
         what = "whether kubeadm accepts the machine: its checks did not start"
         yield unchecked(Check.KUBEADM_PREFLIGHT, name, what, "the run makes them before it changes the cluster")
@@ -165,6 +162,14 @@ def _check_packages(new: Replacement) -> Iterator[Finding]:
         else:
             remedy = "correct that; otherwise: --override kubeadm-preflight"
             yield block(Check.KUBEADM_PREFLIGHT, name, what, remedy, can_override=True)
+
+
+def check_programs(name: str, machine: KubeadmMachine, wanted: int) -> Iterator[Finding]:
+    for program in ("kubeadm", "kubelet"):
+        minor = machine.minors.get(program)
+        if minor != wanted:
+            what = f"{program} is version 1.{minor}" if minor else f"{program} is not installed"
+            yield block(Check.TOOLS, name, what, f"install the cluster's version, 1.{wanted}")
 
 
 def _check_files(new: Replacement) -> Iterator[Finding]:

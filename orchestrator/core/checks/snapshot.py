@@ -10,6 +10,7 @@ from orchestrator.core.hosts.network import url_host
 from orchestrator.core.inventory.inventory import Host, Inventory
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, block, unchecked, warn
+from orchestrator.core.model.move import Move
 from orchestrator.core.text import join_names, shell_line
 from orchestrator.etcd.snapshot import SnapshotFacts, SnapshotMember
 from orchestrator.kubernetes.contents import Contents
@@ -162,8 +163,10 @@ def _why_not_compared(snapshot: SnapshotFacts, members: Sequence[LiveMember]) ->
     return "no member responds to clients"
 
 
-def check_other_machines(inventory: Inventory, contents: Contents) -> Iterator[Finding]:
+def check_other_machines(inventory: Inventory, contents: Contents, move: Move | None = None) -> Iterator[Finding]:
     """Warn about objects that refer to the old machines, if no control plane host appears in the snapshot."""
+    if move:  # the run deals with them
+        return
     hosts = (*inventory.hosts_to_stop, *inventory.left_out)
     is_same_machines = any(host.node in contents.nodes or host.address in contents.master_leases for host in hosts)
     if contents.nodes and contents.master_leases and not is_same_machines:

@@ -20,7 +20,7 @@ SHARED_FILES = (
     *("front-proxy-ca.crt", "front-proxy-ca.key", "etcd/ca.crt", "etcd/ca.key"),
 )
 """The files in the certificates' directory from which kubeadm makes the rest."""
-_OWN_CERTIFICATES = (
+OWN_CERTIFICATES = (
     *("apiserver", "apiserver-etcd-client", "apiserver-kubelet-client", "front-proxy-client"),
     *("etcd/server", "etcd/peer", "etcd/healthcheck-client"),
 )
@@ -214,7 +214,7 @@ def generated_paths(pki: str, member_path: str) -> tuple[str, ...]:
     return (
         *(f"/etc/kubernetes/manifests/{component}.yaml" for component in ControlPlaneComponent),
         *(f"/etc/kubernetes/{name}.conf" for name in _KUBECONFIGS),
-        *(f"{pki}/{name}.{suffix}" for name in _OWN_CERTIFICATES for suffix in ("crt", "key")),
+        *(f"{pki}/{name}.{suffix}" for name in OWN_CERTIFICATES for suffix in ("crt", "key")),
         member_path,
     )
 
@@ -236,8 +236,14 @@ def bound_addresses(facts: HostFacts) -> tuple[str, ...]:
     assert facts.member.config is not None
     peer = url_host(facts.member.config.peer_url)
     candidates = [peer, *facts.machine.resolves.get(peer, ())]
-    flags = list(facts.kubelet.flags or ())
-    for pod in facts.pods:
+    candidates += addresses_in_flags(facts.pods, facts.kubelet.flags or ())
+    return tuple(filter(_is_specific, dict.fromkeys(candidates)))
+
+
+def addresses_in_flags(pods: Collection[StaticPod], kubelet_flags: FlagPairs) -> tuple[str, ...]:
+    candidates: list[str] = []
+    flags = list(kubelet_flags)
+    for pod in pods:
         if pod.component:
             flags += pod.etcd_settings or pod.flags
     for flag, value in flags:

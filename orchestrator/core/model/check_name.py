@@ -82,6 +82,7 @@ class Check(StrEnum):
     NOEXEC = "noexec"
     NOT_EMPTY = "not-empty"
     OLD_API_SERVER = "old-api-server"
+    OLD_CLUSTER = "old-cluster"
     OLD_HOST = "old-host"
     OLD_MEMBERS = "old-members"
     OLD_QUORUM = "old-quorum"

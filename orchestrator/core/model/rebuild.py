@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from pydantic import Field
 
+from orchestrator.core.model.move import Move
 from orchestrator.frozen import Frozen
 
 
@@ -33,3 +34,4 @@ class Rebuild(Frozen):
     archive: str
     taken_at_utc: str
     hosts: dict[str, RebuiltHost] = Field(default_factory=dict)
+    move: Move | None = None

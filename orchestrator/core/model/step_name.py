@@ -51,6 +51,7 @@ class StepName(StrEnum):
     STAGE_INVITE = "stage.invite"  # make that token valid
     STAGE_CARRY = "stage.carry"  # send another master's settings to the empty machine
     STAGE_KUBEADM = "stage.kubeadm"  # install the keys, and run kubeadm's checks
+    STAGE_CERTIFICATES = "stage.certificates"  # let kubeadm add new certificates to the staged files
     RESOLVE_HOSTS = "resolve.hosts"  # add the peers to the hosts file
     STOP_HOLD = "stop.hold"  # set the hold
     STOP_SEEDER = "stop.seeder"  # stop a service that updates the agent; the part is its unit
@@ -112,6 +113,9 @@ class StepName(StrEnum):
     API_WAIT = "api.wait"  # give the API server a head start on the controllers
     API_CONTROLLERS = "api.controllers"  # start the controller-manager and the scheduler
     API_LEASES = "api.leases"  # release the leader Leases of the stopped controllers
+    API_FORGET = "api.forget"  # delete the lost masters' Nodes
+    API_REGISTER = "api.register"  # wait for the Node of a rebuilt master, and label it
+    API_ADDRESSES = "api.addresses"  # replace the lost masters in kubeadm's ConfigMaps
     WORKERS_PODS = "workers.pods"  # on a master, restart the containers that predate the restore
     WORKERS_RESTART = "workers.restart"  # restart or reboot a worker
     RELEASE_START = "release.start"  # only in plans of earlier releases, instead of api.controllers

@@ -15,6 +15,7 @@ from orchestrator.core.hosts.distro import manifests_aside, service_name
 from orchestrator.core.hosts.host_facts import HostFacts, restored_data_owner
 from orchestrator.core.hosts.start_requirements import qualified_image_name
 from orchestrator.core.model.finding import Finding
+from orchestrator.core.model.move import Move
 from orchestrator.core.model.plan import Phase, Step
 from orchestrator.core.model.rebuild import RebuiltHost
 from orchestrator.core.model.script_header import ScriptValues
@@ -33,14 +34,14 @@ class Outfit:
     Attributes:
         issued: The paths that ``steps`` add to each host's staged files. The checks take them for valid.
         steps: Returns further steps for these hosts. Each belongs to the phase that its name starts with.
-        lost: What the operator loses by it, in sentences.
+        move: How the files were made from the archive's, if they are not the same.
     """
 
     files: Mapping[str, tuple[HostFile, ...]]
     issued: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     steps: Callable[[Sequence[Machine]], Iterable[Step]] = lambda _: ()
     findings: tuple[Finding, ...] = ()
-    lost: tuple[str, ...] = ()
+    move: Move | None = None
 
 
 @dataclass(frozen=True, slots=True)

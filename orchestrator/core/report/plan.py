@@ -130,7 +130,9 @@ def _rebuild_lines(plan: Plan) -> Lines:
         return (("files", "none are written: every master has its own"),)
     paths = {path for host in plan.rebuilt_hosts.values() for path in host.paths}
     directories = sorted({"/".join(path.split("/")[:3]) for path in paths})
+    changes = plan.rebuild.move.summary if plan.rebuild.move else ()
     return (
+        *(("" if number else "machines", text) for number, text in enumerate(changes)),
         ("files", f"for {join_names(list(plan.rebuilt_hosts))}, as saved at {plan.rebuild.taken_at_utc}"),
         ("", f"{pluralize(len(paths), 'path')}, written as root in {', '.join(directories)}"),
     )

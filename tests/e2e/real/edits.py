@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from base64 import b64encode
 
 import yaml
 
@@ -15,6 +16,8 @@ _FLAGS = {
         "audit-log-path": "/var/log/edited/audit.log",
     },
 }
+ENCRYPTION = "/etc/kubernetes/pki/encryption.yaml"
+_ENCRYPTION_FLAG = f"--encryption-provider-config={ENCRYPTION}"
 _TAINT = {"key": "rack", "value": "old", "effect": "PreferNoSchedule"}
 
 
@@ -36,6 +39,25 @@ def edit_settings(real: RealCluster, host: str) -> None:
     # On cgroup v1, the flag that is already there keeps the host's pods inside its container's cgroup.
     own = machines.shell(host, "cat /etc/default/kubelet || echo KUBELET_EXTRA_ARGS=").strip()
     machines.write(host, "/etc/default/kubelet", " ".join((own, *_kubelet_flags(real, host))) + "\n")
+
+
+def encrypt_secrets(real: RealCluster, host: str, key: bytes) -> None:
+    """Make the host's API server encrypt the Secrets that it writes from its next start on."""
+    providers = [{"aescbc": {"keys": [{"name": "one", "secret": b64encode(key).decode()}]}}, {"identity": {}}]
+    configuration = {
+        "apiVersion": "apiserver.config.k8s.io/v1",
+        "kind": "EncryptionConfiguration",
+        "resources": [{"resources": ["secrets"], "providers": providers}],
+    }
+    real.machines.write(host, ENCRYPTION, yaml.safe_dump(configuration))
+    path = "/etc/kubernetes/manifests/kube-apiserver.yaml"
+    pod = yaml.safe_load(real.machines.read(host, path))
+    pod["spec"]["containers"][0]["command"].append(_ENCRYPTION_FLAG)
+    real.machines.write(host, path, yaml.safe_dump(pod))
+
+
+def is_encrypting(real: RealCluster, host: str) -> bool:
+    return _ENCRYPTION_FLAG in _command_line(real, host, "kube-apiserver")
 
 
 def edit_node(real: RealCluster, host: str) -> None:

@@ -1,0 +1,179 @@
+"""Prepare `--with-secrets` for kubeadm's masters, whose machines may be new. This changes nothing."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import replace
+from typing import Any
+
+from orchestrator.adapters.certificates import read_certificate
+from orchestrator.adapters.objects.kubernetes_schema import read_schema
+from orchestrator.app.restore.replacement import query_facts
+from orchestrator.app.session.cluster import Cluster
+from orchestrator.app.session.encryption_keys import collect_master_keys
+from orchestrator.app.session.snapshot_scan import SnapshotScan
+from orchestrator.app.sources.archives import Archive
+from orchestrator.core.backups.file_tree import FileTree
+from orchestrator.core.checks.bindings import check_bindings, issued_subjects
+from orchestrator.core.checks.move import check_endpoint, check_leftovers, check_old_cluster_gone, check_successors
+from orchestrator.core.hosts.fact_blocks import parse_facts
+from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.hosts.lost_cluster import EndpointView, LostCluster, LostMaster, NewMachine
+from orchestrator.core.hosts.network import is_address
+from orchestrator.core.hosts.replacement import KubeadmCluster, https_url
+from orchestrator.core.hosts.start_requirements import KUBELET_KUBECONFIG
+from orchestrator.core.inventory.inventory import Host, Role
+from orchestrator.core.model.call import Script
+from orchestrator.core.model.finding import Finding
+from orchestrator.core.model.move import Move
+from orchestrator.core.model.script_header import ScriptValues
+from orchestrator.core.plans.move import MovePlanner
+from orchestrator.core.plans.rebuild import Outfit
+from orchestrator.core.plans.successors import changes_nothing, choose_successors
+from orchestrator.distros.kubeadm_archive import ArchivedFiles, adapt_files, read_lost_master
+from orchestrator.distros.kubeadm_facts import read_endpoint, read_lost_cluster, read_machine, read_routes
+from orchestrator.kubernetes.fields import ENCRYPTED_PREFIX, ObjectError
+from orchestrator.kubernetes.store import ObjectQuery, ObjectStore, StoredObject
+
+_KUBEADM_CONFIG = ObjectQuery("configmaps", "kube-system", "kubeadm-config")
+_NODES = ("nodes", "csinodes")
+_REWRITTEN = ("kube-system/kubeadm-config", "kube-system/kube-proxy", "kube-public/cluster-info")
+_WITH_ADDRESSES = ("configmaps", "daemonsets", "deployments", "networkpolicies")
+"""Where add-ons keep the API server's address, as Cilium and Calico do without kube-proxy."""
+
+
+async def plan_move(
+    cluster: Cluster, archive: Archive, scan: SnapshotScan, present: Mapping[str, HostFacts]
+) -> Outfit | None:
+    """Return None unless kubeadm has set up the archived masters together with their etcd."""
+    inventory = cluster.inventory
+    masters = {master.host: master for master in _read_masters(archive, cluster.clock.time())}
+    if not masters or inventory.api_hosts or cluster.distro.etcd.aided:
+        return None
+    objects = await _read_objects(cluster, scan)
+    described = [each for each in objects if each.key.resource in _NODES or _KUBEADM_CONFIG.matches(each.key)]
+    lost = read_lost_cluster(masters, list(_decode(described)), scan.settings.kubernetes_versions)
+    machines = [NewMachine(host, present[host.name]) for host in inventory.masters]
+    move = choose_successors(lost, machines, inventory)
+    if changes_nothing(move):
+        return Outfit(archive.files, findings=await _check_endpoint(cluster, lost, move, machines))
+
+    cluster.reporter.note("the archive does not fit these machines as it is: checking what kubeadm needs")
+    findings, machines = await asyncio.gather(
+        _check_endpoint(cluster, lost, move, machines),
+        asyncio.gather(*(_examine(cluster, machine, lost) for machine in machines)),
+    )
+    move = choose_successors(lost, machines, inventory)
+    files, issued = adapt_files(archive.files, move)
+    findings += tuple(check_successors(lost, move, machines, scan.nodes))
+    stranded = sorted(_find_stranded_volumes(move, objects))
+    findings += tuple(check_leftovers(_find_old_addresses(move, files, objects), stranded))
+    for machine in machines:
+        if machine.host.name in issued:
+            subjects = issued_subjects(machine.kubeadm.kubeadm_version)
+            findings += tuple(check_bindings(machine.host.name, subjects, scan.settings.grants))
+    planner = MovePlanner(lost, move)
+    move = move.model_copy(update={"summary": tuple(planner.describe())})
+    return Outfit(files, issued, planner.steps, findings, move)
+
+
+def _read_masters(archive: Archive, now_s: float) -> Iterator[LostMaster]:
+    for host, files in archive.files.items():
+        master = read_lost_master(host, files)
+        if master is None:
+            continue
+        tree = FileTree(files)
+        paths = (path for path in master.issued_paths if path.endswith((".crt", ".conf")))
+        certificates = list(filter(None, (read_certificate(tree, path, now_s) for path in paths)))
+        certified = re.search(r"system:node:([a-z0-9.-]+)", " ".join(each.subject for each in certificates))
+        yield replace(
+            master,
+            node=certified[1] if certified else master.node,
+            alt_names={each.path: tuple(each.names) for each in certificates},
+            has_expired=any(each.state == "expired" for each in certificates),
+        )
+
+
+async def _read_objects(cluster: Cluster, scan: SnapshotScan) -> list[StoredObject]:
+    queries = map(ObjectQuery, ("persistentvolumes", *_NODES, *_WITH_ADDRESSES))
+    objects = list(ObjectStore(scan.parsed.keys).find(*queries))
+    if not any(each.value.startswith(ENCRYPTED_PREFIX) for each in objects):
+        return objects
+    keys = await collect_master_keys(cluster)
+    return [each._replace(value=keys.decrypt(each.value, each.etcd_key)) for each in objects]
+
+
+def _decode(objects: Sequence[StoredObject]) -> Iterator[dict[str, Any]]:
+    schema = read_schema()
+    for each in objects:
+        with suppress(ObjectError):  # only a KMS plugin has its key; a check reports unreadable Nodes
+            yield schema.decode(each.value).value
+
+
+def _find_old_addresses(move: Move, files: ArchivedFiles, objects: Sequence[StoredObject]) -> list[str]:
+    addresses = [re.escape(name) for name in move.heirs if is_address(name)]
+    if not addresses:
+        return []
+    pattern = re.compile(rf"(?<![\d.])({'|'.join(addresses)})(?!\d)".encode())
+    places = {file.path for own in files.values() for file in own if pattern.search(file.content)}
+    for key, value, *_ in objects:
+        if key.resource in _WITH_ADDRESSES and key.full_name not in _REWRITTEN and pattern.search(value):
+            places.add(f"{key.resource} {key.full_name}")
+    return sorted(places)
+
+
+def _find_stranded_volumes(move: Move, objects: Sequence[StoredObject]) -> Iterator[str]:
+    volumes = [each for each in objects if each.key.resource == "persistentvolumes"]
+    for volume in _decode(volumes):
+        affinity = json.dumps(volume.get("spec", {}).get("nodeAffinity"))
+        if any(f'"{node}"' in affinity for node in move.gone_nodes):
+            yield volume["metadata"]["name"]
+
+
+async def _examine(cluster: Cluster, machine: NewMachine, lost: LostCluster) -> NewMachine:
+    model = next(iter(lost.masters.values()))
+    values: ScriptValues = {
+        "format": KubeadmCluster(lost.minor, "").api_version,
+        "address": machine.candidates[0],
+        "port": str(model.port),
+        "services": model.api_flags.get("service-cluster-ip-range", ""),
+        "data": model.etcd_flags.get("data-dir", "/"),
+        "paths": (),
+    }
+    further = {address for master in lost.masters.values() for address in master.addresses if address != master.address}
+    route_values: ScriptValues = {"port": str(model.port), "addresses": tuple(sorted(further))}
+    found, routes = await asyncio.gather(
+        query_facts(cluster, machine.host.name, Script(file="observe/kubeadm_machine.sh", values=values)),
+        query_facts(cluster, machine.host.name, Script(file="observe/routes.sh", values=route_values)),
+    )
+    return replace(machine, kubeadm=read_machine(found), routes=read_routes(routes))
+
+
+async def _check_endpoint(
+    cluster: Cluster, lost: LostCluster, move: Move, machines: Sequence[NewMachine]
+) -> tuple[Finding, ...]:
+    port = next(iter(lost.masters.values())).port
+    old_urls = tuple(https_url(name, port) for name in move.heirs if is_address(name))
+
+    async def look_from(host: Host) -> EndpointView | None:
+        values: ScriptValues = {
+            "endpoint": move.endpoint,
+            "kubeconfig": KUBELET_KUBECONFIG if host.role is Role.WORKER else "",
+            "urls": old_urls,
+        }
+        output = await cluster.query(host.name, Script(file="observe/endpoint.sh", values=values))
+        return read_endpoint(parse_facts(output.text))
+
+    await cluster.connect_workers()
+    hosts = (*cluster.inventory.masters, *cluster.inventory.workers)
+    views = await asyncio.gather(*map(look_from, hosts))
+    by_host = {host.name: view for host, view in zip(hosts, views, strict=True)}
+    # While the old cluster answers, advice to move its endpoint would be wrong.
+    still_there = tuple(check_old_cluster_gone(machines, list(filter(None, views))))
+    if any(not finding.can_override for finding in still_there):
+        return still_there
+    return (*still_there, *check_endpoint(lost, move, machines, by_host))

@@ -1,0 +1,157 @@
+"""Checks for rebuilding kubeadm's masters: whether the machines can take their place, and whether clients find them."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Mapping, Sequence
+
+from orchestrator.core.checks.replacement import OLDEST_MINOR, check_programs
+from orchestrator.core.hosts.lost_cluster import EndpointView, LostCluster, LostMaster, NewMachine
+from orchestrator.core.hosts.network import is_address, is_loopback, url_host
+from orchestrator.core.hosts.replacement import SHARED_FILES, is_empty
+from orchestrator.core.model.check_name import Check
+from orchestrator.core.model.finding import Finding, block, on_hosts, unchecked, warn
+from orchestrator.core.model.move import Move, Successor
+from orchestrator.core.text import join_names, printable, shell_line
+from orchestrator.etcd.snapshot import SnapshotFacts
+
+_OLD_PLACES = "give the machines the old names and addresses"
+
+
+def check_successors(
+    lost: LostCluster, move: Move, machines: Sequence[NewMachine], nodes: Collection[str]
+) -> Iterator[Finding]:
+    """``nodes`` are all Nodes in the snapshot."""
+    if nodes and not lost.nodes:
+        what = "which Nodes were the old masters': none with their label can be read in the snapshot"
+        yield unchecked(Check.OTHER_NODES, "", what, "after the run, delete them: kubectl delete node NAME")
+    taken = set(nodes) - lost.addresses.keys()
+    for machine, successor in zip(machines, move.successors, strict=True):
+        model = lost.masters[successor.model]
+        if successor.node in taken:
+            what = f"its Node would be {successor.node}, which is another machine's"
+            yield block(Check.MEMBERS, successor.host, what, "set another `node:` in the inventory")
+        taken.add(successor.node)
+        if successor.renames:
+            yield from _check_address(machine, successor, model)
+        if successor.is_issued:
+            yield from _check_can_issue(successor, model, lost.minor)
+            yield from check_programs(successor.host, machine.kubeadm, lost.minor)
+        if is_empty(machine.facts):
+            yield from _check_machine(machine, model)
+
+
+def _check_address(machine: NewMachine, successor: Successor, model: LostMaster) -> Iterator[Finding]:
+    name = successor.host
+    remedy = "in the inventory, set `advertise_address:` to the IP address at which the other masters reach it"
+    if len(machine.candidates) > 1:
+        yield block(Check.PEERS, name, f"its address is unknown: it has {join_names(machine.candidates)}", remedy)
+    elif successor.address not in machine.facts.machine.own_addresses:
+        yield block(Check.PEERS, name, f"{successor.address} is none of its own IP addresses", remedy)
+    elif unrouted := [address for address in model.addresses if address not in successor.renames]:
+        what = f"it shows no route to {join_names(unrouted)}, which the settings of {model.host} name"
+        yield block(Check.PEERS, name, what, "give it an address in that network, and install iproute2")
+
+
+def _check_can_issue(successor: Successor, model: LostMaster, minor: int) -> Iterator[Finding]:
+    name = successor.host
+    if minor < OLDEST_MINOR:
+        yield block(Check.TOOLS, name, f"new certificates need kubeadm 1.{OLDEST_MINOR} or later", _OLD_PLACES)
+    if absent := [file for file in SHARED_FILES if f"{model.pki}/{file}" not in model.paths]:
+        what = f"kubeadm cannot issue its certificates: the archive lacks {join_names(absent)}"
+        remedy = f"with an external CA, {_OLD_PLACES}; after `put-back`, renew any expired certificate"
+        yield block(Check.MISSING_FILE, name, what, remedy)
+    serving = {model.api_flags.get("tls-cert-file"), *map(model.etcd_flags.get, ("cert-file", "peer-cert-file"))}
+    foreign = sorted(path for path in serving if path and path not in model.issued_paths)
+    if foreign and successor.renames:
+        what = printable(f"kubeadm does not issue {join_names(foreign)}, which was made for {model.host}")
+        yield block(Check.MISSING_FILE, name, what, _OLD_PLACES, can_override=True)
+
+
+def _check_machine(machine: NewMachine, model: LostMaster) -> Iterator[Finding]:
+    name = machine.host.name
+    if machine.kubeadm.has_swap and not model.allows_swap:
+        remedy = "run `swapoff -a` there, and remove swap from /etc/fstab"
+        yield block(Check.KUBEADM_PREFLIGHT, name, "swap is on, and kubelet would exit", remedy, can_override=True)
+    for check, text in machine.kubeadm.objections.items():
+        what = printable(f"kubeadm objects ({check}): {text}")
+        yield warn(Check.KUBEADM_PREFLIGHT, name, what, "correct that, unless the old masters ran with the same fault")
+
+
+def check_old_cluster_gone(machines: Sequence[NewMachine], views: Collection[EndpointView]) -> Iterator[Finding]:
+    """Block while an API server answers that the run would not stop. The workers would obey two clusters in turn."""
+    serving = [machine.facts for machine in machines if machine.facts.api.port in machine.facts.machine.listens]
+    own = {address for machine in machines for address in machine.facts.machine.own_addresses}
+    endpoints = set()
+    old_masters: set[str] = set()
+    for view in views:
+        if not serving and view.url in view.answering and not view.addresses <= own:
+            endpoints.add(view.url)
+        old_masters.update(view.answering - {view.url})
+    if endpoints:
+        what = f"an API server still answers at {join_names(sorted(endpoints))}, and it is none of these machines"
+        remedy = "power the old masters off; if one of them still works, keep it and `join` the new machines"
+        yield block(Check.OLD_CLUSTER, "", what, remedy)
+    elif old_masters:
+        what = f"an API server still answers at an old master's address: {join_names(sorted(old_masters))}"
+        remedy = "power it off; if that address belongs to another cluster today: --override old-cluster"
+        yield block(Check.OLD_CLUSTER, "", what, remedy, can_override=True)
+
+
+def check_endpoint(
+    lost: LostCluster, move: Move, machines: Sequence[NewMachine], views: Mapping[str, EndpointView | None]
+) -> Iterator[Finding]:
+    """Report the hosts that would not find the new masters. A host that did not answer has no view."""
+    if move.endpoint != lost.endpoint:
+        what = f"the cluster's endpoint was {lost.endpoint}, a master's own address: it becomes {move.endpoint}"
+        remedy = "change `server:` in every kubeconfig, or add the old address to a new master and plan again"
+        yield warn(Check.API_ENDPOINT, "", what, remedy)
+    own = {address for machine in machines for address in machine.facts.machine.own_addresses}
+    reachable = {address for address in own if not is_loopback(address)}
+    hosts: dict[Finding, list[str]] = {}
+    for host, view in views.items():
+        if finding := _judge_view(view, move, reachable):
+            hosts.setdefault(finding, []).append(host)
+    for finding, names in hosts.items():
+        yield on_hosts(finding, names)
+
+
+def _judge_view(view: EndpointView | None, move: Move, own: set[str]) -> Finding | None:
+    targets = ", ".join(successor.address for successor in move.successors)
+    if view is None:
+        what = "where it looks for the API server: the host did not tell"
+        return unchecked(Check.API_ENDPOINT, "", what, f"make sure that {move.endpoint} leads to {targets}")
+    name = url_host(view.url)
+    dead = sorted(view.addresses & move.heirs.keys())
+    remedy = f"make {name} resolve to {targets} or their balancer, in DNS or in /etc/hosts"
+    if dead and is_address(name):
+        what = f"its kubelet looks for the API server at {name}, which was an old master"
+        edit = shell_line(("sed", "-i", f"s#server: .*#server: {move.endpoint}#", "/etc/kubernetes/kubelet.conf"))
+        remedy = f"run there: {edit} && systemctl restart kubelet"
+    elif dead:
+        what = f"the endpoint {view.url} leads to {join_names(dead)}, where an old master was"
+    elif not view.addresses:
+        what = f"the name of the endpoint {view.url} does not resolve"
+    elif view.addresses <= own or not move.heirs:
+        return None
+    else:
+        what = f"whether {view.url} leads to the new masters: it is a balancer or a virtual address"
+        return unchecked(Check.API_ENDPOINT, "", what, f"before you confirm, make it forward to {targets}")
+    return block(Check.API_ENDPOINT, "", what, remedy, can_override=True)
+
+
+def check_leftovers(places: Sequence[str], volumes: Sequence[str]) -> Iterator[Finding]:
+    if volumes:
+        what = printable(f"these volumes were on the old masters' own disks: {join_names(volumes)}")
+        yield warn(Check.OTHER_MACHINES, "", what, "restore their data elsewhere, and create them again")
+    if places:
+        what = printable(f"an old master's address stays in {join_names(places)}")
+        yield warn(Check.OTHER_MACHINES, "", what, "if something connects to that address, correct it after the run")
+
+
+def after_move(snapshot: SnapshotFacts, move: Move | None) -> SnapshotFacts:
+    """Return the snapshot as the other checks are to see it: without the masters that the run deals with."""
+    if move is None:
+        return snapshot
+    nodes = {*snapshot.nodes, *(successor.node for successor in move.successors)}
+    api_servers = tuple(address for address in snapshot.api_servers if address not in move.heirs)
+    return snapshot.model_copy(update={"members": (), "nodes": tuple(sorted(nodes)), "api_servers": api_servers})

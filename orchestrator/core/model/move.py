@@ -1,0 +1,45 @@
+"""What a plan stores about rebuilding kubeadm's masters on other machines, or with new certificates."""
+
+from __future__ import annotations
+
+from orchestrator.frozen import Frozen
+
+
+class Successor(Frozen):
+    """How a machine's files are made from those of an archived master. They hold secrets, so no plan has them.
+
+    Attributes:
+        model: The archived master whose files the machine gets.
+        renames: What the machine has in place of each name and address of the model; empty if it has the same.
+        kubelet_flags: The flags of kubelet that are the machine's own.
+        is_issued: Whether kubeadm issues new certificates and kubeconfigs.
+        is_intact: Whether the machine is a master that has survived, and keeps its own files.
+    """
+
+    host: str
+    node: str
+    address: str
+    member: str
+    peer_url: str
+    model: str
+    renames: dict[str, str]
+    kubelet_flags: tuple[str, ...] = ()
+    is_issued: bool = False
+    is_intact: bool = False
+
+
+class Move(Frozen):
+    """The machines that take the place of the archived masters.
+
+    Attributes:
+        endpoint: The URL at which clients reach the rebuilt cluster.
+        gone_nodes: The UID of each Node that the run deletes, by name.
+        heirs: What replaces each name and address that no master has any more.
+        summary: What changes, in sentences.
+    """
+
+    successors: tuple[Successor, ...]
+    endpoint: str
+    gone_nodes: dict[str, str]
+    heirs: dict[str, str]
+    summary: tuple[str, ...] = ()

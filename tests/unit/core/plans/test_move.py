@@ -1,0 +1,119 @@
+"""`--with-secrets` on other machines: who replaces whom, which files they get, and what blocks it."""
+
+import random
+import re
+from dataclasses import replace
+
+import pytest
+
+from orchestrator.core.checks.move import check_endpoint, check_old_cluster_gone, check_successors
+from orchestrator.core.hosts.lost_cluster import EndpointView
+from orchestrator.core.hosts.replacement import KubeadmMachine
+from orchestrator.core.model.move import Move
+from orchestrator.core.plans.move import MovePlanner
+from orchestrator.core.plans.successors import changes_nothing, choose_successors
+from orchestrator.distros.kubeadm_archive import adapt_files, read_lost_master
+from orchestrator.frozen import canonical_json
+from tests.support.builders import inventory
+from tests.support.lost_masters import PKI, ROLE, archive, empty_machines, lost_cluster
+
+INVENTORY = inventory()
+LOST = lost_cluster(archive())
+SAME = empty_machines({f"old-{number}": f"10.0.0.{number}" for number in (1, 2, 3)})
+OTHERS = empty_machines({"a": "10.1.0.1", "b": "10.1.0.2"})
+ENDPOINT = "https://cp.example:6443"
+
+
+@pytest.mark.parametrize("seed", range(20))
+def test_any_machines_get_files_that_name_only_them(seed):
+    dice = random.Random(seed)
+    archived = archive(dice.sample((1, 2, 3), dice.randint(1, 3)))
+    names = dice.sample(("old-1", "old-2", "old-3", "old-11", "etcd", "b"), dice.randint(1, 5))
+    addresses = dice.sample([f"10.0.0.{number}" for number in (1, 2, 3, 11, 21, 100)], len(names))
+    places = dict(zip(names, addresses, strict=True))
+    lost = lost_cluster(archived)
+    move = choose_successors(lost, empty_machines(places), INVENTORY)
+    files, issued = adapt_files(archived, move)
+    assert (files, issued) == adapt_files(archived, Move.model_validate_json(canonical_json(move)))
+    assert move.gone_nodes.keys() == {name for name, old in lost.addresses.items() if places.get(name) != old}
+    assert move.heirs.keys().isdisjoint(move.heirs.values()), "several masters replace them, one after another"
+    for name, address in places.items():
+        admin = [file for file in min(archived.items())[1] if file.path.endswith("admin.conf")]
+        master = read_lost_master(name, (*files[name], *admin))
+        assert master.node == name
+        assert master.addresses == (address,)
+        assert master.api_flags["service-account-issuer"] == "https://10.0.0.1"
+        assert re.findall(r"//([\d.]+)", master.api_flags["etcd-servers"]) == addresses
+        assert dict(re.findall(r"([\w-]+)=https://([\d.]+)", master.etcd_flags["initial-cluster"])) == places
+        assert ("max-pods", "7") in master.kubelet_flags
+        if name in issued:
+            assert ("register-with-taints", f"{ROLE}:NoSchedule") in master.kubelet_flags
+            assert not [file.path for file in files[name] if re.search(b"vm://|^old-", file.content)]
+
+
+def test_the_same_machines_get_new_certificates_only_if_theirs_have_expired():
+    assert changes_nothing(choose_successors(LOST, SAME, INVENTORY))
+    lost = replace(LOST, masters={**LOST.masters, "old-2": replace(LOST.masters["old-2"], has_expired=True)})
+    move = choose_successors(lost, SAME, INVENTORY)
+    files, issued = adapt_files(archive(), move)
+    assert list(issued) == ["old-2"]
+    assert files["old-1"] == archive()["old-1"]
+    assert not move.gone_nodes
+
+
+def test_a_master_that_is_left_out_keeps_its_node():
+    declared = INVENTORY.model_copy(update={"hosts": tuple(machine.host for machine in SAME)})
+    assert changes_nothing(choose_successors(LOST, SAME[:2], declared.leave_out(["old-3"])))
+
+
+def test_the_plan_names_the_labels_that_are_lost():
+    *_, last = MovePlanner(LOST, choose_successors(LOST, OTHERS, INVENTORY)).describe()
+    assert last.endswith(": rack")
+
+
+@pytest.mark.parametrize(
+    ("machines", "lacks", "expected"),
+    [
+        (empty_machines({"worker": "10.1.0.1"}), "", "another machine's"),
+        ([replace(OTHERS[0], kubeadm=KubeadmMachine({"kubeadm": 35, "kubelet": 34}))], "", "kubeadm is version 1.35"),
+        ([replace(OTHERS[0], kubeadm=replace(OTHERS[0].kubeadm, has_swap=True))], "", "swap is on"),
+        (OTHERS[:1], f"{PKI}/ca.key", "the archive lacks ca.key"),
+    ],
+)
+def test_an_unfit_machine_blocks(machines, lacks, expected):
+    lost = lost_cluster({"old-1": tuple(file for file in archive()["old-1"] if file.path != lacks)})
+    (finding,) = check_successors(lost, choose_successors(lost, machines, INVENTORY), machines, ["worker"])
+    assert finding.severity == "block"
+    assert expected in finding.what
+
+
+@pytest.mark.parametrize(
+    ("addresses", "expected"),
+    [
+        ("10.1.0.1 10.1.0.2", []),
+        ("10.1.0.1 10.0.0.3", ["block"]),
+        ("", ["block"]),
+        ("10.9.9.9", ["warn"]),
+        ("127.0.0.1", ["warn"]),
+    ],
+)
+def test_the_endpoint_must_lead_to_the_new_machines(addresses, expected):
+    views = dict.fromkeys(("a", "worker"), EndpointView(ENDPOINT, frozenset(addresses.split())))
+    findings = list(check_endpoint(LOST, choose_successors(LOST, OTHERS, INVENTORY), OTHERS, views))
+    assert [finding.severity for finding in findings] == expected
+    assert all("10.1.0.1, 10.1.0.2" in finding.remedy for finding in findings)
+
+
+def test_an_endpoint_that_was_a_masters_address_moves_with_it():
+    lost = lost_cluster(archive(endpoint="10.0.0.1"))
+    views = {"worker": EndpointView(lost.endpoint, frozenset({"10.0.0.1"}))}
+    notice, blocker = check_endpoint(lost, choose_successors(lost, OTHERS, INVENTORY), OTHERS, views)
+    assert "it becomes https://10.1.0.1:6443" in notice.what
+    assert "server: https://10.1.0.1:6443" in blocker.remedy
+
+
+@pytest.mark.parametrize(("url", "can_override"), [(ENDPOINT, False), ("https://10.0.0.2:6443", True)])
+def test_an_old_cluster_that_answers_blocks(url, can_override):
+    (finding,) = check_old_cluster_gone(OTHERS, [EndpointView(ENDPOINT, frozenset({"10.9.9.9"}), frozenset({url}))])
+    assert finding.severity == "block"
+    assert finding.can_override is can_override
