@@ -122,9 +122,11 @@ def test_undo_that_skips_old_files_is_caught(monkeypatch: pytest.MonkeyPatch) ->
 def test_abort_needs_stopped_services(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(laptop, "OBSERVED", OBSERVED)
 
+    before_release = len(calls()) - 3
+
     async def main() -> OrchestratorError | None:
         world = make_world()
-        await restore(world, make_put_back_plan(), {len(calls()) - 3: Fault(FaultKind.DONE)})
+        await restore(world, make_put_back_plan(), {before_release: Fault(FaultKind.DONE)})
         await asyncio.sleep(TAKEOVER_AFTER_S)
         return (await abort(world)).error
 

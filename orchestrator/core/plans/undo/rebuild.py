@@ -80,11 +80,11 @@ def _without_starting_them(target: UndoTarget, phase: Phase) -> Phase:
     rebuilt = target.plan.rebuilt_hosts
     lifts = (StepName.START_LIFT, StepName.API_LIFT)
     barrier = probe_without_hosts(phase.barrier, rebuilt) if phase.barrier else None
-    changes: dict[str, object] = {
-        "steps": tuple(step for step in phase.steps if step.host not in rebuilt or step.name in lifts),
-        "pod_steps": tuple(step for step in phase.pod_steps if step.host not in rebuilt),
-        "barrier": barrier if barrier and barrier.looks else None,
-    }
+    if barrier and not barrier.looks:
+        barrier = None
+    steps = tuple(step for step in phase.steps if step.host not in rebuilt or step.name in lifts)
+    pod_steps = tuple(step for step in phase.pod_steps if step.host not in rebuilt)
+    changes: dict[str, object] = {"steps": steps, "pod_steps": pod_steps, "barrier": barrier}
     if phase.name is PhaseName.START:
         changes["title"] = "lift the hold, and start only the masters that have their own files"
     phase = phase.model_copy(update=changes)

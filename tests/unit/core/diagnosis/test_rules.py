@@ -59,7 +59,7 @@ def follow_advice(world):
     verdict = diagnosis.verdict
     assert all(diagnosis.sentences)
     if verdict.restore and verdict.restore.with_secrets:  # `check` then takes the findings of the hosts as they will be
-        rebuilt = observe(world.turning(world.hosts("empty"), "damaged"))
+        rebuilt = observe(world.without("expired").turning(world.hosts("empty"), "damaged"))
         findings = check_all(clues.inventory, SNAPSHOT, rebuilt.facts, frozenset(), METHOD)
         advised_commands_pass_their_checks(world, rebuilt, diagnose(clues, findings))
     else:
@@ -141,6 +141,8 @@ def newest_own_data_wins(world, verdict):
     else:
         assert world.serving or not world.has("well", "unexplained", *REPAIRABLE)
         own = ["backup"] if world.has("emptied") else ["backup", "fresh backup"]
+        if set(world.masters) <= {"empty", "lost", "off"}:  # no CA is left to contradict the name in a backup
+            own.append("another cluster's backup")
         if world.has("damaged", "removed", "emptied"):  # only then are copies looked for
             own += ["old copy", "new copy"]
         assert source.address.rpartition("/")[2] == min(filter(world.has, own), key=AGES_S.get)
