@@ -60,12 +60,13 @@ _MESSAGES = {
     "Node": "1 metadata Meta, 2 spec NodeSpec, 3 status NodeStatus",
     "NodeSpec": "1 podCIDR string, 7 podCIDRs []string",
     "NodeStatus": "3 phase string",
-    "Pod": "1 metadata Meta, 2 spec PodSpec, 3 status Phase",
+    "Pod": "1 metadata Meta, 2 spec PodSpec, 3 status PodStatus",
+    "PodStatus": "1 phase string, 2 conditions []Condition",
     "Template": "2 spec PodSpec",
     "PodSpec": "1 volumes []Volume, 2 containers []Container, 3 restartPolicy string, 10 nodeName string, "
     "20 initContainers []Container",
     "Container": "1 name string, 2 image string",
-    "Volume": f"2 {_INLINED} LastingSource",
+    "Volume": f"1 name string, 2 {_INLINED} LastingSource",
     "LastingSource": "1 hostPath HostPath, 7 nfs Share, 10 persistentVolumeClaim ClaimName",
     "HostPath": "1 path string",
     "Share": "1 server string",
@@ -122,6 +123,10 @@ def patch_object(kind: str, value: bytes, patch: Patch) -> bytes:
 
 def is_terminating(outline: Outline) -> bool:
     return bool(outline.metadata.deletionTimestamp.seconds)
+
+
+def true_conditions(outline: Outline) -> set[str]:
+    return {condition.type for condition in outline.status.conditions if condition.status == "True"}
 
 
 def _read_envelope(kind: str, value: bytes) -> Outline:

@@ -6,7 +6,7 @@ import re
 from collections.abc import Collection, Mapping, Sequence
 
 from orchestrator.app.restore.cost import DetailedCost
-from orchestrator.app.runs.live_objects import read_from_disks
+from orchestrator.app.runs.live_objects import LargeDatabaseError, read_from_disks
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.live_keys import read_live_values
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
@@ -16,6 +16,7 @@ from orchestrator.core.cost.comparison import stopped_at_latest
 from orchestrator.core.cost.live_keys import is_of_other_cluster
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.pods import HostPod
+from orchestrator.core.inventory.declared import Restart
 from orchestrator.core.model.cost import ChangeKind
 from orchestrator.etcd.members import ResponseError
 from orchestrator.kubernetes.outline_store import OutlineStore
@@ -38,11 +39,13 @@ async def gather_situation(
 ) -> Situation:
     # A master that has started a new cluster knows nothing of the applications.
     own = {name: facts for name, facts in masters.items() if not is_of_other_cluster(facts, scan.facts)}
+    skipped_database = False
     try:
         live, note = await _read_live(cluster, source, scan, own, costing, protects=protects)
     except ResponseError as error:
         live = None
         note = str(error)
+        skipped_database = isinstance(error, LargeDatabaseError)
     if live:
         live.decrypt = scan.outlines.decrypt
     now_s = cluster.clock.time()
@@ -52,6 +55,8 @@ async def gather_situation(
         now_s=now_s,
         live=live,
         live_note=note,
+        skipped_database=skipped_database,
+        restarts_pods=cluster.inventory.policies.workers.restart in (Restart.PODS, Restart.REBOOT),
         pods_by_node={cluster.inventory.host(name).node: pods for name, pods in host_pods.items()},
         workers=[host.node for host in cluster.inventory.workers],
         stopped_s=stopped_at_latest(own, master_count, now_s),

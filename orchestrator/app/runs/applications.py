@@ -22,6 +22,7 @@ from orchestrator.core.health.workloads import (
     find_shortfalls,
     ready_workloads,
     summarize,
+    unlisted_workloads,
 )
 from orchestrator.core.proof.api_check import ApiCheckResult
 from orchestrator.core.report.health import describe_problems, describe_progress, describe_workload
@@ -131,7 +132,7 @@ class _Wait:
         return {outlook for shortfall in self.shortfalls.values() for outlook in shortfall.outlooks}
 
     async def _judge_workloads(self) -> None:
-        live: dict[WorkloadName, Workload] = {}
+        live = unlisted_workloads(ready_workloads(self.plan))
         for kind in WORKLOAD_KINDS:
             workloads = await self.api.read_all(f"/apis/apps/v1/{kind.lower()}s", partial(read_workload, kind))
             live |= {workload.key: workload for workload in workloads}

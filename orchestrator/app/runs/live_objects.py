@@ -20,18 +20,21 @@ from orchestrator.kubernetes.outline_store import OutlineStore, index_outlines
 from orchestrator.ports import HostReadError
 
 
+class LargeDatabaseError(ResponseError):
+    """A database was not read, because of its size."""
+
+
 async def read_from_disks(
     cluster: Cluster, masters: Iterable[HostFacts], snapshot: SnapshotFacts, max_bytes: int | None = None
 ) -> tuple[OutlineStore, str]:
     """Return the newest sound data that is later than the snapshot, and its host. Raises ResponseError."""
-    reason = "no master has later data that can be read"
     for facts in sorted(masters, key=lambda facts: -facts.volume.data_written_s):
         size_bytes = facts.volume.database_bytes
         if max_bytes and size_bytes > max_bytes:
-            reason = f"only --protect downloads the database of {facts.host} ({format_size(size_bytes)})"
-        elif size_bytes and (objects := await _read_database(cluster, facts, snapshot)):
+            raise LargeDatabaseError(f"only --protect reads the database on {facts.host} ({format_size(size_bytes)})")
+        if size_bytes and (objects := await _read_database(cluster, facts, snapshot)):
             return objects, facts.host
-    raise ResponseError(reason)
+    raise ResponseError("no master has later data that can be read")
 
 
 async def _read_database(cluster: Cluster, facts: HostFacts, snapshot: SnapshotFacts) -> OutlineStore | None:

@@ -10,7 +10,13 @@ from orchestrator.core.applications.pod_groups import PodGroups
 from orchestrator.core.applications.situation import Harm, Situation
 from orchestrator.core.applications.surroundings import deletion_harms, network_harms, node_harms, webhook_harms
 from orchestrator.core.applications.volumes import volume_harms
-from orchestrator.core.applications.workloads import SERVING_KINDS, Readiness, ready_workloads, workload_harms
+from orchestrator.core.applications.workloads import (
+    SERVING_KINDS,
+    Readiness,
+    other_ready_workloads,
+    ready_workloads,
+    workload_harms,
+)
 from orchestrator.core.applications.writes import old_value
 from orchestrator.core.model.applications import (
     Applications,
@@ -56,19 +62,24 @@ def forecast_applications(situation: Situation, *, protects: bool) -> Applicatio
     effects: list[Effect] = []
     writes: list[ProtectiveWrite] = []
     for harm in harms:
-        is_preventable = bool(harm.writes) and not _is_encrypted(situation, harm)
-        if protects and is_preventable:
+        is_writable = bool(harm.writes) and not _is_encrypted(situation, harm)
+        if is_writable:
             writes += harm.writes
-        else:
+        is_preventable = is_writable and not harm.remains
+        if not (protects and is_preventable):
             effects.append(Effect(kind=harm.kind, subject=harm.subject, what=harm.what, is_preventable=is_preventable))
+    would_help = bool(writes) or situation.skipped_database
+    if not protects:
+        writes.clear()
     workloads = {f"{kind} {name}" for kind in SERVING_KINDS for name in situation.snapshot.names(kind)}
     silent_nodes = _silent_nodes(situation)
     ready = ready_workloads(situation.snapshot)
     applications = Applications(
         effects=tuple(effects),
         unaffected=len(workloads - {effect.subject for effect in effects}),
-        ready=tuple(ready.values()),
+        ready=(*ready.values(), *other_ready_workloads(situation.snapshot, groups)),
         ready_before=_ready_today(situation, ready),
+        needs_protection=would_help and not protects,
         silent_nodes=silent_nodes,
         unknown=tuple(_unknowns(situation, silent_nodes)),
     )
@@ -130,6 +141,8 @@ def _describe_unreadable(situation: Situation) -> str | None:
 def _gaps(situation: Situation, harms: Sequence[Harm]) -> Iterator[str]:
     if situation.live is None:
         yield f"Nodes and volumes that were made or changed since, because {situation.live_note}"
+    elif situation.live_note:
+        yield f"the last changes, because {situation.live_note}"
     if encrypted := [harm.subject for harm in harms if _is_encrypted(situation, harm)]:
         yield f"what is encrypted at rest: {join_names(list(dict.fromkeys(encrypted)))}"
     if unreadable := _describe_unreadable(situation):

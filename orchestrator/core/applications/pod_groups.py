@@ -51,6 +51,7 @@ class PodGroups:
         self.known_by_node: dict[str, list[str]] = defaultdict(list)
         self._situation = situation
         self._running = {pod.uid for pod in situation.running_pods()}
+        self._on_hosts = {pod.uid for pods in situation.pods_by_node.values() for pod in pods}
         self._workload_by_owner: dict[str, Workload] = {}
         for name, pod in situation.snapshot.items("Pod"):
             self._add_stored(name, pod)
@@ -82,8 +83,11 @@ class PodGroups:
         live = self._situation.live
         if uid in self._running:
             return bool(node)  # a pod that was placed after the snapshot is placed again
+        has_answered = node in self._situation.pods_by_node
         if live is None:
-            return False if node in self._situation.pods_by_node else None
+            return False if has_answered else None
+        if has_answered and uid not in self._on_hosts and not self._situation.has_current_objects:
+            return False
         if live.shares(self._situation.snapshot, "Pod", name):
             return True
         today = live.get("Pod", name)

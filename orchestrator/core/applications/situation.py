@@ -18,8 +18,10 @@ class Situation:
     Attributes:
         live: Today's objects, or None if no member has them. Newer pods may be missing: the hosts report those.
         live_note: Why ``live`` is None, or why it may lack the last writes.
+        skipped_database: Whether a master has a database that only `--protect` would have read.
         pods_by_node: The pods of each host that has answered.
         workers: The Nodes of the inventory's workers.
+        restarts_pods: Whether the worker policy restarts even the pods that the snapshot knows.
         stopped_s: When the controllers stopped working at the latest, or None if they may still work.
         changed_resources: The resources and foreign key prefixes that may differ from the snapshot's.
     """
@@ -28,10 +30,17 @@ class Situation:
     now_s: float
     live: OutlineStore | None = None
     live_note: str = ""
+    skipped_database: bool = False
     pods_by_node: Mapping[str, Sequence[HostPod]] = field(default_factory=dict)
     workers: Collection[str] = ()
+    restarts_pods: bool = False
     stopped_s: float | None = None
     changed_resources: Collection[str] = ()
+
+    @property
+    def has_current_objects(self) -> bool:
+        """Whether ``live`` is certainly complete. If it is not, the hosts may know better."""
+        return self.live is not None and not self.live_note
 
     def live_object(self, kind: str, name: str) -> Outline | None:
         return self.live.get(kind, name) if self.live else None
@@ -54,9 +63,10 @@ class Situation:
 
 @dataclass(frozen=True, slots=True)
 class Harm:
-    """An effect of the restore, and the writes that prevent it, if any can."""
+    """An effect of the restore, and the writes that prevent it, if any can. If it ``remains``, they soften it."""
 
     kind: EffectKind
     subject: str
     what: str
     writes: tuple[ProtectiveWrite, ...] = ()
+    remains: bool = False

@@ -38,10 +38,11 @@ def deletion_harms(situation: Situation) -> Iterator[Harm]:
 
 def node_harms(situation: Situation) -> Iterator[Harm]:
     what = "joined since, and loses its labels, taints and address range"
-    stored_names = situation.snapshot.names("Node")
-    if situation.live is None:
-        for name in set(situation.workers).difference(stored_names):
+    known = {*situation.snapshot.names("Node"), *situation.created("Node")}
+    if not situation.has_current_objects:
+        for name in set(situation.workers) - known:
             yield Harm(EffectKind.NODE_FORGOTTEN, f"Node {name}", what)
+    if situation.live is None:
         return
     stored = {name: (node.metadata.uid, _ranges(node)) for name, node in situation.snapshot.items("Node")}
     stored_uids = {uid for uid, _ in stored.values()}

@@ -29,7 +29,7 @@ def volume_harms(situation: Situation) -> Iterator[Harm]:
         today = situation.live_object(VOLUME, name)
         if today and (write := _keep_binding(situation, name, today)):
             yield _newer_volume_harm(situation, _claim_name(today), write)
-    if situation.live is None:
+    if not situation.has_current_objects:
         yield from _mounted_volume_harms(situation)
 
 
@@ -46,23 +46,47 @@ def _stored_volume_harms(situation: Situation, name: str, volume: Outline, relea
     subject = f"volume {name}"
     claim = _claim_name(volume)
     today = situation.live_object(VOLUME, name)
-    write = ProtectiveWrite(kind=WriteKind.RETAIN_VOLUME, name=name, old_policy=_policy(volume))
+    writes = _retain(name, volume)
     if today and today.spec.claimRef.uid != volume.spec.claimRef.uid:
         new_claim = _claim_name(today)
         is_free = not claim or release is not None
         binding = _keep_binding(situation, name, today)
         if binding and is_free:
-            write = binding
+            writes = (binding,)
             what = f"loses its claim {new_claim}" if claim else f"of {new_claim} is offered to any claim, with its data"
-            yield Harm(EffectKind.DISK_UNRESERVED, subject, what, (write,))
+            yield Harm(EffectKind.DISK_UNRESERVED, subject, what, writes)
         elif binding and new_claim != claim:
-            yield Harm(EffectKind.DISK_UNRESERVED, subject, f"goes back to claim {claim}, with the data of {new_claim}")
+            what = f"goes back to claim {claim}, with the data of {new_claim}"
+            yield Harm(EffectKind.DISK_UNRESERVED, subject, what, writes, remains=True)
+    elif release is None and _has_other_volume(situation, volume):
+        what = f"was made again since, and goes back to its older volume {name}"
+        yield Harm(EffectKind.EMPTY_DISK, f"claim {claim}", what, writes, remains=True)
     if release and _is_reclaimed(volume):
-        yield Harm(EffectKind.DISK_DELETED, subject, f"of {claim} is deleted with its data: {release}", (write,))
+        yield Harm(EffectKind.DISK_DELETED, subject, f"of {claim} is deleted with its data: {release}", writes)
     elif today and _is_reclaimed(volume) and not _is_reclaimed(today):
-        yield Harm(EffectKind.DISK_DELETED, subject, "loses `Retain`, so its data is deleted with its claim", (write,))
+        yield Harm(EffectKind.DISK_DELETED, subject, "loses `Retain`, so its data is deleted with its claim", writes)
     elif situation.is_deleted(VOLUME, name) and claim:
-        yield Harm(EffectKind.DISK_MISSING, subject, f"of {claim} comes back, but its disk may be gone")
+        what = f"of {claim} comes back, but {_describe_disk(situation.snapshot, name)} may be gone"
+        yield Harm(EffectKind.DISK_MISSING, subject, what)
+
+
+def _has_other_volume(situation: Situation, volume: Outline) -> bool:
+    claim = situation.live_object(CLAIM, _claim_name(volume))
+    return claim is not None and volume.spec.claimRef.uid not in ("", claim.metadata.uid)
+
+
+def _retain(name: str, volume: Outline) -> tuple[ProtectiveWrite, ...]:
+    if not _is_reclaimed(volume):
+        return ()
+    return (ProtectiveWrite(kind=WriteKind.RETAIN_VOLUME, name=name, old_policy=_policy(volume)),)
+
+
+def _describe_disk(store: OutlineStore, name: str) -> str:
+    try:
+        volume = read_volume(store.value(VOLUME, name))
+    except ObjectError:
+        return "its disk"
+    return f"its disk ({volume.driver} {volume.handle})"
 
 
 def _newer_volume_harm(situation: Situation, claim: str, write: ProtectiveWrite) -> Harm:
@@ -77,15 +101,20 @@ def _newer_volume_harm(situation: Situation, claim: str, write: ProtectiveWrite)
 
 
 def _mounted_volume_harms(situation: Situation) -> Iterator[Harm]:
-    """Without the live data, the hosts still show which volumes are in use, but not by which claim."""
+    """Find what the objects lack: the hosts show which volumes are in use, but not by which claim."""
+    newest = situation.live or situation.snapshot
     users = {name: f"{pod.namespace}/{pod.name}" for pod in situation.running_pods() for name in pod.volumes}
+    unknown = users.keys() - {*newest.names(VOLUME), *situation.snapshot.names(VOLUME)}
+    if unknown:  # a host cannot tell a PersistentVolume from a share that a pod mounts directly
+        unknown -= {volume.name for _, pod in situation.snapshot.items("Pod") for volume in pod.spec.volumes}
     for name, pod in users.items():
-        volume = situation.snapshot.get(VOLUME, name)
-        if name not in situation.snapshot.names(VOLUME):
+        versions = [situation.snapshot.get(VOLUME, name), newest.get(VOLUME, name)]
+        if name in unknown:
             what = f"is forgotten, so pod {pod} gets an empty disk if it is made again"
             yield Harm(EffectKind.EMPTY_DISK, f"volume {name}", what)
-        elif volume and not _claim_name(volume):
-            yield Harm(EffectKind.DISK_UNRESERVED, f"volume {name}", f"is offered to any claim, with the data of {pod}")
+        elif all(volume and not _claim_name(volume) for volume in versions):
+            what = f"is offered to any claim, with the data of {pod}"
+            yield Harm(EffectKind.DISK_UNRESERVED, f"volume {name}", what, _retain(name, versions[0]), remains=True)
 
 
 def _keep_binding(situation: Situation, name: str, today: Outline) -> ProtectiveWrite | None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator, Mapping
 
 from orchestrator.core.applications.pod_groups import PodGroup, PodGroups, Workload
@@ -9,7 +10,7 @@ from orchestrator.core.applications.situation import Harm, Situation
 from orchestrator.core.model.applications import EffectKind, ReadyWorkload
 from orchestrator.core.text import pluralize
 from orchestrator.kubernetes.outline_store import OutlineStore
-from orchestrator.kubernetes.outlines import Outline, is_terminating
+from orchestrator.kubernetes.outlines import Outline, is_terminating, true_conditions
 
 SERVING_KINDS = ("Deployment", "StatefulSet", "DaemonSet")
 Readiness = Mapping[tuple[str, str], ReadyWorkload]
@@ -28,6 +29,25 @@ def ready_workloads(store: OutlineStore, known: Readiness | None = None) -> Read
             if workload and workload.namespace not in terminating:
                 ready[kind, name] = workload
     return ready
+
+
+def other_ready_workloads(snapshot: OutlineStore, groups: PodGroups) -> Iterator[ReadyWorkload]:
+    """Count the ready pods of other controllers, such as a database's, whose own status cannot be read."""
+    counts: Counter[tuple[str, str, str]] = Counter()
+    for workload, group in groups.by_workload.items():
+        if workload.kind in (*SERVING_KINDS, "Job", "Pod"):
+            continue
+        for name in (*group.kept, *group.gone, *group.unknown):
+            pod = snapshot.get("Pod", name)
+            if pod and _is_serving(pod):
+                owner = next(owner for owner in pod.metadata.ownerReferences if owner.controller)
+                counts[owner.kind, name.partition("/")[0], owner.name] += 1
+    for (kind, namespace, name), replicas in counts.items():
+        yield ReadyWorkload(kind=kind, namespace=namespace, name=name, replicas=replicas)
+
+
+def _is_serving(pod: Outline) -> bool:
+    return pod.spec.restartPolicy == "Always" and "Ready" in true_conditions(pod) and not is_terminating(pod)
 
 
 def _read_ready(store: OutlineStore, kind: str, full_name: str) -> ReadyWorkload | None:
@@ -82,7 +102,9 @@ def _changed_workload_harms(situation: Situation, workload: Workload, group: Pod
     if images and sources:
         images += ", on today's files"
     # Agents mount a host's directory for its logs or sockets, so that alone does not rank with a database.
-    if images and sources - {"hostPath"}:
+    if workload.kind != "StatefulSet":
+        sources.discard("hostPath")
+    if images and sources:
         yield Harm(EffectKind.OLDER_IMAGE, subject, images)
         images = None
     if change:
@@ -122,20 +144,25 @@ def _volume_sources(pod: Outline | None, group: PodGroup) -> set[str]:
 
 def _describe_images(situation: Situation, workload: Workload, group: PodGroup, pod: Outline | None) -> str | None:
     """Name the first image that goes back. Pods are compared too: the snapshot may be from the middle of a rollout."""
-    comparisons: list[tuple[Mapping[str, str], Mapping[str, str]]] = []
-    if pod:
-        comparisons += [(newer.images, _images(pod.spec)) for newer in group.newer]
     if workload.kind in SERVING_KINDS:
         stored = situation.snapshot.get(*workload)
         today = situation.live_object(*workload)
         if stored and today:
-            comparisons.insert(0, (_images(today.spec.template.spec), _images(stored.spec.template.spec)))
-    for new_images, old_images in comparisons:
-        for container, old in old_images.items():
-            new = new_images.get(container, old)
-            if _is_other_image(_short_name(new), _short_name(old)):
-                return f"goes back from {_short_name(new)} to {_short_name(old)}"
+            for new, old in _pair_images(_images(today.spec.template.spec), stored.spec.template.spec):
+                if new != old:
+                    return f"goes back from {new} to {old}"
+    if pod is None:
+        return None
+    for newer in group.newer:
+        for new, old in _pair_images(newer.images, pod.spec):
+            if _is_other_image(new, old):
+                return f"goes back from {new} to {old}"
     return None
+
+
+def _pair_images(new_images: Mapping[str, str], old_spec: Outline) -> Iterator[tuple[str, str]]:
+    for container, old in _images(old_spec).items():
+        yield _short_name(new_images.get(container, old)), _short_name(old)
 
 
 def _images(spec: Outline) -> dict[str, str]:
@@ -149,6 +176,7 @@ def _short_name(image: str) -> str:
 
 
 def _is_other_image(new: str, old: str) -> bool:
+    """Compare a runtime's name with a pod's. A runtime may report the same image by its digest alone."""
     new_tag, _, new_digest = new.partition("@")
     old_tag, _, old_digest = old.partition("@")
     if new_digest and old_digest:

@@ -96,11 +96,11 @@ def _owner(metadata: Object) -> WorkloadName | None:
     namespace = str(metadata["namespace"])
     for owner in metadata.get("ownerReferences", ()):
         name = str(owner["name"])
-        if owner["kind"] == "ReplicaSet":  # a Deployment names its ReplicaSets NAME-HASH
-            template_hash = metadata.get("labels", {}).get("pod-template-hash")
+        template_hash = metadata.get("labels", {}).get("pod-template-hash")
+        if owner["kind"] == "ReplicaSet" and template_hash:  # a Deployment names its ReplicaSets NAME-HASH
             return WorkloadName("Deployment", namespace, name.removesuffix(f"-{template_hash}"))
-        if owner["kind"] in WORKLOAD_KINDS:
-            return WorkloadName(owner["kind"], namespace, name)
+        if owner["kind"] in WORKLOAD_KINDS or owner.get("controller"):
+            return WorkloadName(str(owner["kind"]), namespace, name)
     return None
 
 

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from enum import IntEnum, auto
 
 from orchestrator.core.health.result import ApplicationHealth, MissingWorkload
-from orchestrator.core.health.statuses import Container, Pod, Workload, WorkloadName
+from orchestrator.core.health.statuses import WORKLOAD_KINDS, Container, Pod, Workload, WorkloadName
 from orchestrator.core.model.applications import ReadyWorkload
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.text import pluralize
@@ -72,6 +72,12 @@ def ready_workloads(plan: Plan) -> Sequence[ReadyWorkload]:
     if plan.is_undo:
         return plan.applications.ready_before or ()
     return plan.applications.ready
+
+
+def unlisted_workloads(ready: Sequence[ReadyWorkload]) -> dict[WorkloadName, Workload]:
+    """Return the workloads of other controllers as the snapshot had them. Only their pods are asked for."""
+    counts = {WorkloadName(one.kind, one.namespace, one.name): one.replicas for one in ready}
+    return {key: Workload(key, count, "", None) for key, count in counts.items() if key.kind not in WORKLOAD_KINDS}
 
 
 def expected_pods(ready: Sequence[ReadyWorkload], live: Mapping[WorkloadName, Workload]) -> dict[WorkloadName, int]:

@@ -15,6 +15,7 @@ class EffectKind(StrEnum):
     DELETION_RESUMES = "deletion-resumes"
     DISK_UNRESERVED = "disk-unreserved"
     RUNS_AGAIN = "runs-again"
+    CUT_OFF = "cut-off"
     EMPTY_DISK = "empty-disk"
     OLDER_IMAGE = "older-image"
     DISK_MISSING = "disk-missing"
@@ -43,7 +44,7 @@ class Effect(Frozen):
 
 
 class ReadyWorkload(Frozen):
-    """A Deployment, StatefulSet or DaemonSet, and the number of its pods that were ready."""
+    """A controller, such as a Deployment, and the number of its pods that were ready."""
 
     kind: str
     namespace: str
@@ -61,6 +62,7 @@ class Applications(Frozen):
         unknown: What could not be examined, in sentences.
         ready: The workloads that had ready pods in the snapshot.
         ready_before: The same for the live data, to which a rollback returns. None if it was not read.
+        needs_protection: Whether the plan lacks `--protect`, and that option would help.
     """
 
     effects: tuple[Effect, ...] = ()
@@ -69,10 +71,7 @@ class Applications(Frozen):
     unknown: tuple[str, ...] = ()
     ready: tuple[ReadyWorkload, ...] = ()
     ready_before: tuple[ReadyWorkload, ...] | None = None
-
-    @property
-    def needs_protection(self) -> bool:
-        return any(effect.is_preventable for effect in self.effects)
+    needs_protection: bool = False
 
 
 class WriteKind(StrEnum):
@@ -89,10 +88,11 @@ class ProtectiveWrite(Frozen):
 
     Attributes:
         name: The object, as `NAME` or `NAMESPACE/NAME`.
-        argument: The claim for which a volume is reserved, the time up to which a CronJob's runs count as done, or
-            the Node that has this Node's address range in the snapshot.
+        argument: The claim for which a volume is reserved, the time up to which a CronJob's runs count as done,
+            the CronJob of a Job, or the Node that has this Node's address range in the snapshot.
         is_from_live: Whether the object comes from the live data instead of the snapshot.
         old_policy: The reclaim policy that a volume would have without this write.
+        is_done: Whether the skipped run of a CronJob is known to have finished.
     """
 
     kind: WriteKind
@@ -100,6 +100,7 @@ class ProtectiveWrite(Frozen):
     argument: str = ""
     is_from_live: bool = False
     old_policy: str = ""
+    is_done: bool = False
 
 
 class Protection(Frozen):

@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from orchestrator.core.model.applications import Applications, Effect, EffectKind, ProtectiveWrite, WriteKind
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.report.output import Lines
+from orchestrator.core.runs.timeline import to_unix_time
 from orchestrator.core.text import pluralize, printable, shell_line
 
 MAX_SHOWN_EFFECTS = 10
@@ -88,7 +89,7 @@ def _describe_write(write: ProtectiveWrite) -> str:
         case WriteKind.SUSPEND_JOB:
             return f"Job {write.name} is suspended"
         case WriteKind.REMOVE_POD:
-            return f"its pod {write.name} is removed, so that kubelet does not start it"
+            return f"its pod {write.name} is removed: it does not start, and stops if it runs"
         case WriteKind.KEEP_NODE:
             kept = "labels and taints" if write.argument else "labels, taints and address range"
             return f"Node {write.name} is added, with its {kept}"
@@ -104,9 +105,22 @@ def release_lines(plan: Plan) -> tuple[tuple[str, str], ...]:
 
 def _release(write: ProtectiveWrite) -> tuple[str, str] | None:
     namespace, _, name = write.name.rpartition("/")
+    kubectl = ["kubectl", "-n", namespace]
     if write.kind is WriteKind.SUSPEND_JOB:
-        command = ["kubectl", "-n", namespace, "patch", f"job/{name}", "-p", '{"spec":{"suspend":false}}']
-        return f"Job {write.name} is suspended. Delete it if its work is done, or let it run:", shell_line(command)
+        state = f"Job {write.name} is suspended"
+        if write.argument:
+            state += f", and blocks CronJob {write.argument} if that has `Forbid`"
+        command = [*kubectl, "patch", f"job/{name}", "-p", '{"spec":{"suspend":false}}']
+        return f"{state}. Delete it if its work is done, or let it run:", shell_line(command)
+    if write.kind is WriteKind.SKIP_RUNS and not write.is_done:
+        job = f"{name}-{int(to_unix_time(write.argument))}"
+        sentence = f"CronJob {write.name} skips its run of {write.argument}. If that run did not finish, start it:"
+        return sentence, shell_line([*kubectl, "create", "job", f"--from=cronjob/{name}", job])
+    return _release_volume(write)
+
+
+def _release_volume(write: ProtectiveWrite) -> tuple[str, str] | None:
+    name = write.name
     if write.kind is WriteKind.RESERVE_VOLUME and write.old_policy == "Retain":
         sentence = f"Volume {name} waits for claim {write.argument}. Make that claim again, and see that it is bound:"
         return sentence, shell_line(["kubectl", "get", f"pv/{name}"])

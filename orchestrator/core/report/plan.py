@@ -335,12 +335,17 @@ def _reboot_lines(plan: Plan) -> Lines:
         return (("reboots", "none"),) if plan.snapshot else ()
     workers = pluralize(len(restarted_workers(plan)), "worker")
     warning = ("reboots", f"{workers}, without a drain, {phase.batch} at a time: their pods stop")
-    gentler = "with `policies.workers.restart: services`, the pods that the snapshot knows would keep running"
+    gentler = "this restore needs no reboot: `policies.workers.restart: services` is enough"
     return (warning, ("", gentler)) if plan.bump else (warning,)
 
 
 def _restarts_containers(step: Step) -> bool:
-    return isinstance(step.act, Script) and bool(step.act.values.get("pods"))
+    if not isinstance(step.act, Script):
+        return False
+    values = step.act.values
+    units = " ".join(values.get("units", ()))
+    restarts_runtime = values.get("kubelet_units", units) != units
+    return restarts_runtime or bool(values.get("pods"))
 
 
 def _describe_restarts(plan: Plan) -> str:

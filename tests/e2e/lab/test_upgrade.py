@@ -49,7 +49,9 @@ def assert_resumed(scene, run):
     assert succeeds(scene, "report")["is_complete"]
 
 
-@pytest.mark.parametrize(("commit", "options"), [("9e0ddb8e", ()), ("d9c50ed9", ("-v",)), ("4a61db1a", ("-v",))])
+@pytest.mark.parametrize(
+    ("commit", "options"), [("9e0ddb8e", ()), ("d9c50ed9", ("-v",)), ("4a61db1a", ("-v",)), ("755818dc", ("-v",))]
+)
 def test_run_of_a_numbered_release_is_resumed_and_finished(scene, commit, options):
     assert_resumed(scene, crash_at(scene, commit, "keep.copy acting", *options))
     scene.assert_restored()

@@ -266,6 +266,9 @@ def describe_undo_loss(kind: PlanKind, target: UndoTarget) -> tuple[str, ...]:
         if target.plan.is_undo:
             return (f"the data that run {run} has set aside", *others)
         return (f"the data from before run {run}: that run can then no longer be rolled back", *others)
+    may_have_stopped_pods = target.plan.estimate.pods_s and target.has_phase_started(PhaseName.DOWN)
+    if kind is PlanKind.ABORT and may_have_stopped_pods and not target.plan.had_quorum:
+        return (f"the newer pods that run {run} has stopped: kubelet cannot start them without an API server",)
     if kind is not PlanKind.ROLLBACK or restored is None:
         return ()
     newest = max((facts.member.revision for facts in target.facts_by_host.values()), default=0)

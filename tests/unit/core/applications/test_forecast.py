@@ -2,6 +2,9 @@ import pytest
 
 from orchestrator.core.applications.cron import latest_slot
 from orchestrator.core.applications.forecast import forecast_applications
+from orchestrator.core.health.statuses import read_pod
+from orchestrator.core.health.workloads import expected_pods, unlisted_workloads
+from orchestrator.core.hosts.pods import HostPod
 from orchestrator.core.report.applications import application_lines
 from orchestrator.core.runs.timeline import to_unix_time
 from tests.support import builders
@@ -208,3 +211,39 @@ def test_what_cannot_be_read_is_unknown_and_not_missing():
     assert "etcd is gone" in no_live_data
     assert "1 PersistentVolumeClaim object, 1 Pod object" in unreadable
     assert len(forecast.gaps) == 2
+
+
+def test_the_hosts_overrule_a_member_that_has_fallen_behind():
+    snapshot = [*WEB, *JOB, *cron_job(1)]
+    ended = HostPod("uid", "shop", f"night-{int(to_unix_time('2030-01-02T02:00:00Z')) // 60}-bbbbb")
+    pods = [*NEW_WEB, ended, running("new-0", volumes=("made",))]
+
+    found = effects(snapshot, snapshot, pods, live_note="it has no quorum", workers=["w1"])
+
+    assert found == effects(snapshot, None, pods, workers=["w1"])
+    assert found[0] == "CronJob shop/night runs again: it last ran at 2030-01-02T02:00:00Z"
+
+
+def test_a_share_that_a_pod_mounts_directly_is_no_newer_volume():
+    snapshot = [pod("app", volumes=[{"name": "share", "nfs": {"server": "filer"}}])]
+
+    assert effects(snapshot, None, [running("app", volumes=("share",))]) == []
+
+
+def test_work_that_is_interrupted_or_suspended_again_is_named():
+    found = effects([*JOB, *cron_job(1, suspend=True)], [*JOB, *cron_job(1)], restarts_pods=True)
+
+    assert found == [
+        "Job shop/pay is interrupted, because the worker policy restarts its pods",
+        "CronJob shop/night is suspended again",
+    ]
+
+
+def test_the_result_can_wait_for_the_pods_of_any_controller():
+    kind, name, content = pod("db-1", "Cluster db", restartPolicy="Always")
+    content["status"]["conditions"] = [{"type": "Ready", "status": "True"}]
+    content["metadata"] |= {"namespace": "shop", "name": "db-1"}
+
+    ready = forecast_applications(situation([(kind, name, content), *JOB]), protects=False).applications.ready
+
+    assert expected_pods(ready, unlisted_workloads(ready)) == {read_pod(content).workload: 1}

@@ -78,3 +78,13 @@ def test_an_encrypted_object_is_read_but_never_written():
     assert forecast.writes == ()
     assert forecast.gaps == ("what is encrypted at rest: Job shop/pay",)
     assert [effect.is_preventable for effect in forecast.applications.effects] == [False]
+
+
+def test_a_claim_that_was_made_again_keeps_both_disks_and_is_still_named():
+    live = [volume("old", "data"), volume("new", "data", uid="2"), claim("data", uid="2")]
+
+    forecast, restored = protect(situation([volume("old", "data"), claim("data")], live))
+
+    assert [pv.spec.persistentVolumeReclaimPolicy for _, pv in restored.items("PersistentVolume")] == ["Retain"] * 2
+    (effect,) = forecast.applications.effects
+    assert effect.what.endswith("goes back to its older volume old")
