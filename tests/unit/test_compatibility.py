@@ -109,7 +109,7 @@ def test_every_other_format_asks_for_an_upgrade(tmp_path):
         with pytest.raises(UsageError, match=UPGRADE):
             read(tmp_path / name)
     with pytest.raises(NewerFormatError):
-        read_schedule("master-1", facts_text({"file:/backup-x.sh": "# format: 4\n"}))
+        read_schedule("master-1", facts_text({"file:/backup-x.sh": "# format: 99\n"}))
     assert UPGRADE in parse_claim('{"format":2}', "1").laptop
 
 

@@ -19,7 +19,7 @@ DAY_S = 86400
 _VALUE = "1"
 """Replaces whatever is only known on the host. It passes for a name, a number and a time."""
 _SHELL_VALUE = re.compile(r'"\$\(stat [^)]*\)"|"name=[^"]*"|\$\{[^}]*\}|\$[\w@]+')
-_BEFORE_CALL = r"(?:^|[(;!:|&]|\b(?:if|then|do|exec|see|inspect_image|\S+\.sock|(?:timeout|fact) \S+) ) *"
+_BEFORE_CALL = r"(?:^|[(;!:|&]|\b(?:if|then|do|exec|see|ask_runtime|inspect_image|\S+\.sock|(?:timeout|fact) \S+) ) *"
 _ARGUMENTS = r"""((?: +(?!\d>)(?:"[^"]*"|'[^']*'|[^\s;|&<>)#`'"]+))+)"""
 
 
@@ -28,6 +28,7 @@ def _script_lines() -> Iterator[str]:
         for line in path.read_text().replace("\\\n", " ").splitlines():
             if not line.lstrip().startswith("#"):
                 line = line.replace('"is-$state"', "is-failed")
+                line = line.replace('docker "$@"', "")  # the callers of ask_runtime have the arguments
                 yield _SHELL_VALUE.sub(lambda value: "name=1" if "name=" in value[0] else _VALUE, line)
 
 

@@ -22,7 +22,7 @@ wait_for_exit() { # UNTIL_S PID START: fails if the process is still alive after
 signalled_containers() {
     {
         cat "$STATE"/*/signalled
-        timeout 5 journalctl --quiet --output=cat --since="-${limit_s}s" _COMM=containerd _COMM=crio |
+        timeout 5 journalctl --quiet --output=cat "--since=-${limit_s}s" _COMM=containerd _COMM=crio |
             grep -E 'StopContainer for|Stopping container'
         case $runtimes in
         *docker*) ask_runtime docker events --since "${limit_s}s" --until 0s --filter event=kill ;;

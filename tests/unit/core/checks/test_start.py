@@ -19,7 +19,7 @@ from orchestrator.core.model.settings import ManifestChange, Origin, PlannedSett
 from orchestrator.distros.encryption_file import read_encryption_rules
 from tests.support.builders import altered, masters, plan
 
-KEYS = "resources: [{resources: [secrets], providers: [{aescbc: {keys: [{name: a}]}}, {kms: {name: b}}]}]"
+KEYS = "resources: [{resources: [secrets], providers: [{aescbc: {keys: [{name: a, secret: s}]}}, {kms: {name: b}}]}]"
 DATA = StoredData("the old data", (3, 5), 1 << 20, {"secrets": ("aescbc a", "kms b")}, "1.33.0")
 MASTER = replace(
     altered(masters(quorum=True)["master-1"], trust=Trust(encryption=read_encryption_rules(KEYS))),
