@@ -21,7 +21,8 @@ KUBLR = Distro(
     restart_ends_pods=True,
     other_machines_instructions=(
         "Kublr's agent makes its own machines: let Kublr create the masters from the cluster's specification first, "
-        "with the workers cut off from them, then restore without --with-secrets"
+        "with the workers cut off from them, then restore without --with-secrets, but with "
+        "--override other-cluster --override quorum-healthy"
     ),
     settings_instructions=(
         "Kublr's agent writes the manifests: give the masters the agent and the cluster specification of the "

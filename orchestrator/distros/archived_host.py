@@ -38,7 +38,7 @@ class ArchivedHost:
 
     host: Host
     tree: FileTree
-    read_certificate: Callable[[str], Certificate | None]
+    certificate_at: Callable[[str], Certificate | None]
     issued: tuple[str, ...] = ()
     has_agent: bool = False
 
@@ -99,7 +99,7 @@ class ArchivedHost:
         yield "kubelet_name", _last_value("--hostname-override", texts)
         if endpoint := _last_value("--container-runtime-endpoint|containerRuntimeEndpoint", texts):
             yield "kubelet_endpoint", endpoint
-        if certificate := self.read_certificate(_last_value("--kubeconfig", texts) or KUBELET_KUBECONFIG):
+        if certificate := self.certificate_at(_last_value("--kubeconfig", texts) or KUBELET_KUBECONFIG):
             yield "kubelet_subject", certificate.subject
             yield "kubelet_certificate", f"{certificate.path}\t{certificate.state}\t{certificate.ends}\t"
 
@@ -164,8 +164,13 @@ class ArchivedHost:
         return {path: hashlib.sha256(content).hexdigest() for path, content in contents.items() if content is not None}
 
     def _certificates(self, paths: Iterable[str], on_host: Iterable[Certificate]) -> tuple[Certificate, ...]:
-        archived = filter(None, map(self.read_certificate, dict.fromkeys(paths)))
+        archived = filter(None, map(self.certificate_at, dict.fromkeys(paths)))
         return (*archived, *(certificate for certificate in on_host if not self._brings(certificate.path)))
+
+
+def archived_endpoint(host: Host, tree: FileTree) -> str:
+    """Return the server in the administrator's kubeconfig, or else in kubelet's. It is empty if there is neither."""
+    return _last_value("server", (tree.text(KUBELET_KUBECONFIG), tree.text(host.paths.kubeconfig)))
 
 
 def _last_value(names: str, texts: Iterable[str]) -> str:

@@ -135,8 +135,9 @@ async def make_plan(request: PlanRequest, source: ReadableSnapshot, session: Ses
 
 async def check_rebuild(request: PlanRequest, source: ReadableSnapshot, cluster: Cluster) -> tuple[Finding, ...]:
     scan, rebuild = await prepare_rebuild(cluster, source, request.snapshot.identity, request.overrides)
+    moved = replace(scan, facts=after_move(scan.facts, rebuild.outfit.move))
     with cluster.assuming_files(rebuild.assumed):
-        preflight, _ = await _check(request, source, scan, RestoreMethod(resolve_strategy(cluster, "")), cluster)
+        preflight, _ = await _check(request, source, moved, RestoreMethod(resolve_strategy(cluster, "")), cluster)
     return rebuild.add_findings(preflight, cluster, request.overrides).findings
 
 
@@ -255,7 +256,7 @@ async def _check(
     """Run the checks on the hosts as they will be when the restore starts them."""
     old = None
     if request.with_settings:
-        old = await find_old_settings(cluster, scan.settings, source.address, request.snapshot.identity)
+        old = await find_old_settings(cluster, scan.settings, source, request.snapshot.identity)
     with cluster.assuming(old.texts if old else {}):
         preflight = await run_preflight(
             cluster,

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 from functools import partial
@@ -9,7 +10,6 @@ from pathlib import Path
 
 from orchestrator.adapters.certificates import read_certificate
 from orchestrator.app.restore.host_files import compare_hosts, refuse_all, require_own_archive
-from orchestrator.app.restore.move import plan_move
 from orchestrator.app.restore.saved_plan import stale_plan_error
 from orchestrator.app.runs.archived_files import planned_outfit
 from orchestrator.app.session.checking import PreflightResult
@@ -19,8 +19,16 @@ from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.snapshot_scan import SnapshotScan, scan_snapshot
 from orchestrator.app.sources.archives import Archive, find_archive, open_archive
 from orchestrator.core.backups.file_tree import FileTree
-from orchestrator.core.checks.rebuild import check_same_machine, has_lost_files, needs_rebuilding
+from orchestrator.core.checks.rebuild import (
+    check_archived_endpoint,
+    check_same_machine,
+    has_lost_files,
+    needs_rebuilding,
+)
+from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.hosts.lost_cluster import EndpointView
+from orchestrator.core.model.call import Script
 from orchestrator.core.model.finding import Finding, apply_overrides, sort_findings
 from orchestrator.core.model.plan import Phase, Plan
 from orchestrator.core.model.rebuild import Rebuild
@@ -28,7 +36,8 @@ from orchestrator.core.plans.put_back import HostFileSet
 from orchestrator.core.plans.rebuild import Outfit, RebuildPlanner
 from orchestrator.core.plans.restore import RestorePlanner
 from orchestrator.core.text import join_names
-from orchestrator.distros.archived_host import ArchivedHost
+from orchestrator.distros.archived_host import ArchivedHost, archived_endpoint
+from orchestrator.distros.kubeadm_facts import read_endpoint
 from orchestrator.errors import RefusedError
 
 
@@ -85,6 +94,8 @@ async def choose_outfit(
     cluster: Cluster, archive: Archive, scan: SnapshotScan, present: Mapping[str, HostFacts]
 ) -> Outfit:
     """Return the files for each host. Raises RefusedError if a host needs files, and the archive has none for it."""
+    from orchestrator.app.restore.move import plan_move  # a plain restore needs no ciphers
+
     if outfit := await plan_move(cluster, archive, scan, present):
         return outfit
     hosts = cluster.inventory.hosts_to_stop
@@ -94,7 +105,16 @@ async def choose_outfit(
             f"{archive.address} has the files of {join_names(sorted(archive.files))}, but none of "
             f"{join_names(unknown)}; {cluster.distro.other_machines_instructions}"
         )
-    return Outfit(archive.files)
+    endpoints = {host.name: archived_endpoint(host, FileTree(archive.files.get(host.name, ()))) for host in hosts}
+    asked = [name for name, url in endpoints.items() if url]
+    views = await asyncio.gather(*(_look_at_endpoint(cluster, name, endpoints[name]) for name in asked))
+    findings = check_archived_endpoint(dict(zip(asked, views, strict=True)), present.values())
+    return Outfit(archive.files, findings=tuple(findings))
+
+
+async def _look_at_endpoint(cluster: Cluster, host: str, url: str) -> EndpointView | None:
+    output = await cluster.query(host, Script(file="observe/endpoint.sh", values={"endpoint": url, "urls": ()}))
+    return read_endpoint(parse_facts(output.text))
 
 
 async def planned_files(cluster: Cluster, plan: Plan, identity: Path | None) -> Mapping[str, ArchivedHost]:
@@ -116,8 +136,8 @@ async def planned_files(cluster: Cluster, plan: Plan, identity: Path | None) -> 
 def _adopt(cluster: Cluster, archive: Archive) -> None:
     """Let the archive's encryption keys stand in for those that the masters have lost."""
     require_own_archive(cluster, archive)
-    contents = (file.content for files in archive.files.values() for file in files)
-    cluster.archived_keys = tuple(dict.fromkeys(content for content in contents if b"EncryptionConfig" in content))
+    contents = (file.content for files in archive.files.values() for file in files if file.has_encryption_keys)
+    cluster.archived_keys = tuple(dict.fromkeys(contents))
 
 
 async def _observe(cluster: Cluster) -> dict[str, HostFacts]:

@@ -14,9 +14,10 @@ from pathlib import Path
 
 from orchestrator.app.runs.manifests import PlannedManifests, archived_manifests, kubeadm_backups, read_manifests
 from orchestrator.app.session.cluster import Cluster
+from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.refusals import refuse_blocked
 from orchestrator.app.session.session import Session
-from orchestrator.app.sources.archives import Archive, open_archive
+from orchestrator.app.sources.archives import Archive, find_archive
 from orchestrator.core.checks.settings import check_kubelet_versions, check_mirror_pods, check_same_place
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.inventory import Inventory
@@ -66,14 +67,14 @@ class OldSettings:
 
 
 async def find_old_settings(
-    cluster: Cluster, snapshot: SnapshotSettings, address: str, identity: Path | None
+    cluster: Cluster, snapshot: SnapshotSettings, source: ReadableSnapshot, identity: Path | None
 ) -> OldSettings:
-    """Choose the manifests for the snapshot at ``address``. Raises RefusedError if this cluster has none to replace."""
+    """Choose the manifests for the snapshot. Raises RefusedError if this cluster has none to replace."""
     cluster.reporter.note("looking for the manifests of the snapshot's time")
     today = (await cluster.observe([host.name for host in cluster.inventory.hosts_to_stop])).facts_by_host
     _require_manifests(compare_with_snapshot(snapshot, cluster.inventory, today, cluster.distro), cluster)
     hosts = cluster.inventory.hosts_to_stop
-    archive = await _archive_beside(address, identity, cluster)
+    archive = await _archive_beside(source, identity, cluster)
     backups = await asyncio.gather(*(kubeadm_backups(cluster, host) for host in hosts))
     changes = []
     texts: ManifestTexts = {}
@@ -97,12 +98,12 @@ def _require_manifests(settings: PlannedSettings, cluster: Cluster) -> None:
     refuse_blocked([block(Check.OLD_SETTINGS, "", "\n  ".join(lines), "")])
 
 
-async def _archive_beside(snapshot: str, identity: Path | None, cluster: Cluster) -> Archive | None:
+async def _archive_beside(source: ReadableSnapshot, identity: Path | None, cluster: Cluster) -> Archive | None:
     """Return the backup's secrets archive if it exists and can be decrypted. The restore can do without it."""
-    if not snapshot.endswith(".age"):  # only an encrypted backup has an archive
+    if not source.address.endswith(".age"):  # only an encrypted backup has an archive
         return None
     try:
-        return await open_archive(snapshot, identity, cluster)
+        return await find_archive(source, identity, cluster)
     except OrchestratorError as error:
         cluster.reporter.note(f"going on without a secrets archive: {error.message}")
         return None

@@ -12,7 +12,6 @@ from orchestrator.adapters.stores import age
 from orchestrator.adapters.stores.archive import read_archive
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
-from orchestrator.app.sources.catalog import newest_backup_at, newest_scheduled_backup
 from orchestrator.app.sources.locations import open_directory, open_location
 from orchestrator.core.backups.archive_choice import (
     ALL_HOSTS,
@@ -34,6 +33,7 @@ from orchestrator.core.backups.host_files import (
     ArchiveMetadata,
     HostFile,
     ScheduledArchiveMetadata,
+    with_equal_encryption,
 )
 from orchestrator.core.backups.locations import (
     HostLocation,
@@ -82,22 +82,24 @@ async def open_archive(address: str, identity: Path | None, cluster: Cluster) ->
         return await _read(location, identity, cluster)
     async with open_location(location, cluster) as stored:
         moment = _moment_of_backup(str(location), await stored.read_metadata(), cluster)
-    return await _find(location, moment, identity, cluster)
+    return await _find(location, moment, identity, cluster, needs_all=True)
 
 
 async def find_archive(source: ReadableSnapshot, identity: Path | None, cluster: Cluster) -> Archive:
     """Open the files that the masters had at the time of the snapshot's data, from the snapshot's directory.
 
-    Raises OrchestratorError, which says what is missing.
+    A master may be missing from the result, because it may need no files. Raises OrchestratorError if all are.
     """
     moment = _moment_of_backup(source.address, source.metadata, cluster)
     if source.replay:
         replayed_s = parse_timestamp(source.replay.time_utc or "") or 0
         moment = replace(moment, at_s=max(moment.at_s, replayed_s), is_replayed=True)
-    return await _find(parse_location(source.address), moment, identity, cluster)
+    return await _find(parse_location(source.address), moment, identity, cluster, needs_all=False)
 
 
 async def _locate(address: str, cluster: Cluster) -> Location:
+    from orchestrator.app.sources.catalog import newest_backup_at, newest_scheduled_backup
+
     requested = parse_snapshot(address)
     if isinstance(requested, LatestScheduled):
         return (await newest_scheduled_backup(cluster))[0]
@@ -114,7 +116,9 @@ def _moment_of_backup(address: str, metadata: bytes, cluster: Cluster) -> Moment
     return Moment(backup.taken_at_s, backup.metadata.shared_files if backup.metadata else {})
 
 
-async def _find(snapshot: Location, moment: Moment, identity: Path | None, cluster: Cluster) -> Archive:
+async def _find(
+    snapshot: Location, moment: Moment, identity: Path | None, cluster: Cluster, *, needs_all: bool
+) -> Archive:
     directory = parent_of(snapshot)
     own = strip_backup_suffix(posixpath.basename(str(snapshot))) + SECRETS_SUFFIX
     locations, problems = await _list_files(directory, cluster)
@@ -141,14 +145,14 @@ async def _find(snapshot: Location, moment: Moment, identity: Path | None, clust
     if missing:
         problems.insert(0, f"{directory} has no usable secrets archive of {join_names(missing)}")
     lacking = set(missing).difference(*(archive.files for archive in chosen))
-    if any(host.name in lacking for host in cluster.inventory.hosts_to_stop):
+    if needs_all and any(host.name in lacking for host in cluster.inventory.hosts_to_stop):
         raise RefusedError("\n  ".join(problems))
     for archive in chosen:
         if unchanged_since_s(archive.about) > moment.at_s:
             problems.append(f"{archive.address} may have changes from after {format_utc(moment.at_s)}")
     for problem in problems:
         cluster.reporter.note(f"warning: {problem}")
-    return _combine(chosen)
+    return _combine(sorted(chosen, key=lambda archive: rank_fit(archive.about, moment), reverse=True))
 
 
 async def _list_files(directory: Location, cluster: Cluster) -> tuple[dict[str, Location], list[str]]:
@@ -201,16 +205,21 @@ def _choose_set(best: Mapping[str, Archive], moment: Moment) -> tuple[list[Archi
 
 
 def _combine(archives: Sequence[Archive]) -> Archive:
+    """Merge the hosts' archives, of which the first fits the snapshot best."""
     if len({archive.about.cluster for archive in archives}) != 1:
         raise UsageError("these secrets archives are not of one cluster")
     about = ArchiveMetadata(
         cluster=archives[0].about.cluster,
         taken_at_utc=max(archive.about.taken_at_utc for archive in archives),
         folders={host: paths for archive in archives for host, paths in archive.about.folders.items()},
-        shared_files={path: digest for archive in archives for path, digest in archive.about.shared_files.items()},
+        shared_files={
+            path: digest for archive in archives[::-1] for path, digest in archive.about.shared_files.items()
+        },
     )
     files = {host: files for archive in archives for host, files in archive.files.items()}
-    return Archive(", ".join(archive.address for archive in archives), about, files)
+    if len(archives) > 1:
+        files = with_equal_encryption(files)
+    return Archive(", ".join(archive.address for archive in archives), about, dict(sorted(files.items())))
 
 
 async def _read(location: Location, identity: Path | None, cluster: Cluster) -> Archive:

@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 
 from orchestrator.core.backups.host_changes import FileState
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import node_name
+from orchestrator.core.hosts.lost_cluster import EndpointView
 from orchestrator.core.hosts.network import is_address, is_loopback
 from orchestrator.core.inventory.inventory import Host, Role
 from orchestrator.core.model.check_name import Check
-from orchestrator.core.model.finding import Finding, block
+from orchestrator.core.model.finding import Finding, block, unchecked
 
 _PACKAGE_PEER_URL = "http://localhost:2380"
 """The peer URL of the etcd that Debian's and Red Hat's packages set up."""
@@ -48,3 +49,22 @@ def check_same_machine(host: Host, facts: HostFacts, remedy: str) -> Iterator[Fi
     if certified and name != certified:
         what = f"its kubelet's certificate in the archive is for {certified}, but this machine is called {name}"
         yield block(Check.OTHER_MACHINES, host.name, what, remedy, can_override=True)
+
+
+def check_archived_endpoint(
+    views: Mapping[str, EndpointView | None], present: Iterable[HostFacts]
+) -> Iterator[Finding]:
+    """Check the cluster's endpoint for machines with the old addresses. A host that did not answer has no view."""
+    may_be_ours = any(
+        (facts.member.config or facts.api.flags) and facts.api.port in facts.machine.listens for facts in present
+    )
+    for host, view in views.items():
+        if view is None:
+            what = "where the cluster's endpoint leads: the host did not tell"
+            yield unchecked(Check.API_ENDPOINT, host, what, "make sure that it leads to these masters")
+        elif not view.addresses:
+            what = f"the name of the endpoint {view.url} does not resolve"
+            yield block(Check.API_ENDPOINT, host, what, "add it to DNS or to /etc/hosts", can_override=True)
+        elif view.answering and not may_be_ours:
+            what = f"an API server still answers at {view.url}, and no master of the inventory runs it"
+            yield block(Check.OLD_CLUSTER, host, what, "stop it, or power the old masters off", can_override=True)

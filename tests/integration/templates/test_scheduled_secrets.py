@@ -189,3 +189,11 @@ def test_damaged_master_keeps_its_good_archive(masters: Masters) -> None:
     assert_fails("keys.yaml is missing or empty")
     shutil.rmtree(masters.etc)
     assert_fails("ca.crt is missing")
+
+
+def test_rotated_key_that_only_one_master_has_saved_goes_to_all(masters: Masters) -> None:
+    masters.run("secrets")
+    time.sleep(1)  # names count whole seconds
+    (masters.etc / "keys.yaml").write_text("kind: EncryptionConfiguration")
+    masters.run("secrets", "master-2")
+    assert masters.keys_for(masters.back_up()) == {b"kind: EncryptionConfiguration"}

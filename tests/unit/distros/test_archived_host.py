@@ -14,8 +14,9 @@ from orchestrator.adapters.certificates import read_certificate
 from orchestrator.core.backups.file_tree import FileTree
 from orchestrator.core.backups.host_changes import FileState
 from orchestrator.core.backups.host_files import FileKind, HostFile
-from orchestrator.core.checks.rebuild import check_same_machine, needs_rebuilding
+from orchestrator.core.checks.rebuild import check_archived_endpoint, check_same_machine, needs_rebuilding
 from orchestrator.core.checks.trust import check_certificate_expiry
+from orchestrator.core.hosts.lost_cluster import EndpointView
 from orchestrator.distros import KUBEADM, SYSTEMD
 from orchestrator.distros.archived_host import ArchivedHost
 from tests.support.builders import altered
@@ -103,3 +104,11 @@ def test_configured_master_keeps_its_files_but_a_packaged_etcd_does_not():
     states = {"/etc/default/etcd": FileState.DIFFERENT}
     assert not needs_rebuilding(systemd_host.host(), systemd_host.read(), states)
     assert needs_rebuilding(systemd_host.host(), systemd_host.read(etcd_environment_1=""), states)
+
+
+def test_endpoint_must_resolve_and_be_silent():
+    url = "https://api:6443"
+    silent = EndpointView(url, frozenset({"10.0.0.1"}))
+    views = {"a": silent, "b": replace(silent, addresses=frozenset()), "c": replace(silent, answering=frozenset({url}))}
+    found = {finding.host: finding.name for finding in check_archived_endpoint(views, ())}
+    assert found == {"b": "api-endpoint", "c": "old-cluster"}
