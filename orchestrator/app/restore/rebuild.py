@@ -67,7 +67,7 @@ class PreparedRebuild:
                 yield from self.encrypted.check_keys(name, configuration, facts.api.encryption)
 
     def plan(self, restore: RestorePlanner) -> tuple[tuple[Phase, ...], Rebuild]:
-        planner = RebuildPlanner(restore, self.outfit, self.present, self.changes)
+        planner = RebuildPlanner(replace(restore, move=self.outfit.move), self.outfit, self.present, self.changes)
         record = Rebuild(
             archive=self.archive.address,
             taken_at_utc=self.archive.about.taken_at_utc,

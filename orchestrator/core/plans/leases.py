@@ -53,11 +53,13 @@ class LeasePlanner:
         stopped_by: The id of the run that stopped the controllers.
         revision: The revision at which etcd starts. An undo does not know it, and compares the time of the last renewal
             with that of the stop. Only the holder's own host can do so, because both times are from its clock.
+        gone: The lost masters that other machines replace. A check has found that their cluster does not answer.
     """
 
     distro: Distro
     stopped_by: str
     revision: int | None = None
+    gone: tuple[str, ...] = ()
 
     def steps(self, machines: Sequence[Machine]) -> Iterator[Step]:
         with_controllers = [machine for machine in machines if self._has_controllers(machine)]
@@ -71,13 +73,14 @@ class LeasePlanner:
         return bool(controllers.pods or controllers.units)
 
     def _step(self, machine: Machine, holders: Sequence[Machine]) -> Step:
+        names = [holder.facts.machine.hostname for holder in holders]
         values = {
             **api_values(machine.host, machine.facts, machine.run),
             "manager_kubeconfig": _own_kubeconfig(machine.facts, ControlPlaneComponent.CONTROLLER_MANAGER),
             "scheduler_kubeconfig": _own_kubeconfig(machine.facts, ControlPlaneComponent.SCHEDULER),
             "seconds": str(timeouts.LEASES_WAIT_S),
             "late": late_marker(""),
-            "holders": " ".join(holder.facts.machine.hostname for holder in holders),
+            "holders": " ".join((*names, *self.gone)),
             "revision": "" if self.revision is None else str(self.revision),
             "stopped_by": self.stopped_by,
         }

@@ -10,6 +10,7 @@ from dataclasses import dataclass
 
 from orchestrator.core import timeouts
 from orchestrator.core.backups.locations import HostLocation
+from orchestrator.core.checks.move import after_move
 from orchestrator.core.hosts.distro import Distro
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.hostsfile import (
@@ -21,6 +22,7 @@ from orchestrator.core.hosts.pods import PodCensus
 from orchestrator.core.hosts.queries import client_values, peer_values
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.call import Exec, Script
+from orchestrator.core.model.move import Move
 from orchestrator.core.model.plan import Judge, Phase, PlanKind, Probe, Query, Step, StrategyName, ToolFile
 from orchestrator.core.model.settings import ManifestChange
 from orchestrator.core.model.step_name import PhaseName, StepName
@@ -109,6 +111,7 @@ class RestorePlanner:
     manifests: Sequence[ManifestChange] = ()
     pods: PodCensus | None = None
     unprotected: SnapshotFacts | None = None
+    move: Move | None = None
 
     def phases(self) -> tuple[Phase, ...]:
         """Return all phases in the order of ``core.runs.phases``.
@@ -307,8 +310,9 @@ class RestorePlanner:
         api = ApiStartPlanner(self.distro, self.run)
         steps = [step for master in self.masters for step in (*self._steps_before_api(master), *api.steps(master))]
         steps += [step for host in self.api_hosts for step in api.steps(host)]
-        if stops_every_controller(self.inventory, self.strategy.snapshot, self.facts_by_host):
-            steps += LeasePlanner(self.distro, self.run, self.strategy.expected.revision).steps(self.machines)
+        if stops_every_controller(self.inventory, after_move(self.strategy.snapshot, self.move), self.facts_by_host):
+            gone = tuple(self.move.gone_nodes) if self.move else ()
+            steps += LeasePlanner(self.distro, self.run, self.strategy.expected.revision, gone).steps(self.machines)
         started = any(step.name == StepName.API_START for step in steps)
         note = "" if started else "the agent starts the API servers together with etcd"
         if not any(machine.facts.api.is_installed for machine in self.machines):

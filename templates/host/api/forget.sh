@@ -3,16 +3,27 @@
 {% include "host/lib/kubernetes/kubectl.sh" %}
 {% include "host/lib/kubernetes/keep_trying.sh" %}
 delete() { own_kubectl delete --ignore-not-found --wait=false "$@"; }
-forget() { # NAME UID: the Node goes last, so that another attempt finds the work unfinished.
-    uid=$(own_kubectl get node --ignore-not-found --output 'jsonpath={.metadata.uid}' -- "$1") || return 1
-    [ "$uid" = "$2" ] || return 0
-    # No kubelet will confirm that these pods have ended.
-    delete pods --all-namespaces --force --field-selector "spec.nodeName=$1" || return 1
-    if [ "$1" != "$node" ] && [ "${#1}" -le 63 ]; then # A label's value cannot be longer.
-        delete leases --selector "apiserver.kubernetes.io/identity,kubernetes.io/hostname=$1" || return 1
-    fi
-    delete --namespace kube-node-lease "lease/$1" "node/$1"
+forget() { # NODES...
+    listed=$(own_kubectl get nodes --output 'jsonpath={range .items[*]} {.metadata.name}={.metadata.uid}{end}') || return 1
+    names=
+    hostnames=
+    for old; do
+        name=${old%%=*}
+        case "$listed " in
+        *" $old "*) ;;
+        *" $name="*) continue ;; # A new machine has registered under this name.
+        esac
+        names="$names $name"
+        # A label's value has at most 63 characters.
+        if [ "$name" != "$node" ] && [ "${#name}" -le 63 ]; then hostnames=${hostnames:+$hostnames,}$name; fi
+    done
+    [ -n "$names" ] || return 0
+    # The Nodes go first: they still seem to be ready, and would get new pods.
+    delete --namespace kube-node-lease nodes,csinodes,leases -- $names || return 1
+    for name in $names; do # No kubelet will confirm that these pods have ended.
+        delete pods --namespace= --all-namespaces --force --field-selector "spec.nodeName=$name" || return 1
+    done
+    [ -n "$hostnames" ] || return 0
+    delete leases --selector "apiserver.kubernetes.io/identity,kubernetes.io/hostname in ($hostnames)"
 }
-for old; do
-    keep_trying forget "${old%%=*}" "${old#*=}" || exit 1
-done
+keep_trying forget "$@"

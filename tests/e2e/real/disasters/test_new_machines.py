@@ -51,11 +51,11 @@ def test_the_uploaded_copy_rebuilds_the_masters_on_other_machines(scene: Scene, 
         point_endpoint(new.machines, WORKER, NEW_MASTERS[0].name)
 
         started_s = time.monotonic()
-        resumed = scene.crash_and_resume("commit", tmp_path, *rebuild)
-        log_progress(f"rebuild: {time.monotonic() - started_s:.0f} s, ordinary restore: {ordinary_s:.0f} s\n{resumed}")
+        scene.crash_and_resume("commit", tmp_path, *rebuild)
+        log_progress(f"rebuild: {time.monotonic() - started_s:.0f} s, ordinary restore: {ordinary_s:.0f} s")
 
         assert_serves_as_before(scene)
-        assert_forgotten(old, new)
+        new.wait(lambda: not mentions_of(old, new), "end of the old masters in all objects", within_s=120)
         replace_last_master(scene, laptop)
         assert_application_never_stopped(new)
     finally:
@@ -130,12 +130,11 @@ def assert_serves_as_before(scene: Scene) -> None:
         assert_has_edits(real, host.name)
 
 
-def assert_forgotten(old: RealCluster, new: RealCluster) -> None:
+def mentions_of(old: RealCluster, new: RealCluster) -> list[str]:
     kinds = "nodes,csinodes,leases,pods,configmaps,endpoints,endpointslices"
-    objects = new.kubectl("get", kinds, "--all-namespaces", "--output=yaml").splitlines()
-    for host in old.hosts.masters:
-        address = old.machines.addresses[host.name]
-        assert [line for line in objects if host.name in line or address in line] == []
+    objects = new.kubectl("get", kinds, "--all-namespaces", "--output=yaml")
+    words = [word for host in old.hosts.masters for word in (host.name, old.machines.addresses[host.name])]
+    return [word for word in words if word in objects]
 
 
 def replace_last_master(scene: Scene, laptop: Laptop) -> None:
