@@ -30,6 +30,7 @@ def test_empty_masters_are_rebuilt_after_an_abort_and_by_two_laptops(scene, lapt
     workloads = [shell(host.name, WORKLOADS) for host in real.hosts.workers]
 
     checked = laptop.run("check", "-i", real.inventory, "--snapshot", f"{tmp_path}/copy/", "--identity", identity)
+    assert checked.code == 0, checked
     advised = shlex.split(checked.out.rpartition("next: orchestrator ")[2])
     assert "--with-secrets" in advised, checked
     restore = (*advised, "--confirm", real.machines.name)
