@@ -18,7 +18,7 @@ ROOT = Path(__file__).parents[3]
 DAY_S = 86400
 _VALUE = "1"
 """Replaces whatever is only known on the host. It passes for a name, a number and a time."""
-_SHELL_VALUE = re.compile(r'"\$\(stat [^)]*\)"|"name=[^"]*"|\$\{[^}]*\}|\$[\w@]+')
+_SHELL_VALUE = re.compile(r'"@?\$\(stat [^)]*\)"|"name=[^"]*"|\$\{[^}]*\}|\$[\w@]+')
 _BEFORE_CALL = r"(?:^|[(;!:|&]|\b(?:if|then|do|exec|see|ask_runtime|inspect_image|\S+\.sock|(?:timeout|fact) \S+) ) *"
 _ARGUMENTS = r"""((?: +(?!\d>)(?:"[^"]*"|'[^']*'|[^\s;|&<>)#`'"]+))+)"""
 
