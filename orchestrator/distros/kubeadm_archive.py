@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import posixpath
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
@@ -28,7 +27,8 @@ _KUBELET_SETTINGS = re.compile(
     r"/var/lib/kubelet/[^/]+|/etc/(default|sysconfig)/kubelet|/etc/kubernetes/kubelet[^/]*\.(env|yaml)"
     r"|.*/kubelet\.service(\.d/.+)?"
 )
-_FLAG = re.compile(r"""--([\w-]+)(?:=| +(?![-$]))[^\s"'\\]*""")
+_QUOTING = r"""["'\\]"""
+_FLAG = re.compile(r"""--([\w-]+)(?:=| +(?![-$]))(?:(\\?["'])[^\s"'\\]*\2|[^\s"'\\]*)""")
 
 
 def read_lost_master(host: str, files: Sequence[HostFile]) -> LostMaster | None:
@@ -41,7 +41,8 @@ def read_lost_master(host: str, files: Sequence[HostFile]) -> LostMaster | None:
         return None
     kubelet = "\n".join(text for path, text in texts.items() if _KUBELET_SETTINGS.fullmatch(path))
     kubelet = re.sub(r"(?m)^\s*#.*", "", kubelet)
-    flags = extract_flags([word for flag in _FLAG.finditer(kubelet) for word in flag[0].split()])
+    words = " ".join(flag[0] for flag in _FLAG.finditer(kubelet))
+    flags = extract_flags(re.sub(_QUOTING, "", words).split())
     allows_swap = bool(re.search("failSwapOn: false|--fail-swap-on=false", kubelet))
     master = LostMaster(host, "", pods, flags, frozenset(texts), server[1], allows_swap)
     has_etcd = {"name", "initial-advertise-peer-urls"} <= master.etcd_flags.keys()
@@ -81,7 +82,9 @@ def _read_pods(files: Iterable[HostFile]) -> Iterator[StaticPod]:
 def _without_credentials(files: Iterable[HostFile], model: LostMaster) -> Iterator[HostFile]:
     dropped = {*model.issued_paths, KUBELET_PKI, "/etc/kubernetes/bootstrap-kubelet.conf"}
     for file in files:
-        is_kubelets = posixpath.dirname(file.path) == KUBELET_PKI
+        is_kubelets = file.path.startswith(
+            (f"{KUBELET_PKI}/kubelet.", f"{KUBELET_PKI}/kubelet-client-", f"{KUBELET_PKI}/kubelet-server-")
+        )
         if file.path not in dropped and not is_kubelets:
             yield file
     yield HostFile(KUBELET_PKI, FileKind.DIRECTORY, 0o755)
@@ -144,7 +147,8 @@ def _adapt_kubelet(file: HostFile, successor: Successor) -> str:
     text = Renamer(successor.renames, frozenset()).rename(text)
     if file.path != _KUBEADM_FLAGS:
         return text
-    kept = " ".join(re.findall(r"(?m)^KUBELET_KUBEADM_ARGS=(.*)", text)).strip("\"' ").split()
+    arguments = " ".join(re.findall(r"(?m)^KUBELET_KUBEADM_ARGS=(.*)", text))
+    kept = re.sub(_QUOTING, "", arguments).split()
     return f'KUBELET_KUBEADM_ARGS="{" ".join((*kept, *successor.kubelet_flags))}"\n'
 
 

@@ -116,6 +116,7 @@ def read_machine(facts: Mapping[str, str]) -> KubeadmMachine:
         kubeadm_version=printed_version(facts.get("kubeadm", "")),
         objections={name: text for name, text in errors if not name.startswith(_PRESENCE_CHECKS)},
         was_checked="Running pre-flight checks" in facts.get("preflight", ""),
+        has_kubectl=bool(facts.get("kubectl", "").strip()),
         has_swap=bool(facts.get("swaps", "").strip()),
         kubelet_flags=_extra_flags(facts.get("kubelet_extra_args", "")),
         data_disk=parse_disk(facts.get("data_disk", "")),

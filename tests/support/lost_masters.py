@@ -41,7 +41,7 @@ def _files(name: str, address: str, endpoint: str) -> tuple[HostFile, ...]:
         "/etc/kubernetes/manifests/etcd.yaml": etcd.replace("@HOST@", name).replace("@ADDRESS@", address),
         "/etc/kubernetes/manifests/kube-apiserver.yaml": yaml.safe_dump(api_server),
         "/etc/kubernetes/admin.conf": f"server: https://{endpoint}:6443\n",
-        "/etc/default/kubelet": f'KUBELET_EXTRA_ARGS="--node-ip {address} --provider-id=vm://{name} --max-pods=7"\n',
+        "/etc/default/kubelet": f'KUBELET_EXTRA_ARGS=--node-ip {address} --provider-id="vm://{name}" --max-pods=7\n',
         "/var/lib/kubelet/kubeadm-flags.env": f'KUBELET_KUBEADM_ARGS="--hostname-override={name}"\n',
         "/var/lib/kubelet/config.yaml": f"providerID: vm://{name}\naddress: {address}\n",
         "/var/lib/kubelet/pki/kubelet.crt": name,

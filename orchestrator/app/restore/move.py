@@ -15,6 +15,7 @@ from orchestrator.adapters.objects.kubernetes_schema import read_schema
 from orchestrator.app.restore.replacement import query_facts
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.encryption_keys import collect_master_keys
+from orchestrator.app.session.refusals import refuse_blocked
 from orchestrator.app.session.snapshot_scan import SnapshotScan
 from orchestrator.app.sources.archives import Archive
 from orchestrator.core.backups.file_tree import FileTree
@@ -42,6 +43,7 @@ from orchestrator.kubernetes.store import ObjectQuery, ObjectStore, StoredObject
 _KUBEADM_CONFIG = ObjectQuery("configmaps", "kube-system", "kubeadm-config")
 _NODES = ("nodes", "csinodes")
 _REWRITTEN = ("kube-system/kubeadm-config", "kube-system/kube-proxy", "kube-public/cluster-info")
+_REWRITTEN_LINE = re.compile(rb"(controlPlaneEndpoint:|server:|-) [^\s\\]+")
 _WITH_ADDRESSES = ("configmaps", "daemonsets", "deployments", "networkpolicies")
 """Where add-ons keep the API server's address, as Cilium and Calico do without kube-proxy."""
 
@@ -75,7 +77,9 @@ async def plan_move(
     for machine in machines:
         if machine.host.name in issued:
             subjects = issued_subjects(machine.kubeadm.kubeadm_version)
-            findings += tuple(check_bindings(machine.host.name, subjects, scan.settings.grants))
+            for finding in check_bindings(machine.host.name, subjects, scan.settings.grants):
+                remedy = f"install the kubeadm patch that the old masters had, or {finding.remedy}"
+                findings += (finding.model_copy(update={"remedy": remedy}),)
     planner = MovePlanner(lost, move)
     move = move.model_copy(update={"summary": tuple(planner.describe())})
     return Outfit(files, issued, planner.steps, findings, move)
@@ -121,7 +125,8 @@ def _find_old_addresses(move: Move, files: ArchivedFiles, objects: Sequence[Stor
     pattern = re.compile(rf"(?<![\d.])({'|'.join(addresses)})(?!\d)".encode())
     places = {file.path for own in files.values() for file in own if pattern.search(file.content)}
     for key, value, *_ in objects:
-        if key.resource in _WITH_ADDRESSES and key.full_name not in _REWRITTEN and pattern.search(value):
+        remaining = _REWRITTEN_LINE.sub(b"", value) if key.full_name in _REWRITTEN else value
+        if key.resource in _WITH_ADDRESSES and pattern.search(remaining):
             places.add(f"{key.resource} {key.full_name}")
     return sorted(places)
 
@@ -158,22 +163,29 @@ async def _check_endpoint(
 ) -> tuple[Finding, ...]:
     port = next(iter(lost.masters.values())).port
     old_urls = tuple(https_url(name, port) for name in move.heirs if is_address(name))
+    views = await _look_for_cluster(cluster, move.endpoint, old_urls)
+    still_there = tuple(check_old_cluster_gone(machines, list(filter(None, views.values()))))
+    # While the old cluster answers, advice to move its endpoint would be wrong.
+    if any(not finding.can_override for finding in still_there):
+        return still_there
+    return (*still_there, *check_endpoint(lost, move, machines, views))
 
+
+async def refuse_returned_cluster(cluster: Cluster, move: Move, present: Mapping[str, HostFacts]) -> None:
+    """Raise RefusedError if the old cluster has come back at its endpoint since a plan was saved."""
+    machines = [NewMachine(host, present[host.name]) for host in cluster.inventory.masters]
+    views = await _look_for_cluster(cluster, move.endpoint, ())
+    refuse_blocked(tuple(check_old_cluster_gone(machines, list(filter(None, views.values())))))
+
+
+async def _look_for_cluster(cluster: Cluster, endpoint: str, urls: tuple[str, ...]) -> dict[str, EndpointView | None]:
     async def look_from(host: Host) -> EndpointView | None:
-        values: ScriptValues = {
-            "endpoint": move.endpoint,
-            "kubeconfig": KUBELET_KUBECONFIG if host.role is Role.WORKER else "",
-            "urls": old_urls,
-        }
+        kubeconfig = KUBELET_KUBECONFIG if host.role is Role.WORKER else ""
+        values: ScriptValues = {"endpoint": endpoint, "kubeconfig": kubeconfig, "urls": urls}
         output = await cluster.query(host.name, Script(file="observe/endpoint.sh", values=values))
         return read_endpoint(parse_facts(output.text))
 
     await cluster.connect_workers()
     hosts = (*cluster.inventory.masters, *cluster.inventory.workers)
     views = await asyncio.gather(*map(look_from, hosts))
-    by_host = {host.name: view for host, view in zip(hosts, views, strict=True)}
-    # While the old cluster answers, advice to move its endpoint would be wrong.
-    still_there = tuple(check_old_cluster_gone(machines, list(filter(None, views))))
-    if any(not finding.can_override for finding in still_there):
-        return still_there
-    return (*still_there, *check_endpoint(lost, move, machines, by_host))
+    return {host.name: view for host, view in zip(hosts, views, strict=True)}

@@ -130,6 +130,10 @@ async def planned_files(cluster: Cluster, plan: Plan, identity: Path | None) -> 
     is_used = any(plan.run in facts.markers.attempts for facts in present.values())  # that has its own message
     if today != planned and not is_used:
         raise stale_plan_error(plan, "the files on the hosts or in the archive changed")
+    if plan.rebuild.move:
+        from orchestrator.app.restore.move import refuse_returned_cluster
+
+        await refuse_returned_cluster(cluster, plan.rebuild.move, present)
     return prepared.assumed
 
 

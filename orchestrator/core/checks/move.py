@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping, Sequence
 
 from orchestrator.core.checks.replacement import OLDEST_MINOR, check_programs
-from orchestrator.core.hosts.lost_cluster import EndpointView, LostCluster, LostMaster, NewMachine
-from orchestrator.core.hosts.network import is_address, is_loopback, url_host
+from orchestrator.core.hosts.lost_cluster import KUBELET_PKI, EndpointView, LostCluster, LostMaster, NewMachine
+from orchestrator.core.hosts.network import is_loopback, url_host
 from orchestrator.core.hosts.replacement import SHARED_FILES, is_empty
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, block, on_hosts, unchecked, warn
@@ -36,6 +36,8 @@ def check_successors(
         if successor.is_issued:
             yield from _check_can_issue(successor, model, lost.minor)
             yield from check_programs(successor.host, machine.kubeadm, lost.minor)
+        if not machine.kubeadm.has_kubectl:
+            yield block(Check.TOOLS, successor.host, "kubectl is not installed", "install it")
         if is_empty(machine.facts):
             yield from _check_machine(machine, model)
 
@@ -60,6 +62,9 @@ def _check_can_issue(successor: Successor, model: LostMaster, minor: int) -> Ite
         what = f"kubeadm cannot issue its certificates: the archive lacks {join_names(absent)}"
         remedy = f"with an external CA, {_OLD_PLACES}; after `put-back`, renew any expired certificate"
         yield block(Check.MISSING_FILE, name, what, remedy)
+    if f"{KUBELET_PKI}/kubelet-server-current.pem" in model.paths:
+        what = "its kubelet will request a serving certificate: until then, `kubectl logs` fails for its pods"
+        yield warn(Check.OTHER_MACHINES, name, what, "unless a controller does, approve it: kubectl get csr")
     serving = {model.api_flags.get("tls-cert-file"), *map(model.etcd_flags.get, ("cert-file", "peer-cert-file"))}
     foreign = sorted(path for path in serving if path and path not in model.issued_paths)
     if foreign and successor.renames:
@@ -79,12 +84,12 @@ def _check_machine(machine: NewMachine, model: LostMaster) -> Iterator[Finding]:
 
 def check_old_cluster_gone(machines: Sequence[NewMachine], views: Collection[EndpointView]) -> Iterator[Finding]:
     """Block while an API server answers that the run would not stop. The workers would obey two clusters in turn."""
-    serving = [machine.facts for machine in machines if machine.facts.api.port in machine.facts.machine.listens]
-    own = {address for machine in machines for address in machine.facts.machine.own_addresses}
+    installed = [machine.facts for machine in machines if not is_empty(machine.facts)]
+    serving = [facts for facts in installed if facts.api.port in facts.machine.listens]
     endpoints = set()
     old_masters: set[str] = set()
     for view in views:
-        if not serving and view.url in view.answering and not view.addresses <= own:
+        if not serving and view.url in view.answering:
             endpoints.add(view.url)
         old_masters.update(view.answering - {view.url})
     if endpoints:
@@ -109,21 +114,26 @@ def check_endpoint(
     reachable = {address for address in own if not is_loopback(address)}
     hosts: dict[Finding, list[str]] = {}
     for host, view in views.items():
-        if finding := _judge_view(view, move, reachable):
+        if finding := _judge_view(view, lost, move, reachable):
             hosts.setdefault(finding, []).append(host)
     for finding, names in hosts.items():
         yield on_hosts(finding, names)
 
 
-def _judge_view(view: EndpointView | None, move: Move, own: set[str]) -> Finding | None:
+def _judge_view(view: EndpointView | None, lost: LostCluster, move: Move, own: set[str]) -> Finding | None:
     targets = ", ".join(successor.address for successor in move.successors)
     if view is None:
         what = "where it looks for the API server: the host did not tell"
         return unchecked(Check.API_ENDPOINT, "", what, f"make sure that {move.endpoint} leads to {targets}")
     name = url_host(view.url)
     dead = sorted(view.addresses & move.heirs.keys())
+    if view.addresses.isdisjoint(own):  # a master that is left out has no heir
+        dead = sorted(view.addresses.intersection(lost.addresses.values()))
     remedy = f"make {name} resolve to {targets} or their balancer, in DNS or in /etc/hosts"
-    if dead and is_address(name):
+    if name in dead and name == url_host(move.endpoint):
+        what = f"the endpoint {view.url} is the address of a master that is left out"
+        remedy = "add that address to another master, or remove the lost master from the inventory"
+    elif name in dead:
         what = f"its kubelet looks for the API server at {name}, which was an old master"
         edit = shell_line(("sed", "-i", f"s#server: .*#server: {move.endpoint}#", "/etc/kubernetes/kubelet.conf"))
         remedy = f"run there: {edit} && systemctl restart kubelet"
@@ -131,7 +141,7 @@ def _judge_view(view: EndpointView | None, move: Move, own: set[str]) -> Finding
         what = f"the endpoint {view.url} leads to {join_names(dead)}, where an old master was"
     elif not view.addresses:
         what = f"the name of the endpoint {view.url} does not resolve"
-    elif view.addresses <= own or not move.heirs:
+    elif view.addresses <= own:
         return None
     else:
         what = f"whether {view.url} leads to the new masters: it is a balancer or a virtual address"

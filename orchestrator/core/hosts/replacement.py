@@ -107,6 +107,7 @@ class KubeadmMachine:
     reaches_endpoint: bool = False
     paths: Mapping[str, str] = field(default_factory=dict)
     kubeadm_version: str = ""
+    has_kubectl: bool = True
 
 
 @dataclass(frozen=True, slots=True)

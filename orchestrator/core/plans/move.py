@@ -40,7 +40,7 @@ class MovePlanner:
     move: Move
 
     def steps(self, hosts: Sequence[RunHost]) -> Iterator[Step]:
-        """Every rebuilt master changes the objects, so that the run needs no particular one."""
+        """Every master changes the objects, so that the run needs no particular one."""
         successors = {successor.host: successor for successor in self.move.successors}
         for host in hosts:
             successor = successors[host.name]
@@ -63,7 +63,7 @@ class MovePlanner:
         if move.gone_nodes:
             yield printable(f"these old Nodes are deleted, with their pods and Leases: {', '.join(move.gone_nodes)}")
         if move.heirs:
-            yield "the new names and addresses replace the old ones in the certificate names of kubeadm-config"
+            yield "the new names and addresses replace the old ones in kubeadm-config, cluster-info and kube-proxy"
         if move.endpoint != self.lost.endpoint:
             yield f"kubeadm-config, cluster-info and kube-proxy get the endpoint {move.endpoint}; kube-proxy restarts"
         if labels := self._lost_marks():
@@ -132,7 +132,7 @@ class MovePlanner:
 
     def _register_step(self, host: RunHost, successor: Successor) -> Step:
         values = {"node": successor.node}
-        if successor.node in self.move.gone_nodes:
+        if successor.is_intact or successor.node in self.move.gone_nodes:
             values["kubelet"] = host.host.units.kubelet
         old = self.lost.nodes.get(self.lost.masters[successor.model].node)
         if old and old.socket:

@@ -64,7 +64,7 @@ class RebuildPlanner:
         return tuple(machine for machine in self.restore.machines if machine.name in self.changes)
 
     def phases(self) -> tuple[Phase, ...]:
-        further = tuple(self.outfit.steps(self.machines))
+        further = tuple(self.outfit.steps(self.restore.machines))
         return tuple(self._extend(phase, further) for phase in self.restore.phases())
 
     def describe_hosts(self) -> dict[str, RebuiltHost]:

@@ -44,8 +44,6 @@ def choose_successors(lost: LostCluster, machines: Sequence[NewMachine], invento
 def changes_nothing(move: Move) -> bool:
     """Return whether the archive's files and the snapshot's objects fit the machines as they are."""
     rebuilt = [each for each in move.successors if not each.is_intact]
-    if not rebuilt:
-        return True
     is_adapted = any(each.is_issued or each.model != each.host for each in rebuilt)
     return not (is_adapted or move.gone_nodes or move.heirs)
 
@@ -77,7 +75,8 @@ def _successor(lost: LostCluster, machine: NewMachine, model: LostMaster) -> Suc
     node = _node_name(lost, machine, model)
     if survivor := _as_survivor(machine, model, node):
         return survivor
-    if node == model.node and model.is_at(machine.facts):
+    registers_as = dict(model.kubelet_flags).get("hostname-override", machine.facts.machine.hostname)
+    if node == model.node == node_name(registers_as) and model.is_at(machine.facts):
         return Successor(
             host=machine.host.name,
             node=node,

@@ -126,13 +126,14 @@ def snapshot_lines(plan: Plan) -> Lines:
 def _rebuild_lines(plan: Plan) -> Lines:
     if plan.rebuild is None or plan.is_undo:
         return ()
+    changes = plan.rebuild.move.summary if plan.rebuild.move else ()
+    machines = [("" if number else "machines", text) for number, text in enumerate(changes)]
     if not plan.rebuilt_hosts:
-        return (("files", "none are written: every master has its own"),)
+        return (*machines, ("files", "none are written: every master has its own"))
     paths = {path for host in plan.rebuilt_hosts.values() for path in host.paths}
     directories = sorted({"/".join(path.split("/")[:3]) for path in paths})
-    changes = plan.rebuild.move.summary if plan.rebuild.move else ()
     return (
-        *(("" if number else "machines", text) for number, text in enumerate(changes)),
+        *machines,
         ("files", f"for {join_names(list(plan.rebuilt_hosts))}, as saved at {plan.rebuild.taken_at_utc}"),
         ("", f"{pluralize(len(paths), 'path')}, written as root in {', '.join(directories)}"),
     )

@@ -1,7 +1,7 @@
 # Replaces the lost masters in kubeadm's ConfigMaps. Flags stay as they are: tokens may name an old address as issuer.
 # values: kubeconfig server seconds old_endpoint new_endpoint heirs...
 #   old_endpoint, new_endpoint   the host of the cluster's endpoint
-#   heirs                        OLD=NEW, for the lists of certificate names
+#   heirs                        OLD=NEW, for the lists of certificate names and the servers in kubeconfigs
 {% include "host/lib/kubernetes/kubectl.sh" %}
 {% include "host/lib/kubernetes/keep_trying.sh" %}
 literal() { printf %s "$1" | sed 's/[].[\#*&^$]/\\&/g'; }
@@ -20,13 +20,14 @@ restart_proxy() { # It reads its kubeconfig once. Every master sends the same pa
 old=$(literal "$old_endpoint")
 new=$(literal "$new_endpoint")
 script="s#\\(controlPlaneEndpoint: [\\\"']*\\)$old\\([:\\]\\)#\\1$new\\2#g"
+servers="s#server: https://$old:#server: https://$new:#g"
 for heir; do
-    script="$script; s#- $(literal "${heir%%=*}")\\\\n#- $(literal "${heir#*=}")\\\\n#g"
+    from=$(literal "${heir%%=*}")
+    to=$(literal "${heir#*=}")
+    script="$script; s#- $from\\\\n#- $to\\\\n#g"
+    servers="$servers; s#server: https://$from:#server: https://$to:#g"
 done
 keep_trying edit kube-system kubeadm-config "$script" || exit 1
-[ "$old" != "$new" ] || exit 0
-
-script="s#server: https://$old:#server: https://$new:#g"
-keep_trying edit kube-public cluster-info "$script" || exit 1
-keep_trying edit kube-system kube-proxy "$script" || exit 1
-keep_trying restart_proxy
+keep_trying edit kube-public cluster-info "$servers" || exit 1
+edited=$(keep_trying edit kube-system kube-proxy "$servers") || { echo "$edited"; exit 1; }
+if [ -n "$edited" ] || [ "$old" != "$new" ]; then keep_trying restart_proxy; fi

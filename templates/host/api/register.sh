@@ -1,6 +1,6 @@
 # Waits until kubelet has created NODE, and applies the CHANGES, each KEY=VALUE or KEY-, to its labels.
 # values: kubeconfig server seconds node [kubelet] [annotation] changes...
-#   kubelet   its unit, if the run has deleted a Node of this name: kubelet registers only when it starts
+#   kubelet   its unit, if it may have had a Node that is gone: kubelet registers only when it starts
 {% include "host/lib/kubernetes/kubectl.sh" %}
 {% include "host/lib/kubernetes/keep_trying.sh" %}
 if [ -n "$kubelet" ]; then systemctl restart -- "$kubelet" || exit 1; fi

@@ -37,6 +37,7 @@ END
 
 version=$(kubeadm version --output short)
 fact kubeadm echo "$version"
+fact kubectl command -v kubectl
 fact kubelet kubelet --version
 fact kubelet_extra_args grep -hs '^KUBELET_EXTRA_ARGS=' /etc/default/kubelet /etc/sysconfig/kubelet
 fact preflight preflight

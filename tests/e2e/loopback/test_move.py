@@ -99,7 +99,8 @@ def test_the_endpoint_changes_but_not_the_issuer(plane, host):
     run_twice(host, "api.addresses", **login(plane))
     for name, text in texts.items():
         assert plane.kubectl("get", "configmap", *name, "--output=jsonpath={.data.text}") == text.format("10.1.0.1")
-    assert plane.kubectl("get", "--filename=-", "--output=jsonpath={.metadata.generation}", stdin=PROXY) == "2"
+    proxy = json.loads(plane.kubectl("get", "daemonset/kube-proxy", "--namespace=kube-system", "--output=json"))
+    assert proxy["metadata"]["generation"] == 2
 
 
 def test_only_an_api_server_counts_as_an_answer(plane, host):

@@ -63,7 +63,10 @@ def test_the_same_machines_get_new_certificates_only_if_theirs_have_expired():
 
 def test_a_master_that_is_left_out_keeps_its_node():
     declared = INVENTORY.model_copy(update={"hosts": tuple(machine.host for machine in SAME)})
-    assert changes_nothing(choose_successors(LOST, SAME[:2], declared.leave_out(["old-3"])))
+    move = choose_successors(LOST, SAME[:2], declared.leave_out(["old-3"]))
+    assert changes_nothing(move)
+    (finding,) = check_endpoint(LOST, move, SAME[:2], {"worker": EndpointView(ENDPOINT, frozenset({"10.0.0.3"}))})
+    assert finding.severity == "block"
 
 
 def test_the_plan_names_the_labels_that_are_lost():
@@ -114,6 +117,6 @@ def test_an_endpoint_that_was_a_masters_address_moves_with_it():
 
 @pytest.mark.parametrize(("url", "can_override"), [(ENDPOINT, False), ("https://10.0.0.2:6443", True)])
 def test_an_old_cluster_that_answers_blocks(url, can_override):
-    (finding,) = check_old_cluster_gone(OTHERS, [EndpointView(ENDPOINT, frozenset({"10.9.9.9"}), frozenset({url}))])
+    (finding,) = check_old_cluster_gone(OTHERS, [EndpointView(ENDPOINT, frozenset({"127.0.0.1"}), frozenset({url}))])
     assert finding.severity == "block"
     assert finding.can_override is can_override
