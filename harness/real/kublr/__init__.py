@@ -48,6 +48,11 @@ systemctl daemon-reload
 systemctl reset-failed
 """
 _CLIENT = f"cd {_ETCD_PKI} && for end in crt key; do cp healthcheck-client.$end client.$end; done"
+_BIND_KUBELET_CLIENT = (
+    f"kubectl --kubeconfig {ADMIN} create clusterrolebinding kubeadm:apiserver-kubelet-client "
+    "--clusterrole=system:kubelet-api-admin --user=kube-apiserver-kubelet-client"
+)
+"""The API server's certificate for kubelet needs a binding, which only a full `kubeadm init` creates."""
 _RENAME = f"""set -eu
 cd {_MANIFESTS}
 for file in kube-*.yaml; do
@@ -88,6 +93,7 @@ def bring_up(machines: Machines, versions: Versions, images: Path) -> None:
         lambda host: machines.exec(host.name, ["systemctl", "enable", "--quiet", "--now", "kublr", "kublr-seeder"]),
     )
     each(MASTERS, lambda host: _wait_registered(machines, host))
+    machines.shell(first.name, _BIND_KUBELET_CLIENT)
 
 
 def _provision(machines: Machines, host: Host, versions: Versions) -> None:
