@@ -208,13 +208,16 @@ def _combine(archives: Sequence[Archive]) -> Archive:
     """Merge the hosts' archives, of which the first fits the snapshot best."""
     if len({archive.about.cluster for archive in archives}) != 1:
         raise UsageError("these secrets archives are not of one cluster")
+    folders: dict[str, tuple[str, ...]] = {}
+    shared_files: dict[str, str] = {}
+    for archive in archives:
+        folders |= archive.about.folders
+        shared_files = archive.about.shared_files | shared_files
     about = ArchiveMetadata(
         cluster=archives[0].about.cluster,
         taken_at_utc=max(archive.about.taken_at_utc for archive in archives),
-        folders={host: paths for archive in archives for host, paths in archive.about.folders.items()},
-        shared_files={
-            path: digest for archive in archives[::-1] for path, digest in archive.about.shared_files.items()
-        },
+        folders=folders,
+        shared_files=shared_files,
     )
     files = {host: files for archive in archives for host, files in archive.files.items()}
     if len(archives) > 1:

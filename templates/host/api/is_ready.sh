@@ -5,7 +5,7 @@
 #   controller_pods   the controllers that run as static pods, separated by spaces
 #   controller_units  the controllers that run as units
 {% include "host/lib/kubernetes/api_ready.sh" %}
-{% include "host/lib/kubernetes/controllers.sh" %}
+{% include "host/lib/kubernetes/await_controllers.sh" %}
 # Once the server has been started, wait here: over a slow connection, calling this script again costs a round trip.
 seconds=0
 if [ -e "$starts" ]; then seconds=3; fi

@@ -4,7 +4,7 @@
 #   kubeconfig   on a worker, kubelet's own, whose server counts instead of ENDPOINT
 {% include "host/lib/facts/facts.sh" %}
 {% include "host/lib/kubernetes/kubeconfig.sh" %}
-{% include "host/lib/kubernetes/readyz.sh" %}
+{% include "host/lib/kubernetes/get_anonymously.sh" %}
 split_url() { # URL: sets `name` and `port`.
     target=${1#https://}
     target=${target%%/*}

@@ -1,3 +1,4 @@
+{% include "host/lib/kubernetes/get_anonymously.sh" %}
 # readyz PORT ADDRESS: prints the API server's response to /readyz without the passing checks, which are marked [+].
 # Prints nothing if the server does not respond.
 readyz() {
@@ -22,16 +23,6 @@ may_lack_readyz() { # RESPONSE: before Kubernetes 1.16, the server forbids the u
 is_kubernetes_before() { # MINOR RESPONSE: succeeds if that response to /version names a release before 1.MINOR.
     minor=$(printf '%s\n' "$2" | sed -n 's/.*"gitVersion": *"v1\.\([0-9]*\)\..*/\1/p')
     [ -n "$minor" ] && [ "$minor" -lt "$1" ]
-}
-get_anonymously() { # PORT ADDRESS PATH
-    case $2 in *:*) set -- "$1" "[$2]" "$3" ;; esac # An IPv6 address needs brackets.
-    if command -v curl >/dev/null; then
-        curl -q --noproxy '*' --silent --globoff --insecure --max-time 5 "https://$2:$1$3"
-    else
-        # The sed script drops the HTTP headers.
-        printf 'GET %s HTTP/1.0\r\n\r\n' "$3" |
-            timeout 5 openssl s_client -quiet -connect "$2:$1" 2>/dev/null | sed "1,/^$(printf '\r')\$/d"
-    fi
 }
 # find_api PORT ADDRESS...: sets `address` to an address at which the API server is ready, or else to one at which it
 # responds. Sets `ready` to the response.
