@@ -109,6 +109,8 @@ def describe_action(plan: Plan, step: Step) -> str:
             return f"push the old manifest to {shell_line((push.path,))}"
         case Push(source_host="") as push if plan.newcomer:
             return f"push kubeadm's configuration and patches to {shell_line((push.path,))}"
+        case Push() as push if any(push.sha256 == host.sha256 for host in plan.rebuilt_hosts.values()):
+            return f"push its files from the secrets archive to {shell_line((push.path,))}"
         case Push() as push:
             source = f"{push.source_host}:{push.source_path}" if push.source_host else plan.snapshot_path
             amount = f" ({format_size(push.size_bytes)})" if push.size_bytes else ""

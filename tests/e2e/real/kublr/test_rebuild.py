@@ -37,7 +37,7 @@ def test_empty_masters_are_rebuilt_after_an_abort_and_by_two_laptops(scene, lapt
 
     # The pause for the volumes ends the run after the commit phase, which has installed the files.
     pausing = scene.with_policies("pause", {"volumes": "pause"})
-    paused = laptop.run(*restore, "-i", pausing)
+    paused = laptop.run(*(pausing if word == str(real.inventory) else word for word in restore))
     assert "--volumes-done" in paused.next_step, paused
     assert not any(real.ready(host.name) for host in real.hosts.masters)
     Laptop(tmp_path / "without-the-key", None).json("abort", *scene.confirmed)
