@@ -188,7 +188,8 @@ async def _refuse_if_blocked(
     rebuild: PreparedRebuild | None = None,
 ) -> _CheckedRestore:
     take_over = request.take_over
-    needs_manual = source.salvage_losses and _needs_manual_strategy(cluster)
+    # If an agent's restore failed on empty disks, an empty cluster would start together with its API servers.
+    needs_manual = rebuild or (source.salvage_losses and _needs_manual_strategy(cluster))
     strategy = resolve_strategy(cluster, request.strategy or ("manual" if needs_manual else ""))
     tool = describe_tool(request.tool) if request.tool else None
     _refuse_unconfirmed_replay(source, scan)
