@@ -59,8 +59,9 @@ def take_over_command(plan: Plan, phase: PhaseName, avoid: Collection[str] = ())
     snapshot = f"{host.name}:{host.paths.state}/{plan.undoes if plan.is_undo else plan.run}/snapshot.db"
     is_staged = plan.is_undo or phase not in (PhaseName.CLAIM, PhaseName.SAFEGUARD, PhaseName.STAGE, PhaseName.RESOLVE)
     choices = restore_choices(plan) | {"take_over": plan.run}
-    if is_staged and not choices["with_secrets"]:  # the copy is already rolled forward, but has no archive beside it
-        choices |= {"snapshot": snapshot, "at": None, "wal": None}
+    needs_archive = plan.rebuild and plan.snapshot_path  # it lies beside the original, and not beside the copy
+    if is_staged and not needs_archive:  # the copy is already rolled forward
+        choices |= {"snapshot": snapshot, "at": None, "wal": None, "with_secrets": False}
     overrides = set(plan.overrides) - {
         Check.OLD_QUORUM,
         Check.SUPERSEDED,
