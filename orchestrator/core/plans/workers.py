@@ -146,10 +146,17 @@ class WorkerRestartPlanner:
         return Probe(looks=(query,), wait_s=self.inventory.policies.pods.ready_timeout_s, poll_s=poll_s)
 
     def _node_queries(self, worker: Host) -> Iterator[Query]:
-        """Yield a query for each control plane host that checks whether the worker's Node is Ready."""
+        """Yield the queries that check whether the worker's Node is Ready.
+
+        A plan has these queries for each worker, so it does not ask every master. It asks a majority, which every
+        quorum overlaps, and at least four, so that two may be down before one decides alone.
+        """
+        masters = [host for host in self.inventory.masters if host.name in self.facts_by_host]
+        masters.sort(key=lambda host: not self.facts_by_host[host.name].api.is_installed)
+        unasked = {host.name for host in masters[max(4, len(masters) // 2 + 1) :]}
         for host in self.inventory.hosts_to_stop:
             facts = self.facts_by_host.get(host.name)
-            if facts is None:
+            if facts is None or host.name in unasked:
                 continue
             member = client_values(facts.member.config) if facts.member.config else {}
             values = {

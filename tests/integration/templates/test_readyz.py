@@ -19,7 +19,9 @@ def test_healthz_counts_only_for_an_old_server(host: FakeHost, version: str, exp
         */healthz) echo ok ;;
         esac
     }}"""
-    functions = (ROOT / "templates/host/lib/kubernetes/readyz.sh").read_text()
+    library = ROOT / "templates/host/lib/kubernetes"
+    _include, _, functions = (library / "readyz.sh").read_text().partition("\n")
+    functions += (library / "get_anonymously.sh").read_text()
     script = f"{curl}\n{functions}\nreadyz 1 127.0.0.1"
     result = subprocess.run((*host.shell, "-c", script), capture_output=True, text=True, check=True)
     assert result.stdout.strip() == expected

@@ -221,6 +221,7 @@ def test_backup_is_shown_as_stored_if_keep_may_not_delete(
     monkeypatch.setattr(take, "_observe_masters", AsyncMock(return_value=observation))
     monkeypatch.setattr(take, "backups_to_remove", lambda *_, **__: (listed[0].name,))
     monkeypatch.setattr(ObjectStoreFiles, "list_backups", AsyncMock(return_value=listed))
+    monkeypatch.setattr(ObjectStoreFiles, "list_files", AsyncMock(return_value=[]))
     session = Session.on(
         Cluster(builders.inventory(), KUBLR, builders.scripts(), Connections({}), SystemClock(), QuietReporter())
     )
