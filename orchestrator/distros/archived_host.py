@@ -115,12 +115,13 @@ class ArchivedHost:
         credentials = credential_files(facts)
         servers = [(path, _last_value("server", [self.tree.text(path)])) for path in credentials]
         hashes = {path: digest for path, digest in needs.hashes.items() if path not in self.issued}
+        logins = tuple((path, "" if self._brings(path) else fault) for path, fault in needs.logins)
         return replace(
             needs,
             certificates=self._certificates(credentials, needs.certificates),
             missing_files=self._lacking(needs.missing_files),
             servers=tuple((path, url) for path, url in servers if url),
-            logins=tuple((path, "" if self._brings(path) else fault) for path, fault in needs.logins),
+            logins=logins,
             hashes=hashes | self._hashes(hashes),
             subjects=self._subjects(facts),
         )

@@ -87,9 +87,10 @@ def _master_node(node: Mapping[str, Any]) -> MasterNode:
     metadata = node["metadata"]
     addresses = _lookup(node, "status", "addresses") or ()
     taints = _lookup(node, "spec", "taints") or ()
+    internal_address = next((each["address"] for each in addresses if each["type"] == "InternalIP"), "")
     return MasterNode(
         uid=metadata.get("uid", ""),
-        address=next((each["address"] for each in addresses if each["type"] == "InternalIP"), ""),
+        address=internal_address,
         marks=NodeMarks(metadata.get("labels") or {}, tuple(map(_taint, taints))),
         socket=_lookup(metadata, "annotations", SOCKET_ANNOTATION) or "",
     )
