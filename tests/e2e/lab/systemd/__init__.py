@@ -44,6 +44,7 @@ _DISABLE_KUBLR = """set -eu
 systemctl disable --quiet --now kublr kublr-kubelet 2>/dev/null || true
 docker ps -aq | xargs -r docker rm -f >/dev/null
 systemctl disable --quiet --now docker docker.socket 2>/dev/null || true
+rm -f /etc/kubernetes/manifests/*
 """
 _PKI = """set -eu
 [ -d /etc/etcd/pki ] || { mkdir -p /etc/etcd && cp -a /etc/kubernetes/pki/etcd /etc/etcd/pki; }
