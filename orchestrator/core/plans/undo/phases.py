@@ -80,9 +80,10 @@ def undo_volumes_phase(target: UndoTarget, kind: PlanKind, held: Probe | None = 
     hooked = [master for master in target.masters if target.has_step_started(StepName.VOLUMES_HOOK, master.name)]
     title = "put the persistent volumes back to their state before the run"
     snapshot = target.plan.unprotected_snapshot
-    if hooked and isinstance(policy, VolumesHook) and policy.undo and snapshot:
+    hook = policy if hooked and isinstance(policy, VolumesHook) else None
+    if hook and hook.undo and snapshot:
         context = HookContext(kind, target.run, target.inventory.cluster, snapshot, target.plan.run)
-        steps = hook_steps(StepName.VOLUMES_UNDO, policy.undo, policy, hooked, target.masters, context)
+        steps = hook_steps(StepName.VOLUMES_UNDO, hook.undo, hook, hooked, target.masters, context)
         return (undo_phase(PhaseName.VOLUMES, title, steps, requires=held, note=hook_note(steps)),)
     if not hooked and not target.volumes_confirmed:
         return ()
