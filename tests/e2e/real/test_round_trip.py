@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import sys
 import time
 from collections.abc import Iterator
@@ -100,3 +101,19 @@ def test_outage_is_not_longer_than_reported(round_trip: RoundTrip) -> None:
     observed_s = max(round_trip.summary.longest.values())
     print(f"outage: told {round_trip.reported_s:.1f} s, seen {observed_s:.1f} s", file=sys.stderr)
     assert 0 < observed_s <= OUTAGE_FACTOR * round_trip.reported_s + OUTAGE_SLACK_S
+
+
+def test_next_plan_counts_the_writes_since_the_restore(round_trip: RoundTrip, laptop: Laptop) -> None:
+    """The backup's revision is of another history, so the count must start at the restored revision."""
+    real = round_trip.real
+    restored = json.loads(round_trip.restored.out)["expected"]["revision"]
+
+    def count_writes() -> int:
+        return real.etcdctl("get", "any-key")["header"]["revision"] - restored
+
+    before = count_writes()
+    options = ("--snapshot", round_trip.scene.backup, "--override", "quorum-healthy")
+    plan = laptop.json("plan", "-i", real.inventory, *options)["plan"]
+
+    (count,) = re.findall(r"at least the ([\d,]+) revisions since the restore", " ".join(plan["lost"]))
+    assert before <= int(count.replace(",", "")) <= count_writes()
