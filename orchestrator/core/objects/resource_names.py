@@ -143,14 +143,21 @@ def kubectl_resource(key: ObjectKey) -> str:
     return key.resource if "." in key.resource else api_resource(key.resource).rpartition("/")[2] or key.resource
 
 
-def singular_name(key: ObjectKey) -> str:
-    """Return the object for a listing, such as `configmap shop/prices`. A custom resource keeps its plural."""
-    resource = kubectl_resource(key)
+def singular_resource(resource: str) -> str:
+    """Return `configmap` for `configmaps`. A custom resource keeps its plural, as etcd's keys have no singular."""
     if resource.startswith("customresourcedefinitions."):
-        resource = "crd"
-    elif "." not in resource and resource != "endpoints" and api_resource(key.resource):
-        resource = re.sub(r"(?<=ss)es$|s$", "", re.sub(r"ies$", "y", resource))
-    return f"{resource} {key.full_name}"
+        return "crd"
+    if "." in resource or not api_resource(resource):
+        return resource
+    plural = api_resource(resource).rpartition("/")[2]
+    if plural == "endpoints":
+        return plural
+    return re.sub(r"(?<=ss)es$|s$", "", re.sub(r"ies$", "y", plural))
+
+
+def singular_name(key: ObjectKey) -> str:
+    """Return the object for a listing, such as `configmap shop/prices`."""
+    return f"{singular_resource(key.resource)} {key.full_name}"
 
 
 def kubectl_name(key: ObjectKey) -> str:

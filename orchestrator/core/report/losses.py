@@ -9,7 +9,8 @@ from dataclasses import dataclass
 
 from orchestrator.core.model.cost import VOLUMES, ChangeKind, Cost, ResourceCost
 from orchestrator.core.model.plan import Plan
-from orchestrator.core.text import pluralize, printable
+from orchestrator.core.objects.resource_names import singular_resource
+from orchestrator.core.text import agree, pluralize, printable
 from orchestrator.kubernetes.registry import OTHER_KEYS
 
 MAX_WORST_LOSSES = 3
@@ -101,7 +102,8 @@ def _describe_changes(row: ResourceCost, change: ChangeKind) -> str:
     changes = row.changes(change)
     more = changes.total - len(changes.names)
     names = ", ".join(changes.names) + (f" and {more:,} more" if more else "")
-    return printable(f"{changes.total:,} {row.resource} {_CHANGE_LABELS[change]}: {names}")
+    resource = agree(changes.total, singular_resource(row.resource), row.resource)
+    return printable(f"{changes.total:,} {resource} {_CHANGE_LABELS[change]}: {names}")
 
 
 def format_loss_counts(cost: Cost) -> str:

@@ -9,6 +9,7 @@ from orchestrator.adapters.screen.plan_tables import print_plan
 from orchestrator.core.cost.comparison import merge_namespaces
 from orchestrator.core.model.cost import Changes, Cost, ResourceCost
 from orchestrator.core.model.plan import Plan
+from orchestrator.core.report.losses import summarize_losses
 from orchestrator.core.report.plan import PlanPreview
 from orchestrator.frozen import canonical_json
 from tests.support import builders
@@ -52,6 +53,13 @@ def cost_section(text: str) -> str:
 
 def test_cost_matches_golden_file(printed: Printed) -> None:
     assert_golden("cost-80.txt", cost_section(printed(print_plan, PlanPreview(plan(COST), shows_steps=True))))
+
+
+def test_summary_names_the_lost_objects_that_are_not_workloads() -> None:
+    assert summarize_losses(COST).worst == (
+        "13 configmaps created since: shop/cart, shop/prices, shop/rates and 10 more",
+        "1 configmap changed since: shop/flags",
+    )
 
 
 def test_full_listing_has_one_line_per_object(printed: Printed) -> None:
