@@ -204,6 +204,18 @@ def api_resource(resource: str) -> str:
     return f"{_GROUPS[name]}/{name}" if name in _GROUPS else ""
 
 
+def singular_resource(resource: str) -> str:
+    """Return `configmap` for `configmaps`. A custom resource keeps its plural, as etcd's keys have no singular."""
+    if resource.startswith("customresourcedefinitions."):
+        return "crd"
+    if "." in resource or not api_resource(resource):
+        return resource
+    plural = api_resource(resource).rpartition("/")[2]
+    if plural == "endpoints":
+        return plural
+    return re.sub(r"(?<=ss)es$|s$", "", re.sub(r"ies$", "y", plural))
+
+
 _RARELY_SERVED = ("compositepodgroups", "evictionrequests", "podgroups", "resourceclasses", "workloads")
 """Alpha resources whose names popular custom resources use too, such as Kueue's `workloads`."""
 BUILT_IN_RESOURCES = frozenset(

@@ -9,7 +9,7 @@ from typing import Any
 
 from orchestrator.core.text import one_line
 from orchestrator.errors import UsageError
-from orchestrator.kubernetes.registry import BUILT_IN_RESOURCES, OTHER_KEYS, ObjectKey, api_resource
+from orchestrator.kubernetes.registry import BUILT_IN_RESOURCES, OTHER_KEYS, ObjectKey, api_resource, singular_resource
 
 RESOURCE_ALIASES = {
     "cm": "configmaps",
@@ -141,18 +141,6 @@ def resolve_custom_resource(word: str, definitions: Iterable[Mapping[str, Any]])
 
 def kubectl_resource(key: ObjectKey) -> str:
     return key.resource if "." in key.resource else api_resource(key.resource).rpartition("/")[2] or key.resource
-
-
-def singular_resource(resource: str) -> str:
-    """Return `configmap` for `configmaps`. A custom resource keeps its plural, as etcd's keys have no singular."""
-    if resource.startswith("customresourcedefinitions."):
-        return "crd"
-    if "." in resource or not api_resource(resource):
-        return resource
-    plural = api_resource(resource).rpartition("/")[2]
-    if plural == "endpoints":
-        return plural
-    return re.sub(r"(?<=ss)es$|s$", "", re.sub(r"ies$", "y", plural))
 
 
 def singular_name(key: ObjectKey) -> str:

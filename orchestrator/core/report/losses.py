@@ -9,9 +9,8 @@ from dataclasses import dataclass
 
 from orchestrator.core.model.cost import VOLUMES, ChangeKind, Cost, ResourceCost
 from orchestrator.core.model.plan import Plan
-from orchestrator.core.objects.resource_names import singular_resource
 from orchestrator.core.text import agree, pluralize, printable
-from orchestrator.kubernetes.registry import OTHER_KEYS
+from orchestrator.kubernetes.registry import OTHER_KEYS, singular_resource
 
 MAX_WORST_LOSSES = 3
 """The most losses that the summary describes."""
