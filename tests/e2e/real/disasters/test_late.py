@@ -25,6 +25,7 @@ def test_late_master_is_restored_afterwards(scene: Scene, laptop: Laptop, tmp_pa
 def _restore_with_late_master(scene: Scene, laptop: Laptop) -> bool:
     """Restore, and return whether the other masters serve. Only kubeadm's API servers use just their local member."""
     real, late = scene.real, scene.real.hosts.masters[-1].name
+    api_pid = _api_server_pid(scene, late)
     real.machines.shell(late, f"mount --bind -o ro {MANIFESTS} {MANIFESTS}")
     ended = laptop.run(*scene.restore_by(scene.with_policies("late", {"late_master": "quorum"})))
     real.machines.shell(late, f"umount {MANIFESTS}")
@@ -34,17 +35,23 @@ def _restore_with_late_master(scene: Scene, laptop: Laptop) -> bool:
         assert "may still show outdated data" in ended.err
         assert f"on every master but {late}" in laptop.run("status", "-i", real.inventory).out
         assert [scene.texts(host.name) for host in real.hosts.masters[:-1]] == [scene.known] * 2
-        _assert_only_stale_reads(scene, late)
+        _assert_only_stale_reads(scene, late, api_pid)
     return others_start
 
 
-def _assert_only_stale_reads(scene: Scene, late: str) -> None:
+def _api_server_pid(scene: Scene, host: str) -> str:
+    return scene.real.machines.shell(host, "pgrep -x kube-apiserver || true")
+
+
+def _assert_only_stale_reads(scene: Scene, late: str, api_pid: str) -> None:
     real = scene.real
     assert not real.ready(late)
     try:
         cached = real.kubectl("get", f"--raw=/api/v1/namespaces/{NAMESPACE}/configmaps?resourceVersion=0", host=late)
-    except LabError as error:  # Kubernetes 1.34 refuses once its cache has lost the watch
-        assert "storage is (re)initializing" in str(error)
+    except LabError as error:
+        # Kubernetes 1.34 refuses once its cache has lost the watch. After 80 seconds of failed liveness probes, the
+        # kubelet replaces the API server. The new one cannot read the roles, so it forbids everything.
+        assert "storage is (re)initializing" in str(error) or _api_server_pid(scene, late) != api_pid
     else:
         assert {item["metadata"]["name"] for item in json.loads(cached)["items"]} == scene.later.keys()
     with pytest.raises(LabError):
