@@ -14,6 +14,7 @@ import tarfile
 import zipfile
 import zlib
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from typing import IO, Any, cast
@@ -182,19 +183,32 @@ def _explain(error: Exception, target: Path, context: str) -> OrchestratorError:
 
 
 class _BoundedReader:
-    """A file wrapper that limits the size of each read.
+    """A file wrapper that limits each read, and the sum of the reads for one header.
 
     tarfile and zipfile trust the sizes in an archive's headers, so a crafted archive could exhaust the memory.
+    tarfile may collect one header from many small reads.
     """
 
     def __init__(self, file: IO[bytes]) -> None:
         self._file = file
+        self._remaining_bytes = _MAX_READ_BYTES
+        self._is_in_header = True
         self.seek, self.tell, self.seekable = file.seek, file.tell, file.seekable
 
+    @contextmanager
+    def between_headers(self) -> Iterator[None]:
+        self._remaining_bytes = _MAX_READ_BYTES
+        self._is_in_header = False
+        yield
+        self._is_in_header = True
+
     def read(self, size: int = -1) -> bytes:
-        data = self._file.read(size if 0 <= size <= _MAX_READ_BYTES else _MAX_READ_BYTES + 1)
-        if len(data) > _MAX_READ_BYTES:
+        limit = self._remaining_bytes
+        data = self._file.read(size if 0 <= size <= limit else limit + 1)
+        if len(data) > limit:
             raise InvalidValueError("a file name or the file list is too long")
+        if self._is_in_header:
+            self._remaining_bytes -= len(data)
         return data
 
 
@@ -218,17 +232,26 @@ def _find_snapshots(file: IO[bytes], depth: int = 0) -> Iterator[tuple[str, IO[b
                     decompressed.read(_MAX_READ_BYTES)
             return
     if head.startswith(ZIP):
-        with zipfile.ZipFile(cast(IO[bytes], _BoundedReader(file))) as archive:
-            for entry in archive.infolist():
-                with archive.open(entry) as member:
-                    yield from _find_in_member(entry.filename, member, depth)
+        yield from _find_in_zip(_BoundedReader(file), depth)
     elif head[TAR_MAGIC_OFFSET:].startswith(TAR):
-        with tarfile.open(fileobj=cast(IO[bytes], _BoundedReader(file)), mode="r:") as tar:
-            for tar_entry in tar:
-                if tar_entry.isfile() and (content := tar.extractfile(tar_entry)):
-                    yield from _find_in_member(tar_entry.name, content, depth)
+        yield from _find_in_tar(_BoundedReader(file), depth)
     elif any(read_metas(memoryview(head))):
         yield "", file
+
+
+def _find_in_zip(reader: _BoundedReader, depth: int) -> Iterator[tuple[str, IO[bytes]]]:
+    with zipfile.ZipFile(cast(IO[bytes], reader)) as archive:
+        for entry in archive.infolist():
+            with reader.between_headers(), archive.open(entry) as member:
+                yield from _find_in_member(entry.filename, member, depth)
+
+
+def _find_in_tar(reader: _BoundedReader, depth: int) -> Iterator[tuple[str, IO[bytes]]]:
+    with tarfile.open(fileobj=cast(IO[bytes], reader), mode="r:") as archive:
+        for entry in archive:
+            with reader.between_headers():
+                if entry.isfile() and (member := archive.extractfile(entry)):
+                    yield from _find_in_member(entry.name, member, depth)
 
 
 def _find_in_member(name: str, member: IO[bytes], depth: int) -> Iterator[tuple[str, IO[bytes]]]:

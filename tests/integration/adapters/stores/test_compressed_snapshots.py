@@ -7,6 +7,7 @@ import gzip
 import hashlib
 import io
 import lzma
+import random
 import subprocess
 import sys
 import tarfile
@@ -114,6 +115,25 @@ def test_extraction_error_gives_reason(content: bytes, reason: str, tmp_path: Pa
     file.write_bytes(content)
     with pytest.raises(RefusedError, match=f"^x {reason}"):
         unpack(file, tmp_path / "part", "x")
+
+
+@pytest.mark.parametrize("kind", [tarfile.GNUTYPE_LONGNAME, tarfile.GNUTYPE_LONGLINK])
+def test_header_in_many_small_parts_is_refused(kind, tmp_path):
+    part = tarfile.TarInfo("././@LongLink")
+    part.type = kind
+    part.size = 1 << 20
+    header = (part.tobuf() + bytes(part.size)) * 17
+    (tmp_path / "backup").write_bytes(tarfile.TarInfo("first").tobuf() + header + make_tar("w", a=SNAPSHOT))
+    with pytest.raises(RefusedError, match="is too long"):
+        unpack(tmp_path / "backup", tmp_path / "part", "x")
+
+
+@pytest.mark.parametrize("kind", ["tar", "zip"])
+def test_limit_for_headers_does_not_apply_to_the_snapshot(kind, tmp_path):
+    large = SNAPSHOT + random.Random(0).randbytes(17 << 20)
+    (tmp_path / "backup").write_bytes(compressors()[kind](large))
+    unpack(tmp_path / "backup", tmp_path / "part", "x")
+    assert (tmp_path / "part").stat().st_size == len(large)
 
 
 def test_operator_must_choose_among_several_snapshots(tmp_path: Path) -> None:
