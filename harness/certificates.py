@@ -1,4 +1,4 @@
-"""The CA of a demo cluster and the certificates that it issues. The keys are disposable and valid for 90 days."""
+"""The CA of a demo or a lab, and the certificates that it issues. The keys are disposable and valid for 90 days."""
 
 from __future__ import annotations
 
@@ -15,11 +15,33 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 VALIDITY = timedelta(days=90)
+_SIGNS_CERTIFICATES = x509.KeyUsage(
+    key_cert_sign=True,
+    crl_sign=False,
+    digital_signature=False,
+    content_commitment=False,
+    key_encipherment=False,
+    data_encipherment=False,
+    key_agreement=False,
+    encipher_only=False,
+    decipher_only=False,
+)
+
+
+@dataclass(frozen=True, slots=True)
+class Pair:
+    """A certificate and its key, both PEM."""
+
+    certificate: bytes
+    key: bytes
 
 
 @dataclass(frozen=True, slots=True)
 class CertificateAuthority:
-    """A CA: a self-signed certificate and its key."""
+    """A CA: a self-signed certificate and its key.
+
+    From 3.13 on, Python refuses a chain without key identifiers, and a CA without a key usage.
+    """
 
     certificate: x509.Certificate
     key: ec.EllipticCurvePrivateKey
@@ -30,6 +52,8 @@ class CertificateAuthority:
         key = ec.generate_private_key(ec.SECP256R1())
         builder = _builder(name, name, key.public_key())
         builder = builder.add_extension(x509.BasicConstraints(ca=True, path_length=0), critical=True)
+        builder = builder.add_extension(_SIGNS_CERTIFICATES, critical=True)
+        builder = builder.add_extension(x509.SubjectKeyIdentifier.from_public_key(key.public_key()), critical=False)
         return cls(builder.sign(key, hashes.SHA256()), key)
 
     @property
@@ -38,24 +62,33 @@ class CertificateAuthority:
         return self.certificate.public_bytes(serialization.Encoding.PEM)
 
     def issue(self, stem: Path, names: Iterable[str], valid: timedelta = VALIDITY) -> None:
-        """Write ``stem``.crt and ``stem``.key, for a server and client with these names (DNS or address)."""
-        key = ec.generate_private_key(ec.SECP256R1())
-        issuer = self.certificate.subject.get_attributes_for_oid(NameOID.COMMON_NAME)[0].value
-        usages = [ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH]
-        builder = _builder(stem.name, str(issuer), key.public_key(), valid)
-        builder = builder.add_extension(x509.ExtendedKeyUsage(usages), critical=False)
-        builder = builder.add_extension(x509.SubjectAlternativeName(map(_name, names)), critical=False)
-        certificate = builder.sign(self.key, hashes.SHA256())
-        stem.with_suffix(".crt").write_bytes(certificate.public_bytes(serialization.Encoding.PEM))
+        """Write a new pair to ``stem``.crt and ``stem``.key."""
+        pair = self.new_pair(stem.name, *names, valid=valid)
+        stem.with_suffix(".crt").write_bytes(pair.certificate)
         private = stem.with_suffix(".key")
         private.touch(mode=0o600)
-        private.write_bytes(
-            key.private_bytes(
-                serialization.Encoding.PEM,
-                serialization.PrivateFormat.PKCS8,
-                serialization.NoEncryption(),
-            )
-        )
+        private.write_bytes(pair.key)
+
+    def new_pair(self, name: str, *alternatives: str, valid: timedelta = VALIDITY) -> Pair:
+        """Issue a certificate for these DNS names and addresses, for both servers and clients.
+
+        etcd's JSON gateway sends the server's certificate when it calls its own client port, so that needs both uses.
+        Give a mere client no alternative names: etcd's peer port refuses a certificate if its names do not resolve to
+        the caller's address.
+        """
+        key = ec.generate_private_key(ec.SECP256R1())
+        issuer = self.certificate.subject.get_attributes_for_oid(NameOID.COMMON_NAME)[0].value
+        issuer_id = x509.AuthorityKeyIdentifier.from_issuer_public_key(self.key.public_key())
+        usages = [ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH]
+        builder = _builder(name, str(issuer), key.public_key(), valid)
+        builder = builder.add_extension(issuer_id, critical=False)
+        builder = builder.add_extension(x509.ExtendedKeyUsage(usages), critical=False)
+        if alternatives:
+            builder = builder.add_extension(x509.SubjectAlternativeName(map(_name, alternatives)), critical=False)
+        certificate = builder.sign(self.key, hashes.SHA256())
+        pem = serialization.Encoding.PEM
+        secret = key.private_bytes(pem, serialization.PrivateFormat.PKCS8, serialization.NoEncryption())
+        return Pair(certificate.public_bytes(pem), secret)
 
 
 def _builder(
@@ -67,7 +100,7 @@ def _builder(
         subject_name=_common_name(name),
         public_key=key,
         serial_number=x509.random_serial_number(),
-        not_valid_before=now - timedelta(hours=1),
+        not_valid_before=now - timedelta(days=1),
         not_valid_after=now + valid,
     )
 

@@ -10,7 +10,7 @@ from pathlib import Path, PurePosixPath
 
 import asyncssh
 
-from harness.lab.pki import Authority
+from harness.certificates import CertificateAuthority
 
 HERE = Path(__file__).parent
 DATA = "/mnt/master-pd/etcd"
@@ -41,7 +41,7 @@ INITIAL_CLUSTER = ",".join(sorted(f"{host.member}={host.peer_url}" for host in M
 class Keys:
     """All secrets of one lab. They are generated anew each time the lab is created."""
 
-    ca: Authority = field(default_factory=lambda: Authority("lab"))
+    ca: CertificateAuthority = field(default_factory=lambda: CertificateAuthority.new("lab"))
     login: asyncssh.SSHKey = field(default_factory=lambda: asyncssh.generate_private_key("ssh-ed25519"))
     host_keys: dict[str, asyncssh.SSHKey] = field(
         default_factory=lambda: {host.name: asyncssh.generate_private_key("ssh-ed25519") for host in HOSTS}
@@ -50,7 +50,7 @@ class Keys:
 
     def write(self, folder: Path, addresses: dict[str, str]) -> None:
         """Write the files that the laptop needs: login key, known hosts, sudo password, and certificates for etcd."""
-        client = self.ca.issue("laptop")
+        client = self.ca.new_pair("laptop")
         known_hosts = "".join(
             f"{addresses[name]} {key.export_public_key().decode()}" for name, key in self.host_keys.items()
         )
@@ -58,7 +58,7 @@ class Keys:
             ("id_ed25519", self.login.export_private_key()),
             ("known_hosts", known_hosts.encode()),
             ("sudo-password", self.sudo_password.encode() + b"\n"),
-            ("ca.crt", self.ca.certificate),
+            ("ca.crt", self.ca.pem),
             ("client.crt", client.certificate),
             ("client.key", client.key),
         ):
@@ -98,7 +98,7 @@ def archive(host: Host, keys: Keys, addresses: dict[str, str]) -> bytes:
     tar.folder("etc/kubernetes", 0o755)
     tar.folder("etc/kubernetes/manifests", 0o700)
     tar.folder("etc/kubernetes/pki", 0o755)
-    tar.file("etc/kubernetes/pki/ca.crt", keys.ca.certificate)
+    tar.file("etc/kubernetes/pki/ca.crt", keys.ca.pem)
     if host.member:
         _master_files(tar, host, keys.ca, addresses)
     return tar.finish()
@@ -120,16 +120,16 @@ def standin_conf(addresses: dict[str, str]) -> str:
     return f'apiservers="{servers}"\n'
 
 
-def _master_files(tar: Archive, host: Host, ca: Authority, addresses: dict[str, str]) -> None:
+def _master_files(tar: Archive, host: Host, ca: CertificateAuthority, addresses: dict[str, str]) -> None:
     member = f"{host.member}.kublr.local"
     names = (member, host.name, "localhost", "127.0.0.1", addresses[host.name])
     pki = "etc/kubernetes/pki"
-    tar.file(f"{pki}/etcd/ca.crt", ca.certificate)
+    tar.file(f"{pki}/etcd/ca.crt", ca.pem)
     for path, pair in (
-        (f"{pki}/apiserver", ca.issue("kubernetes", *names)),
-        (f"{pki}/etcd/server", ca.issue(member, *names)),
-        (f"{pki}/etcd/peer", ca.issue(member, *names)),
-        (f"{pki}/etcd/client", ca.issue("kube-apiserver")),
+        (f"{pki}/apiserver", ca.new_pair("kubernetes", *names)),
+        (f"{pki}/etcd/server", ca.new_pair(member, *names)),
+        (f"{pki}/etcd/peer", ca.new_pair(member, *names)),
+        (f"{pki}/etcd/client", ca.new_pair("kube-apiserver")),
     ):
         tar.file(f"{path}.crt", pair.certificate)
         tar.file(f"{path}.key", pair.key, 0o600)

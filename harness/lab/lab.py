@@ -340,8 +340,8 @@ DEFAULT = Lab()
 def _sources_hash() -> str:
     """Hash all files that the hosts are built from."""
     harness = LAB_FILES.parent
-    parts = [COMPOSE_FILE, harness / "kubernetes_objects.py"]
-    parts += [LAB_FILES / name for name in ("image.sh", "hosts.py", "pki.py")]
+    parts = [COMPOSE_FILE, harness / "kubernetes_objects.py", harness / "certificates.py"]
+    parts += [LAB_FILES / name for name in ("image.sh", "hosts.py")]
     parts += [harness / "standins" / name for name in ("kublr", "kubelet", "etcd-pod", "apiserver.py")]
     parts += sorted((LAB_FILES / "node").iterdir()) + sorted((LAB_FILES / "images").iterdir())
     return sha256(b"".join(path.read_bytes() for path in parts)).hexdigest()

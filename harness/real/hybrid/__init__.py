@@ -10,9 +10,9 @@ from __future__ import annotations
 from functools import partial
 from pathlib import Path
 
+from harness.certificates import CertificateAuthority, Pair
 from harness.commands import each, wait
 from harness.lab.hosts import Host
-from harness.lab.pki import Authority, Pair
 from harness.real.build import Versions
 from harness.real.hosts import TIMEOUT_S, Hosts, Machines, log_progress
 from harness.real.kubeadm import ADMIN, join_nodes
@@ -37,10 +37,10 @@ def bring_up(machines: Machines, versions: Versions, images: Path, *, in_docker:
     """Install the cluster on booted hosts, and join all nodes."""
     hosts = machines.hosts
     log_progress("starting etcd's units")
-    ca = Authority("etcd-ca")
-    client = ca.issue("kube-apiserver-etcd-client")
+    ca = CertificateAuthority.new("etcd-ca")
+    client = ca.new_pair("kube-apiserver-etcd-client")
     for host in hosts.control:
-        machines.write(host.name, _CA, ca.certificate, "644")
+        machines.write(host.name, _CA, ca.pem, "644")
         _write_pair(machines, host, _NODE, client)
     if in_docker:
         each(hosts.masters, lambda host: _install_docker(machines, host, images))
@@ -69,12 +69,12 @@ def _member(machines: Machines, host: Host) -> str:
     return f"etcd{machines.hosts.masters.index(host) + 1}"
 
 
-def _install_etcd(machines: Machines, host: Host, ca: Authority, unit: str) -> None:
+def _install_etcd(machines: Machines, host: Host, ca: CertificateAuthority, unit: str) -> None:
     """Install etcd's unit, settings and certificates. Start it without waiting, as startup blocks until a quorum."""
     address = machines.addresses[host.name]
-    member = ca.issue(f"etcd-member-{host.name}", host.name, "localhost", "127.0.0.1", address)
+    member = ca.new_pair(f"etcd-member-{host.name}", host.name, "localhost", "127.0.0.1", address)
     _write_pair(machines, host, (f"{_SSL}/member-{host.name}.pem", f"{_SSL}/member-{host.name}-key.pem"), member)
-    _write_pair(machines, host, _ADMIN, ca.issue(f"etcd-admin-{host.name}"))
+    _write_pair(machines, host, _ADMIN, ca.new_pair(f"etcd-admin-{host.name}"))
     members = {_member(machines, master): machines.addresses[master.name] for master in machines.hosts.masters}
     values = {
         "ADDRESS": address,
