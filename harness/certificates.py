@@ -72,9 +72,9 @@ class CertificateAuthority:
     def new_pair(self, name: str, *alternatives: str, valid: timedelta = VALIDITY) -> Pair:
         """Issue a certificate for these DNS names and addresses, for both servers and clients.
 
-        etcd's JSON gateway sends the server's certificate when it calls its own client port, so that needs both uses.
-        Give a mere client no alternative names: etcd's peer port refuses a certificate if its names do not resolve to
-        the caller's address.
+        etcd's JSON gateway sends the server's certificate when it calls its own client port, so a server is also a
+        client. Pass no alternative names for a certificate that only a client uses: etcd's peer port refuses a
+        certificate if its names do not resolve to the caller's address.
         """
         key = ec.generate_private_key(ec.SECP256R1())
         issuer = self.certificate.subject.get_attributes_for_oid(NameOID.COMMON_NAME)[0].value
