@@ -7,6 +7,7 @@ from collections.abc import Iterable
 from orchestrator.core.model.applications import ProtectiveWrite, WriteKind
 from orchestrator.kubernetes.outline_store import OutlineStore
 from orchestrator.kubernetes.outlines import Patch, patch_object
+from orchestrator.kubernetes.parked_pods import parked_pod
 
 WRITTEN_KINDS = {
     WriteKind.RETAIN_VOLUME: "PersistentVolume",
@@ -15,6 +16,7 @@ WRITTEN_KINDS = {
     WriteKind.SUSPEND_JOB: "Job",
     WriteKind.REMOVE_POD: "Pod",
     WriteKind.KEEP_NODE: "Node",
+    WriteKind.PARK_POD: "Pod",
 }
 _CARRIED_OVER = {
     "metadata": dict.fromkeys(("managedFields", "ownerReferences", "deletionTimestamp", "deletionGracePeriodSeconds")),
@@ -37,6 +39,9 @@ def new_values(
     for write in writes:
         kind = WRITTEN_KINDS[write.kind]
         key = snapshot.etcd_key(kind, write.name)
+        if write.kind is WriteKind.PARK_POD:
+            values[key] = parked_pod(old_value(write, snapshot, live), write.argument)
+            continue
         patch = _patch(write)
         if patch is None:
             values[key] = None
@@ -60,5 +65,5 @@ def _patch(write: ProtectiveWrite) -> Patch | None:
             return {"spec": {"suspend": True}}
         case WriteKind.KEEP_NODE:
             return {"spec": {"podCIDR": None, "podCIDRs": None}} if write.argument else {}
-        case WriteKind.REMOVE_POD:
+        case WriteKind.REMOVE_POD | WriteKind.PARK_POD:
             return None

@@ -81,6 +81,7 @@ class WriteKind(StrEnum):
     SUSPEND_JOB = "suspend-job"
     REMOVE_POD = "remove-pod"
     KEEP_NODE = "keep-node"
+    PARK_POD = "park-pod"
 
 
 class ProtectiveWrite(Frozen):

@@ -14,7 +14,7 @@ from pydantic import Field, GetCoreSchemaHandler, PrivateAttr
 from pydantic_core import CoreSchema, core_schema
 
 from orchestrator.core.inventory.inventory import Inventory
-from orchestrator.core.model.applications import Applications, Protection
+from orchestrator.core.model.applications import Applications, Protection, ProtectiveWrite
 from orchestrator.core.model.call import Call, Exec, Script
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.cost import Cost
@@ -22,6 +22,7 @@ from orchestrator.core.model.finding import Finding
 from orchestrator.core.model.hooks import Hook, LocalHook
 from orchestrator.core.model.newcomer import Newcomer
 from orchestrator.core.model.outcome import Command
+from orchestrator.core.model.parking import Parking
 from orchestrator.core.model.proof import RestoredState, restored_state
 from orchestrator.core.model.rebuild import Rebuild, RebuiltHost
 from orchestrator.core.model.replay import ReplayFacts
@@ -35,7 +36,7 @@ from orchestrator.formats import FormatError, load_stored, validate_stored
 from orchestrator.frozen import Frozen, canonical_json
 from orchestrator.kubernetes.volumes import Volume
 
-PLAN_FORMAT = 5
+PLAN_FORMAT = 6
 """The format number of the plans that this release writes.
 
 Format 2 adds the host role `skipped` and the steps `commit.disarm`, `api.wait` and `api.controllers`.
@@ -43,6 +44,7 @@ Format 3 adds ``replay`` and ``wal_hint``; older plans need no migration.
 Format 4 adds ``settings``, ``newcomer`` and the step `api.leases`. An older release that undid such a run would leave
 the manifests behind.
 Format 5 adds ``applications``, ``protection`` and ``rebuild``.
+Format 6 adds ``parking``. An older release that resumed such a run would leave the pods parked.
 """
 MIGRATED_FORMAT = 0
 """The format number of a plan that was converted from the layout of the first release.
@@ -351,6 +353,7 @@ class Plan(Frozen):
         cost: The changes to Kubernetes objects since the snapshot, which the restore reverts.
         applications: What the restore does to the applications.
         protection: What `--protect` has added to the snapshot, or None without that option.
+        parking: Which pods are parked. Without it, every worker stops its newer pods during the outage.
         volumes: The persistent volumes in the snapshot.
         files: The text of every script that the plan runs, by file name.
     """
@@ -385,6 +388,7 @@ class Plan(Frozen):
     cost: Cost | None = None
     applications: Applications | None = None
     protection: Protection | None = None
+    parking: Parking | None = None
     volumes: tuple[Volume, ...] = ()
     estimate: Estimate
     files: dict[str, str]
@@ -519,6 +523,13 @@ class Plan(Frozen):
         if self.snapshot is None:
             return None
         return restored_state(self.snapshot, self.bump)
+
+    @property
+    def writes(self) -> tuple[ProtectiveWrite, ...]:
+        """The changes to objects that the copy of the snapshot has, in their order."""
+        protective = self.protection.writes if self.protection else ()
+        parking = self.parking.writes if self.parking else ()
+        return (*protective, *parking)
 
     @property
     def unprotected_snapshot(self) -> SnapshotFacts | None:

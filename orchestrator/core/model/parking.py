@@ -1,0 +1,63 @@
+"""How a run keeps a pod from running beside the pod that has replaced it. `core.applications.parking` explains it."""
+
+from __future__ import annotations
+
+from pydantic import Field
+
+from orchestrator.core.model.applications import ProtectiveWrite, WriteKind
+from orchestrator.core.model.call import Script
+from orchestrator.frozen import Frozen
+
+
+class Rival(Frozen):
+    """A newer pod that must be gone from its host, with its mounts, before a parked pod starts.
+
+    Attributes:
+        uid: Empty if the host did not answer, so that any of its newer pods may be the one.
+        mounts: The names that the host gives to the mounts of the volumes which both pods use.
+    """
+
+    host: str
+    uid: str = ""
+    mounts: tuple[str, ...] = ()
+
+
+class ParkedPod(Frozen):
+    """A pod that is bound to no Node in the copy of the snapshot, until the run releases it.
+
+    Attributes:
+        name: `NAMESPACE/NAME`.
+        node: The Node to which the run binds it. If that Node has left, this is empty, and the run deletes the pod
+            instead, so that its controller makes another.
+    """
+
+    name: str
+    uid: str
+    node: str
+    rivals: tuple[Rival, ...] = ()
+
+
+class Parking(Frozen):
+    """Which pods are parked, and on which workers the run must stop pods itself.
+
+    Attributes:
+        stopping_workers: The workers whose pods stop during the outage. Any other worker is left alone, unless a pod
+            on it was replaced after the plan.
+        revision: The live data's revision before the hosts listed their pods.
+        recreated: The Deployments with the strategy `Recreate`, as `NAMESPACE/NAME`.
+        unplaced: The UIDs of the newer pods that must not run twice, and had no Node yet.
+        pods_by_host: The first digits of the UIDs of the pods that each host had. A rollback lets those run.
+        releases: By host, the script that lists and releases parked pods through that host's API server.
+    """
+
+    pods: tuple[ParkedPod, ...] = ()
+    stopping_workers: tuple[str, ...] = ()
+    revision: int = 0
+    recreated: tuple[str, ...] = ()
+    unplaced: tuple[str, ...] = ()
+    pods_by_host: dict[str, str] = Field(default_factory=dict)
+    releases: dict[str, Script] = Field(default_factory=dict)
+
+    @property
+    def writes(self) -> tuple[ProtectiveWrite, ...]:
+        return tuple(ProtectiveWrite(kind=WriteKind.PARK_POD, name=pod.name, argument=pod.node) for pod in self.pods)

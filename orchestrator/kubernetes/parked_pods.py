@@ -1,0 +1,25 @@
+"""A parked pod, as the API server stores it: bound to no Node, and waiting for a scheduler that does not exist.
+
+Such a pod starts nowhere, but its controller counts it, and so makes no other. A Binding releases it, whatever
+scheduler it names (kubernetes/kubernetes, pkg/registry/core/pod/storage/storage.go).
+"""
+
+from __future__ import annotations
+
+from orchestrator.kubernetes.outlines import Outline, patch_object, read_outline
+
+SCHEDULER = "orchestrator-parked"
+
+
+def parked_pod(value: bytes, node: str) -> bytes:
+    """Return the stored pod, parked. It remembers ``node``, for the restore of a backup that is taken meanwhile."""
+    # The class is immutable. Without it, the API server would refuse every status that kubelet sends.
+    status = {"phase": "Pending", "qosClass": read_outline("Pod", value).status.qosClass or None}
+    if node:
+        status["nominatedNodeName"] = node
+    unbound = patch_object("Pod", value, {"spec": {"nodeName": None, "schedulerName": SCHEDULER}, "status": None})
+    return patch_object("Pod", unbound, {"status": status})
+
+
+def is_parked(pod: Outline) -> bool:
+    return pod.spec.schedulerName == SCHEDULER and not pod.spec.nodeName
