@@ -1,6 +1,7 @@
 # Stops the newer pods that have a StatefulSet's identity or a persistent volume, before any API server can start their
 # counterparts. A pod is newer if the data on which etcd will start does not bind it to this host.
 # values: limit_s drop_ins [known] [undone] [also] [host_volumes] units...
+# values: [chosen] [sidecars] [node] [kubeconfig]
 #   known    the first digits of the UID of each pod that the snapshot binds to this host
 #   undone   in a rollback, the restore: the pods that it found here are those that the old data knows
 #   also     which other pods stop: any of the words `newer`, `stateful` and `volumes`
@@ -25,6 +26,7 @@ pods_to_stop() {
     *stateful*) stateful_pods $pods ;;
     *volumes*) describe_pods $pods | awk '$5 != "-" { print $1 }' ;;
     esac
+    for pod in $chosen; do echo "$pods" | grep -xF "$pod"; done
 }
 
 # The run does not wait for a silent worker. If this step arrives after the worker's release, nothing would end its hold.
@@ -33,11 +35,11 @@ for started in "$STATE/$RUN"/steps/api.kubelet/*/started "$STATE/$RUN"/steps/wor
 done
 
 pods=$(all_pods)
-if [ -n "$undone" ]; then known=$(cat "$STATE/$undone/pods" 2>/dev/null); fi
+if [ -n "$undone" ] && [ -e "$STATE/$undone/pods" ]; then known=$(cat "$STATE/$undone/pods"); fi
 newer=$(echo "$pods" | except_pods "$(printf '%s\n' $known)")
 [ -e "$STATE/$RUN/pods" ] || record pods "$pods" || exit 1
 record newer "$newer" || exit 1
-[ -n "$newer$also" ] || exit 0
+[ -n "$newer$also$chosen" ] || exit 0
 
 stopping=$(pods_to_stop | without_static_pods)
 [ -n "$stopping" ] || exit 0

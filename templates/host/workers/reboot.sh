@@ -1,5 +1,5 @@
 # Stops every pod with its grace period, which systemd's shutdown does not know, and reboots the worker.
-# values: limit_s drop_ins kubelet_units
+# values: limit_s drop_ins kubelet_units [sidecars]
 {% include "host/lib/services/stop_containers.sh" %}
 {% include "host/lib/kubernetes/hold_kubelet.sh" %}
 stopping=$(running_pods)
@@ -12,6 +12,7 @@ if [ -n "$stopping" ]; then
 fi
 lift_kubelet_hold
 rm -f "$kubelet_hold"
+touch "$STATE/$RUN/kubelet.stopped"
 if ! systemctl reboot; then
     systemctl start -- "${kubelet_units%% *}"
     exit 1

@@ -1,6 +1,7 @@
 # Restarts a worker's services without a reboot, and optionally its pod containers. A pod that the restart would kill stops
 # first, with its grace period.
 # values: limit_s drop_ins kubelet_units node [kubeconfig] [pods] units...
+# values: [patience_s] [newer] [chosen] [host_volumes] [sidecars]
 #   pods    not empty to stop every container that is older than this restart, so that kubelet restarts it
 #   units   the units, in the order in which they stop; starting the first one starts the others
 {% include "host/lib/kubernetes/newer_pods.sh" %}
@@ -22,6 +23,7 @@ restart_units() {
     lift_kubelet_hold || exit 1
     systemctl restart "$1" || exit 1
     rm -f "$kubelet_hold"
+    touch "$STATE/$RUN/kubelet.stopped"
 }
 # A held kubelet has only just started, and a second restart would delay its pods. A later attempt does restart it.
 attempts=$(began_at "$STATE/$RUN/steps/$STEP"/*/started | wc -l)

@@ -2,18 +2,25 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
 from harness import snapshots
 from tests.integration.templates.host import SHELLS, FakeHost
+from tests.integration.templates.pods import Pods, simulate_pods
 
 
 @pytest.fixture(params=sorted(SHELLS))
 def host(request: pytest.FixtureRequest, tmp_path: Path) -> FakeHost:
     """A new host that has this run's directory."""
     return FakeHost(tmp_path, SHELLS[request.param]).prepare()
+
+
+@pytest.fixture
+def pods(host: FakeHost, monkeypatch: pytest.MonkeyPatch) -> Iterator[Pods]:
+    yield from simulate_pods(host, monkeypatch)
 
 
 @pytest.fixture(scope="session")

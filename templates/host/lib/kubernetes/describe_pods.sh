@@ -1,10 +1,6 @@
 # Describes pods from what the host itself knows. Needs pods.sh, inspect_container.sh and the variable `host_volumes`,
 # which has a word NAME=PATH for each PersistentVolume of the type hostPath: kubelet keeps no record of those.
 
-find_pod_directory() { # Sets `pod_directory`. If kubelet has another --root-dir, the mounts of its pods show it.
-    pod_directory=$(sed -nE 's#^[^ ]+ (/[^ ]*/pods)/[0-9a-f-]{36}/volumes/kubernetes\.io~.*#\1#p' /proc/self/mounts | head -n 1)
-    pod_directory=${pod_directory:-/var/lib/kubelet/pods}
-}
 volumes_of() ( # POD_UID: prints `volume NAME` for each volume that kubelet has set up, and that outlives the pod.
     for directory in "$pod_directory/$1"/volumes/*/* "$pod_directory/$1"/volumeDevices/*/*; do
         case ${directory%/*} in

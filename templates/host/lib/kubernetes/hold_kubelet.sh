@@ -11,6 +11,7 @@ hold_kubelet() { # UNIT...
     done
     systemctl daemon-reload || return 1
     for unit; do systemctl stop -- "$unit" || return 1; done
+    touch "$STATE/$RUN/kubelet.stopped"
 }
 lift_kubelet_hold() { # Allows the held units to start.
     [ -e "$kubelet_hold" ] || return 0
