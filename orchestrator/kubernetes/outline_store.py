@@ -83,6 +83,10 @@ class OutlineStore:
             self.unreadable.setdefault(kind, set()).add(name)
             return None
 
+    def is_all_unreadable(self, kind: str) -> bool:
+        """Return whether there are objects of a kind, and ``items`` could decode none."""
+        return len(self.unreadable.get(kind, ())) == len(self.names(kind)) > 0
+
     def items(self, kind: str) -> Iterator[tuple[str, Outline]]:
         for name in self._stored[kind]:
             outline = self.get(kind, name)

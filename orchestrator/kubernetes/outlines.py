@@ -9,7 +9,8 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping
-from datetime import datetime
+from datetime import UTC, datetime
+from functools import cache
 from typing import Any
 
 from google.protobuf.message import DecodeError
@@ -19,7 +20,7 @@ from orchestrator.kubernetes.fields import PROTOBUF_PREFIX, ObjectError, open_ob
 
 Outline = Any
 Patch = Mapping[str, Any]
-"""A JSON merge patch without lists: None removes a field."""
+"""A JSON merge patch: None removes a field, and a list replaces the whole list."""
 
 CUSTOM = "Custom"
 """The kind under which the metadata of any custom resource is read."""
@@ -38,6 +39,7 @@ KINDS = {
     "replicasets": "ReplicaSet",
     "statefulsets": "StatefulSet",
     "validatingwebhookconfigurations": "ValidatingWebhookConfiguration",
+    "volumeattachments": "VolumeAttachment",
 }
 """The kinds that have an outline, by resource."""
 
@@ -47,7 +49,7 @@ _MESSAGES = {
     "Meta": "5 uid string, 8 creationTimestamp Time, 9 deletionTimestamp Time, 10 deletionGracePeriodSeconds int64, "
     "13 ownerReferences []Owner, 17 managedFields []Manager",
     "Manager": "1 manager string",
-    "Owner": "1 kind string, 3 name string, 4 uid string, 6 controller bool",
+    "Owner": "1 kind string, 3 name string, 4 uid string, 5 apiVersion string, 6 controller bool",
     "Reference": "1 kind string, 2 namespace string, 3 name string, 4 uid string, 5 apiVersion string, "
     "6 resourceVersion string",
     "Phase": "1 phase string",
@@ -58,8 +60,15 @@ _MESSAGES = {
     "PersistentVolume": "1 metadata Meta, 2 spec VolumeSpec, 3 status Phase",
     "VolumeSpec": "4 claimRef Reference, 5 persistentVolumeReclaimPolicy string",
     "Node": "1 metadata Meta, 2 spec NodeSpec, 3 status NodeStatus",
-    "NodeSpec": "1 podCIDR string, 7 podCIDRs []string",
-    "NodeStatus": "3 phase string",
+    "NodeSpec": "1 podCIDR string, 4 unschedulable bool, 5 taints []Taint, 7 podCIDRs []string",
+    "Taint": "1 key string, 2 value string, 3 effect string",
+    "NodeStatus": "3 phase string, 9 volumesInUse []string, 10 volumesAttached []AttachedVolume",
+    "AttachedVolume": "1 name string, 2 devicePath string",
+    "VolumeAttachment": "1 metadata Meta, 2 spec AttachmentSpec, 3 status AttachmentStatus",
+    "AttachmentSpec": "2 source AttachmentSource, 3 nodeName string",
+    "AttachmentSource": "1 persistentVolumeName string",
+    "AttachmentStatus": "1 attached bool, 3 attachError AttachmentError, 4 detachError AttachmentError",
+    "AttachmentError": "2 message string",
     "Pod": "1 metadata Meta, 2 spec PodSpec, 3 status PodStatus",
     "PodStatus": "1 phase string, 2 conditions []Condition, 9 qosClass string, 11 nominatedNodeName string",
     "Template": "2 spec PodSpec",
@@ -82,12 +91,15 @@ _MESSAGES = {
     "DaemonSetSpec": "2 template Template",
     "DaemonSetStatus": "4 numberReady int32",
     "Job": "1 metadata Meta, 2 spec JobSpec, 3 status JobStatus",
-    "JobSpec": "10 suspend bool",
-    "JobStatus": "1 conditions []Condition, 5 succeeded int32",
+    "JobSpec": "2 completions int32, 10 suspend bool",
+    "JobStatus": "1 conditions []JobCondition, 2 startTime Time, 3 completionTime Time, 5 succeeded int32, "
+    "6 failed int32, 7 completedIndexes string, 10 failedIndexes string",
+    "JobCondition": "1 type string, 2 status string, 3 lastProbeTime Time, 4 lastTransitionTime Time, "
+    "5 reason string, 6 message string",
     "Condition": "1 type string, 2 status string",
     "CronJob": "1 metadata Meta, 2 spec CronJobSpec, 3 status CronJobStatus",
     "CronJobSpec": "1 schedule string, 2 startingDeadlineSeconds int64, 4 suspend bool, 8 timeZone string",
-    "CronJobStatus": "4 lastScheduleTime Time",
+    "CronJobStatus": "1 active []Reference, 4 lastScheduleTime Time",
     "MutatingWebhookConfiguration": "1 metadata Meta, 2 webhooks []Webhook",
     "ValidatingWebhookConfiguration": "1 metadata Meta, 2 webhooks []Webhook",
     "Webhook": "1 name string, 2 clientConfig WebhookClient, 4 failurePolicy string",
@@ -99,12 +111,21 @@ _MESSAGES = {
 }
 _ENVELOPES = {f"Stored{kind}": f"2 raw {kind}" for kind in (*KINDS.values(), CUSTOM)}
 _CLASSES = message_classes(_MESSAGES | _ENVELOPES)
+_MESSAGES_OF_0_6 = {
+    "Owner": "1 kind string, 3 name string, 4 uid string, 6 controller bool",
+    "NodeSpec": "1 podCIDR string, 7 podCIDRs []string",
+    "JobSpec": "10 suspend bool",
+    "JobStatus": "1 conditions []Condition, 5 succeeded int32",
+    "CronJobStatus": "4 lastScheduleTime Time",
+}
+"""A patched object has the known fields before the others. So a write gives the bytes that its plan expects only with
+the outlines of the release that introduced it. These are the messages that have grown since 0.6.0."""
 
 
 def read_outline(kind: str, value: bytes) -> Outline:
     """Decode a stored value. Raises ObjectError if it is encrypted or damaged."""
     if value.startswith(PROTOBUF_PREFIX):
-        return _read_envelope(kind, value).raw
+        return _read_envelope(kind, value, _CLASSES).raw
     outline = _CLASSES[kind]()
     document = _read_document(value)
     try:
@@ -114,13 +135,39 @@ def read_outline(kind: str, value: bytes) -> Outline:
     return outline
 
 
-def patch_object(kind: str, value: bytes, patch: Patch) -> bytes:
+def patch_object(kind: str, value: bytes, patch: Patch, *, as_of_0_6: bool = False) -> bytes:
     """Return a stored value with other fields of its outline. CBOR is returned as JSON. Raises ObjectError."""
     if value.startswith(PROTOBUF_PREFIX):
-        envelope = _read_envelope(kind, value)
+        envelope = _read_envelope(kind, value, _classes_of_0_6() if as_of_0_6 else _CLASSES)
         _merge_into_outline(envelope.raw, patch)
         return PROTOBUF_PREFIX + bytes(envelope.SerializeToString(deterministic=True))
     return json.dumps(_merge_documents(_read_document(value), patch)).encode()
+
+
+def as_document(outline: Outline) -> dict[str, Any]:
+    """Return the fields that are set, as JSON has them."""
+    document = {}
+    for field, value in outline.ListFields():
+        if field.message_type is None:
+            document[field.name] = value
+        elif field.message_type.name != "Time":
+            is_list = not hasattr(value, "ListFields")
+            document[field.name] = [as_document(item) for item in value] if is_list else as_document(value)
+        elif value.seconds:
+            document[field.name] = f"{datetime.fromtimestamp(value.seconds, UTC):%Y-%m-%dT%H:%M:%SZ}"
+    return document
+
+
+def qualified_kind(kind: str, api_version: str) -> str:
+    """Return `KIND.GROUP` for a custom resource, as kubectl takes it. OpenKruise has a `StatefulSet` too."""
+    group = api_version.rpartition("/")[0]
+    return f"{kind}.{group}" if "." in group else kind
+
+
+def short_kind(qualified: str) -> str:
+    """Leave out the API group, unless the kind could then be taken for a built-in one."""
+    kind = qualified.partition(".")[0]
+    return qualified if kind in KINDS.values() else kind
 
 
 def is_terminating(outline: Outline) -> bool:
@@ -131,9 +178,14 @@ def true_conditions(outline: Outline) -> set[str]:
     return {condition.type for condition in outline.status.conditions if condition.status == "True"}
 
 
-def _read_envelope(kind: str, value: bytes) -> Outline:
+@cache
+def _classes_of_0_6() -> Mapping[str, Any]:
+    return message_classes(_MESSAGES | _MESSAGES_OF_0_6 | _ENVELOPES)
+
+
+def _read_envelope(kind: str, value: bytes, classes: Mapping[str, Any]) -> Outline:
     try:
-        return _CLASSES[f"Stored{kind}"].FromString(value[len(PROTOBUF_PREFIX) :])
+        return classes[f"Stored{kind}"].FromString(value[len(PROTOBUF_PREFIX) :])
     except DecodeError as error:
         raise ObjectError("the object is damaged") from error
 
@@ -157,10 +209,11 @@ def _set_field(outline: Outline, field: Any, value: Any) -> None:
     if value is None:
         outline.ClearField(field.name)
     elif isinstance(value, list) and field.message_type:
+        del current[:]
         for item in value:
             _merge_into_outline(current.add(), item)
     elif isinstance(value, list):
-        current.extend(value)
+        current[:] = value
     elif field.message_type is None:
         setattr(outline, field.name, value)
     elif field.message_type.name == "Time":

@@ -21,8 +21,9 @@ from orchestrator.core.cost.comparison import stopped_at_latest
 from orchestrator.core.hosts.history import is_of_other_cluster
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.pods import HostPod
-from orchestrator.core.inventory.declared import Restart
+from orchestrator.core.inventory.declared import Restart, Volumes
 from orchestrator.core.model.cost import ChangeKind
+from orchestrator.core.plans.services import managed_units
 from orchestrator.errors import RefusedError, suggest_retry
 from orchestrator.etcd.members import ResponseError
 from orchestrator.kubernetes.outline_store import OutlineStore
@@ -78,6 +79,7 @@ async def _gather_situation(
     if live:
         live.decrypt = scan.outlines.decrypt
     now_s = cluster.clock.time()
+    policies = cluster.inventory.policies
     master_count = len(masters) + len(cluster.inventory.left_out)
     return Situation(
         snapshot=scan.outlines,
@@ -85,12 +87,26 @@ async def _gather_situation(
         live=live,
         live_note=note,
         skipped_database=skipped_database,
-        restarts_pods=cluster.inventory.policies.workers.restart in (Restart.PODS, Restart.REBOOT),
         pods_by_node={cluster.inventory.host(name).node: pods for name, pods in host_pods.items()},
         workers=[host.node for host in cluster.inventory.workers],
+        listed_nodes=[host.node for host in cluster.inventory.hosts],
+        lost_nodes={host.node for host in (*cluster.inventory.skipped, *cluster.inventory.left_out)},
+        restarted_nodes=_restarted_nodes(cluster),
+        stops_for_volumes=policies.pods.stop_for_volumes and policies.volumes not in (None, Volumes.NONE),
         stopped_s=stopped_at_latest(own, master_count, now_s),
         changed_resources=_changed_resources(scan, costing),
     )
+
+
+def _restarted_nodes(cluster: Cluster) -> set[str]:
+    inventory = cluster.inventory
+    nodes = set()
+    for host in inventory.hosts_to_stop:
+        if f"{host.units.runtime}.service" in managed_units(cluster.distro, host):
+            nodes.add(host.node)
+    if inventory.policies.workers.restart in (Restart.PODS, Restart.REBOOT):
+        nodes.update(host.node for host in inventory.workers)
+    return nodes
 
 
 async def _read_live(
@@ -147,7 +163,9 @@ def _is_worth_reading(prefix: bytes, etcd_key: bytes, change: ChangeKind) -> boo
     # the object shows that it was replaced.
     if key.resource == "pods":
         return change is ChangeKind.CHANGED and bool(_NUMBERED.fullmatch(key.name))
-    return key.resource not in ("endpoints", "replicasets")
+    if key.resource == "replicasets":  # only its owner matters
+        return change is ChangeKind.CREATED
+    return key.resource != "endpoints"
 
 
 def _changed_resources(scan: SnapshotScan, costing: DetailedCost) -> Collection[str]:

@@ -39,7 +39,7 @@ class ApplicationForecast:
     """What a restore does. ``writes`` and ``gaps`` are those of `--protect`, and empty without it.
 
     Attributes:
-        known_by_node: The UIDs that the restored data binds to each Node, or None if a pod cannot be read.
+        known_by_node: The UIDs that the restored data binds to each Node, or None if no pod can be read.
         live: Today's objects, from which some writes take their values.
     """
 
@@ -57,7 +57,7 @@ def no_forecast(snapshot: OutlineStore, reason: str) -> ApplicationForecast:
     for _, pod in snapshot.items("Pod"):
         known_by_node.setdefault(pod.spec.nodeName, []).append(pod.metadata.uid)
     applications = Applications(unknown=(f"unknown: what the restore does to them, because {reason}",))
-    return ApplicationForecast(applications, None if "Pod" in snapshot.unreadable else known_by_node)
+    return ApplicationForecast(applications, None if snapshot.is_all_unreadable("Pod") else known_by_node)
 
 
 def forecast_applications(situation: Situation, *, protects: bool) -> ApplicationForecast:
@@ -121,7 +121,7 @@ def _is_encrypted(situation: Situation, harm: Harm) -> bool:
 def _restored_pods(
     situation: Situation, groups: PodGroups, writes: Sequence[ProtectiveWrite]
 ) -> Mapping[str, Collection[str]] | None:
-    if "Pod" in situation.snapshot.unreadable:
+    if situation.snapshot.is_all_unreadable("Pod"):
         return None
     pods = (situation.snapshot.get("Pod", write.name) for write in writes if write.kind is WriteKind.REMOVE_POD)
     removed = {pod.metadata.uid for pod in pods if pod}

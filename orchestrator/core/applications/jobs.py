@@ -37,7 +37,7 @@ def _active_job_harms(situation: Situation, name: str, job: Outline, group: PodG
     subject = f"Job {name}"
     what = _describe_repetition(situation, name, job, group)
     if what is None:
-        if situation.restarts_pods and group.kept:
+        if situation.restarted_nodes and group.kept:
             yield Harm(EffectKind.CUT_OFF, subject, "is interrupted, because the worker policy restarts its pods")
         return
     cron_job = next((owner.name for owner in job.metadata.ownerReferences if owner.kind == "CronJob"), "")

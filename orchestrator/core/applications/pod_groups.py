@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from orchestrator.core.applications.situation import Situation
 from orchestrator.core.hosts.pods import HostPod
-from orchestrator.kubernetes.outlines import Outline
+from orchestrator.kubernetes.outlines import Outline, qualified_kind, short_kind
 
 _RANDOM = "[bcdfghjklmnpqrstvwxz2456789]"  # apimachinery, pkg/util/rand
 _POD_NAMES = (
@@ -17,6 +17,7 @@ _POD_NAMES = (
     ("DaemonSet", re.compile(rf"(.+)-{_RANDOM}{{5}}")),
     ("Job", re.compile(rf"(.+)-{_RANDOM}{{5}}")),
     ("Job", re.compile(rf"(.+)-\d+-{_RANDOM}{{5}}")),
+    ("ReplicaSet", re.compile(rf"(.+)-{_RANDOM}{{5}}")),
     ("Deployment", re.compile(rf"(.+)-{_RANDOM}+-{_RANDOM}{{5}}")),
     ("Deployment", re.compile(rf"(.+)-{_RANDOM}{{6,}}")),  # a long name is cut before the last five characters
 )
@@ -24,49 +25,88 @@ _POD_NAMES = (
 
 
 class Workload(NamedTuple):
-    """The controller of some pods, or a pod that has none. ``name`` is `NAMESPACE/NAME`."""
+    """The controller of some pods, or a pod that has none.
+
+    A controller that was made again under its name is the same workload: its pods have the same names and claims.
+
+    Attributes:
+        kind: `KIND.GROUP` for a custom resource.
+        name: `NAMESPACE/NAME`.
+    """
 
     kind: str
     name: str
 
     def __str__(self) -> str:
-        return f"{self.kind} {self.name}"
+        return f"{short_kind(self.kind)} {self.name}"
 
 
 @dataclass(slots=True)
 class PodGroup:
-    """The pods of one workload. Those that have not ended in the snapshot are kept, gone or unknown today."""
+    """The pods of one workload. Those that have not ended in the snapshot are kept, gone or unknown today.
+
+    A pod that cannot be read is unknown, and belongs to the workload that its name suggests.
+    """
 
     kept: list[str] = field(default_factory=list)
     gone: list[str] = field(default_factory=list)
     unknown: list[str] = field(default_factory=list)
     newer: list[HostPod] = field(default_factory=list)
 
+    @property
+    def stored(self) -> list[str]:
+        return [*self.gone, *self.kept, *self.unknown]
+
 
 class PodGroups:
-    """All pods by workload, and the UIDs that the snapshot binds to each Node."""
+    """All pods by workload.
+
+    Attributes:
+        known_by_node: The UIDs that the snapshot binds to each Node.
+        doubtful_by_node: The running pods that have the name of an unreadable pod. They are neither known nor newer.
+        running: The UIDs of the pods that run on a host which has answered.
+    """
 
     def __init__(self, situation: Situation) -> None:
         self.by_workload: dict[Workload, PodGroup] = defaultdict(PodGroup)
         self.known_by_node: dict[str, list[str]] = defaultdict(list)
+        self.doubtful_by_node: dict[str, list[HostPod]] = defaultdict(list)
         self._situation = situation
-        self._running = {pod.uid for pod in situation.running_pods()}
+        self.running = {pod.uid for pod in situation.running_pods()}
         self._on_hosts = {pod.uid for pods in situation.pods_by_node.values() for pod in pods}
         self._workload_by_owner: dict[str, Workload] = {}
         for name, pod in situation.snapshot.items("Pod"):
             self._add_stored(name, pod)
+        unreadable = situation.snapshot.unreadable.get("Pod", set())
+        for name in sorted(unreadable):
+            self.by_workload[self._workload_by_name(name)].unknown.append(name)
         for node, pods in situation.pods_by_node.items():
             known = set(self.known_by_node.get(node, ()))
             for host_pod in pods:
-                if host_pod.containers and host_pod.uid not in known:
-                    self._add_newer(host_pod)
+                if not host_pod.containers or host_pod.uid in known:
+                    continue
+                if f"{host_pod.namespace}/{host_pod.name}" in unreadable:
+                    self.doubtful_by_node[node].append(host_pod)
+                else:
+                    self.by_workload[self.workload_of_host_pod(host_pod)].newer.append(host_pod)
+
+    def workload_of(self, name: str, pod: Outline) -> Workload:
+        """Return the workload of a pod of the snapshot or of the live data."""
+        return self._controller("Pod", name, pod)
+
+    def workload_of_host_pod(self, pod: HostPod) -> Workload:
+        """Prefer the snapshot's pod of that name: whoever owns it, the newer pod has taken its place."""
+        name = f"{pod.namespace}/{pod.name}"
+        if namesake := self._situation.snapshot.get("Pod", name) or self._situation.live_object("Pod", name):
+            return self.workload_of(name, namesake)
+        return self._workload_by_name(name)
 
     def _add_stored(self, name: str, pod: Outline) -> None:
         uid = pod.metadata.uid
         node = pod.spec.nodeName
         if node:
             self.known_by_node[node].append(uid)
-        workload = self._controller("Pod", name, pod)
+        workload = self.workload_of(name, pod)
         is_mirror_pod = workload.kind == "Node"
         if is_mirror_pod or pod.status.phase in ("Succeeded", "Failed"):
             return
@@ -81,7 +121,7 @@ class PodGroups:
 
     def _still_exists(self, name: str, uid: str, node: str) -> bool | None:
         live = self._situation.live
-        if uid in self._running:
+        if uid in self.running:
             return bool(node)  # a pod that was placed after the snapshot is placed again
         has_answered = node in self._situation.pods_by_node
         if live is None:
@@ -100,24 +140,28 @@ class PodGroups:
         return Workload(kind, name)
 
     def _look_up(self, owner: Outline, namespace: str) -> Workload:
-        workload = Workload(owner.kind, f"{namespace}/{owner.name}")
+        workload = Workload(qualified_kind(owner.kind, owner.apiVersion), f"{namespace}/{owner.name}")
         self._workload_by_owner[owner.uid] = workload  # also ends a cycle of owners
-        if owner.kind == "ReplicaSet" and (replica_set := self._situation.snapshot.get(*workload)):
-            self._workload_by_owner[owner.uid] = self._controller(*workload, replica_set)
+        if workload.kind == "ReplicaSet":
+            self._workload_by_owner[owner.uid] = self._workload_of_replica_set(workload.name)
         return self._workload_by_owner[owner.uid]
 
-    def _add_newer(self, pod: HostPod) -> None:
-        snapshot = self._situation.snapshot
-        name = f"{pod.namespace}/{pod.name}"
-        if namesake := snapshot.get("Pod", name):
-            self.by_workload[self._controller("Pod", name, namesake)].newer.append(pod)
-        elif name not in snapshot.names("Pod"):
-            self.by_workload[self._workload_by_name(name)].newer.append(pod)
+    def _workload_of_replica_set(self, name: str) -> Workload:
+        situation = self._situation
+        if replica_set := situation.snapshot.get("ReplicaSet", name) or situation.live_object("ReplicaSet", name):
+            return self._controller("ReplicaSet", name, replica_set)
+        deployment = name.rpartition("-")[0]
+        if deployment in situation.snapshot.names("Deployment"):
+            return Workload("Deployment", deployment)
+        return Workload("ReplicaSet", name)
 
     def _workload_by_name(self, name: str) -> Workload:
-        for store in filter(None, (self._situation.snapshot, self._situation.live)):
-            for kind, pattern in _POD_NAMES:
-                match = pattern.fullmatch(name)
-                if match and match[1] in store.names(kind):
-                    return Workload(kind, match[1])
+        stores = list(filter(None, (self._situation.snapshot, self._situation.live)))
+        for kind, pattern in _POD_NAMES:
+            match = pattern.fullmatch(name)
+            if not match or not any(match[1] in store.names(kind) for store in stores):
+                continue
+            if kind == "ReplicaSet":
+                return self._workload_of_replica_set(match[1])
+            return Workload(kind, match[1])
         return Workload("Pod", name)

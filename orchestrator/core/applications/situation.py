@@ -21,7 +21,10 @@ class Situation:
         skipped_database: Whether a master has a database that only `--protect` would have read.
         pods_by_node: The pods of each host that has answered.
         workers: The Nodes of the inventory's workers.
-        restarts_pods: Whether the worker policy restarts even the pods that the snapshot knows.
+        listed_nodes: The Nodes of all the inventory's hosts. None stands for every Node.
+        lost_nodes: The Nodes of the hosts that the operator has declared lost.
+        restarted_nodes: The Nodes on which the run stops even the pods that the snapshot knows.
+        stops_for_volumes: Whether the run stops every pod that has a volume.
         stopped_s: When the controllers stopped working at the latest, or None if they may still work.
         changed_resources: The resources and foreign key prefixes that may differ from the snapshot's.
     """
@@ -33,7 +36,10 @@ class Situation:
     skipped_database: bool = False
     pods_by_node: Mapping[str, Sequence[HostPod]] = field(default_factory=dict)
     workers: Collection[str] = ()
-    restarts_pods: bool = False
+    listed_nodes: Collection[str] | None = None
+    lost_nodes: Collection[str] = ()
+    restarted_nodes: Collection[str] = ()
+    stops_for_volumes: bool = False
     stopped_s: float | None = None
     changed_resources: Collection[str] = ()
 
@@ -43,10 +49,19 @@ class Situation:
         return self.live is not None and not self.live_note
 
     def live_object(self, kind: str, name: str) -> Outline | None:
+        """Return what has that name today. It may be another object than the snapshot's."""
         return self.live.get(kind, name) if self.live else None
 
+    def is_replaced(self, kind: str, name: str) -> bool:
+        """Return whether an object of the snapshot was deleted, and another was made under its name."""
+        if self.live is None or self.live.shares(self.snapshot, kind, name):
+            return False
+        stored = self.snapshot.get(kind, name)
+        today = self.live.get(kind, name)
+        return bool(stored and today and stored.metadata.uid != today.metadata.uid)
+
     def is_deleted(self, kind: str, name: str) -> bool:
-        """Return whether the live data shows that an object of the snapshot is gone."""
+        """Return whether the live data has nothing under the name of an object of the snapshot."""
         return self.live is not None and name not in self.live.names(kind)
 
     def created(self, kind: str) -> list[str]:
@@ -55,6 +70,18 @@ class Situation:
             return []
         known = self.snapshot.names(kind)
         return [name for name in self.live.names(kind) if name not in known]
+
+    def has_left(self, node: str) -> bool:
+        """Return whether a Node of the snapshot is gone. If its host answers, only the object was deleted."""
+        if node in self.pods_by_node:
+            return False
+        return node in self.lost_nodes or self.is_deleted("Node", node)
+
+    def omitted_nodes(self) -> set[str]:
+        """Return the Nodes that may run pods, but whose hosts the inventory does not have."""
+        if self.listed_nodes is None:
+            return set()
+        return set((self.live or self.snapshot).names("Node")).difference(self.listed_nodes)
 
     def running_pods(self) -> Iterator[HostPod]:
         for pods in self.pods_by_node.values():

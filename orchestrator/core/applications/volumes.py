@@ -13,11 +13,12 @@ from orchestrator.core.applications.situation import Harm, Situation
 from orchestrator.core.model.applications import EffectKind, ProtectiveWrite, WriteKind
 from orchestrator.kubernetes.fields import ObjectError
 from orchestrator.kubernetes.outline_store import OutlineStore
-from orchestrator.kubernetes.outlines import CUSTOM, KINDS, Outline, is_terminating
+from orchestrator.kubernetes.outlines import CUSTOM, KINDS, Outline, is_terminating, qualified_kind, short_kind
 from orchestrator.kubernetes.volumes import Volume, read_volume
 
 VOLUME = "PersistentVolume"
 CLAIM = "PersistentVolumeClaim"
+_CLUSTER_KINDS = ("Namespace", "Node", VOLUME)
 
 
 def volume_harms(situation: Situation) -> Iterator[Harm]:
@@ -143,8 +144,10 @@ def _release_reason(store: OutlineStore, volume: Outline, terminating: Collectio
     if is_terminating(claim):
         return "the claim is being deleted"
     for owner in claim.metadata.ownerReferences:
-        if owner.uid in terminating or _is_leaving(store, owner.kind, f"{reference.namespace}/{owner.name}", owner.uid):
-            return f"the claim goes with {owner.kind} {owner.name}"
+        kind = qualified_kind(owner.kind, owner.apiVersion)
+        name = owner.name if kind in _CLUSTER_KINDS else f"{reference.namespace}/{owner.name}"
+        if owner.uid in terminating or _is_leaving(store, kind, name, owner.uid):
+            return f"the claim goes with {short_kind(kind)} {owner.name}"
     return None
 
 

@@ -10,7 +10,7 @@ from orchestrator.core.applications.situation import Harm, Situation
 from orchestrator.core.model.applications import EffectKind, ReadyWorkload
 from orchestrator.core.text import pluralize
 from orchestrator.kubernetes.outline_store import OutlineStore
-from orchestrator.kubernetes.outlines import Outline, is_terminating, true_conditions
+from orchestrator.kubernetes.outlines import Outline, is_terminating, qualified_kind, short_kind, true_conditions
 
 SERVING_KINDS = ("Deployment", "StatefulSet", "DaemonSet")
 Readiness = Mapping[tuple[str, str], ReadyWorkload]
@@ -37,11 +37,12 @@ def other_ready_workloads(snapshot: OutlineStore, groups: PodGroups) -> Iterator
     for workload, group in groups.by_workload.items():
         if workload.kind in (*SERVING_KINDS, "Job", "Pod"):
             continue
-        for name in (*group.kept, *group.gone, *group.unknown):
+        for name in group.stored:
             pod = snapshot.get("Pod", name)
             if pod and _is_serving(pod):
                 owner = next(owner for owner in pod.metadata.ownerReferences if owner.controller)
-                counts[owner.kind, name.partition("/")[0], owner.name] += 1
+                kind = short_kind(qualified_kind(owner.kind, owner.apiVersion))
+                counts[kind, name.partition("/")[0], owner.name] += 1
     for (kind, namespace, name), replicas in counts.items():
         yield ReadyWorkload(kind=kind, namespace=namespace, name=name, replicas=replicas)
 
@@ -90,7 +91,7 @@ def _has_changed(situation: Situation, workload: Workload, group: PodGroup) -> b
 
 def _changed_workload_harms(situation: Situation, workload: Workload, group: PodGroup) -> Iterator[Harm]:
     subject = str(workload)
-    names = [*group.gone, *group.kept, *group.unknown]
+    names = group.stored
     pod = situation.snapshot.get("Pod", names[0]) if names else None
     if pod and pod.spec.restartPolicy in ("Never", "OnFailure"):
         if group.gone:
@@ -118,8 +119,8 @@ def _describe_replicas(situation: Situation, workload: Workload, group: PodGroup
     if workload.kind in SERVING_KINDS:
         if situation.is_deleted(*workload):
             return EffectKind.RETURNS, "comes back"
-        if "Pod" not in situation.snapshot.unreadable:  # this also counts the pods on hosts that have not answered
-            stopping = max(stopping, _ready_count(workload.kind, situation.live_object(*workload)) - staying)
+        # This also counts the pods on hosts that have not answered.
+        stopping = max(stopping, _ready_count(workload.kind, situation.live_object(*workload)) - staying)
     if not stopping:
         return (EffectKind.RETURNS, f"starts {pluralize(len(group.gone), 'pod')} again") if group.gone else None
     if group.kept:

@@ -48,7 +48,7 @@ def new_values(
             continue
         if write.is_from_live:
             patch = {**_CARRIED_OVER, **patch}
-        values[key] = patch_object(kind, old_value(write, snapshot, live), patch)
+        values[key] = patch_object(kind, old_value(write, snapshot, live), patch, as_of_0_6=True)
     return values
 
 

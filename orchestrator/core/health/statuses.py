@@ -7,6 +7,8 @@ from datetime import datetime
 from typing import NamedTuple
 
 from orchestrator.core.health.lists import Object, name_of, quote_message, selector_text
+from orchestrator.kubernetes.outlines import qualified_kind, short_kind
+from orchestrator.kubernetes.parked_pods import SCHEDULER
 
 WORKLOAD_KINDS = ("Deployment", "StatefulSet", "DaemonSet")
 
@@ -59,6 +61,7 @@ class LivePod:
     name: str
     workload: WorkloadName | None
     node: str
+    is_parked: bool
     is_terminating: bool
     ready_s: float | None
     unscheduled: str | None
@@ -81,10 +84,12 @@ def read_pod(value: Object) -> LivePod:
     ready = _condition(value, "Ready", "True")
     containers = (*status.get("initContainerStatuses", ()), *status.get("containerStatuses", ()))
     has_ended = status.get("phase") in ("Succeeded", "Failed")  # its controller replaces it
+    node = str(value["spec"].get("nodeName", ""))
     return LivePod(
         name=name_of(value),
         workload=None if has_ended else _owner(value["metadata"]),
-        node=str(value["spec"].get("nodeName", "")),
+        node=node,
+        is_parked=not node and value["spec"].get("schedulerName") == SCHEDULER,
         is_terminating="deletionTimestamp" in value["metadata"],
         ready_s=_seconds(ready.get("lastTransitionTime")) if ready else None,
         unscheduled=_message(_condition(value, "PodScheduled", "False")),
@@ -96,11 +101,12 @@ def _owner(metadata: Object) -> WorkloadName | None:
     namespace = str(metadata["namespace"])
     for owner in metadata.get("ownerReferences", ()):
         name = str(owner["name"])
+        kind = short_kind(qualified_kind(str(owner["kind"]), owner.get("apiVersion", "")))
         template_hash = metadata.get("labels", {}).get("pod-template-hash")
-        if owner["kind"] == "ReplicaSet" and template_hash:  # a Deployment names its ReplicaSets NAME-HASH
+        if kind == "ReplicaSet" and template_hash:  # a Deployment names its ReplicaSets NAME-HASH
             return WorkloadName("Deployment", namespace, name.removesuffix(f"-{template_hash}"))
-        if owner["kind"] in WORKLOAD_KINDS or owner.get("controller"):
-            return WorkloadName(str(owner["kind"]), namespace, name)
+        if kind in WORKLOAD_KINDS or owner.get("controller"):
+            return WorkloadName(kind, namespace, name)
     return None
 
 

@@ -150,6 +150,8 @@ def _judge_workload(
 
 
 def _judge_pod(pod: LivePod, hosts: Hosts, progress_s: float) -> tuple[PodOutlook, str]:
+    if pod.is_parked:
+        return PodOutlook.LOST, "is parked"
     if not pod.node:
         return PodOutlook.BLOCKED, f"has no Node: {pod.unscheduled or 'it waits for the scheduler'}"
     if pod.node in hosts.dead_nodes:

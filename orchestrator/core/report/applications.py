@@ -95,6 +95,8 @@ def _describe_write(write: ProtectiveWrite) -> str:
         case WriteKind.KEEP_NODE:
             kept = "labels and taints" if write.argument else "labels, taints and address range"
             return f"Node {write.name} is added, with its {kept}"
+        case WriteKind.PARK_POD:
+            return f"pod {write.name} is parked"
 
 
 def release_lines(plan: Plan) -> tuple[tuple[str, str], ...]:

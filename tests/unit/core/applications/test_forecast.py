@@ -231,7 +231,7 @@ def test_a_share_that_a_pod_mounts_directly_is_no_newer_volume():
 
 
 def test_work_that_is_interrupted_or_suspended_again_is_named():
-    found = effects([*JOB, *cron_job(1, suspend=True)], [*JOB, *cron_job(1)], restarts_pods=True)
+    found = effects([*JOB, *cron_job(1, suspend=True)], [*JOB, *cron_job(1)], restarted_nodes=["w1"])
 
     assert found == [
         "Job shop/pay is interrupted, because the worker policy restarts its pods",
