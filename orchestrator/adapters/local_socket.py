@@ -6,11 +6,12 @@ import http.client
 import socket
 import tempfile
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from pathlib import Path
 
 _LONGEST_PATH_BYTES = 100
 """A socket's path must fit into 104 bytes on macOS, and 108 on Linux."""
+_ACCEPT_S = 1.0
 
 
 class UnixHttpConnection(http.client.HTTPConnection):
@@ -23,6 +24,16 @@ class UnixHttpConnection(http.client.HTTPConnection):
         self.sock.settimeout(self.timeout)
         with short_socket_path(self._path) as path:
             self.sock.connect(str(path))
+
+
+def is_listening(path: Path) -> bool:
+    """Return whether the socket accepts a connection. Its file exists from `bind` on, which precedes `listen`."""
+    with closing(UnixHttpConnection(path, _ACCEPT_S)) as connection:
+        try:
+            connection.connect()
+        except OSError:
+            return False
+    return True
 
 
 @contextmanager

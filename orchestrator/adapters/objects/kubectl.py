@@ -24,7 +24,7 @@ from pathlib import Path
 from typing import Self
 from urllib.parse import urlsplit
 
-from orchestrator.adapters.local_socket import UnixHttpConnection, short_socket_path
+from orchestrator.adapters.local_socket import UnixHttpConnection, is_listening, short_socket_path
 from orchestrator.core.hosts.api_calls import CONNECTIONS, ApiRequest, ApiResponse, read_api_response
 from orchestrator.core.timeouts import API_REQUEST_S, CONNECT_S
 from orchestrator.errors import UnreachableError, UsageError
@@ -78,6 +78,7 @@ class Kubectl:
     def __enter__(self) -> Self:
         self._directory = Path(tempfile.mkdtemp(prefix="orchestrator-"))
         self._cleanup = ExitStack()
+        self._has_listened = False
         socket_path = self._cleanup.enter_context(short_socket_path(self._socket_path))
         argv = [*self._argv, "proxy", f"--unix-socket={socket_path}", "--reject-paths=^$"]
         # A Rancher URL selects the cluster by its path. Without the path, requests would go to Rancher's own cluster.
@@ -109,7 +110,9 @@ class Kubectl:
 
     async def send_requests(self, requests: Sequence[ApiRequest]) -> tuple[ApiResponse, ...]:
         """Send the requests over several connections, and return the responses in the order of the requests."""
-        await asyncio.to_thread(self._wait_for_proxy)
+        if not self._has_listened:  # If the proxy dies later, each request fails with a response of its own.
+            await asyncio.to_thread(self._wait_for_proxy)
+            self._has_listened = True
         size = math.ceil(len(requests) / CONNECTIONS) or 1
         batches = (requests[start : start + size] for start in range(0, len(requests), size))
         results = await asyncio.gather(*(asyncio.to_thread(self._send_batch, batch) for batch in batches))
@@ -154,7 +157,7 @@ class Kubectl:
     def _wait_for_proxy(self) -> None:
         """Wait until kubectl listens on its socket. Raises UnreachableError with the last line of kubectl's stderr."""
         deadline_s = time.monotonic() + CONNECT_S
-        while not self._socket_path.exists():
+        while not is_listening(self._socket_path):
             if self._process.poll() is not None or time.monotonic() > deadline_s:
                 lines = self._log_path.read_text("utf-8", "replace").strip().splitlines()
                 raise UnreachableError(f"kubectl cannot reach {self.server}: {lines[-1] if lines else 'no response'}")

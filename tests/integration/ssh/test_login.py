@@ -16,6 +16,7 @@ import pytest
 
 from harness.sshd import CONFIG, Sshd, fingerprint, free_port, login_name, make_key
 from orchestrator.adapters.clock import SystemClock
+from orchestrator.adapters.local_socket import is_listening
 from orchestrator.adapters.ssh.connection import Connection, Timeouts
 from orchestrator.adapters.ssh.pool import ConnectionPool
 from orchestrator.adapters.ssh.route import resolve_host_endpoint
@@ -360,7 +361,7 @@ async def test_agent_keys_are_used_but_agent_is_not_forwarded(
     agent = subprocess.Popen(["ssh-agent", "-D", "-a", str(path)], stdout=subprocess.DEVNULL)
     try:
         monkeypatch.setenv("SSH_AUTH_SOCK", str(path))
-        while not path.exists():
+        while not is_listening(path):
             await asyncio.sleep(0.02)
         subprocess.run(["ssh-add", "-q", str(sshd.key)], check=True, capture_output=True)
         async with connect(host(sshd, key=None)) as (_, remote):
