@@ -1,8 +1,9 @@
-"""One control plane for all tests of `recover`."""
+"""One control plane for all tests of `recover`. After a failure, the next test gets a new one."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
+from contextlib import ExitStack
 
 import pytest
 
@@ -31,14 +32,49 @@ def _run_operator(plane: ControlPlane) -> None:
     create(plane, "ServiceAccount", "builder", secrets=[{"name": "sealed"}])
 
 
+class SharedPlane:
+    """Starts a control plane when a test needs one, and keeps it until it is discarded."""
+
+    def __init__(self, folders: pytest.TempPathFactory) -> None:
+        self._folders = folders
+        self._cleanup = ExitStack()
+        self._plane: ControlPlane | None = None
+
+    def get(self) -> ControlPlane:
+        if self._plane is None:
+            self._plane = self._start()
+        return self._plane
+
+    def discard(self) -> None:
+        self._plane = None
+        self._cleanup.close()
+
+    def _start(self) -> ControlPlane:
+        folder = self._folders.mktemp("plane")
+        (folder / "encryption.yml").write_text(_ENCRYPTION)
+        keys = f"--encryption-provider-config={folder}/encryption.yml"
+        plane = ControlPlane(folder, build_kubernetes(Versions()), keys, "--feature-gates=CBORServingAndStorage=true")
+        with ExitStack() as cleanup:
+            cleanup.enter_context(plane)
+            plane.create_shop()
+            _run_operator(plane)
+            plane.snapshot(folder / "snapshot.db")
+            self._cleanup = cleanup.pop_all()
+        return plane
+
+
 @pytest.fixture(scope="package")
-def plane(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ControlPlane]:
+def shared_plane(tmp_path_factory: pytest.TempPathFactory) -> Iterator[SharedPlane]:
+    shared = SharedPlane(tmp_path_factory)
+    yield shared
+    shared.discard()
+
+
+@pytest.fixture
+def plane(shared_plane: SharedPlane, request: pytest.FixtureRequest) -> Iterator[ControlPlane]:
     """A cluster with the namespace `shop`, and a snapshot of it. It uses each kind of key, and stores CBOR."""
-    folder = tmp_path_factory.mktemp("plane")
-    (folder / "encryption.yml").write_text(_ENCRYPTION)
-    options = (f"--encryption-provider-config={folder}/encryption.yml", "--feature-gates=CBORServingAndStorage=true")
-    with ControlPlane(folder, build_kubernetes(Versions()), *options) as plane:
-        plane.create_shop()
-        _run_operator(plane)
-        plane.snapshot(plane.folder / "snapshot.db")
-        yield plane
+    failures_before = request.session.testsfailed
+    yield shared_plane.get()
+    # A test that fails has not recovered what it deleted.
+    if request.session.testsfailed > failures_before:
+        shared_plane.discard()

@@ -7,6 +7,7 @@ import subprocess
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
+from functools import cache
 
 import pytest
 
@@ -207,10 +208,16 @@ MISTAKES = (
 SEEDS = [0, 1, *(pytest.param(seed, marks=pytest.mark.full) for seed in range(2, 12))]
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture
 def old_cluster(plane, request):
     """A backup and a WAL, which are both younger than the application of each seed that runs."""
-    for seed in [item.callspec.params["seed"] for item in request.session.items if "old_cluster" in item.fixturenames]:
+    tests = [item for item in request.session.items if "old_cluster" in item.fixturenames]
+    return deploy_and_grow_old(plane, tuple(test.callspec.params["seed"] for test in tests))
+
+
+@cache  # once for each control plane
+def deploy_and_grow_old(plane, seeds):
+    for seed in seeds:
         namespace = f"undo-seed-{seed}"
         mistake = MISTAKES[seed % len(MISTAKES)]
         plane.kubectl("create", "namespace", namespace)
