@@ -217,16 +217,33 @@ class Database:
                     raise page.corruption_error(f"a bucket inside bucket {name!r}: etcd never creates one")
                 yield offset + start, offset + middle, offset + end
 
-    def leaves(self, name: bytes) -> Iterator[Page]:
-        """Yield the leaf pages of a top-level bucket, in key order. Raises ``CorruptError``."""
+    def leaves(self, name: bytes, from_page: int = 0) -> Iterator[Page]:
+        """Yield the leaf pages of a top-level bucket, in key order. Raises ``CorruptError``.
+
+        Pages before ``from_page`` are skipped, together with their children.
+        """
         if bucket := self.buckets.get(name):
-            yield from self._leaves(bucket)
+            yield from self._leaves(bucket, from_page)
+
+    def last_path(self, name: bytes) -> list[Page]:
+        """Return the pages from a top-level bucket's root to its last leaf. Raises ``CorruptError``."""
+        bucket = self.buckets[name]
+        if bucket.root == 0:
+            return [inline_page(bucket)]
+        visited = bytearray(self.meta.pages)
+        path = [self._pages.visit(bucket.root, visited)]
+        while not path[-1].is_leaf:
+            children = [child for _, child in branch_elements(path[-1], len(path) - 1)]
+            if not children:
+                raise path[-1].corruption_error("a branch without children")
+            path.append(self._pages.visit(children[-1], visited))
+        return path
 
     def _top_level(self) -> Iterator[Bucket]:
         for page in self._leaves(Bucket(b"", self.meta.root, memoryview(b""))):
             yield from top_level_buckets(page)
 
-    def _leaves(self, bucket: Bucket) -> Iterator[Page]:
+    def _leaves(self, bucket: Bucket, from_page: int = 0) -> Iterator[Page]:
         if bucket.root == 0:
             yield inline_page(bucket)
             return
@@ -234,6 +251,8 @@ class Database:
         pending = [(bucket.root, 0)]
         while pending:
             page_id, depth = pending.pop()
+            if page_id < from_page:
+                continue
             try:
                 page = self._pages.visit(page_id, visited)
                 if not page.flags & LEAF_PAGE:

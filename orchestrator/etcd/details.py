@@ -58,7 +58,7 @@ def read_stats(database: bbolt.Database, keys: keyspace.Keyspace) -> SnapshotSta
 
 
 class Bump(BaseModel):
-    """The predicted revision and HashKV after a restore with `--bump-revision AMOUNT --mark-compacted`."""
+    """The predicted revision and HashKV after a restore that raises the revision by ``amount``."""
 
     model_config = ConfigDict(frozen=True, extra="forbid", defer_build=True)
 

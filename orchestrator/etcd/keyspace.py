@@ -12,7 +12,7 @@ Source: etcd v3.6.14 server/storage/mvcc/{revision,kvstore,hash,index,key_index}
 from __future__ import annotations
 
 from array import array
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import compress
 
@@ -75,6 +75,9 @@ class Keyspace:
         """The number of revisions and tombstones."""
         return len(self.marks)
 
+    def entry(self, ordinal: int) -> memoryview:
+        return self.buffer[self.starts[ordinal] : self.ends[ordinal]]
+
     def live_ordinals(self) -> Iterator[int]:
         """Yield the ordinal of every live entry, oldest first."""
         return compress(range(self.entries), self.marks.translate(_IS_KEPT))
@@ -90,7 +93,7 @@ def main_revision(entry_key: bytes | memoryview) -> int:
 
 
 def user_key(value: memoryview) -> bytes:
-    """Return the key of an mvccpb.KeyValue, or b"" for the empty entry that a restore with --bump-revision adds.
+    """Return the key of an mvccpb.KeyValue, or b"" for the empty entry that a revision bump adds.
 
     Raises ``CorruptError``.
     """
@@ -150,6 +153,52 @@ def scan_keyspace(database: Database, up_to: int | None = None, report: ReportBy
         leaves.append(ordinal)
     marks, live_keys = _marks(ordinal, newest.values(), tombstones), len(newest) - (hash(b"") in newest)
     return Keyspace(database.buffer, main_revision(previous), live_keys, starts, leaves, ends, marks)
+
+
+def find_live(keyspace: Keyspace, user_keys: Collection[bytes]) -> dict[bytes, int]:
+    """Return the ordinal of each of these keys that is live. Raises ``CorruptError``."""
+    buffer = keyspace.buffer
+    found = {}
+    for ordinal, (start, end) in zip(keyspace.live_ordinals(), keyspace.live_offsets(), strict=True):
+        key = user_key(buffer[start + REVISION_BYTES : end])
+        if key in user_keys:
+            found[key] = ordinal
+    return found
+
+
+def extend_keyspace(
+    base: Keyspace,
+    buffer: memoryview,
+    offsets: Sequence[tuple[int, int]],
+    leaves: Iterable[int],
+    superseded: Mapping[bytes, int],
+) -> Keyspace:
+    """Return the keyspace of a file that has the base's entries at the same offsets, and one more transaction.
+
+    ``offsets`` and ``leaves`` describe the transaction's entries alone. ``superseded`` is the result of ``find_live``
+    for its keys.
+    """
+    marks = bytearray(base.marks)
+    live_keys = base.live_keys
+    for key, ordinal in superseded.items():
+        marks[ordinal] = 0
+        live_keys -= bool(key)
+    for start, end in offsets:
+        pair = buffer[start + REVISION_BYTES : end]
+        if pair[:1].tobytes() == b"t":
+            marks.append(_TOMBSTONE)
+        else:
+            marks.append(_KEPT)
+            live_keys += bool(user_key(pair))
+    return Keyspace(
+        buffer=buffer,
+        last_revision=main_revision(buffer[offsets[-1][0] :]),
+        live_keys=live_keys,
+        starts=base.starts + array("Q", (start for start, _ in offsets)),
+        leaves=base.leaves + array("Q", (base.entries + count for count in leaves)),
+        ends=base.ends + array("Q", (end for _, end in offsets)),
+        marks=marks,
+    )
 
 
 def _with_progress(pages: Iterator[Page], report: ReportBytes) -> Iterator[Page]:

@@ -11,6 +11,7 @@ version of a member that is down may be unknown when the plan is made.
 | 3.4    | no learners                                  | `core/plans/rejoin.py`                         |
 | 3.4    | etcdctl needs `ETCDCTL_API=3`                | every call of etcdctl                          |
 | 3.3    | `snapshot restore` has no `--wal-dir`        | `stage/restore.sh`                             |
+| 3.2.10 | a database must list its free pages          | `core/checks/bump.py`                          |
 """
 
 from __future__ import annotations
@@ -31,6 +32,14 @@ def needs_snapshot_for_hash(version: str) -> bool:
 def reports_hash_kv(version: str) -> bool:
     """Return whether this etcd is known to have HashKV on its peer port."""
     return _is_at_least(version, (3, 4, 4))
+
+
+def needs_freelist(version: str) -> bool:
+    """Return whether this etcd or etcdctl is known to be unable to open a file of `etcd.bbolt_writer`.
+
+    Only bbolt can do without a list of free pages. It replaced bolt in 3.2.10 (etcd, CHANGELOG-3.2).
+    """
+    return _is_before(version, (3, 2, 10))
 
 
 def has_learners(version: str) -> bool:

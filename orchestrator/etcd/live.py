@@ -38,7 +38,7 @@ def feed_live_keys(keys: keyspace.Keyspace, *consumers: KeyConsumer) -> None:
     buffer, adders = keys.buffer, [consumer.add for consumer in consumers]
     for start, end in keys.live_offsets():
         pair = buffer[start + keyspace.REVISION_BYTES : end]
-        if key := keyspace.user_key(pair):  # a restore with --bump-revision leaves an entry without a key
+        if key := keyspace.user_key(pair):  # a revision bump leaves an entry without a key
             (mod_revision,) = _MAIN.unpack_from(buffer, start)
             for add in adders:
                 add(key, pair, mod_revision)

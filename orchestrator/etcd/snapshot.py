@@ -222,10 +222,11 @@ def read_body(body: memoryview, *consumers: live.KeyConsumer) -> ParsedSnapshot:
     keys = keyspace.scan_keyspace(database)
     if consumers:
         live.feed_live_keys(keys, *consumers)
-    return ParsedSnapshot(_facts(database, keys), database, keys)
+    return ParsedSnapshot(read_facts(database, keys), database, keys)
 
 
-def _facts(database: bbolt.Database, keys: keyspace.Keyspace) -> SnapshotFacts:
+def read_facts(database: bbolt.Database, keys: keyspace.Keyspace) -> SnapshotFacts:
+    """Return the facts of a database, without those of its file or of Kubernetes. Raises ``CorruptError``."""
     meta = _values(database, b"meta")
     compacted = max(_revision(meta.get(b"scheduledCompactRev")), _revision(meta.get(b"finishedCompactRev")))
     others = sum(1 for name in database.buckets if name != keyspace.BUCKET for _ in database.entry_offsets(name))

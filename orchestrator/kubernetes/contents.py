@@ -8,7 +8,7 @@ there.
 
 import re
 from collections import Counter
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Collection, Iterable, Mapping
 from datetime import datetime
 from typing import TypeVar
 
@@ -142,6 +142,30 @@ class Contents(Frozen):
     def secret_encryption_keys(self) -> tuple[str, ...]:
         """The provider and name of each key that encrypts Secrets at rest, such as `aescbc key1`."""
         return tuple(f"{use.provider} {use.key}".strip() for use in self.encryption if use.resource == "secrets")
+
+    def with_changes(self, values: Mapping[bytes, bytes | None], existing: Collection[bytes]) -> "Contents":
+        """Return the counts, Nodes and volumes after these writes. None deletes a key. Everything else stays.
+
+        ``existing`` has those of the keys that were live before.
+        """
+        counts = {(row.resource, row.namespace): row for row in self.objects}
+        nodes = set(self.nodes)
+        volumes = {volume.name: volume for volume in self.volumes}
+        for etcd_key, value in values.items():
+            resource, namespace, name = parse_key(self.prefix.encode(), etcd_key)
+            row = counts.get((resource, namespace))
+            number = (row.objects if row else 0) + (value is not None) - (etcd_key in existing)
+            counts[resource, namespace] = ObjectCount(resource=resource, namespace=namespace, objects=number)
+            if resource == "nodes" and value:
+                nodes.add(name)
+            if resource == "persistentvolumes" and value:
+                volumes[name] = read_volume(value)
+        changed = {
+            "objects": tuple(counts[place] for place in sorted(counts) if counts[place].objects),
+            "nodes": tuple(sorted(nodes)),
+            "volumes": tuple(volumes[name] for name in sorted(volumes)),
+        }
+        return self.model_copy(update=changed)
 
 
 class ContentsReader:

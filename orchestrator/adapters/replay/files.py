@@ -1,4 +1,4 @@
-"""The private files that a replay writes. They contain Secrets, so they are created in a temporary spool."""
+"""The private files that a replay or a plan writes. They contain Secrets, so they are created in a temporary spool."""
 
 from __future__ import annotations
 
@@ -75,3 +75,18 @@ def write_snapshot(path: Path, buckets: Mapping[bytes, Iterable[Pair]], page_siz
         file.write(meta_pages)
     with path.open("r+b") as file:
         file.write(hashlib.file_digest(file, "sha256").digest())
+
+
+def write_parts(path: Path, parts: Iterable[bytes | memoryview]) -> str:
+    """Write a database and its sha256 trailer, readable only by its owner. Return the file's sha256. Raises OSError."""
+    digest = hashlib.sha256()
+    with create_private_file(path) as file:
+        for part in parts:
+            for start in range(0, len(part), _BUFFER_BYTES):
+                piece = part[start : start + _BUFFER_BYTES]
+                file.write(piece)
+                digest.update(piece)
+        trailer = digest.digest()
+        file.write(trailer)
+    digest.update(trailer)
+    return digest.hexdigest()

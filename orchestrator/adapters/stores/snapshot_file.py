@@ -37,7 +37,7 @@ def open_snapshot(
     ``progress`` is called with the number of bytes hashed so far. Raises UsageError if the file cannot be opened, and
     SnapshotError (exit code 3) if it is truncated or damaged.
     """
-    buffer = _map_file(path)
+    buffer = map_file(path)
     hash_thread = _HashThread(buffer, progress)
     hash_thread.start()
     try:
@@ -55,7 +55,7 @@ def index_keys(path: Path, progress: Callable[[int], None], skipped: list[str] |
     RefusedError if its keys cannot be read. If a ``skipped`` list is given, a damaged page is not an error: the page is
     skipped, and a description of it is appended to the list.
     """
-    buffer = _map_file(path)
+    buffer = map_file(path)
     try:
         check_size(buffer)
         body = buffer[: body_bytes(len(buffer))]
@@ -88,7 +88,7 @@ def verify_snapshot(path: Path, progress: Callable[[int], None]) -> Verification
 
     ``progress`` is called with byte counts. The file is hashed and also parsed, so they add up to twice its size.
     """
-    buffer = _map_file(path)
+    buffer = map_file(path)
     hash_thread = _HashThread(buffer, progress)
     hash_thread.start()
     try:
@@ -97,7 +97,7 @@ def verify_snapshot(path: Path, progress: Callable[[int], None]) -> Verification
         hash_thread.join()
 
 
-def _map_file(path: Path) -> memoryview:
+def map_file(path: Path) -> memoryview:
     """Memory-map a file. The map is never closed explicitly, because a traceback may still hold slices of it."""
     try:
         with path.open("rb") as file:

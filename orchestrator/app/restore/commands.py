@@ -14,8 +14,8 @@ from orchestrator.app.restore.saved_plan import refuse_stale_plan, stale_plan_er
 from orchestrator.app.restore.settings import planned_manifests
 from orchestrator.app.restore.source import load_source
 from orchestrator.app.runs.execute import Attempt, RunOptions, run_plan
-from orchestrator.app.runs.protected_copy import StaleProtectionError
-from orchestrator.app.runs.remake import remake_snapshot
+from orchestrator.app.runs.remake import MissingSnapshotError, remake_snapshot
+from orchestrator.app.runs.snapshot_copy import StaleCopyError
 from orchestrator.app.session.confirm import confirm_plan, is_confirmed, preview_plan
 from orchestrator.app.session.session import Session
 from orchestrator.core.model.cost import ResourceCost
@@ -128,10 +128,12 @@ async def apply(request: ApplyRequest, session: Session) -> CompletedRun:
     with cluster.assuming_files(files):
         await refuse_stale_plan(cluster, request.plan, manifests)
     file = None
-    if request.plan.protection and request.plan.protection.writes:
+    if request.plan.has_copy:
         try:
             file = await remake_snapshot(session, request.plan, None, request.options.identity)
-        except StaleProtectionError as error:
+        except MissingSnapshotError as error:
+            raise UsageError(error.without_resume) from error
+        except StaleCopyError as error:
             raise stale_plan_error(request.plan, error.message) from error
     await _confirm_restore(session, request.plan)
     return await run_plan(cluster, request.plan, Attempt(request.options, file))

@@ -26,6 +26,7 @@ from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.cost import ChangeKind, Cost, ResourceCost, ResourceCount
 from orchestrator.core.model.replay import ReplayFacts
 from orchestrator.etcd.members import ResponseError
+from orchestrator.kubernetes.contents import Contents
 from orchestrator.kubernetes.outlines import KINDS
 
 
@@ -101,10 +102,10 @@ async def compute_cost(
     return DetailedCost(cost.model_copy(update=comparison_fields), rows, comparison.watched_changes)
 
 
-def count_copy(cost: Cost, copy: SnapshotScan) -> Cost:
+def count_copy(cost: Cost, copy: Contents) -> Cost:
     """Return the cost with the object counts of an edited copy of the snapshot, which the result compares with."""
     live = {count.resource: count.live for count in cost.counts}
-    stored = {count.resource: count.snapshot for count in count_objects(copy.contents, None)}
+    stored = {count.resource: count.snapshot for count in count_objects(copy, None)}
     counts = [
         ResourceCount(resource=name, snapshot=stored.get(name, 0), live=live.get(name))
         for name in sorted({*live, *stored})

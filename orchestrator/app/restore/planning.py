@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -11,7 +12,7 @@ from orchestrator.app.restore.checks import CheckedRestore, PlanRequest, check_r
 from orchestrator.app.restore.cost import DetailedCost, compute_cost, count_copy
 from orchestrator.app.restore.rebuild import prepare_rebuild
 from orchestrator.app.restore.relay_links import discover_links_and_pods
-from orchestrator.app.runs.protected_copy import write_protected_copy
+from orchestrator.app.runs.snapshot_copy import SentSnapshot, write_copy
 from orchestrator.app.runs.takeover import take_over_from
 from orchestrator.app.session.checking import restore_method
 from orchestrator.app.session.cluster import Cluster
@@ -20,13 +21,13 @@ from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.optional import Unavailable, optional
 from orchestrator.app.session.plan_header import assemble_plan
 from orchestrator.app.session.session import Session
-from orchestrator.app.session.snapshot_scan import SnapshotScan, scan_snapshot
+from orchestrator.app.session.snapshot_scan import scan_snapshot
 from orchestrator.core import timeouts
-from orchestrator.core.checks.bump import bump_amount
+from orchestrator.core.checks.bump import bump_amount, tools_can_bump
 from orchestrator.core.checks.snapshot import check_other_machines
 from orchestrator.core.cost.comparison import count_objects
 from orchestrator.core.hosts.pods import PodCensus
-from orchestrator.core.model.applications import Protection
+from orchestrator.core.model.applications import Protection, ProtectiveWrite
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.cost import Cost
 from orchestrator.core.model.plan import Plan, PlanKind
@@ -42,7 +43,8 @@ from orchestrator.core.plans.summary import (
 )
 from orchestrator.core.report.plan import PlanPreview
 from orchestrator.core.transfer.relay import Relay
-from orchestrator.etcd.details import predict_bump
+from orchestrator.etcd.details import Bump, predict_bump
+from orchestrator.kubernetes.outline_store import OutlineStore
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,6 +74,9 @@ async def _plan_checked(request: PlanRequest, checked: CheckedRestore, session: 
         discover_links_and_pods(cluster, checked.masters, scan.contents.volumes),
         _compute_cost(request, checked, session),
     )
+    facts_by_host = checked.preflight.observation.facts_by_host
+    method = restore_method(checked.strategy, checked.tool)
+    bump_by = bump_amount(cluster.inventory, facts_by_host, method, scan.facts)
     forecast = await forecast_restore(cluster, checked, costing, host_pods, protects=request.protects)
     fields = {
         "overrides": tuple(sorted(request.overrides)),
@@ -81,18 +86,38 @@ async def _plan_checked(request: PlanRequest, checked: CheckedRestore, session: 
     }
     if request.protects:
         fields["protection"] = Protection(base_sha256=scan.facts.sha256, writes=forecast.writes, gaps=forecast.gaps)
-    file = checked.source.path
-    restored = scan
-    if forecast.writes:
-        file = await write_protected_copy(session, scan, forecast.writes, forecast.live)
-        restored = await scan_snapshot(cluster, file, request.overrides)
-        fields["cost"] = count_copy(costing.cost, restored)
+    writes = forecast.writes
+    sent, bump = await _prepare_file(session, checked, writes, forecast.live, bump_by)
+    if sent.path != checked.source.path:
+        fields["copied_from"] = scan.facts
+        fields["cost"] = count_copy(costing.cost, sent.contents)
     pods = PodCensus(host_pods, forecast.known_by_node, (*scan.contents.volumes, *forecast.newer_volumes))
-    plan = _plan_restore(cluster, checked, restored, relay, pods, costing.cost)
+    plan = _plan_restore(cluster, checked, sent, bump, relay, pods, costing.cost)
     if checked.predecessor:
-        plan = take_over_from(checked.predecessor, plan, cluster, checked.preflight.observation.facts_by_host)
+        plan = take_over_from(checked.predecessor, plan, cluster, facts_by_host)
     preview = PlanPreview(plan.model_copy(update=fields), costing.rows, lists_objects=request.lists_objects)
-    return PlannedRestore(preview, file, checked)
+    return PlannedRestore(preview, sent.path, checked)
+
+
+async def _prepare_file(
+    session: Session,
+    checked: CheckedRestore,
+    writes: Sequence[ProtectiveWrite],
+    live: OutlineStore | None,
+    bump_by: int,
+) -> tuple[SentSnapshot, Bump | None]:
+    """Return the file for the masters, and the bump. One copy has the writes, and a bump that the tools cannot make."""
+    inventory = (await session.cluster()).inventory
+    scan = checked.scan
+    method = restore_method(checked.strategy, checked.tool)
+    if bump_by and not tools_can_bump(inventory, checked.preflight.observation.facts_by_host, method):
+        sent = await write_copy(session, scan, writes, live, bump_by)
+        return sent, Bump(amount=bump_by, revision=sent.facts.revision, hash_kv=sent.facts.hash_kv)
+    if writes:
+        sent = await write_copy(session, scan, writes, live)
+    else:
+        sent = SentSnapshot(checked.source.path, scan.facts, scan.parsed.keys, scan.contents)
+    return sent, predict_bump(sent.keys, bump_by) if bump_by else None
 
 
 async def _compute_cost(request: PlanRequest, checked: CheckedRestore, session: Session) -> DetailedCost:
@@ -119,21 +144,24 @@ async def _compute_cost(request: PlanRequest, checked: CheckedRestore, session: 
 
 
 def _plan_restore(
-    cluster: Cluster, checked: CheckedRestore, scan: SnapshotScan, relay: Relay, pods: PodCensus, cost: Cost
+    cluster: Cluster,
+    checked: CheckedRestore,
+    sent: SentSnapshot,
+    bump: Bump | None,
+    relay: Relay,
+    pods: PodCensus,
+    cost: Cost,
 ) -> Plan:
-    """Build the plan. ``scan`` is of the file that the masters get: the checked snapshot, or its protected copy."""
     inventory = cluster.inventory
     facts_by_host = checked.preflight.observation.facts_by_host
     source = checked.source
     strategy = checked.strategy
     tool = checked.tool
     settings = checked.settings
-    origin = source.origin if scan is checked.scan else None
+    origin = source.origin if sent.path == source.path else None
     run = new_run_id(cluster.clock)
     masters = build_masters(inventory, facts_by_host, run)
-    amount = bump_amount(inventory, facts_by_host, restore_method(strategy, tool), scan.facts)
-    bump = predict_bump(scan.parsed.keys, amount) if amount else None
-    strategy_plan = make_strategy(strategy, scan.facts, masters, cluster.distro, run, tool, origin, bump)
+    strategy_plan = make_strategy(strategy, sent.facts, masters, cluster.distro, run, tool, origin, bump)
     members = restored_members(inventory, facts_by_host, strategy)
     planner = RestorePlanner(
         inventory,
@@ -153,13 +181,13 @@ def _plan_restore(
     else:
         phases = planner.phases()
     move = rebuild.move if rebuild else None
-    findings = (*checked.preflight.findings, *check_other_machines(inventory, scan.contents, move))
+    findings = (*checked.preflight.findings, *check_other_machines(inventory, sent.contents, move))
     if source.salvage_losses:  # a salvage lists what it loses, which makes the general warning redundant
         findings = tuple(finding for finding in findings if finding.name != Check.NO_QUORUM)
     lost_writes = source.salvage_losses or describe_data_loss(checked.scan.facts, checked.masters, source.replay, cost)
     lost = (
         *lost_writes,
-        *describe_tenant_loss(scan.contents.tenants),
+        *describe_tenant_loss(sent.contents.tenants),
         *left_out_warnings(inventory, strategy, members),
     )
     return assemble_plan(
@@ -168,7 +196,7 @@ def _plan_restore(
         run,
         facts_by_host,
         phases,
-        estimate_restore(inventory, scan.facts, facts_by_host, strategy, origin=origin, relay=relay, pods=pods),
+        estimate_restore(inventory, sent.facts, facts_by_host, strategy, origin=origin, relay=relay, pods=pods),
         strategy=strategy,
         token=cluster_token(run) if strategy == "manual" else "",
         tool=tool,
@@ -177,10 +205,10 @@ def _plan_restore(
         relay=relay,
         settings=settings,
         rebuild=rebuild,
-        snapshot=scan.facts,
+        snapshot=sent.facts,
         snapshot_path=source.address,
         replay=source.replay,
         findings=findings,
         lost=lost,
-        volumes=scan.contents.volumes,
+        volumes=sent.contents.volumes,
     )

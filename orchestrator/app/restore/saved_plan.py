@@ -62,7 +62,8 @@ async def refuse_stale_plan(cluster: Cluster, plan: Plan, manifests: ManifestTex
     refuse_blocked(preflight.findings, restore_choices(plan), plan.overrides)
     changes = _describe_changes(cluster, plan, binding_facts(cluster.inventory, preflight.observation.facts_by_host))
     changes += await _changed_manifests(cluster, plan)
-    if reason := stale_bump_reason(plan.bump, plan.inventory, preflight.observation.facts_by_host, method):
+    facts_by_host = preflight.observation.facts_by_host
+    if reason := stale_bump_reason(plan.bump, plan.inventory, facts_by_host, method, is_in_copy=plan.is_bump_in_copy):
         changes.append(reason)
     if changes:
         raise stale_plan_error(plan, "; ".join(changes))

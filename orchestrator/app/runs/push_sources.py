@@ -122,7 +122,7 @@ class PushSources:
         is_verified = self.is_first_attempt and self.snapshot  # the plan was made from this file a moment ago
         if is_verified or await source.sha256(source.size_bytes) == sha256:
             return source
-        may_be_base = self.plan.replay or self.plan.protection
+        may_be_base = self.plan.replay or self.plan.has_copy
         if self.snapshot and not may_be_base:
             raise missing_snapshot_error(self.plan, f"{path} is not the run's file")
         return None

@@ -6,7 +6,7 @@ import os
 from pathlib import Path
 
 from orchestrator.adapters.push_source import FileSource
-from orchestrator.app.runs.protected_copy import repeat_protection
+from orchestrator.app.runs.snapshot_copy import repeat_copy
 from orchestrator.app.session.session import Session
 from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
 from orchestrator.core.backups.locations import LocalLocation, parse_location
@@ -14,8 +14,19 @@ from orchestrator.core.model.plan import Plan
 from orchestrator.errors import UsageError
 
 
+class MissingSnapshotError(UsageError):
+    """The plan's snapshot is gone or has changed. ``without_resume`` is the message for a run that has not begun."""
+
+    def __init__(self, problem: str, sha256: str, address: str) -> None:
+        resume = f"resume with `--snapshot FILE` and the file whose sha256 is {sha256}"
+        super().__init__(f"{problem}: {resume}, or put that file at {address} and try again")
+        self.without_resume = (
+            f"the plan's snapshot is gone or has changed: put the file with sha256 {sha256} at {address}"
+        )
+
+
 async def remake_snapshot(session: Session, plan: Plan, named: Path | None, identity: Path | None) -> Path:
-    """Fetch the snapshot, and repeat `--at` and `--protect`. ``named`` is a local copy of the original."""
+    """Fetch the snapshot, and repeat `--at` and the copy. ``named`` is a local copy of the original."""
     location = LocalLocation(str(named)) if named else parse_location(plan.snapshot_address)
     if isinstance(location, LocalLocation) and not os.path.exists(location.path):  # noqa: PTH110, ASYNC240
         raise missing_snapshot_error(plan, "the run's snapshot is neither on this laptop nor intact on a master")
@@ -26,19 +37,18 @@ async def remake_snapshot(session: Session, plan: Plan, named: Path | None, iden
 
         path = await repeat_replay(original, plan.replay, identity, session.new_spool(), await session.cluster())
     file = FileSource(path)
-    if await file.sha256(file.size_bytes) != _unprotected_sha256(plan):
+    if await file.sha256(file.size_bytes) != _original_sha256(plan):
         raise missing_snapshot_error(plan, f"{location} is not the run's file")
-    if plan.protection and plan.protection.writes:
-        return await repeat_protection(session, plan, path)
+    if plan.has_copy:
+        return await repeat_copy(session, plan, path)
     return path
 
 
-def missing_snapshot_error(plan: Plan, problem: str) -> UsageError:
-    sha256 = plan.replay.base_sha256 if plan.replay else _unprotected_sha256(plan)
-    resume = f"resume with `--snapshot FILE` and the file whose sha256 is {sha256}"
-    return UsageError(f"{problem}: {resume}, or put that file at {plan.snapshot_address} and try again")
+def missing_snapshot_error(plan: Plan, problem: str) -> MissingSnapshotError:
+    sha256 = plan.replay.base_sha256 if plan.replay else _original_sha256(plan)
+    return MissingSnapshotError(problem, sha256, plan.snapshot_address)
 
 
-def _unprotected_sha256(plan: Plan) -> str:
-    assert plan.unprotected_snapshot is not None
-    return plan.unprotected_snapshot.sha256
+def _original_sha256(plan: Plan) -> str:
+    assert plan.original_snapshot is not None
+    return plan.original_snapshot.sha256

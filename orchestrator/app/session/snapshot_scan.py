@@ -30,7 +30,7 @@ class SnapshotScan:
         facts: The properties of the file, such as its revision, sha256 and members.
         contents: A summary of the Kubernetes objects in the snapshot.
         index: The index of the snapshot's keys that is compared with the live keys.
-        parsed: The database and its keyspace, from which the HashKV after a revision bump is predicted.
+        parsed: The database and its keyspace, from which a copy is made and a revision bump is predicted.
         nodes: The address of each Node, by name.
     """
 

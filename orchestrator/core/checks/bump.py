@@ -4,7 +4,8 @@ Without a bump, the restored cluster reuses revisions that its clients have alre
 notice the outage then keeps deleted objects and misses new ones. Sources: etcd documentation, "Disaster recovery",
 "Restoring with revision bump"; kubernetes/kubernetes issue 107457.
 
-Only the manual strategy, which restores with etcd's own tool, can bump. The distribution's agent cannot.
+etcd's own tool makes the bump if every master's can. Otherwise, as with the distribution's agent, the bump is written
+into a copy of the snapshot (see `etcd.amend`).
 """
 
 from __future__ import annotations
@@ -12,7 +13,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 
 from orchestrator.core.checks.manual import RestoreMethod
-from orchestrator.core.hosts.etcd_tools import best_tool, can_bump
+from orchestrator.core.hosts.etcd_tools import RestoreTool, best_tool, can_bump
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.declared import Restart
 from orchestrator.core.inventory.inventory import Inventory
@@ -20,6 +21,7 @@ from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, block, warn
 from orchestrator.core.text import join_names
 from orchestrator.etcd.details import Bump
+from orchestrator.etcd.legacy import needs_freelist
 from orchestrator.etcd.snapshot import SnapshotFacts
 
 AUTO_REVISIONS = 1_000_000_000
@@ -31,7 +33,7 @@ MAX_PLAUSIBLE_REVISION = 10**15
 A host's report of this revision or a higher one is ignored, because a bump past it could overflow etcd's counter.
 """
 
-_ETCDUTL_REMEDY = "supply an etcdutl of 3.5.10, 3.6.0 or newer: --etcdutl FILE"
+_RESTART_REMEDY = "set policies.workers.restart to pods or reboot"
 
 
 def bump_amount(
@@ -46,7 +48,7 @@ def bump_amount(
     is down shows only its previous bump, not the writes that followed.
     """
     policy = inventory.policies.bump_revision
-    if policy == "off" or not _all_masters_can_bump(inventory, facts_by_host, method):
+    if policy == "off" or _obstacles(inventory, facts_by_host, method):
         return 0
     if policy != "auto":
         return int(policy)
@@ -54,13 +56,24 @@ def bump_amount(
     return AUTO_REVISIONS * (1 + (ahead + AUTO_REVISIONS // 2) // AUTO_REVISIONS)
 
 
+def tools_can_bump(inventory: Inventory, facts_by_host: Mapping[str, HostFacts], method: RestoreMethod) -> bool:
+    """Return whether a bump can be left to the restore tools. If not, it must be in the copy of the snapshot."""
+    return method.strategy == "manual" and not _tools_without_bump(inventory, facts_by_host, method)
+
+
 def stale_bump_reason(
-    planned: Bump | None, inventory: Inventory, facts_by_host: Mapping[str, HostFacts], method: RestoreMethod
+    planned: Bump | None,
+    inventory: Inventory,
+    facts_by_host: Mapping[str, HostFacts],
+    method: RestoreMethod,
+    *,
+    is_in_copy: bool = False,
 ) -> str:
     """Return why a saved plan's bump is no longer valid, or an empty string if it is still valid."""
     if planned is None:
         return ""
-    if unable := _tools_without_bump(inventory, facts_by_host, method):
+    find_unable = _obstacles if is_in_copy else _tools_without_bump
+    if unable := find_unable(inventory, facts_by_host, method):
         return "; ".join(f"{host}: {tool} can no longer raise the revision" for host, tool in unable.items())
     newest = newest_seen_revision(facts_by_host)
     return f"clients have seen revision {newest}, past the one that the plan sets" if newest >= planned.revision else ""
@@ -82,20 +95,15 @@ def check_bump(
 ) -> Iterator[Finding]:
     """Report what prevents a restore from raising the revision past the live one, unless the policy is `off`."""
     policy = inventory.policies.bump_revision
-    if policy == "off":
+    if policy == "off" or _restores_nothing(method):
         return
-    if method.strategy == "aided":
-        if policy != "auto" and not method.brings_tool:
-            text = "the vendor's agent cannot raise the revision, but the policy bump_revision requires it"
-            yield block(Check.NO_BUMP, "", text, "restore with --strategy manual, or set bump_revision to auto")
-        return
-    for name, tool in _tools_without_bump(inventory, facts_by_host, method).items():
-        what = f"{tool} cannot raise the revision"
+    for name, program in _obstacles(inventory, facts_by_host, method).items():
+        what = f"{program} is too old for a revision bump"
         if policy == "auto":
-            text = f"{what}, so no master will: clients that keep running may miss changes until they restart"
-            yield warn(Check.NO_BUMP, name, text, _ETCDUTL_REMEDY)
+            text = f"{what}, so no master gets one: clients that keep running may miss changes until they restart"
+            yield warn(Check.NO_BUMP, name, text, _RESTART_REMEDY)
         else:
-            yield block(Check.NO_BUMP, name, f"{what}, but the policy bump_revision requires it", _ETCDUTL_REMEDY)
+            yield block(Check.NO_BUMP, name, f"{what}, but the policy bump_revision requires one", "set it to auto")
     newest = newest_seen_revision(facts_by_host)
     if policy != "auto" and snapshot and snapshot.revision + int(policy) <= newest:
         text = f"bump_revision raises revision {snapshot.revision} to {snapshot.revision + int(policy)}, but clients "
@@ -111,9 +119,8 @@ def check_stale_watches(
     This happens if the revision is not bumped and the restart policy leaves those containers running.
     """
     restart = inventory.policies.workers.restart
-    restores_nothing = method.brings_tool and method.tool is None
-    is_bumped = inventory.policies.bump_revision != "off" and _all_masters_can_bump(inventory, facts_by_host, method)
-    if restores_nothing or is_bumped or restart not in (Restart.SERVICES, Restart.NONE):
+    is_bumped = inventory.policies.bump_revision != "off" and not _obstacles(inventory, facts_by_host, method)
+    if _restores_nothing(method) or is_bumped or restart not in (Restart.SERVICES, Restart.NONE):
         return
     if restart is Restart.NONE:
         affected = inventory.workers
@@ -130,24 +137,42 @@ def check_stale_watches(
             f"{join_names([host.name for host in affected])}: {kubelets}kube-proxy, the network plugin and "
             "operators there keep old watches and miss changes, without an error"
         )
-        yield warn(Check.BLIND_PODS, "", text, "set policies.workers.restart to pods or reboot")
+        yield warn(Check.BLIND_PODS, "", text, _RESTART_REMEDY)
 
 
-def _all_masters_can_bump(inventory: Inventory, facts_by_host: Mapping[str, HostFacts], method: RestoreMethod) -> bool:
-    return method.strategy == "manual" and not _tools_without_bump(inventory, facts_by_host, method)
+def _restores_nothing(method: RestoreMethod) -> bool:
+    return method.brings_tool and method.tool is None
+
+
+def _obstacles(inventory: Inventory, facts_by_host: Mapping[str, HostFacts], method: RestoreMethod) -> dict[str, str]:
+    """Return, by master, the program that cannot open a copy with the bump. It is empty if no copy is needed."""
+    if tools_can_bump(inventory, facts_by_host, method):
+        return {}
+    program_by_host = {}
+    for name, etcd_version, tool in _programs(inventory, facts_by_host, method):
+        if needs_freelist(etcd_version):
+            program_by_host[name] = f"etcd {etcd_version}"
+        elif method.strategy == "manual" and tool and needs_freelist(tool.version):
+            program_by_host[name] = tool.description
+    return program_by_host
 
 
 def _tools_without_bump(
     inventory: Inventory, facts_by_host: Mapping[str, HostFacts], method: RestoreMethod
 ) -> dict[str, str]:
     """Return, for each master whose restore tool cannot bump the revision, a description of that tool."""
-    tool_by_host = {}
+    programs = _programs(inventory, facts_by_host, method)
+    return {name: tool.description for name, version, tool in programs if tool and not can_bump(tool, version)}
+
+
+def _programs(
+    inventory: Inventory, facts_by_host: Mapping[str, HostFacts], method: RestoreMethod
+) -> Iterator[tuple[str, str, RestoreTool | None]]:
+    """Yield each master's name, etcd version and restore tool."""
     for host in inventory.masters:
         facts = facts_by_host.get(host.name)
         if facts is None or facts.member.config is None:
             continue
         etcd_version = facts.member.starting_version
         tool = method.tool if method.brings_tool else best_tool(facts.member.tools, etcd_version)
-        if tool and not can_bump(tool, etcd_version):
-            tool_by_host[host.name] = tool.description
-    return tool_by_host
+        yield host.name, etcd_version, tool

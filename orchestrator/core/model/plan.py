@@ -23,7 +23,7 @@ from orchestrator.core.model.hooks import Hook, LocalHook
 from orchestrator.core.model.newcomer import Newcomer
 from orchestrator.core.model.outcome import Command
 from orchestrator.core.model.parking import Parking
-from orchestrator.core.model.proof import RestoredState, restored_state
+from orchestrator.core.model.proof import RestoredState, restored_state, tool_bump
 from orchestrator.core.model.rebuild import Rebuild, RebuiltHost
 from orchestrator.core.model.replay import ReplayFacts
 from orchestrator.core.model.settings import ManifestChange, PlannedSettings
@@ -44,7 +44,7 @@ Format 3 adds ``replay`` and ``wal_hint``; older plans need no migration.
 Format 4 adds ``settings``, ``newcomer`` and the step `api.leases`. An older release that undid such a run would leave
 the manifests behind.
 Format 5 adds ``applications``, ``protection`` and ``rebuild``.
-Format 6 adds ``parking``. An older release that resumed such a run would leave the pods parked.
+Format 6 adds ``parking`` and ``copied_from``. An older release that resumed such a run would leave the pods parked.
 """
 MIGRATED_FORMAT = 0
 """The format number of a plan that was converted from the layout of the first release.
@@ -333,12 +333,14 @@ class Plan(Frozen):
         undoes: The id of the run that this plan undoes, cleans up after, or takes over from.
         token: The etcd cluster token of the manual strategy.
         tool: The etcd or etcdutl binary that the operator supplies, if any.
-        bump: The amount by which the manual strategy increases etcd's revision, or None for no increase.
+        bump: How far the restore raises etcd's revision, by the restore tool or in the copy of the snapshot.
         members: The peer URLs of the restored cluster's members, by member name.
         relay: How the masters can send files to each other, or None if that was not examined.
         run: The id of the run that executes this plan.
         tool_version: The version of `orchestrator` that made the plan. It is unrelated to ``tool``.
         tool_build: The digest of that version's source code and templates.
+        snapshot: The file that the masters get.
+        copied_from: If that file is a copy with writes or a revision bump, the snapshot without them.
         snapshot_path: The stored form of ``snapshot_address``, ``archive_address`` and ``returns_to_outage``.
         replay: How the snapshot was rolled forward with `--at`, if it was.
         wal_hint: Without `--at`: what `--at end` would save, if the masters' WALs reach past the snapshot.
@@ -373,6 +375,7 @@ class Plan(Frozen):
     tool_build: str = ""
     inventory: Inventory
     snapshot: SnapshotFacts | None = None
+    copied_from: SnapshotFacts | None = None
     snapshot_path: str = ""
     replay: ReplayFacts | None = None
     wal_hint: str = ""
@@ -532,9 +535,27 @@ class Plan(Frozen):
         return (*protective, *parking)
 
     @property
-    def unprotected_snapshot(self) -> SnapshotFacts | None:
-        """The snapshot with the hash and revision that it had before the one transaction of `--protect`."""
-        if self.snapshot and self.protection and self.protection.writes:
+    def raises_revision(self) -> bool:
+        """Whether the restore has a revision bump, by the restore tool or in the copy of the snapshot."""
+        return self.bump is not None
+
+    @property
+    def is_bump_in_copy(self) -> bool:
+        if self.snapshot is None or self.copied_from is None or self.bump is None:
+            return False
+        return tool_bump(self.snapshot, self.bump) is None
+
+    @property
+    def has_copy(self) -> bool:
+        """Whether the masters get a copy of the snapshot, with writes or a revision bump."""
+        return bool(self.copied_from or self.writes)
+
+    @property
+    def original_snapshot(self) -> SnapshotFacts | None:
+        """The snapshot that the operator chose, without what the copy adds."""
+        if self.copied_from:
+            return self.copied_from
+        if self.snapshot and self.protection and self.protection.writes:  # a plan of format 5
             before = {"sha256": self.protection.base_sha256, "revision": self.snapshot.revision - 1}
             return self.snapshot.model_copy(update=before)
         return self.snapshot

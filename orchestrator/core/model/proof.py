@@ -38,9 +38,14 @@ class RestoredState:
         return cls(revision, compacted, hash_kv, texts.get("cluster_id", ""))
 
 
+def tool_bump(snapshot: SnapshotFacts, bump: Bump | None) -> Bump | None:
+    """Return the bump if it is left to the restore tool, and None if the file that the masters get has it."""
+    return bump if bump and bump.revision > snapshot.revision else None
+
+
 def restored_state(snapshot: SnapshotFacts, bump: Bump | None = None, cluster_id: str = "") -> RestoredState:
     """Return the state that members report after a restore from this snapshot with this revision bump."""
-    if bump:
+    if bump := tool_bump(snapshot, bump):
         return RestoredState(bump.revision, bump.revision, bump.hash_kv, cluster_id)
     return RestoredState(snapshot.revision, snapshot.compacted_revision, snapshot.hash_kv, cluster_id)
 

@@ -23,6 +23,7 @@ from orchestrator.core.model.proof import RestoredState, restored_state
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.master import Master
 from orchestrator.core.plans.steps import probe_one, push_step, query_script, script_step, step_dir
+from orchestrator.etcd.details import Bump
 from orchestrator.etcd.snapshot import SnapshotFacts
 
 
@@ -31,12 +32,14 @@ class AidedStrategy:
     """The ``Strategy`` that leaves the restore itself to the vendor's agent.
 
     Attributes:
+        bump: The revision bump that ``snapshot`` has. The agent cannot make one.
         needs_peer_names: Whether the peers' names must resolve before the snapshot is copied to the masters.
     """
 
     snapshot: SnapshotFacts
     distro: Distro
     origin: HostLocation | None = None
+    bump: Bump | None = None
 
     needs_peer_names = False
     titles = MappingProxyType({PhaseName.COMMIT: "schedule the restore"})

@@ -25,7 +25,7 @@ from orchestrator.core.hosts.queries import client_values
 from orchestrator.core.hosts.start_requirements import qualified_image_name
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.plan import Push, Step, ToolFile
-from orchestrator.core.model.proof import RestoredState, restored_state
+from orchestrator.core.model.proof import RestoredState, restored_state, tool_bump
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.master import Master
 from orchestrator.core.plans.steps import probe_one, push_step, query_script, script_step, step_dir
@@ -40,7 +40,6 @@ class ManualStrategy:
 
     Attributes:
         tool: The etcdutl binary that the operator supplies, if any.
-        bump: The amount by which the restore increases etcd's revision, or None for no increase.
     """
 
     snapshot: SnapshotFacts
@@ -150,7 +149,8 @@ class ManualStrategy:
             "owner": restored_data_owner(master.facts, (other.facts for other in self.masters)),
         }
         values["urgent"] = "" if self._may_be_serving else "yes"
-        values["bump"] = str(self.bump.amount) if self.bump else ""
+        bump = tool_bump(self.snapshot, self.bump)
+        values["bump"] = str(bump.amount) if bump else ""
         values["flag"] = "" if self.snapshot.hashed else "--skip-hash-check"
         values["client_url"] = etcd.gateway_url if master.facts.member.has_quorum else ""
         return values

@@ -78,12 +78,12 @@ def make_strategy(
     """Create the strategy that gets the snapshot's data into each master's etcd.
 
     The `manual` strategy restores with etcd's own tool. The `aided` strategy leaves the restore to the distribution's
-    agent, and ignores ``tool`` (an etcdutl binary that the operator supplies) and ``bump`` (an increase of etcd's
-    revision). ``origin`` is the location of the snapshot, if it is already on a master.
+    agent, and ignores ``tool`` (an etcdutl binary that the operator supplies). Its ``bump`` must be in ``snapshot``
+    already. ``origin`` is the location of the snapshot, if it is already on a master.
     """
     if name == "manual":
         return ManualStrategy(snapshot, masters, run, tool, origin, bump)
-    return AidedStrategy(snapshot, distro, origin)
+    return AidedStrategy(snapshot, distro, origin, bump)
 
 
 def origin_note(origin: HostLocation) -> str:
@@ -98,7 +98,7 @@ class RestorePlanner:
     Attributes:
         relay: How the masters can forward the snapshot to each other, or None if that was not examined.
         manifests: The manifests that go back together with the data.
-        unprotected: The snapshot without the writes of `--protect`. A hook may choose volumes by its hash.
+        original: The snapshot without what its copy adds. A hook may choose volumes by its hash.
     """
 
     inventory: Inventory
@@ -110,7 +110,7 @@ class RestorePlanner:
     relay: Relay | None = None
     manifests: Sequence[ManifestChange] = ()
     pods: PodCensus | None = None
-    unprotected: SnapshotFacts | None = None
+    original: SnapshotFacts | None = None
     move: Move | None = None
 
     def phases(self) -> tuple[Phase, ...]:
@@ -128,16 +128,15 @@ class RestorePlanner:
         )
         census = self.pods or PodCensus(known_by_node={})
         phases = PodStopPlanner(self.inventory, self.facts_by_host, self.distro, census).add_to(phases)
-        expected = self.strategy.expected
         # The distribution's agent might keep the old cluster id. An old member could then join the restored cluster, so
         # no phase is allowed to continue without a master.
-        if not expected.cluster_id:
+        if not self.strategy.expected.cluster_id:
             return phases
         return mark_quorum_phases(
             phases,
             self.inventory,
             self.masters,
-            has_bump=expected.revision > self.strategy.snapshot.revision,
+            has_bump=self.strategy.bump is not None,
             swaps_manifests=bool(self.manifests) or any(machine.facts.is_rebuilt for machine in self.machines),
         )
 
@@ -225,7 +224,7 @@ class RestorePlanner:
 
     def _volumes(self) -> Phase:
         context = HookContext(
-            PlanKind.RESTORE, self.run, self.inventory.cluster, self.unprotected or self.strategy.snapshot
+            PlanKind.RESTORE, self.run, self.inventory.cluster, self.original or self.strategy.snapshot
         )
         held = probe_all(self.machines, self.services.held_query)
         return volumes_phase(self.inventory.policies.volumes, self.masters, context, held)

@@ -15,6 +15,7 @@ from orchestrator.core.model.plan import Step
 from orchestrator.core.model.proof import RestoredState
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.plans.master import Master
+from orchestrator.etcd.details import Bump
 from orchestrator.etcd.snapshot import SnapshotFacts
 
 
@@ -37,6 +38,11 @@ class Strategy(Protocol):
     @property
     def origin(self) -> HostLocation | None:
         """The location of the snapshot, if it is already on a master."""
+        ...
+
+    @property
+    def bump(self) -> Bump | None:
+        """How far the restore raises the revision, by the restore tool or in ``snapshot``."""
         ...
 
     @property

@@ -206,7 +206,7 @@ def containers_outlive_run(inventory: Inventory, distro: Distro) -> bool:
 def workers_phase(
     inventory: Inventory, facts_by_host: Mapping[str, HostFacts], distro: Distro, run: str, strategy: Strategy
 ) -> Phase:
-    is_bumped = strategy.expected.revision > strategy.snapshot.revision
+    is_bumped = strategy.bump is not None
     with_masters = not is_bumped and containers_outlive_run(inventory, distro)
     return WorkerRestartPlanner(
         inventory, facts_by_host, distro, run, with_masters, watches_are_stale=not is_bumped

@@ -112,7 +112,7 @@ def summary_lines(plan: Plan, *, names_objects: bool = True) -> Lines:
 
 
 def snapshot_lines(plan: Plan) -> Lines:
-    if not (snapshot := plan.snapshot):
+    if not (snapshot := plan.original_snapshot):
         return ()
     keys = pluralize(snapshot.live_keys, "key")
     return (
@@ -164,7 +164,7 @@ def identity_lines(plan: Plan) -> Lines:
     ]
     if plan.rebuild and not plan.is_undo:
         lines.append(("archive", plan.rebuild.archive))
-    if snapshot := plan.snapshot:
+    if snapshot := plan.original_snapshot:
         version = snapshot.cluster_version or "unknown"
         names = (
             join_names(sorted(member_key(member.name, member.peer_urls) for member in snapshot.members)) or "unknown"
@@ -172,6 +172,7 @@ def identity_lines(plan: Plan) -> Lines:
         lines += [
             ("sha256", snapshot.sha256),
             ("taken from", f"members {names}, cluster version {version}"),
+            *_copy_lines(plan),
             *_bump_lines(plan),
             *_proof_lines(plan),
             *_id_lines(plan),
@@ -181,6 +182,15 @@ def identity_lines(plan: Plan) -> Lines:
 
 def _describe_relation(plan: Plan) -> str:
     return f"{plan.kind} of run {plan.undoes}" if plan.is_undo else f"taking over from run {plan.undoes}"
+
+
+def _copy_lines(plan: Plan) -> Lines:
+    if plan.snapshot is None or not plan.has_copy:
+        return ()
+    additions = ["the revision bump"] if plan.is_bump_in_copy else []
+    if plan.writes:
+        additions.append(pluralize(len(plan.writes), "write"))
+    return (("copy", f"the masters get a copy with {' and '.join(additions)}"), ("", f"sha256 {plan.snapshot.sha256}"))
 
 
 def _bump_lines(plan: Plan) -> Lines:

@@ -79,7 +79,7 @@ def undo_volumes_phase(target: UndoTarget, kind: PlanKind, held: Probe | None = 
     policy = target.plan.inventory.policies.volumes
     hooked = [master for master in target.masters if target.has_step_started(StepName.VOLUMES_HOOK, master.name)]
     title = "put the persistent volumes back to their state before the run"
-    snapshot = target.plan.unprotected_snapshot
+    snapshot = target.plan.original_snapshot
     hook = policy if hooked and isinstance(policy, VolumesHook) else None
     if hook and hook.undo and snapshot:
         context = HookContext(kind, target.run, target.inventory.cluster, snapshot, target.plan.run)

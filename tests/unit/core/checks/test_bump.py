@@ -12,6 +12,7 @@ from orchestrator.core.checks.bump import (
     check_bump,
     check_stale_watches,
     stale_bump_reason,
+    tools_can_bump,
 )
 from orchestrator.core.checks.manual import RestoreMethod
 from orchestrator.core.hosts.etcd_tools import RestoreTool, ToolLocation, can_bump
@@ -24,6 +25,7 @@ from orchestrator.etcd.details import Bump
 from tests.support.builders import altered, inventory, masters, snapshot_facts
 
 MANUAL = RestoreMethod("manual")
+AIDED = RestoreMethod("aided")
 SNAPSHOT = snapshot_facts()
 REVISION = SNAPSHOT.revision
 
@@ -69,38 +71,46 @@ def test_tool_in_image_has_version_of_etcd() -> None:
     assert not can_bump(RestoreTool(ToolLocation.IMAGE, "etcd:3.6.5-0"), "")
 
 
-def test_bump_is_default_of_manual_restore() -> None:
+def test_bump_is_default() -> None:
     capable = masters_with("3.5.16")
     assert bump_amount(with_policy("auto"), capable, MANUAL, SNAPSHOT) == AUTO_REVISIONS
     assert bump_amount(with_policy(42), capable, MANUAL, SNAPSHOT) == 42
     assert bump_amount(with_policy("off"), capable, MANUAL, SNAPSHOT) == 0
-    assert bump_amount(with_policy("auto"), capable, RestoreMethod("aided"), SNAPSHOT) == 0
+    assert bump_amount(with_policy("auto"), capable, AIDED, SNAPSHOT) == AUTO_REVISIONS
     assert list(check_bump(with_policy("auto"), capable, MANUAL, SNAPSHOT)) == []
 
 
-def test_no_master_bumps_if_one_cannot() -> None:
+def test_copy_has_the_bump_if_one_tool_cannot_make_it() -> None:
+    auto = with_policy("auto")
     facts = masters_with("3.5.16")
+    assert tools_can_bump(auto, facts, MANUAL)
+    assert not tools_can_bump(auto, facts, AIDED)
     facts["master-2"] = with_tool(facts["master-2"], "3.5.1")
-    assert bump_amount(with_policy("auto"), facts, MANUAL, SNAPSHOT) == 0
-    (finding,) = check_bump(with_policy("auto"), facts, MANUAL, SNAPSHOT)
-    assert (finding.severity, finding.host) == (Severity.WARN, "master-2")
-    assert "3.5.1" in finding.what
-    (finding,) = check_bump(with_policy(1000), facts, MANUAL, SNAPSHOT)
+    assert not tools_can_bump(auto, facts, MANUAL)
+    assert bump_amount(auto, facts, MANUAL, SNAPSHOT) == AUTO_REVISIONS
+    assert list(check_bump(auto, facts, MANUAL, SNAPSHOT)) == []
+
+
+@pytest.mark.parametrize("method", [MANUAL, AIDED])
+def test_no_master_bumps_if_one_cannot_open_the_copy(method: RestoreMethod) -> None:
+    facts = {name: altered(host_facts, installed="3.2.10") for name, host_facts in masters_with("3.2.10").items()}
+    assert bump_amount(with_policy("auto"), facts, method, SNAPSHOT) == AUTO_REVISIONS
+    facts["master-2"] = altered(facts["master-2"], installed="3.2.9")
+    assert bump_amount(with_policy("auto"), facts, method, SNAPSHOT) == 0
+    (finding,) = check_bump(with_policy("auto"), facts, method, SNAPSHOT)
+    assert (finding.name, finding.severity, finding.host) == ("no-bump", Severity.WARN, "master-2")
+    assert "etcd 3.2.9" in finding.what
+    (finding,) = check_bump(with_policy(1000), facts, method, SNAPSHOT)
     assert finding.severity is Severity.BLOCK
-    assert list(check_bump(with_policy("off"), facts, MANUAL, SNAPSHOT)) == []
+    assert list(check_bump(with_policy("off"), facts, method, SNAPSHOT)) == []
+    assert list(check_bump(with_policy(1000), facts, RestoreMethod("aided", brings_tool=True), SNAPSHOT)) == []
 
 
-def test_supplied_tool_decides_for_all_masters() -> None:
-    facts = masters_with("3.5.1")
-    supplied = RestoreTool(ToolLocation.HOST, "/home/ops/etcdutl", "3.6.4")
-    assert (
-        bump_amount(with_policy("auto"), facts, RestoreMethod("manual", brings_tool=True, tool=supplied), SNAPSHOT)
-        == AUTO_REVISIONS
-    )
-    unknown = RestoreTool(ToolLocation.HOST, "/home/ops/etcdutl")
-    assert (
-        bump_amount(with_policy("auto"), facts, RestoreMethod("manual", brings_tool=True, tool=unknown), SNAPSHOT) == 0
-    )
+@pytest.mark.parametrize(("version", "is_able"), [("3.6.4", True), ("", False)])
+def test_supplied_tool_decides_for_all_masters(version: str, is_able: bool) -> None:
+    supplied = RestoreTool(ToolLocation.HOST, "/home/ops/etcdutl", version)
+    method = RestoreMethod("manual", brings_tool=True, tool=supplied)
+    assert tools_can_bump(with_policy("auto"), masters_with("3.5.1"), method) is is_able
 
 
 @pytest.mark.parametrize(
@@ -137,21 +147,14 @@ def test_bump_of_earlier_run_counts_if_no_member_responds() -> None:
     assert finding.name == "low-bump"
 
 
-def test_explicit_amount_blocks_unless_it_passes_live_revision() -> None:
+@pytest.mark.parametrize("method", [MANUAL, AIDED])
+def test_explicit_amount_blocks_unless_it_passes_live_revision(method: RestoreMethod) -> None:
     facts = at_revision(masters_with("3.5.16"), REVISION + 1000)
-    (finding,) = check_bump(with_policy(1000), facts, MANUAL, SNAPSHOT)
+    (finding,) = check_bump(with_policy(1000), facts, method, SNAPSHOT)
     assert (finding.name, finding.severity) == ("low-bump", Severity.BLOCK)
     assert "more than 1000" in finding.remedy
     assert list(check_bump(with_policy(1001), facts, MANUAL, SNAPSHOT)) == []
     assert list(check_bump(with_policy(1000), facts, MANUAL, None)) == []
-
-
-def test_explicit_amount_blocks_aided_restore() -> None:
-    (finding,) = check_bump(with_policy(1000), masters(), RestoreMethod("aided"), SNAPSHOT)
-    assert (finding.name, finding.severity) == ("no-bump", Severity.BLOCK)
-    assert "--strategy manual" in finding.remedy
-    assert list(check_bump(with_policy("auto"), masters(), RestoreMethod("aided"), SNAPSHOT)) == []
-    assert list(check_bump(with_policy(1000), masters(), RestoreMethod("aided", brings_tool=True), SNAPSHOT)) == []
 
 
 def test_saved_bump_is_stale_once_a_tool_or_the_cluster_changes() -> None:
@@ -160,6 +163,8 @@ def test_saved_bump_is_stale_once_a_tool_or_the_cluster_changes() -> None:
     assert stale_bump_reason(bump, auto, capable, MANUAL) == ""
     assert stale_bump_reason(None, auto, masters_with("3.5.1"), MANUAL) == ""
     assert "can no longer raise" in stale_bump_reason(bump, auto, masters_with("3.5.1"), MANUAL)
+    assert stale_bump_reason(bump, auto, masters_with("3.5.1"), MANUAL, is_in_copy=True) == ""
+    assert "can no longer raise" in stale_bump_reason(bump, auto, masters_with("3.2.9"), MANUAL, is_in_copy=True)
     assert "clients have seen" in stale_bump_reason(bump, auto, at_revision(capable, REVISION + AUTO_REVISIONS), MANUAL)
 
 
@@ -186,7 +191,8 @@ def kubeadm_like(cluster: Inventory) -> dict[str, HostFacts]:
     [
         (Restart.SERVICES, MANUAL, "auto", False),
         (Restart.SERVICES, MANUAL, "off", True),
-        (Restart.SERVICES, RestoreMethod("aided"), "auto", True),
+        (Restart.SERVICES, AIDED, "auto", False),
+        (Restart.SERVICES, AIDED, "off", True),
         (Restart.NONE, MANUAL, "off", True),
         (Restart.PODS, MANUAL, "off", False),
         (Restart.REBOOT, MANUAL, "off", False),

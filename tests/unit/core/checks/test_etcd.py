@@ -123,12 +123,9 @@ def test_old_tool_is_skipped_for_new_etcd() -> None:
     assert best_tool((OLD_ETCDCTL,), "3.7.0") is None
 
 
-def test_master_whose_tool_cannot_bump_is_reported_with_a_remedy() -> None:
-    """If one of three masters cannot bump, none does, and the plan reports this before anything changes."""
-    (finding,) = run_checks(snapshot_of("3.5.0"), with_etcd("3.5.16", replace(ETCDUTL, version="3.5.9")))
-    assert (finding.name, finding.host, finding.severity) == ("no-bump", SECOND, Severity.WARN)
-    assert "/usr/bin/etcdutl (3.5.9) cannot raise the revision, so no master will" in finding.what
-    assert "--etcdutl FILE" in finding.remedy
+def test_tool_that_cannot_bump_is_no_finding() -> None:
+    """The copy of the snapshot has the bump instead."""
+    assert not run_checks(snapshot_of("3.5.0"), with_etcd("3.5.16", replace(ETCDUTL, version="3.5.9")))
 
 
 # --- Alarms, quota, flags and learners ------------------------------------------------------------------

@@ -7,10 +7,9 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 
 from harness import snapshots
-from orchestrator.adapters.stores.snapshot_file import open_snapshot
 from orchestrator.app.runs.live_objects import read_from_disks
-from orchestrator.app.runs.protected_copy import StaleProtectionError, write_protected_copy
 from orchestrator.app.runs.remake import remake_snapshot
+from orchestrator.app.runs.snapshot_copy import StaleCopyError, write_copy
 from orchestrator.app.session.live_keys import read_live_values
 from orchestrator.app.session.session import Session
 from orchestrator.app.session.snapshot_scan import scan_snapshot
@@ -61,21 +60,24 @@ async def test_the_copy_is_etcds_own_and_is_made_again(host, tmp_path):
         scan = await scan_snapshot(cluster, base, frozenset())
         live = scan.outlines.with_changes({NODE.encode(): node("a", "planned")})
 
-        copy = await write_protected_copy(session, scan, WRITES, live)
+        sent = await write_copy(session, scan, WRITES, live)
+        copy = sent.path
 
         operations = [
             snapshots.put_operation(key.decode(), value) if value else snapshots.delete_operation(key.decode())
             for key, value in new_values(WRITES, scan.outlines, live).items()
         ]
         snapshots.call(member, "kv/txn", {"success": operations})
-        written = open_snapshot(copy).facts
+        written = sent.facts
+        assert written == (await scan_snapshot(cluster, copy, frozenset())).facts
         assert written.hash_kv == json.loads(snapshots.hash_kv(member).body)["hash"]
         snapshots.restore(copy, member, tmp_path / "restored", "token")
 
         protection = Protection(base_sha256=scan.facts.sha256, writes=WRITES)
-        plan = builders.plan().model_copy(update={"snapshot": written, "protection": protection})
+        fields = {"snapshot": written, "copied_from": scan.facts, "protection": protection}
+        plan = builders.plan().model_copy(update=fields)
         snapshots.put(member, NODE, node("b", "planned"))
-        with pytest.raises(StaleProtectionError):
+        with pytest.raises(StaleCopyError):
             await remake_snapshot(session, plan, base, None)
         snapshots.put(member, NODE, node("a", "later"))
         assert (await remake_snapshot(session, plan, base, None)).read_bytes() == copy.read_bytes()

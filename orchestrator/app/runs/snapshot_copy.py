@@ -1,0 +1,135 @@
+"""Write the copy of a snapshot with a plan's writes and revision bump: to plan, and again to `apply` or `resume`."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from typing import TypeVar
+
+from orchestrator.adapters.push_source import FileSource
+from orchestrator.adapters.replay.files import write_parts, write_snapshot
+from orchestrator.adapters.stores.snapshot_file import map_file, open_snapshot
+from orchestrator.app.runs.live_objects import read_from_disks
+from orchestrator.app.session.cluster import Cluster
+from orchestrator.app.session.live_keys import read_live_values
+from orchestrator.app.session.session import Session
+from orchestrator.app.session.snapshot_scan import SnapshotScan, scan_snapshot
+from orchestrator.core.applications.writes import WRITTEN_KINDS, new_values
+from orchestrator.core.cost.live_keys import is_only_behind, newest_serving_member
+from orchestrator.core.hosts.history import is_of_other_cluster
+from orchestrator.core.model.applications import ProtectiveWrite
+from orchestrator.core.model.plan import Plan
+from orchestrator.core.model.replay import CONFIRMED_TRANSACTION
+from orchestrator.core.text import format_size, pluralize
+from orchestrator.errors import HaltedError, UsageError, suggest_command
+from orchestrator.etcd.amend import Amendment, amend
+from orchestrator.etcd.keyspace import Keyspace
+from orchestrator.etcd.members import ResponseError
+from orchestrator.etcd.snapshot import SnapshotFacts, body_bytes
+from orchestrator.kubernetes.contents import Contents
+from orchestrator.kubernetes.fields import ObjectError
+from orchestrator.kubernetes.outline_store import OutlineStore
+
+T = TypeVar("T")
+
+
+class StaleCopyError(HaltedError):
+    """The live objects that a plan carries over are not the same any more."""
+
+
+@dataclass(frozen=True, slots=True)
+class SentSnapshot:
+    """The local file that the masters get: a snapshot, or its copy."""
+
+    path: Path
+    facts: SnapshotFacts
+    keys: Keyspace
+    contents: Contents
+
+
+async def write_copy(
+    session: Session, scan: SnapshotScan, writes: Sequence[ProtectiveWrite], live: OutlineStore | None, bump: int = 0
+) -> SentSnapshot:
+    """Return the copy, which lasts as long as the session. Raises UsageError or ObjectError."""
+    additions = ["the revision bump"] if bump else []
+    if writes:
+        additions.append(pluralize(len(writes), "write"))
+    session.reporter.note(f"adding {' and '.join(additions)} to a copy of the snapshot")
+    values = new_values(writes, scan.outlines, live)
+    amendment = amend(scan.parsed, values, bump)
+    path, sha256 = await _write(session, amendment, _append)
+    file = map_file(path)
+    parsed = amendment.parse(file[: body_bytes(len(file))])
+    contents = scan.contents.with_changes(values, amendment.superseded.keys())
+    described = {"sha256": sha256, "size_bytes": len(file), "hashed": True, "managed_by": scan.facts.managed_by}
+    facts = parsed.facts.model_copy(update=contents.cluster_facts | described)
+    return SentSnapshot(path, facts, parsed.keys, contents)
+
+
+async def repeat_copy(session: Session, plan: Plan, base: Path) -> Path:
+    """Make the plan's copy again, byte for byte. A plan has no objects, so the live ones are read again."""
+    assert plan.snapshot is not None
+    problem = "an object that --protect carries over has changed since the plan, or cannot be read"
+    stale = StaleCopyError(problem, suggest_command("abort", plan.run))
+    try:
+        amendment = await _repeat_amendment(await session.cluster(), plan, base)
+    except (ResponseError, ObjectError) as error:
+        raise stale from error
+    if plan.copied_from:
+        path, sha256 = await _write(session, amendment, _append)
+    else:
+        path, _ = await _write(session, amendment, _rewrite)
+        copy = FileSource(path)
+        sha256 = await copy.sha256(copy.size_bytes)
+    if sha256 != plan.snapshot.sha256:
+        raise stale
+    return path
+
+
+async def _repeat_amendment(cluster: Cluster, plan: Plan, base: Path) -> Amendment:
+    bump = plan.bump.amount if plan.bump and plan.is_bump_in_copy else 0
+    if not plan.writes:
+        return amend(open_snapshot(base, allow_unhashed=True), {}, bump)
+    scan = await scan_snapshot(cluster, base, frozenset(plan.overrides))
+    live = await _read_carried(cluster, scan, plan.writes)
+    return amend(scan.parsed, new_values(plan.writes, scan.outlines, live), bump)
+
+
+def _append(path: Path, amendment: Amendment) -> str:
+    return write_parts(path, amendment.file_parts(CONFIRMED_TRANSACTION))
+
+
+def _rewrite(path: Path, amendment: Amendment) -> None:
+    """Write the copy as the plans of 0.6.0 expect it."""
+    write_snapshot(path, amendment.rewritten_buckets(), amendment.base.facts.page_size_bytes, CONFIRMED_TRANSACTION)
+
+
+async def _write(session: Session, amendment: Amendment, write: Callable[[Path, Amendment], T]) -> tuple[Path, T]:
+    path = session.new_spool().part_path("copy")
+    try:
+        return path, await asyncio.to_thread(write, path, amendment)
+    except OSError as error:
+        size = format_size(amendment.base.facts.size_bytes)
+        raise UsageError(
+            f"cannot write the copy of the snapshot ({size}) to {path}: {error.strerror}; "
+            "make room there, or set TMPDIR to a directory on another disk"
+        ) from error
+
+
+async def _read_carried(cluster: Cluster, scan: SnapshotScan, writes: Sequence[ProtectiveWrite]) -> OutlineStore | None:
+    keys = [scan.outlines.etcd_key(WRITTEN_KINDS[write.kind], write.name) for write in writes if write.is_from_live]
+    if not keys:
+        return None
+    observation = await cluster.observe([host.name for host in cluster.inventory.masters], all_must_answer=False)
+    own = {
+        name: facts for name, facts in observation.facts_by_host.items() if not is_of_other_cluster(facts, scan.facts)
+    }
+    member = newest_serving_member(own)
+    if member and not is_only_behind(member, scan.facts):
+        values = await read_live_values(cluster, member, keys)
+        if any(values.values()):  # a member that has started empty has none of them
+            return scan.outlines.with_changes(values)
+    live, _ = await read_from_disks(cluster, own.values(), scan.facts)
+    return live
