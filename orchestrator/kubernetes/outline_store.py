@@ -70,15 +70,15 @@ class OutlineStore:
         """Return whether ``with_changes`` has left an object alone, so that it need not be decoded again."""
         return self._read_pair is other._read_pair and self._stored[kind].get(name) == other._stored[kind].get(name)
 
-    def get(self, kind: str, name: str) -> Outline | None:
-        """Return an object, or None if it is missing or unreadable."""
+    def get(self, kind: str, name: str, view: str | None = None) -> Outline | None:
+        """Return an object, or one of its ``VIEWS``, or None if it is missing or unreadable."""
         value = self.value(kind, name)
         if not value:
             return None
         try:
             if value.startswith(ENCRYPTED_PREFIX) and kind != CUSTOM:
                 value = self.decrypt(value, self.etcd_key(kind, name))
-            return read_outline(kind, value)
+            return read_outline(view or kind, value)
         except ObjectError:
             self.unreadable.setdefault(kind, set()).add(name)
             return None

@@ -8,6 +8,7 @@ the field numbers with the table that is generated from Kubernetes' sources.
 from __future__ import annotations
 
 import json
+from base64 import b64decode
 from collections.abc import Mapping
 from datetime import UTC, datetime
 from functools import cache
@@ -24,7 +25,9 @@ Patch = Mapping[str, Any]
 
 CUSTOM = "Custom"
 """The kind under which the metadata of any custom resource is read."""
+CONFIGURATION_KINDS = {"configmaps": "ConfigMap", "secrets": "Secret"}
 KINDS = {
+    **CONFIGURATION_KINDS,
     "cronjobs": "CronJob",
     "daemonsets": "DaemonSet",
     "deployments": "Deployment",
@@ -42,6 +45,16 @@ KINDS = {
     "volumeattachments": "VolumeAttachment",
 }
 """The kinds that have an outline, by resource."""
+VIEWS = {
+    "CronJobUses": "CronJob",
+    "DaemonSetUses": "DaemonSet",
+    "DeploymentUses": "Deployment",
+    "NodeImages": "Node",
+    "PodImages": "Pod",
+    "PodUses": "Pod",
+    "StatefulSetUses": "StatefulSet",
+}
+"""Other outlines of some kinds, with fields that are seldom needed, and too large to decode for every object."""
 
 _INLINED = "inlined"  # JSON has the fields of such a message in its parent
 _MESSAGES = {
@@ -65,9 +78,10 @@ _MESSAGES = {
     "NodeStatus": "3 phase string, 9 volumesInUse []string, 10 volumesAttached []AttachedVolume",
     "AttachedVolume": "1 name string, 2 devicePath string",
     "VolumeAttachment": "1 metadata Meta, 2 spec AttachmentSpec, 3 status AttachmentStatus",
-    "AttachmentSpec": "2 source AttachmentSource, 3 nodeName string",
+    "AttachmentSpec": "1 attacher string, 2 source AttachmentSource, 3 nodeName string",
     "AttachmentSource": "1 persistentVolumeName string",
-    "AttachmentStatus": "1 attached bool, 3 attachError AttachmentError, 4 detachError AttachmentError",
+    "AttachmentStatus": "1 attached bool, 2 attachmentMetadata []TextEntry, 3 attachError AttachmentError, "
+    "4 detachError AttachmentError",
     "AttachmentError": "2 message string",
     "Pod": "1 metadata Meta, 2 spec PodSpec, 3 status PodStatus",
     "PodStatus": "1 phase string, 2 conditions []Condition, 9 qosClass string, 11 nominatedNodeName string",
@@ -108,8 +122,43 @@ _MESSAGES = {
     "Endpoints": "1 metadata Meta, 2 subsets []Subset",
     "Subset": "1 addresses []Address",
     "Address": "2 targetRef Reference",
+    "ConfigMap": "1 metadata Meta, 2 data []TextEntry, 3 binaryData []BytesEntry",
+    "Secret": "1 metadata Meta, 2 data []BytesEntry",
+    "TextEntry": "1 key string, 2 value string",
+    "BytesEntry": "1 key string, 2 value bytes",
+    "NodeImages": "3 status StoredImages",
+    "StoredImages": "8 images []ImageNames",
+    "ImageNames": "1 names []string",
+    "PodImages": "3 status ReportedImages",
+    "ReportedImages": "8 containerStatuses []ReportedImage, 10 initContainerStatuses []ReportedImage",
+    "ReportedImage": "1 name string, 6 image string",
+    "CronJobUses": "2 spec JobTemplateUses",
+    "JobTemplateUses": "5 jobTemplate JobUses",
+    "JobUses": "2 spec JobSpecUses",
+    "JobSpecUses": "6 template PodUses",
+    "DaemonSetUses": "2 spec DaemonSetSpecUses",
+    "DaemonSetSpecUses": "2 template PodUses",
+    "DeploymentUses": "2 spec ReplicasSpecUses",
+    "StatefulSetUses": "2 spec ReplicasSpecUses",
+    "ReplicasSpecUses": "3 template PodUses",
+    "PodUses": "2 spec PodSpecUses",
+    "PodSpecUses": "1 volumes []VolumeUses, 2 containers []ContainerUses, 20 initContainers []ContainerUses",
+    "ContainerUses": "7 env []Variable, 19 envFrom []Variables",
+    "Variable": "3 valueFrom VariableSource",
+    "VariableSource": "3 configMapKeyRef OneKey, 4 secretKeyRef OneKey",
+    "Variables": "2 configMapRef AllKeys, 3 secretRef AllKeys",
+    "VolumeUses": f"2 {_INLINED} FileSource",
+    "FileSource": "6 secret SecretFiles, 19 configMap Files, 26 projected Projections",
+    "Projections": "1 sources []Projection",
+    "Projection": "1 secret Files, 3 configMap Files",
+    "SecretFiles": "1 secretName string, 2 items []Key",
+    "Files": f"1 {_INLINED} Name, 2 items []Key",
+    "OneKey": f"1 {_INLINED} Name, 2 key string",
+    "AllKeys": f"1 {_INLINED} Name",
+    "Name": "1 name string",
+    "Key": "1 key string",
 }
-_ENVELOPES = {f"Stored{kind}": f"2 raw {kind}" for kind in (*KINDS.values(), CUSTOM)}
+_ENVELOPES = {f"Stored{kind}": f"2 raw {kind}" for kind in (*KINDS.values(), *VIEWS, CUSTOM)}
 _CLASSES = message_classes(_MESSAGES | _ENVELOPES)
 _MESSAGES_OF_0_6 = {
     "Owner": "1 kind string, 3 name string, 4 uid string, 6 controller bool",
@@ -174,6 +223,10 @@ def is_terminating(outline: Outline) -> bool:
     return bool(outline.metadata.deletionTimestamp.seconds)
 
 
+def has_finished(job: Outline) -> bool:
+    return bool(true_conditions(job) & {"Complete", "Failed"})
+
+
 def true_conditions(outline: Outline) -> set[str]:
     return {condition.type for condition in outline.status.conditions if condition.status == "True"}
 
@@ -216,6 +269,9 @@ def _set_field(outline: Outline, field: Any, value: Any) -> None:
         current[:] = value
     elif field.message_type is None:
         setattr(outline, field.name, value)
+    elif field.message_type.name in ("TextEntry", "BytesEntry"):
+        for key, text in value.items():
+            current.add(key=key, value=b64decode(text or "") if field.message_type.name == "BytesEntry" else text)
     elif field.message_type.name == "Time":
         current.seconds = int(datetime.fromisoformat(value).timestamp())
     else:

@@ -15,6 +15,7 @@ from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.optional import Unavailable, optional
 from orchestrator.app.session.snapshot_scan import SnapshotScan
 from orchestrator.core import timeouts
+from orchestrator.core.applications.configuration import rewritten_sources
 from orchestrator.core.applications.forecast import ApplicationForecast, forecast_applications, no_forecast
 from orchestrator.core.applications.situation import Situation
 from orchestrator.core.cost.comparison import stopped_at_latest
@@ -26,7 +27,9 @@ from orchestrator.core.model.cost import ChangeKind
 from orchestrator.core.plans.services import managed_units
 from orchestrator.errors import RefusedError, suggest_retry
 from orchestrator.etcd.members import ResponseError
+from orchestrator.kubernetes.fields import ENCRYPTED_PREFIX, without_keys
 from orchestrator.kubernetes.outline_store import OutlineStore
+from orchestrator.kubernetes.outlines import CONFIGURATION_KINDS
 from orchestrator.kubernetes.registry import parse_key
 
 _MAX_UNASKED_BYTES = 64 << 20
@@ -77,6 +80,10 @@ async def _gather_situation(
         note = str(error)
         skipped_database = isinstance(error, LargeDatabaseError)
     if live:
+        if _needs_keys(scan, live):
+            from orchestrator.app.session.encryption_keys import collect_master_keys
+
+            scan.outlines.decrypt = (await collect_master_keys(cluster)).decrypt
         live.decrypt = scan.outlines.decrypt
     now_s = cluster.clock.time()
     policies = cluster.inventory.policies
@@ -96,6 +103,13 @@ async def _gather_situation(
         stopped_s=stopped_at_latest(own, master_count, now_s),
         changed_resources=_changed_resources(scan, costing),
     )
+
+
+def _needs_keys(scan: SnapshotScan, live: OutlineStore) -> bool:
+    """Return whether only the masters' keys can tell if the data of a Secret or a ConfigMap has changed."""
+    if scan.outlines.decrypt is not without_keys or not scan.contents.encryption:
+        return False
+    return any(live.value(*source).startswith(ENCRYPTED_PREFIX) for source in rewritten_sources(scan.outlines, live))
 
 
 def _restarted_nodes(cluster: Cluster) -> set[str]:
@@ -163,6 +177,8 @@ def _is_worth_reading(prefix: bytes, etcd_key: bytes, change: ChangeKind) -> boo
     # the object shows that it was replaced.
     if key.resource == "pods":
         return change is ChangeKind.CHANGED and bool(_NUMBERED.fullmatch(key.name))
+    if key.resource in CONFIGURATION_KINDS:  # Helm's records are large, and no pod uses them
+        return change is ChangeKind.CHANGED and not key.name.startswith("sh.helm.release.")
     if key.resource == "replicasets":  # only its owner matters
         return change is ChangeKind.CREATED
     return key.resource != "endpoints"

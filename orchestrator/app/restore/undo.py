@@ -38,7 +38,6 @@ from orchestrator.core.checks.start import (
 from orchestrator.core.hosts.completion import complete_from_plan
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.pods import PodCensus
-from orchestrator.core.model.applications import Applications
 from orchestrator.core.model.finding import Finding, apply_overrides
 from orchestrator.core.model.plan import Phase, Plan, PlanKind
 from orchestrator.core.model.step_name import PhaseName
@@ -367,7 +366,7 @@ async def _build_plan(
         volumes=plan.volumes,
     )
     if kind is PlanKind.ROLLBACK and plan.applications:
-        undo = undo.model_copy(update={"applications": Applications(ready_before=plan.applications.ready_before)})
+        undo = undo.model_copy(update={"applications": plan.applications.after_rollback()})
     if plan.had_quorum or kind is not PlanKind.ABORT:
         return with_overrides_of(plan, undo) if kind.reverts_a_run else undo
     return with_choices_of(plan, undo)  # the cluster still needs that restore

@@ -26,6 +26,7 @@ from orchestrator.core.health.workloads import (
     Hosts,
     PodOutlook,
     Shortfall,
+    doubts_about,
     expected_pods,
     find_shortfalls,
     ready_workloads,
@@ -158,7 +159,7 @@ class _Wait:
         now_s = self.api.now_s
         restored_s = now_s - (self.clock.monotonic() - self.restored_s)
         hosts = Hosts(await self._read_containers(), self.served.silent_nodes, restored_s, now_s)
-        self.shortfalls = find_shortfalls(expected, live, pods, hosts)
+        self.shortfalls = find_shortfalls(expected, live, pods, hosts, doubts_about(ready_workloads(self.plan)))
         self.total = total
 
     async def _read_pods_of(self, workloads: Sequence[LiveWorkload]) -> list[LivePod]:

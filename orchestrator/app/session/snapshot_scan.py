@@ -19,7 +19,7 @@ from orchestrator.etcd.live import KeyConsumer
 from orchestrator.etcd.snapshot import ParsedSnapshot, SnapshotFacts
 from orchestrator.kubernetes.contents import Contents, ContentsReader
 from orchestrator.kubernetes.outline_store import OutlineStore, index_outlines
-from orchestrator.kubernetes.outlines import KINDS
+from orchestrator.kubernetes.outlines import CONFIGURATION_KINDS, KINDS
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,7 +66,8 @@ async def scan_snapshot(cluster: Cluster, path: Path, overrides: frozenset[str],
         )
     contents = reader.result()
     outlines = index_outlines(snapshot.keys, contents.prefix.encode())
-    if settings_reader.needs_keys or any(use.resource in KINDS for use in contents.encryption):
+    always_read = KINDS.keys() - CONFIGURATION_KINDS.keys()
+    if settings_reader.needs_keys or any(use.resource in always_read for use in contents.encryption):
         from orchestrator.app.session.encryption_keys import collect_master_keys
 
         outlines.decrypt = (await collect_master_keys(cluster)).decrypt

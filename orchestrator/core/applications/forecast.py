@@ -5,10 +5,14 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
-from orchestrator.core.applications.jobs import UNTIL_STOP_S, cron_job_harms, job_harms
-from orchestrator.core.applications.pod_groups import PodGroups
+from orchestrator.core.applications.attachments import attachment_harms
+from orchestrator.core.applications.configuration import older_configuration
+from orchestrator.core.applications.cron_jobs import UNTIL_STOP_S, cron_job_harms
+from orchestrator.core.applications.jobs import job_harms
+from orchestrator.core.applications.nodes import node_harms, unwatched_stateful_sets
+from orchestrator.core.applications.pod_groups import PodGroups, Workload
 from orchestrator.core.applications.situation import Harm, Situation
-from orchestrator.core.applications.surroundings import deletion_harms, network_harms, node_harms, webhook_harms
+from orchestrator.core.applications.surroundings import deletion_harms, network_harms, webhook_harms
 from orchestrator.core.applications.volumes import newer_volumes, volume_harms
 from orchestrator.core.applications.workloads import (
     SERVING_KINDS,
@@ -17,7 +21,7 @@ from orchestrator.core.applications.workloads import (
     ready_workloads,
     workload_harms,
 )
-from orchestrator.core.applications.writes import old_value
+from orchestrator.core.applications.writes import REMOVALS, old_value
 from orchestrator.core.model.applications import (
     Applications,
     Effect,
@@ -62,6 +66,7 @@ def no_forecast(snapshot: OutlineStore, reason: str) -> ApplicationForecast:
 
 def forecast_applications(situation: Situation, *, protects: bool) -> ApplicationForecast:
     groups = PodGroups(situation)
+    doubts = older_configuration(situation, groups)
     harms = [
         *volume_harms(situation),
         *deletion_harms(situation),
@@ -69,10 +74,12 @@ def forecast_applications(situation: Situation, *, protects: bool) -> Applicatio
         *cron_job_harms(situation),
         *workload_harms(situation, groups),
         *webhook_harms(situation, groups),
-        *node_harms(situation),
+        *node_harms(situation, groups),
         *network_harms(situation),
+        *(Harm(EffectKind.OLDER_CONFIGURATION, str(workload), what) for workload, what in doubts.items()),
     ]
-    harms.sort(key=lambda harm: (_RANKS[harm.kind], harm.subject))
+    harms += list(attachment_harms(situation, harms))
+    harms.sort(key=lambda harm: (_RANKS[harm.kind], harm.subject, harm.what))
     effects: list[Effect] = []
     writes: list[ProtectiveWrite] = []
     for harm in harms:
@@ -91,17 +98,23 @@ def forecast_applications(situation: Situation, *, protects: bool) -> Applicatio
     applications = Applications(
         effects=tuple(effects),
         unaffected=len(workloads - {effect.subject for effect in effects}),
-        ready=(*ready.values(), *other_ready_workloads(situation.snapshot, groups)),
+        ready=(*_with_doubts(ready, doubts), *other_ready_workloads(situation.snapshot, groups, doubts)),
         ready_before=_ready_today(situation, ready),
         needs_protection=would_help and not protects,
         silent_nodes=silent_nodes,
-        unknown=tuple(_unknowns(situation, silent_nodes)),
+        unknown=tuple(_unknowns(situation, groups, silent_nodes)),
     )
     gaps = tuple(_gaps(situation, harms)) if protects else ()
     known_by_node = _restored_pods(situation, groups, writes)
     return ApplicationForecast(
         applications, known_by_node, tuple(dict.fromkeys(writes)), gaps, situation.live, tuple(newer_volumes(situation))
     )
+
+
+def _with_doubts(ready: Readiness, doubts: Mapping[Workload, str]) -> Iterator[ReadyWorkload]:
+    for key, workload in ready.items():
+        doubt = doubts.get(Workload(*key))
+        yield workload.model_copy(update={"doubt": doubt}) if doubt else workload
 
 
 def _ready_today(situation: Situation, in_snapshot: Readiness) -> tuple[ReadyWorkload, ...] | None:
@@ -114,7 +127,7 @@ def _ready_today(situation: Situation, in_snapshot: Readiness) -> tuple[ReadyWor
 
 def _is_encrypted(situation: Situation, harm: Harm) -> bool:
     """Return whether a write would edit an encrypted value. Its plaintext must not reach the masters' disks."""
-    edits = [write for write in harm.writes if write.kind is not WriteKind.REMOVE_POD]
+    edits = [write for write in harm.writes if write.kind not in REMOVALS]
     return any(old_value(edit, situation.snapshot, situation.live).startswith(ENCRYPTED_PREFIX) for edit in edits)
 
 
@@ -133,9 +146,11 @@ def _silent_nodes(situation: Situation) -> tuple[str, ...]:
     return tuple(sorted(nodes.difference(situation.pods_by_node)))
 
 
-def _unknowns(situation: Situation, silent_nodes: Sequence[str]) -> Iterator[str]:
+def _unknowns(situation: Situation, groups: PodGroups, silent_nodes: Sequence[str]) -> Iterator[str]:
     if silent_nodes:
         yield f"unknown: what runs on {join_names(silent_nodes)} (no answer, or not in the inventory)"
+    if unwatched := unwatched_stateful_sets(situation, groups):
+        yield f"unknown: whether a pod of {join_names(unwatched)} runs twice, on a Node that the inventory omits"
     if situation.live is None:
         yield f"unknown: changes that no running pod shows, because {situation.live_note}"
     elif situation.live_note:

@@ -1,152 +1,183 @@
-"""Which Jobs and CronJobs repeat their work.
+"""Which Jobs repeat their work, or are cut off.
 
-Source: kubernetes/kubernetes pkg/controller/job/job_controller.go and pkg/controller/cronjob/utils.go.
+kubelet starts a bound pod without asking the Job's controller. So each write that keeps work from being repeated comes
+with the removal of that work's pods. No write removes a pod that may still be working, nor suspends its Job.
+
+Source: kubernetes/kubernetes pkg/controller/job/job_controller.go and indexed_job_utils.go.
 """
 
 from __future__ import annotations
 
+import json
 import re
-from collections.abc import Iterator
-from itertools import chain
+from bisect import bisect_right
+from collections.abc import Iterable, Iterator, Sequence
 
-from orchestrator.core.applications.cron import latest_slot
 from orchestrator.core.applications.pod_groups import PodGroup, PodGroups, Workload
 from orchestrator.core.applications.situation import Harm, Situation
 from orchestrator.core.model.applications import EffectKind, ProtectiveWrite, WriteKind
-from orchestrator.core.text import format_utc
-from orchestrator.kubernetes.outlines import Outline, is_terminating, true_conditions
+from orchestrator.core.text import pluralize
+from orchestrator.kubernetes.outlines import Outline, as_document, has_finished, is_terminating, qualified_kind
 
-_SCHEDULED_POD = re.compile(r"(.+)-([0-9]{8})-[a-z0-9]{5}")
-UNTIL_STOP_S = 60
-"""How long working controllers are expected to go on after the plan. A longer time would skip runs without need."""
+_INDEXED_POD = re.compile(r".*-([0-9]+)-[a-z0-9]{5}")
+_INTERVAL = re.compile(r"([0-9]+)(?:-([0-9]+))?")
+_REPEATS = "repeats the work that it has done since"
 
 
 def job_harms(situation: Situation, groups: PodGroups) -> Iterator[Harm]:
     for name, job in situation.snapshot.items("Job"):
-        if _is_active(job):
-            yield from _active_job_harms(situation, name, job, groups.by_workload[Workload("Job", name)])
-        elif job.spec.suspend and _is_resumed(situation, "Job", name):
-            yield Harm(EffectKind.RUNS_AGAIN, f"Job {name}", "is suspended again, and starts over if it is resumed")
-    for name in situation.created("Job"):
-        today = situation.live_object("Job", name)
-        if today and _is_active(today):
-            yield Harm(EffectKind.CUT_OFF, f"Job {name}", "is removed before it has finished")
+        if not (has_finished(job) or is_terminating(job)):
+            yield from _UnfinishedJob(situation, groups, name, job).harms()
+    with_newer_pods = {name for (kind, name), group in groups.by_workload.items() if kind == "Job" and group.newer}
+    for name in with_newer_pods.union(situation.live.names("Job") if situation.live else ()):
+        if what := _describe_end(situation, name, groups.by_workload.get(Workload("Job", name), PodGroup())):
+            yield Harm(EffectKind.CUT_OFF, f"Job {name}", what)
 
 
-def _active_job_harms(situation: Situation, name: str, job: Outline, group: PodGroup) -> Iterator[Harm]:
-    subject = f"Job {name}"
-    what = _describe_repetition(situation, name, job, group)
-    if what is None:
-        if situation.restarted_nodes and group.kept:
-            yield Harm(EffectKind.CUT_OFF, subject, "is interrupted, because the worker policy restarts its pods")
-        return
-    cron_job = next((owner.name for owner in job.metadata.ownerReferences if owner.kind == "CronJob"), "")
-    writes = [ProtectiveWrite(kind=WriteKind.SUSPEND_JOB, name=name, argument=cron_job)]
-    # kubelet starts a bound pod without asking the Job's controller.
-    pods = sorted((*group.gone, *group.unknown, *group.kept))
-    writes += [ProtectiveWrite(kind=WriteKind.REMOVE_POD, name=pod) for pod in pods]
-    yield Harm(EffectKind.RUNS_AGAIN, subject, what, tuple(writes))
+def _describe_end(situation: Situation, name: str, group: PodGroup) -> str | None:
+    is_older = name in situation.snapshot.names("Job")
+    if is_older and not situation.is_replaced("Job", name):
+        return describe_cut(group) if group.newer else None
+    today = situation.live_object("Job", name)
+    if not (group.newer or (today and _is_active(today))):
+        return None
+    if is_older:
+        return "is removed before it has finished: the snapshot has an older Job of that name"
+    return "is removed before it has finished"
 
 
-def _is_resumed(situation: Situation, kind: str, name: str) -> bool:
-    today = situation.live_object(kind, name)
-    return today is not None and not today.spec.suspend
-
-
-def _has_finished(job: Outline) -> bool:
-    return bool(true_conditions(job) & {"Complete", "Failed"})
+def describe_cut(group: PodGroup) -> str:
+    return f"is cut off: the snapshot does not have {pluralize(len(group.newer), 'pod')} that it runs"
 
 
 def _is_active(job: Outline) -> bool:
-    return not (_has_finished(job) or job.spec.suspend or is_terminating(job))
+    return not (has_finished(job) or job.spec.suspend or is_terminating(job))
 
 
-def _describe_repetition(situation: Situation, name: str, job: Outline, group: PodGroup) -> str | None:
-    today = situation.live_object("Job", name)
-    if situation.is_deleted("Job", name):
-        return "runs again: it has finished or was deleted since"
-    if today and _has_finished(today):
-        return "runs again: it has finished since"
-    has_progressed = today is not None and today.status.succeeded != job.status.succeeded
-    if group.newer or has_progressed:
-        return "repeats the work that it has done since"
-    is_seen_unfinished = today is not None or bool(group.kept)
-    if group.gone or not is_seen_unfinished:
-        return "may run again: it had not finished in the snapshot"
-    return None
+class _UnfinishedJob:
+    """A Job that has not finished in the snapshot."""
+
+    def __init__(self, situation: Situation, groups: PodGroups, name: str, job: Outline) -> None:
+        self.situation = situation
+        self.name = name
+        self.job = job
+        self.group = groups.by_workload[Workload("Job", name)]
+        self.pods = {pod: situation.snapshot.get("Pod", pod) for pod in sorted(self.group.stored)}
+        self.running = groups.running
+        self.gone = set(self.group.gone)
+        self.is_gone = situation.is_deleted("Job", name) or situation.is_replaced("Job", name)
+        self.today = None if self.is_gone else situation.live_object("Job", name)
+
+    def harms(self) -> Iterator[Harm]:
+        if self.today and has_finished(self.today):
+            yield self._finished_harm(self.today)
+        elif not self.job.spec.suspend:
+            yield from self._repetition_harms()
+            if any(map(self._is_signalled, self.pods)):
+                what = "is interrupted by this run, and may then count as Complete without having finished"
+                yield Harm(EffectKind.FALSE_SUCCESS, f"Job {self.name}", what)
+        elif self.today and not self.today.spec.suspend:
+            yield self._harm("is suspended again, and starts over if it is resumed")
+
+    def _finished_harm(self, today: Outline) -> Harm:
+        # The plan stores the status, because a finished Job may be deleted before `apply` could read it again.
+        status = json.dumps(as_document(today.status), sort_keys=True)
+        write = ProtectiveWrite(kind=WriteKind.FINISH_JOB, name=self.name, argument=status)
+        return self._harm("runs again: it has finished since", [write, *self._removals(self.pods)])
+
+    def _repetition_harms(self) -> Iterator[Harm]:
+        today = self.today
+        if self.is_gone:
+            yield self._harm("runs again: it has finished or was deleted since", self._end_deleted())
+            return
+        has_progressed = today is not None and today.status.succeeded > self.job.status.succeeded
+        if has_progressed and self._can_keep_indexes(today):
+            yield self._harm(_REPEATS, self._keep_indexes(today))
+        elif has_progressed:
+            # A count cannot be copied: nothing says which of the snapshot's pods it includes.
+            yield self._harm(_REPEATS, self._hold(), remains=True)
+        if today and today.spec.suspend:
+            yield self._harm("runs again: it was suspended since", self._hold())
+        elif not has_progressed and self._may_have_finished():
+            yield self._harm("may run again: it had not finished in the snapshot", self._hold())
+
+    def _may_have_finished(self) -> bool:
+        if self.today and self.situation.has_current_objects:
+            return False
+        is_seen_unfinished = self.today is not None or bool(self.group.kept)
+        return bool(self.group.gone) or not is_seen_unfinished
+
+    def _can_keep_indexes(self, today: Outline) -> bool:
+        return bool(today.status.completedIndexes) and today.spec.completions == self.job.spec.completions
+
+    def _keep_indexes(self, today: Outline) -> list[ProtectiveWrite]:
+        # The controller counts an index once, whatever pods remain, and makes no pod for a completed one.
+        indexes = today.status.completedIndexes
+        status = json.dumps({"completedIndexes": indexes, "succeeded": today.status.succeeded})
+        write = ProtectiveWrite(kind=WriteKind.KEEP_INDEXES, name=self.name, argument=status)
+        return [write, *self._removals(_pods_of_indexes(self.pods, indexes))]
+
+    def _end_deleted(self) -> list[ProtectiveWrite]:
+        # A CronJob deletes its old runs. The deletion of any other Job may be what the restore is to undo.
+        cron_job = self._cron_job()
+        if not cron_job or self.situation.is_deleted("CronJob", cron_job) or self._may_be_working():
+            return self._hold()
+        return [ProtectiveWrite(kind=WriteKind.REMOVE_JOB, name=self.name), *self._removals(self.pods)]
+
+    def _hold(self) -> list[ProtectiveWrite]:
+        if self._may_be_working():
+            return []
+        writes = [ProtectiveWrite(kind=WriteKind.SUSPEND_JOB, name=self.name), *self._removals(self.pods)]
+        if cron_job := self._cron_job():  # with `Forbid`, it would wait for the suspended Job
+            writes.append(ProtectiveWrite(kind=WriteKind.FORGET_RUN, name=cron_job, argument=self.job.metadata.uid))
+        return writes
+
+    def _cron_job(self) -> str | None:
+        for owner in self.job.metadata.ownerReferences:
+            name = f"{self.name.partition('/')[0]}/{owner.name}"
+            is_cron_job = qualified_kind(owner.kind, owner.apiVersion) == "CronJob"
+            if is_cron_job and self.situation.snapshot.get("CronJob", name):
+                return name
+        return None
+
+    def _removals(self, names: Iterable[str]) -> Iterator[ProtectiveWrite]:
+        for name in names:
+            pod = self.pods[name]
+            if pod and pod.metadata.uid not in self.running:
+                yield ProtectiveWrite(kind=WriteKind.REMOVE_POD, name=name)
+
+    def _may_be_working(self) -> bool:
+        return any(map(self._may_run, self.pods))
+
+    def _may_run(self, name: str) -> bool:
+        pod = self.pods[name]
+        if pod is None or pod.metadata.uid in self.running:
+            return True
+        node = pod.spec.nodeName
+        if not node or node in self.situation.pods_by_node or self.situation.has_left(node):
+            return False
+        return name not in self.gone
+
+    def _is_signalled(self, name: str) -> bool:
+        """Return whether the run stops a pod that stays in the data. If it exits with 0, it counts as succeeded."""
+        pod = self.pods[name]
+        if pod is None:
+            return True
+        has_claim = any(volume.inlined.HasField("persistentVolumeClaim") for volume in pod.spec.volumes)
+        stops_for_claim = has_claim and self.situation.stops_for_volumes
+        is_stopped = stops_for_claim or pod.spec.nodeName in self.situation.restarted_nodes
+        return is_stopped and self._may_run(name)
+
+    def _harm(self, what: str, writes: Sequence[ProtectiveWrite] = (), *, remains: bool = False) -> Harm:
+        return Harm(EffectKind.RUNS_AGAIN, f"Job {self.name}", what, tuple(writes), remains)
 
 
-def cron_job_harms(situation: Situation) -> Iterator[Harm]:
-    seen_runs_s = _runs_on_hosts(situation)
-    for name, cron_job in situation.snapshot.items("CronJob"):
-        if cron_job.spec.suspend and _is_resumed(situation, "CronJob", name):
-            yield Harm(EffectKind.REMOVED, f"CronJob {name}", "is suspended again")
-        elif not (cron_job.spec.suspend or is_terminating(cron_job)):
-            yield from _active_cron_job_harms(situation, name, cron_job, seen_runs_s.get(name, 0))
-    for name in situation.created("CronJob"):
-        yield Harm(EffectKind.REMOVED, f"CronJob {name}", "is removed: the snapshot does not have it")
-
-
-def _runs_on_hosts(situation: Situation) -> dict[str, int]:
-    """Return the time of each CronJob's last run that has left a pod. Its name has that time, in minutes."""
-    runs_s: dict[str, int] = {}
-    for pod in chain.from_iterable(situation.pods_by_node.values()):
-        match = _SCHEDULED_POD.fullmatch(pod.name)
-        if match and 60 * int(match[2]) <= situation.now_s:
-            name = f"{pod.namespace}/{match[1]}"
-            runs_s[name] = max(runs_s.get(name, 0), 60 * int(match[2]))
-    return runs_s
-
-
-def _active_cron_job_harms(situation: Situation, name: str, cron_job: Outline, seen_s: int) -> Iterator[Harm]:
-    subject = f"CronJob {name}"
-    today = situation.live_object("CronJob", name)
-    if situation.is_deleted("CronJob", name) or (today and today.spec.suspend):
-        yield Harm(EffectKind.RETURNS, subject, "is scheduled again")
-    run = _forgotten_run(situation, cron_job, today, seen_s)
-    if run is None:
-        return
-    run_s, sentence = run
-    if _would_repeat(cron_job, run_s, situation.now_s):
-        job = situation.live_object("Job", f"{name}-{run_s // 60}")
-        is_done = job is not None and _has_finished(job)
-        write = ProtectiveWrite(kind=WriteKind.SKIP_RUNS, name=name, argument=format_utc(run_s), is_done=is_done)
-        yield Harm(EffectKind.RUNS_AGAIN, subject, f"{sentence} {write.argument}", (write,))
-
-
-def _forgotten_run(
-    situation: Situation, cron_job: Outline, today: Outline | None, seen_s: int
-) -> tuple[int, str] | None:
-    """Return the time of the last run that the snapshot lacks, and the start of a sentence about it."""
-    ran_s = seen_s
-    if today:
-        ran_s = max(ran_s, today.status.lastScheduleTime.seconds)
-    else:
-        due_s = _latest_slot(cron_job, situation.stopped_s or situation.now_s)
-        if due_s and due_s > ran_s:
-            return due_s, "may run again: it was due at"
-    has_run = ran_s > _last_run_s(cron_job)
-    if today and situation.stopped_s is None and not today.spec.suspend:
-        coming_s = _latest_slot(today, situation.now_s + UNTIL_STOP_S)
-        if coming_s and coming_s > situation.now_s - UNTIL_STOP_S:
-            return coming_s, "runs again: it has run since, and is due at" if has_run else "may run twice: it is due at"
-    if has_run:
-        return ran_s, "runs again: it last ran at"
-    return None
-
-
-def _would_repeat(cron_job: Outline, run_s: int, now_s: float) -> bool:
-    """Apply the controller's rule: it catches up only on the latest missed run, and only within the deadline."""
-    spec = cron_job.spec
-    if spec.HasField("startingDeadlineSeconds") and now_s - run_s > spec.startingDeadlineSeconds:
-        return False
-    fits_schedule = _latest_slot(cron_job, run_s) == run_s  # it does not if the controller has another time zone
-    return not (fits_schedule and latest_slot(spec.schedule, spec.timeZone, run_s, now_s))
-
-
-def _last_run_s(cron_job: Outline) -> int:
-    return int(cron_job.status.lastScheduleTime.seconds or cron_job.metadata.creationTimestamp.seconds)
-
-
-def _latest_slot(cron_job: Outline, until_s: float) -> int | None:
-    return latest_slot(cron_job.spec.schedule, cron_job.spec.timeZone, _last_run_s(cron_job), until_s)
+def _pods_of_indexes(names: Iterable[str], indexes: str) -> Iterator[str]:
+    """``indexes`` looks like `1,3-5`, in rising order. A pod's name has its index."""
+    intervals = [range(int(first), int(last or first) + 1) for first, last in _INTERVAL.findall(indexes)]
+    for name in names:
+        if match := _INDEXED_POD.fullmatch(name):
+            index = int(match[1])
+            following = bisect_right(intervals, index, key=lambda interval: interval.start)
+            if following and index in intervals[following - 1]:
+                yield name

@@ -37,6 +37,11 @@ class Workload(NamedTuple):
     kind: str
     name: str
 
+    @property
+    def is_stateful_set(self) -> bool:
+        """Whether its pods have an identity. The StatefulSets of other API groups give that too."""
+        return self.kind.partition(".")[0] == "StatefulSet"
+
     def __str__(self) -> str:
         return f"{short_kind(self.kind)} {self.name}"
 
@@ -64,7 +69,7 @@ class PodGroups:
     Attributes:
         known_by_node: The UIDs that the snapshot binds to each Node.
         doubtful_by_node: The running pods that have the name of an unreadable pod. They are neither known nor newer.
-        running: The UIDs of the pods that run on a host which has answered.
+        running: The Node of each pod that runs on a host which has answered, by UID.
     """
 
     def __init__(self, situation: Situation) -> None:
@@ -72,7 +77,9 @@ class PodGroups:
         self.known_by_node: dict[str, list[str]] = defaultdict(list)
         self.doubtful_by_node: dict[str, list[HostPod]] = defaultdict(list)
         self._situation = situation
-        self.running = {pod.uid for pod in situation.running_pods()}
+        self.running: dict[str, str] = {}
+        for node, pods in situation.pods_by_node.items():
+            self.running.update((pod.uid, node) for pod in pods if pod.containers)
         self._on_hosts = {pod.uid for pods in situation.pods_by_node.values() for pod in pods}
         self._workload_by_owner: dict[str, Workload] = {}
         for name, pod in situation.snapshot.items("Pod"):

@@ -10,6 +10,8 @@ from orchestrator.core.model.applications import EffectKind, ProtectiveWrite
 from orchestrator.kubernetes.outline_store import OutlineStore
 from orchestrator.kubernetes.outlines import Outline
 
+MADE_AGAIN = "was made again since, and goes back to the older object"
+
 
 @dataclass(frozen=True, slots=True)
 class Situation:

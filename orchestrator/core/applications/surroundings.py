@@ -1,4 +1,4 @@
-"""What happens to the things on which applications depend: namespaces, Nodes, webhooks and the network plugin."""
+"""What happens to the things on which applications depend: namespaces, webhooks and the network plugin."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterator
 
 from orchestrator.core.applications.pod_groups import PodGroups
 from orchestrator.core.applications.situation import Harm, Situation
-from orchestrator.core.model.applications import EffectKind, ProtectiveWrite, WriteKind
+from orchestrator.core.model.applications import EffectKind
 from orchestrator.kubernetes.outlines import CUSTOM, Outline, is_terminating
 
 _ADDRESS_RECORDS = {
@@ -26,6 +26,9 @@ def deletion_harms(situation: Situation) -> Iterator[Harm]:
         if is_terminating(namespace):
             what = "is deleted with all that it contains: its deletion began before the snapshot"
             yield Harm(EffectKind.NAMESPACE_DELETED, f"namespace {name}", what)
+        elif situation.is_replaced("Namespace", name):
+            what = "loses all that it contains today: the snapshot has an older namespace of that name"
+            yield Harm(EffectKind.NAMESPACE_DELETED, f"namespace {name}", what)
     for name, custom in snapshot.items(CUSTOM):
         if is_terminating(custom):
             what = "is being deleted in the snapshot, so its controller may delete what it stands for"
@@ -34,35 +37,6 @@ def deletion_harms(situation: Situation) -> Iterator[Harm]:
     for name in in_use.union(situation.created("Namespace")).difference(snapshot.names("Namespace")):
         what = "is deleted with all that it contains: it is newer than the snapshot"
         yield Harm(EffectKind.NAMESPACE_DELETED, f"namespace {name}", what)
-
-
-def node_harms(situation: Situation) -> Iterator[Harm]:
-    what = "joined since, and loses its labels, taints and address range"
-    known = {*situation.snapshot.names("Node"), *situation.created("Node")}
-    if not situation.has_current_objects:
-        for name in set(situation.workers) - known:
-            yield Harm(EffectKind.NODE_FORGOTTEN, f"Node {name}", what)
-    if situation.live is None:
-        return
-    stored = {name: (node.metadata.uid, _ranges(node)) for name, node in situation.snapshot.items("Node")}
-    stored_uids = {uid for uid, _ in stored.values()}
-    newer = {
-        name: _ranges(node)
-        for name, node in situation.live.items("Node")
-        if node.metadata.uid not in stored_uids and not is_terminating(node)
-    }
-    staying = {name: ranges for name, (_, ranges) in stored.items() if name not in newer}
-    for name, ranges in newer.items():
-        rival = next((other for other, taken in staying.items() if taken & ranges), "")
-        write = ProtectiveWrite(kind=WriteKind.KEEP_NODE, name=name, argument=rival, is_from_live=True)
-        yield Harm(EffectKind.NODE_FORGOTTEN, f"Node {name}", what, (write,))
-        if rival:
-            conflict = f"gets another address range, because {rival} has it in the snapshot: reboot {name} afterwards"
-            yield Harm(EffectKind.NODE_FORGOTTEN, f"Node {name}", conflict)
-
-
-def _ranges(node: Outline) -> set[str]:
-    return {node.spec.podCIDR, *node.spec.podCIDRs} - {""}
 
 
 def webhook_harms(situation: Situation, groups: PodGroups) -> Iterator[Harm]:

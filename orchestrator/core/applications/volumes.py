@@ -66,9 +66,15 @@ def _stored_volume_harms(situation: Situation, name: str, volume: Outline, relea
         yield Harm(EffectKind.DISK_DELETED, subject, f"of {claim} is deleted with its data: {release}", writes)
     elif today and _is_reclaimed(volume) and not _is_reclaimed(today):
         yield Harm(EffectKind.DISK_DELETED, subject, "loses `Retain`, so its data is deleted with its claim", writes)
-    elif situation.is_deleted(VOLUME, name) and claim:
+    elif claim and (situation.is_deleted(VOLUME, name) or _has_other_disk(situation, name)):
         what = f"of {claim} comes back, but {_describe_disk(situation.snapshot, name)} may be gone"
         yield Harm(EffectKind.DISK_MISSING, subject, what)
+
+
+def _has_other_disk(situation: Situation, name: str) -> bool:
+    if situation.live is None or not situation.is_replaced(VOLUME, name):
+        return False
+    return _describe_disk(situation.live, name) != _describe_disk(situation.snapshot, name)
 
 
 def _has_other_volume(situation: Situation, volume: Outline) -> bool:

@@ -5,8 +5,10 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator, Mapping
 
+from orchestrator.core.applications.images import describe_images
+from orchestrator.core.applications.jobs import describe_cut
 from orchestrator.core.applications.pod_groups import PodGroup, PodGroups, Workload
-from orchestrator.core.applications.situation import Harm, Situation
+from orchestrator.core.applications.situation import MADE_AGAIN, Harm, Situation
 from orchestrator.core.model.applications import EffectKind, ReadyWorkload
 from orchestrator.core.text import pluralize
 from orchestrator.kubernetes.outline_store import OutlineStore
@@ -31,9 +33,12 @@ def ready_workloads(store: OutlineStore, known: Readiness | None = None) -> Read
     return ready
 
 
-def other_ready_workloads(snapshot: OutlineStore, groups: PodGroups) -> Iterator[ReadyWorkload]:
+def other_ready_workloads(
+    snapshot: OutlineStore, groups: PodGroups, doubts: Mapping[Workload, str]
+) -> Iterator[ReadyWorkload]:
     """Count the ready pods of other controllers, such as a database's, whose own status cannot be read."""
     counts: Counter[tuple[str, str, str]] = Counter()
+    doubt_by_owner = {}
     for workload, group in groups.by_workload.items():
         if workload.kind in (*SERVING_KINDS, "Job", "Pod"):
             continue
@@ -42,9 +47,12 @@ def other_ready_workloads(snapshot: OutlineStore, groups: PodGroups) -> Iterator
             if pod and _is_serving(pod):
                 owner = next(owner for owner in pod.metadata.ownerReferences if owner.controller)
                 kind = short_kind(qualified_kind(owner.kind, owner.apiVersion))
-                counts[kind, name.partition("/")[0], owner.name] += 1
+                key = (kind, name.partition("/")[0], owner.name)
+                counts[key] += 1
+                doubt_by_owner[key] = doubts.get(workload)
     for (kind, namespace, name), replicas in counts.items():
-        yield ReadyWorkload(kind=kind, namespace=namespace, name=name, replicas=replicas)
+        doubt = doubt_by_owner[kind, namespace, name]
+        yield ReadyWorkload(kind=kind, namespace=namespace, name=name, replicas=replicas, doubt=doubt)
 
 
 def _is_serving(pod: Outline) -> bool:
@@ -80,7 +88,7 @@ def workload_harms(situation: Situation, groups: PodGroups) -> Iterator[Harm]:
         if workload.kind == "Pod" and workload.name not in situation.snapshot.names("Pod"):
             yield Harm(EffectKind.REMOVED, str(workload), _REMOVED)
         elif _has_changed(situation, workload, group):
-            yield from _changed_workload_harms(situation, workload, group)
+            yield from _changed_workload_harms(situation, groups, workload)
 
 
 def _has_changed(situation: Situation, workload: Workload, group: PodGroup) -> bool:
@@ -89,21 +97,26 @@ def _has_changed(situation: Situation, workload: Workload, group: PodGroup) -> b
     return situation.live is not None and not situation.live.shares(situation.snapshot, *workload)
 
 
-def _changed_workload_harms(situation: Situation, workload: Workload, group: PodGroup) -> Iterator[Harm]:
+def _changed_workload_harms(situation: Situation, groups: PodGroups, workload: Workload) -> Iterator[Harm]:
+    group = groups.by_workload[workload]
     subject = str(workload)
     names = group.stored
     pod = situation.snapshot.get("Pod", names[0]) if names else None
     if pod and pod.spec.restartPolicy in ("Never", "OnFailure"):
         if group.gone:
             yield Harm(EffectKind.RUNS_AGAIN, subject, "may run again: it had not ended in the snapshot")
+        if group.newer:
+            yield Harm(EffectKind.CUT_OFF, subject, describe_cut(group))
         return
-    images = _describe_images(situation, workload, group, pod)
+    images = describe_images(situation, groups, workload)
     change = _describe_replicas(situation, workload, group)
+    if change is None and workload.kind in SERVING_KINDS and situation.is_replaced(*workload):
+        change = EffectKind.RETURNS, MADE_AGAIN
     sources = _volume_sources(pod, group)
     if images and sources:
         images += ", on today's files"
     # Agents mount a host's directory for its logs or sockets, so that alone does not rank with a database.
-    if workload.kind != "StatefulSet":
+    if not workload.is_stateful_set:
         sources.discard("hostPath")
     if images and sources:
         yield Harm(EffectKind.OLDER_IMAGE, subject, images)
@@ -141,46 +154,3 @@ def _volume_sources(pod: Outline | None, group: PodGroup) -> set[str]:
     if pod is None:
         return set()
     return {field.name for volume in pod.spec.volumes for field, _ in volume.inlined.ListFields()}
-
-
-def _describe_images(situation: Situation, workload: Workload, group: PodGroup, pod: Outline | None) -> str | None:
-    """Name the first image that goes back. Pods are compared too: the snapshot may be from the middle of a rollout."""
-    if workload.kind in SERVING_KINDS:
-        stored = situation.snapshot.get(*workload)
-        today = situation.live_object(*workload)
-        if stored and today:
-            for new, old in _pair_images(_images(today.spec.template.spec), stored.spec.template.spec):
-                if new != old:
-                    return f"goes back from {new} to {old}"
-    if pod is None:
-        return None
-    for newer in group.newer:
-        for new, old in _pair_images(newer.images, pod.spec):
-            if _is_other_image(new, old):
-                return f"goes back from {new} to {old}"
-    return None
-
-
-def _pair_images(new_images: Mapping[str, str], old_spec: Outline) -> Iterator[tuple[str, str]]:
-    for container, old in _images(old_spec).items():
-        yield _short_name(new_images.get(container, old)), _short_name(old)
-
-
-def _images(spec: Outline) -> dict[str, str]:
-    return {container.name: str(container.image) for container in (*spec.containers, *spec.initContainers)}
-
-
-def _short_name(image: str) -> str:
-    """Leave out the registry, and add the default tag, because a runtime reports a name in full."""
-    name = image.rpartition("/")[2]
-    return name if ":" in name else f"{name}:latest"
-
-
-def _is_other_image(new: str, old: str) -> bool:
-    """Compare a runtime's name with a pod's. A runtime may report the same image by its digest alone."""
-    new_tag, _, new_digest = new.partition("@")
-    old_tag, _, old_digest = old.partition("@")
-    if new_digest and old_digest:
-        return new_digest != old_digest
-    has_only_digest = ":" not in new_tag or ":" not in old_tag or new_tag.startswith("sha256:")
-    return not has_only_digest and new_tag != old_tag

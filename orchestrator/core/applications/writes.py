@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterable
 
 from orchestrator.core.model.applications import ProtectiveWrite, WriteKind
 from orchestrator.kubernetes.outline_store import OutlineStore
-from orchestrator.kubernetes.outlines import Patch, patch_object
+from orchestrator.kubernetes.outlines import Outline, Patch, as_document, patch_object, read_outline
 from orchestrator.kubernetes.parked_pods import parked_pod
 
 WRITTEN_KINDS = {
@@ -17,7 +18,24 @@ WRITTEN_KINDS = {
     WriteKind.REMOVE_POD: "Pod",
     WriteKind.KEEP_NODE: "Node",
     WriteKind.PARK_POD: "Pod",
+    WriteKind.FINISH_JOB: "Job",
+    WriteKind.KEEP_INDEXES: "Job",
+    WriteKind.REMOVE_JOB: "Job",
+    WriteKind.FORGET_RUN: "CronJob",
+    WriteKind.SUSPEND_CRON_JOB: "CronJob",
+    WriteKind.KEEP_ATTACHMENT: "VolumeAttachment",
+    WriteKind.REMOVE_ATTACHMENT: "VolumeAttachment",
+    WriteKind.MARK_ATTACHED: "Node",
+    WriteKind.MARK_DETACHED: "Node",
 }
+REMOVALS = (WriteKind.REMOVE_POD, WriteKind.REMOVE_JOB, WriteKind.REMOVE_ATTACHMENT)
+_WRITES_OF_0_6 = (
+    WriteKind.RETAIN_VOLUME,
+    WriteKind.RESERVE_VOLUME,
+    WriteKind.SKIP_RUNS,
+    WriteKind.SUSPEND_JOB,
+    WriteKind.KEEP_NODE,
+)
 _CARRIED_OVER = {
     "metadata": dict.fromkeys(("managedFields", "ownerReferences", "deletionTimestamp", "deletionGracePeriodSeconds")),
     "status": None,
@@ -34,36 +52,60 @@ def old_value(write: ProtectiveWrite, snapshot: OutlineStore, live: OutlineStore
 def new_values(
     writes: Iterable[ProtectiveWrite], snapshot: OutlineStore, live: OutlineStore | None
 ) -> dict[bytes, bytes | None]:
-    """Return the values by etcd's key, with None for a deletion. Raises ObjectError if an object is gone."""
+    """Return the values by etcd's key, with None for a deletion. Raises ObjectError if an object is gone.
+
+    Several writes to one object add up, in their order.
+    """
     values: dict[bytes, bytes | None] = {}
     for write in writes:
-        kind = WRITTEN_KINDS[write.kind]
-        key = snapshot.etcd_key(kind, write.name)
-        if write.kind is WriteKind.PARK_POD:
-            values[key] = parked_pod(old_value(write, snapshot, live), write.argument)
-            continue
-        patch = _patch(write)
-        if patch is None:
-            values[key] = None
-            continue
-        if write.is_from_live:
-            patch = {**_CARRIED_OVER, **patch}
-        values[key] = patch_object(kind, old_value(write, snapshot, live), patch, as_of_0_6=True)
+        key = snapshot.etcd_key(WRITTEN_KINDS[write.kind], write.name)
+        value = values[key] if key in values and not write.is_from_live else old_value(write, snapshot, live)
+        values[key] = None if value is None or write.kind in REMOVALS else _edit(write, value)
     return values
 
 
-def _patch(write: ProtectiveWrite) -> Patch | None:
+def _edit(write: ProtectiveWrite, value: bytes) -> bytes:
+    kind = WRITTEN_KINDS[write.kind]
+    if write.kind is WriteKind.PARK_POD:
+        return parked_pod(value, write.argument)
+    if write.kind is WriteKind.FINISH_JOB:  # a finished Job has no active pods, and none that wait to be counted
+        value = patch_object(kind, value, {"status": None})
+    patch = _patch(write, read_outline(kind, value))
+    if write.is_from_live:
+        patch = {**_CARRIED_OVER, **patch}
+    return patch_object(kind, value, patch, as_of_0_6=write.kind in _WRITES_OF_0_6)
+
+
+def _patch(write: ProtectiveWrite, old: Outline) -> Patch:
     retain = {"persistentVolumeReclaimPolicy": "Retain"}
+    patch: Patch = {}
     match write.kind:
         case WriteKind.RETAIN_VOLUME:
-            return {"spec": retain}
+            patch = {"spec": retain}
         case WriteKind.RESERVE_VOLUME:
-            return {"spec": {**retain, "claimRef": {"uid": None, "resourceVersion": None}}}
+            patch = {"spec": {**retain, "claimRef": {"uid": None, "resourceVersion": None}}}
         case WriteKind.SKIP_RUNS:
-            return {"status": {"lastScheduleTime": write.argument}}
-        case WriteKind.SUSPEND_JOB:
-            return {"spec": {"suspend": True}}
-        case WriteKind.KEEP_NODE:
-            return {"spec": {"podCIDR": None, "podCIDRs": None}} if write.argument else {}
-        case WriteKind.REMOVE_POD | WriteKind.PARK_POD:
-            return None
+            patch = {"status": {"lastScheduleTime": write.argument}}
+        case WriteKind.SUSPEND_JOB | WriteKind.SUSPEND_CRON_JOB:
+            patch = {"spec": {"suspend": True}}
+        case WriteKind.FINISH_JOB | WriteKind.KEEP_INDEXES:
+            patch = {"status": json.loads(write.argument)}
+        case WriteKind.FORGET_RUN:
+            patch = {"status": {"active": [as_document(run) for run in old.status.active if run.uid != write.argument]}}
+        case WriteKind.KEEP_NODE if write.argument:
+            patch = {"spec": {"podCIDR": None, "podCIDRs": None}}
+        case WriteKind.KEEP_ATTACHMENT:  # the rest of its status lasts as long as the attachment
+            patch = {"status": {"attachError": None, "detachError": None}}
+        case WriteKind.MARK_ATTACHED | WriteKind.MARK_DETACHED:
+            patch = {"status": _disks(write, old)}
+    return patch
+
+
+def _disks(write: ProtectiveWrite, node: Outline) -> Patch:
+    disk = write.argument
+    in_use = [name for name in node.status.volumesInUse if name != disk]
+    attached = [as_document(other) for other in node.status.volumesAttached if other.name != disk]
+    if write.kind is WriteKind.MARK_ATTACHED:
+        in_use.append(disk)
+        attached.append({"name": disk, "devicePath": ""})
+    return {"volumesInUse": in_use, "volumesAttached": attached}

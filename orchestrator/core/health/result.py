@@ -6,7 +6,7 @@ from orchestrator.frozen import Frozen
 
 
 class MissingWorkload(Frozen):
-    """A Deployment, StatefulSet or DaemonSet with fewer ready pods than expected.
+    """A Deployment, StatefulSet or DaemonSet with fewer ready pods than expected, or whose ready pods prove too little.
 
     Attributes:
         ready: The number of its pods that are confirmed to run and to be ready.

@@ -74,6 +74,10 @@ def ready_workloads(plan: Plan) -> Sequence[ReadyWorkload]:
     return plan.applications.ready
 
 
+def doubts_about(ready: Sequence[ReadyWorkload]) -> dict[WorkloadName, str]:
+    return {WorkloadName(one.kind, one.namespace, one.name): one.doubt for one in ready if one.doubt}
+
+
 def unlisted_workloads(ready: Sequence[ReadyWorkload]) -> dict[WorkloadName, LiveWorkload]:
     """Return the workloads of other controllers as the snapshot had them. Only their pods are asked for."""
     counts = {WorkloadName(one.kind, one.namespace, one.name): one.replicas for one in ready}
@@ -98,6 +102,7 @@ def find_shortfalls(
     live: Mapping[WorkloadName, LiveWorkload],
     pods: Sequence[LivePod],
     hosts: Hosts,
+    doubts: Mapping[WorkloadName, str],
 ) -> dict[WorkloadName, Shortfall]:
     # An application may crash until its database is ready. Only a crash after that shows that it will not recover.
     ready_times = [pod.ready_s for pod in pods if pod.ready_s and not _may_crash_again(pod, hosts)]
@@ -110,6 +115,10 @@ def find_shortfalls(
     for key, count in expected.items():
         if shortfall := _judge_workload(key, count, live.get(key), verdicts[key]):
             shortfalls[key] = shortfall
+        elif count and key in doubts:  # a pod is often ready although its database refuses it
+            reason = f"it {doubts[key]}, so check that it works"
+            doubted = MissingWorkload(**key._asdict(), ready=count, expected=count, reason=reason)
+            shortfalls[key] = Shortfall(doubted, frozenset((PodOutlook.UNKNOWN,)))
     return shortfalls
 
 

@@ -15,13 +15,19 @@ class EffectKind(StrEnum):
     DELETION_RESUMES = "deletion-resumes"
     DISK_UNRESERVED = "disk-unreserved"
     RUNS_AGAIN = "runs-again"
+    RUNS_TWICE = "runs-twice"
     CUT_OFF = "cut-off"
+    FALSE_SUCCESS = "false-success"
     EMPTY_DISK = "empty-disk"
     OLDER_IMAGE = "older-image"
     DISK_MISSING = "disk-missing"
+    DISK_MOVED = "disk-moved"
+    OLDER_CONFIGURATION = "older-configuration"
+    NODE_LEFT = "node-left"
     ALL_REPLICAS_STOP = "all-replicas-stop"
     WEBHOOK_RETURNS = "webhook-returns"
     NODE_FORGOTTEN = "node-forgotten"
+    NODE_RESTRICTIONS = "node-restrictions"
     REMOVED = "removed"
     NETWORK_RECORDS = "network-records"
     RETURNS = "returns"
@@ -44,12 +50,18 @@ class Effect(Frozen):
 
 
 class ReadyWorkload(Frozen):
-    """A controller, such as a Deployment, and the number of its pods that were ready."""
+    """A controller, such as a Deployment, and the number of its pods that were ready.
+
+    Attributes:
+        kind: `KIND.GROUP` if a custom resource has the name of a built-in kind.
+        doubt: Why it may not work although its pods are ready, as the rest of a sentence.
+    """
 
     kind: str
     namespace: str
     name: str
     replicas: int
+    doubt: str | None = None
 
 
 class Applications(Frozen):
@@ -73,6 +85,14 @@ class Applications(Frozen):
     ready_before: tuple[ReadyWorkload, ...] | None = None
     needs_protection: bool = False
 
+    def after_rollback(self) -> Applications:
+        """Return what holds for the rollback. The Jobs whose pods the restore has stopped come back with it."""
+        stopped = (EffectKind.CUT_OFF, EffectKind.FALSE_SUCCESS)
+        subjects = dict.fromkeys(effect.subject for effect in self.effects if effect.kind in stopped)
+        what = "may have been interrupted by the restore, and may then count as Complete without having finished"
+        effects = [Effect(kind=EffectKind.FALSE_SUCCESS, subject=subject, what=what) for subject in subjects]
+        return Applications(effects=tuple(effects), ready_before=self.ready_before)
+
 
 class WriteKind(StrEnum):
     RETAIN_VOLUME = "retain-volume"
@@ -82,6 +102,15 @@ class WriteKind(StrEnum):
     REMOVE_POD = "remove-pod"
     KEEP_NODE = "keep-node"
     PARK_POD = "park-pod"
+    FINISH_JOB = "finish-job"
+    KEEP_INDEXES = "keep-indexes"
+    REMOVE_JOB = "remove-job"
+    FORGET_RUN = "forget-run"
+    SUSPEND_CRON_JOB = "suspend-cron-job"
+    KEEP_ATTACHMENT = "keep-attachment"
+    REMOVE_ATTACHMENT = "remove-attachment"
+    MARK_ATTACHED = "mark-attached"
+    MARK_DETACHED = "mark-detached"
 
 
 class ProtectiveWrite(Frozen):
@@ -90,7 +119,9 @@ class ProtectiveWrite(Frozen):
     Attributes:
         name: The object, as `NAME` or `NAMESPACE/NAME`.
         argument: The claim for which a volume is reserved, the time up to which a CronJob's runs count as done,
-            the CronJob of a Job, or the Node that has this Node's address range in the snapshot.
+            the CronJob that a suspended Job blocks, the Node that has this Node's address range in the snapshot,
+            a Job's status as JSON, the UID of the run that a CronJob forgets, the volume of an attachment, or the disk
+            that a Node's status gains or loses.
         is_from_live: Whether the object comes from the live data instead of the snapshot.
         old_policy: The reclaim policy that a volume would have without this write.
         is_done: Whether the skipped run of a CronJob is known to have finished.

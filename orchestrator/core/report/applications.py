@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from collections import Counter
 from collections.abc import Sequence
 
@@ -13,6 +14,31 @@ from orchestrator.core.text import pluralize, printable, shell_line
 
 MAX_SHOWN_EFFECTS = 10
 _MINOR = (EffectKind.RETURNS, EffectKind.SOME_REPLICAS_STOP)
+_TO_CHECK = (
+    EffectKind.RUNS_TWICE,
+    EffectKind.CUT_OFF,
+    EffectKind.FALSE_SUCCESS,
+    EffectKind.DISK_MOVED,
+    EffectKind.NODE_LEFT,
+    EffectKind.NODE_RESTRICTIONS,
+)
+_WRITES = {
+    WriteKind.RETAIN_VOLUME: "volume {name} is kept, with `Retain`",
+    WriteKind.RESERVE_VOLUME: "volume {name} is reserved for claim {argument}, with `Retain`",
+    WriteKind.KEEP_ATTACHMENT: "volume {argument} gets today's attachment",
+    WriteKind.REMOVE_ATTACHMENT: "volume {argument} loses an attachment that has ended since",
+    WriteKind.MARK_ATTACHED: "Node {name} records that it uses the disk {argument}",
+    WriteKind.MARK_DETACHED: "Node {name} records that it does not have the disk {argument}",
+    WriteKind.SKIP_RUNS: "CronJob {name} counts as run up to {argument}",
+    WriteKind.SUSPEND_CRON_JOB: "CronJob {name} stays suspended",
+    WriteKind.FORGET_RUN: "CronJob {name} does not wait for that Job",
+    WriteKind.FINISH_JOB: "Job {name} gets today's final status",
+    WriteKind.REMOVE_JOB: "Job {name} is removed, as it is today",
+    WriteKind.SUSPEND_JOB: "Job {name} is suspended",
+    WriteKind.REMOVE_POD: "its pod {name} is removed, so that it does not start",
+    WriteKind.PARK_POD: "pod {name} is parked",
+    WriteKind.KEEP_NODE: "Node {name} is added, with its labels, taints and address range",
+}
 
 
 def effect_lines(plan: Plan) -> tuple[str, ...]:
@@ -81,22 +107,27 @@ def write_lines(plan: Plan) -> tuple[str, ...]:
 
 
 def _describe_write(write: ProtectiveWrite) -> str:
-    match write.kind:
-        case WriteKind.RETAIN_VOLUME:
-            return f"volume {write.name} is kept, with `Retain`"
-        case WriteKind.RESERVE_VOLUME:
-            return f"volume {write.name} is reserved for claim {write.argument}, with `Retain`"
-        case WriteKind.SKIP_RUNS:
-            return f"CronJob {write.name} counts as run up to {write.argument}"
-        case WriteKind.SUSPEND_JOB:
-            return f"Job {write.name} is suspended"
-        case WriteKind.REMOVE_POD:
-            return f"its pod {write.name} is removed: it does not start, and stops if it runs"
-        case WriteKind.KEEP_NODE:
-            kept = "labels and taints" if write.argument else "labels, taints and address range"
-            return f"Node {write.name} is added, with its {kept}"
-        case WriteKind.PARK_POD:
-            return f"pod {write.name} is parked"
+    if write.kind is WriteKind.KEEP_NODE and write.argument:
+        return f"Node {write.name} is added, with its labels and taints"
+    if write.kind is WriteKind.KEEP_INDEXES:
+        count = json.loads(write.argument)["succeeded"]
+        return f"Job {write.name} gets today's completed indexes, {count:,} in all"
+    return _WRITES[write.kind].format(name=write.name, argument=write.argument)
+
+
+def effects_to_check(plan: Plan) -> tuple[Effect, ...]:
+    """Return the effects that need the operator after the run, and that no workload's readiness would show."""
+    effects = plan.applications.effects if plan.applications else ()
+    return tuple(effect for effect in effects if effect.kind in _TO_CHECK)
+
+
+def check_lines(plan: Plan) -> Lines:
+    effects = effects_to_check(plan)
+    shown = _worst(effects)
+    texts = [f"{effect.subject} {effect.what}" for effect in shown]
+    if len(effects) > len(shown):
+        texts.append(f"and {len(effects) - len(shown):,} more, which the report lists")
+    return tuple(("check", text) for text in texts)
 
 
 def release_lines(plan: Plan) -> tuple[tuple[str, str], ...]:
@@ -115,7 +146,13 @@ def _release(write: ProtectiveWrite) -> tuple[str, str] | None:
         if write.argument:
             state += f", and blocks CronJob {write.argument} if that has `Forbid`"
         command = [*kubectl, "patch", f"job/{name}", "-p", '{"spec":{"suspend":false}}']
-        return f"{state}. Delete it if its work is done, or let it run:", shell_line(command)
+        choice = "Delete it if its work is done, or let it run, which repeats what it has done since the backup:"
+        return f"{state}. {choice}", shell_line(command)
+    if write.kind is WriteKind.SUSPEND_CRON_JOB:
+        command = [*kubectl, "patch", f"cronjob/{name}", "-p", '{"spec":{"suspend":false}}']
+        return f"CronJob {write.name} stays suspended, as it was before the restore. If it may run:", shell_line(
+            command
+        )
     if write.kind is WriteKind.SKIP_RUNS and not write.is_done:
         job = f"{name}-{int(to_unix_time(write.argument))}"
         sentence = f"CronJob {write.name} skips its run of {write.argument}. If that run did not finish, start it:"

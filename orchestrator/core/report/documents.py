@@ -7,6 +7,7 @@ from typing import Any, Literal
 from pydantic import Field
 
 from orchestrator.core.health.result import ApplicationHealth
+from orchestrator.core.model.applications import Effect
 from orchestrator.core.hosts.host_facts import Claim
 from orchestrator.core.model.component import StillDown
 from orchestrator.core.model.cost import Cost
@@ -99,6 +100,7 @@ class ResultDocument(Document):
         peer_settings: After the `join` of an empty machine, how its settings compare with another master's, in words.
         healthy: Whether the applications meet `--require-healthy`, or null if they were not checked.
         applications: Which workloads are back after a restore or a rollback, and which webhooks refuse writes.
+        to_check: The plan's effects that need a look after the run, such as a Job that it has interrupted.
         held_back: The commands that release what `--protect` has held back.
     """
 
@@ -128,6 +130,7 @@ class ResultDocument(Document):
     peer_settings: str | None = None
     healthy: bool | None = None
     applications: ApplicationHealth | None = None
+    to_check: tuple[Effect, ...] = ()
     held_back: tuple[SuggestedCommand, ...] = ()
     down: StillDown = Field(default_factory=dict)
 

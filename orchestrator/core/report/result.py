@@ -14,7 +14,7 @@ from orchestrator.core.proof.api_check import ApiCheckResult
 from orchestrator.core.proof.evidence import Evidence
 from orchestrator.core.proof.old_pods import RESTART_OLD_PODS
 from orchestrator.core.report.api_check import api_check_lines
-from orchestrator.core.report.applications import release_lines
+from orchestrator.core.report.applications import check_lines, effects_to_check, release_lines
 from orchestrator.core.report.documents import ResultDocument, SuggestedCommand
 from orchestrator.core.report.down import DOWN_LABEL, down_lines
 from orchestrator.core.report.error import down_json
@@ -105,6 +105,7 @@ class CompletedRun(Summary, Suggesting):
             lines.append(("left out", _describe_left_out(plan)))
         lines += [(DOWN_LABEL, line) for line in down_lines(result.down)]
         lines += _held_back_lines(plan)
+        lines += check_lines(plan)
         lines += health_lines(self.health) if self.health else ()
         lines += [("report", self.report)] if self.report else []
         lines.append(("next", self.render(next_command(plan, result, served, self.health))))
@@ -139,6 +140,7 @@ class CompletedRun(Summary, Suggesting):
             down=down_json(result.down),
             healthy=self.health.is_healthy if self.health else None,
             applications=self.health,
+            to_check=effects_to_check(plan),
             held_back=tuple(SuggestedCommand(command=command, meaning=text) for text, command in release_lines(plan)),
         )
 

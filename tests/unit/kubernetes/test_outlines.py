@@ -8,7 +8,7 @@ from orchestrator.adapters.objects.kubernetes_schema import SCHEMA_PATH, read_sc
 from orchestrator.etcd import wire
 from orchestrator.kubernetes.fields import ObjectError
 from orchestrator.kubernetes.outline_store import index_outlines
-from orchestrator.kubernetes.outlines import KINDS, patch_object, read_outline
+from orchestrator.kubernetes.outlines import KINDS, VIEWS, patch_object, read_outline
 
 STRUCTS = json.loads(SCHEMA_PATH.read_text())["kinds"]
 
@@ -17,15 +17,16 @@ def assert_same_fields(descriptor, struct):
     for field in descriptor.fields:
         upstream = read_schema().fields(struct)[field.number]
         assert field.name == (upstream.name or "inlined"), struct
-        if field.message_type and field.message_type.name != "Time":
+        if field.message_type and field.message_type.name not in ("Time", "TextEntry", "BytesEntry"):
             assert_same_fields(field.message_type, upstream.kind.removeprefix("[]"))
 
 
-@pytest.mark.parametrize("kind", KINDS.values())
-def test_outlines_have_the_field_numbers_of_kubernetes(kind):
+@pytest.mark.parametrize("outline", [*KINDS.values(), *VIEWS])
+def test_outlines_have_the_field_numbers_of_kubernetes(outline):
+    kind = VIEWS.get(outline, outline)
     (struct,) = (struct for name, struct in STRUCTS.items() if name.endswith(f"v1 {kind}"))
 
-    assert_same_fields(read_outline(kind, b"{}").DESCRIPTOR, struct)
+    assert_same_fields(read_outline(outline, b"{}").DESCRIPTOR, struct)
 
 
 def test_a_patch_keeps_every_other_field():

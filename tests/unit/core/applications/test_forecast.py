@@ -30,6 +30,7 @@ WEB = [
 OLD_WEB = [running("web-5d8-bbbbb"), running("web-5d8-ccccc")]
 NEW_WEB = [running("web-7f9-xxxxx", image="app:2"), running("web-7f9-zzzzz", image="app:2")]
 JOB = [stored("Job", "shop/pay"), pod("pay-bbbbb", "Job pay", restartPolicy="Never")]
+CUT_OFF = "is cut off: the snapshot does not have 1 pod that it runs"
 FINISHED_JOB = stored("Job", "shop/pay", status={"conditions": [{"type": "Complete", "status": "True"}]})
 
 
@@ -86,7 +87,9 @@ def test_an_image_goes_back_on_newer_files(owner, image, is_newer):
         ([], [], ["runs again: it has finished or was deleted since"]),
         (None, [], ["may run again: it had not finished in the snapshot"]),
         (None, None, ["may run again: it had not finished in the snapshot"]),
-        (None, [running("pay-3-ccccc")], ["repeats the work that it has done since"]),
+        (None, [running("pay-3-ccccc")], ["may run again: it had not finished in the snapshot", CUT_OFF]),
+        (JOB, [running("pay-3-ccccc")], [CUT_OFF]),
+        ([stored("Job", "shop/pay", {"suspend": True})], [], ["runs again: it was suspended since"]),
         (None, [running("pay-bbbbb")], []),
         (JOB, None, []),
     ],
@@ -231,10 +234,12 @@ def test_a_share_that_a_pod_mounts_directly_is_no_newer_volume():
 
 
 def test_work_that_is_interrupted_or_suspended_again_is_named():
-    found = effects([*JOB, *cron_job(1, suspend=True)], [*JOB, *cron_job(1)], restarted_nodes=["w1"])
+    snapshot = [*JOB, *cron_job(1, suspend=True)]
+
+    found = effects(snapshot, [*JOB, *cron_job(1)], [running("pay-bbbbb")], restarted_nodes=["w1"])
 
     assert found == [
-        "Job shop/pay is interrupted, because the worker policy restarts its pods",
+        "Job shop/pay is interrupted by this run, and may then count as Complete without having finished",
         "CronJob shop/night is suspended again",
     ]
 

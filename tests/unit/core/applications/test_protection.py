@@ -46,7 +46,7 @@ def test_no_history_of_a_volume_ends_with_wanted_data_deleted_or_offered():
 
 
 def test_a_job_is_suspended_and_loses_its_pod():
-    forecast, restored = protect(situation([stored("Job", "shop/pay"), pod("pay-bbbbb", "Job pay")]))
+    forecast, restored = protect(situation([stored("Job", "shop/pay"), pod("pay-bbbbb", "Job pay")], None, []))
 
     assert restored.get("Job", "shop/pay").spec.suspend
     assert not restored.names("Pod")

@@ -1,0 +1,122 @@
+"""Disks that were attached to another Node, or detached, since the snapshot.
+
+Kubernetes never asks the storage where a disk is. When the controller starts, it believes the Nodes' `volumesAttached`
+and the VolumeAttachments. It detaches at once what no pod wants, unless that Node's `volumesInUse` has the disk. So an
+attachment is only ever written together with these two lists.
+
+Source: kubernetes/kubernetes pkg/controller/volume/attachdetach (populateActualStateOfWorld, and the reconciler).
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import suppress
+from hashlib import sha256
+
+from orchestrator.core.applications.situation import Harm, Situation
+from orchestrator.core.applications.volumes import VOLUME
+from orchestrator.core.applications.writes import WRITTEN_KINDS
+from orchestrator.core.model.applications import EffectKind, ProtectiveWrite, WriteKind
+from orchestrator.core.text import join_names
+from orchestrator.kubernetes.fields import ObjectError
+from orchestrator.kubernetes.outline_store import OutlineStore
+from orchestrator.kubernetes.outlines import Outline
+from orchestrator.kubernetes.volumes import read_volume
+
+ATTACHMENT = "VolumeAttachment"
+_CSI_PREFIX = "kubernetes.io/csi/"
+Attachments = dict[str, Outline]
+"""By name, which stands for one disk on one Node."""
+
+
+def attachment_harms(situation: Situation, others: Iterable[Harm]) -> Iterator[Harm]:
+    """``others`` are the harms whose writes add the newer Nodes and volumes."""
+    writes = [write for harm in others for write in harm.writes]
+    carried = {(WRITTEN_KINDS[write.kind], write.name): write for write in writes if write.is_from_live}
+    stored = _by_volume(situation.snapshot)
+    live = _by_volume(situation.live) if situation.live else stored
+    for volume in {*stored, *live}:
+        if situation.is_deleted(VOLUME, volume):
+            continue  # its disk is named as missing
+        if harm := _moved_disk_harm(situation, volume, stored.get(volume, {}), live.get(volume, {}), carried):
+            yield harm
+    if not situation.has_current_objects:
+        yield from _mounted_elsewhere_harms(situation, live)
+
+
+def _by_volume(store: OutlineStore) -> dict[str, Attachments]:
+    attachments: dict[str, Attachments] = defaultdict(dict)
+    for name, attachment in store.items(ATTACHMENT):
+        if volume := attachment.spec.source.persistentVolumeName:
+            attachments[volume][name] = attachment
+    return attachments
+
+
+def _moved_disk_harm(
+    situation: Situation,
+    volume: str,
+    stored: Attachments,
+    live: Attachments,
+    carried: Mapping[tuple[str, str], ProtectiveWrite],
+) -> Harm | None:
+    # A disk that has come back to its Node may have another device there.
+    newer = {name: one for name, one in live.items() if name not in stored or _device(one) != _device(stored[name])}
+    ended = {name: one for name, one in stored.items() if situation.is_deleted(ATTACHMENT, name)}
+    if newer:
+        what = f"is attached to {_nodes(newer)} without the snapshot's knowledge, so its pod may not get it"
+    elif ended:
+        what = f"counts as attached to {_nodes(ended)}, but was detached since, so its pod may not get it"
+    else:
+        return None
+    harm = Harm(EffectKind.DISK_MOVED, f"volume {volume}", what)
+    writes: list[ProtectiveWrite] = []
+    for name, attachment in newer.items():
+        assert situation.live is not None
+        node = attachment.spec.nodeName
+        disk = _disk_name(situation.live, name, attachment)
+        needed = [(VOLUME, volume), ("Node", node)]
+        if disk is None or not all(key in carried or situation.snapshot.get(*key) for key in needed):
+            return harm
+        writes += [carried[key] for key in needed if key in carried]
+        writes.append(ProtectiveWrite(kind=WriteKind.KEEP_ATTACHMENT, name=name, argument=volume, is_from_live=True))
+        writes.append(ProtectiveWrite(kind=WriteKind.MARK_ATTACHED, name=node, argument=disk))
+    for name, attachment in ended.items():
+        node = attachment.spec.nodeName
+        disk = _disk_name(situation.snapshot, name, attachment)
+        writes.append(ProtectiveWrite(kind=WriteKind.REMOVE_ATTACHMENT, name=name, argument=volume))
+        if disk and situation.snapshot.get("Node", node) and ("Node", node) not in carried:
+            writes.append(ProtectiveWrite(kind=WriteKind.MARK_DETACHED, name=node, argument=disk))
+    return Harm(harm.kind, harm.subject, what, tuple(writes))
+
+
+def _device(attachment: Outline) -> dict[str, str]:
+    return {entry.key: entry.value for entry in attachment.status.attachmentMetadata}
+
+
+def _nodes(attachments: Attachments) -> str:
+    return join_names(sorted(attachment.spec.nodeName for attachment in attachments.values()))
+
+
+def _disk_name(store: OutlineStore, name: str, attachment: Outline) -> str | None:
+    """Return what a Node's status calls the disk: `kubernetes.io/csi/DRIVER^HANDLE`."""
+    with suppress(ObjectError):
+        volume = read_volume(store.value(VOLUME, attachment.spec.source.persistentVolumeName))
+        if volume.driver == attachment.spec.attacher:
+            return f"{_CSI_PREFIX}{volume.driver}^{volume.handle}"
+    # An in-tree volume that a CSI driver serves has a translated handle. The attachment's name is a hash of that.
+    node = store.get("Node", attachment.spec.nodeName)
+    for attached in node.status.volumesAttached if node else ():
+        driver, _, handle = attached.name.removeprefix(_CSI_PREFIX).partition("^")
+        if name == "csi-" + sha256(f"{handle}{driver}{attachment.spec.nodeName}".encode()).hexdigest():
+            return str(attached.name)
+    return None
+
+
+def _mounted_elsewhere_harms(situation: Situation, recorded: Mapping[str, Attachments]) -> Iterator[Harm]:
+    """Find what the objects lack: a host mounts a disk that they attach only to other Nodes."""
+    for node, pods in situation.pods_by_node.items():
+        for volume in {volume for pod in pods for volume in pod.volumes if volume in recorded}:
+            if all(attachment.spec.nodeName != node for attachment in recorded[volume].values()):
+                what = f"is mounted on {node} without the snapshot's knowledge, so its pod may not get it"
+                yield Harm(EffectKind.DISK_MOVED, f"volume {volume}", what)

@@ -1,0 +1,160 @@
+"""Which workloads get older data from a Secret or a ConfigMap, such as a password that their database has replaced.
+
+Only names leave this module: neither the data, nor its keys or a hash of it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from functools import cache, partial
+from typing import NamedTuple
+
+from orchestrator.core.applications.pod_groups import PodGroup, PodGroups, Workload
+from orchestrator.core.applications.situation import Situation
+from orchestrator.core.text import join_names
+from orchestrator.kubernetes.outline_store import OutlineStore
+from orchestrator.kubernetes.outlines import Outline
+
+_TEMPLATE_KINDS = ("Deployment", "StatefulSet", "DaemonSet", "CronJob")
+_ROOT_CERTIFICATE = "/kube-root-ca.crt"
+"""Every pod mounts this ConfigMap, and a controller corrects it at once."""
+
+
+class Source(NamedTuple):
+    """A Secret or a ConfigMap. ``name`` is `NAMESPACE/NAME`."""
+
+    kind: str
+    name: str
+
+    def __str__(self) -> str:
+        return f"{self.kind} {self.name}"
+
+
+Use = tuple[Source, str]
+"""A source, and one of its keys. The empty key stands for all."""
+
+
+def rewritten_sources(snapshot: OutlineStore, live: OutlineStore) -> Iterator[Source]:
+    """Yield what was written since the snapshot. The data may be the same."""
+    for kind in ("Secret", "ConfigMap"):
+        for name in snapshot.names(kind):
+            if live.shares(snapshot, kind, name) or name.endswith(_ROOT_CERTIFICATE):
+                continue
+            if live.value(kind, name) not in (b"", snapshot.value(kind, name)):
+                yield Source(kind, name)
+
+
+def older_configuration(situation: Situation, groups: PodGroups) -> dict[Workload, str]:
+    """Return the rest of a sentence about each workload whose configuration goes back."""
+    snapshot = situation.snapshot
+    live = situation.live
+    if live is None:
+        return {}
+    rewritten = set(rewritten_sources(snapshot, live))
+    namespaces = {source.name.partition("/")[0] for source in rewritten}
+    changed_keys = cache(partial(_changed_keys, snapshot, live))
+    workloads = {Workload(kind, name) for kind in _TEMPLATE_KINDS for name in snapshot.names(kind)}
+    sentences = {}
+    for workload in workloads.union(groups.by_workload):
+        if exchange := _describe_exchange(snapshot, live, workload):
+            sentences[workload] = exchange
+        if workload.name.partition("/")[0] not in namespaces:
+            continue
+        uses = _template_uses(snapshot, workload) | _pod_uses(snapshot, workload, groups.by_workload.get(workload))
+        changes = {use: changed_keys(use[0]) for use in uses if use[0] in rewritten}
+        if change := _describe_changes(changes):
+            sentences[workload] = f"{change}; it {exchange}" if exchange else change
+    return sentences
+
+
+def _describe_changes(changes: Mapping[Use, set[str] | None]) -> str | None:
+    older = set()
+    unreadable = set()
+    for (source, key), changed in changes.items():
+        if changed is None:
+            unreadable.add(source)
+        elif key in changed or (changed and not key):
+            older.add(source)
+    if older:
+        return f"gets older data from {_join(older)}"
+    if unreadable:
+        return f"may get older data from {_join(unreadable)} (written since, and unreadable)"
+    return None
+
+
+def _describe_exchange(snapshot: OutlineStore, live: OutlineStore, workload: Workload) -> str | None:
+    """Tools such as Kustomize give changed data a new name, and change the template instead."""
+    if workload.kind not in _TEMPLATE_KINDS or live.shares(snapshot, *workload):
+        return None
+    if live.value(*workload) == snapshot.value(*workload):
+        return None
+    stored = {source for source, _ in _template_uses(snapshot, workload)}
+    today = {source for source, _ in _template_uses(live, workload)}
+    if stored - today and today - stored:
+        return f"goes back from {_join(today - stored)} to {_join(stored - today)}"
+    return None
+
+
+def _join(sources: set[Source]) -> str:
+    return join_names(sorted(map(str, sources)))
+
+
+def _changed_keys(snapshot: OutlineStore, live: OutlineStore, source: Source) -> set[str] | None:
+    stored = snapshot.get(*source)
+    today = live.get(*source)
+    if stored is None or today is None:
+        return None
+    return {key for key, _ in _entries(stored) ^ _entries(today)}
+
+
+def _entries(source: Outline) -> set[tuple[str, str | bytes]]:
+    return {(entry.key, entry.value) for entry in (*source.data, *getattr(source, "binaryData", ()))}
+
+
+def _template_uses(store: OutlineStore, workload: Workload) -> set[Use]:
+    if workload.kind not in _TEMPLATE_KINDS:
+        return set()
+    outline = store.get(*workload, view=f"{workload.kind}Uses")
+    if outline is None:
+        return set()
+    if workload.kind == "CronJob":
+        outline = outline.spec.jobTemplate
+    return _uses(workload, outline.spec.template.spec)
+
+
+def _pod_uses(snapshot: OutlineStore, workload: Workload, group: PodGroup | None) -> set[Use]:
+    """Pods may have more than their template, such as a sidecar that a webhook has added."""
+    names = group.stored if group else []
+    if workload.kind in (*_TEMPLATE_KINDS, "Job"):  # its replicas are alike
+        names = list({name.rpartition("-")[0]: name for name in names}.values())
+    pods = (snapshot.get("Pod", name, view="PodUses") for name in names)
+    return {use for pod in pods if pod for use in _uses(workload, pod.spec)}
+
+
+def _uses(workload: Workload, spec: Outline) -> set[Use]:
+    namespace = workload.name.partition("/")[0]
+    return {(Source(kind, f"{namespace}/{name}"), key) for kind, name, key in _references(spec) if name}
+
+
+def _references(spec: Outline) -> Iterator[tuple[str, str, str]]:
+    for container in (*spec.containers, *spec.initContainers):
+        for variable in container.env:
+            if variable.HasField("valueFrom"):
+                source = variable.valueFrom
+                yield "Secret", source.secretKeyRef.inlined.name, source.secretKeyRef.key
+                yield "ConfigMap", source.configMapKeyRef.inlined.name, source.configMapKeyRef.key
+        for source in container.envFrom:
+            yield "Secret", source.secretRef.inlined.name, ""
+            yield "ConfigMap", source.configMapRef.inlined.name, ""
+    for volume in spec.volumes:
+        source = volume.inlined
+        yield from _files("Secret", source.secret.secretName, source.secret)
+        yield from _files("ConfigMap", source.configMap.inlined.name, source.configMap)
+        for part in source.projected.sources:
+            yield from _files("Secret", part.secret.inlined.name, part.secret)
+            yield from _files("ConfigMap", part.configMap.inlined.name, part.configMap)
+
+
+def _files(kind: str, name: str, source: Outline) -> Iterator[tuple[str, str, str]]:
+    for key in [item.key for item in source.items] or [""]:
+        yield kind, name, key

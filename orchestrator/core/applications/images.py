@@ -1,0 +1,97 @@
+"""Which image of a workload goes back.
+
+A runtime may call an image by any of its tags, or by its digest. So its name counts only if no object says otherwise.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+
+from orchestrator.core.applications.pod_groups import PodGroups, Workload
+from orchestrator.core.applications.situation import Situation
+from orchestrator.core.hosts.pods import HostPod
+from orchestrator.kubernetes.outlines import Outline
+
+_TEMPLATE_KINDS = ("Deployment", "StatefulSet", "DaemonSet")
+
+
+def describe_images(situation: Situation, groups: PodGroups, workload: Workload) -> str | None:
+    """Name the first image that goes back. Pods are compared too: the snapshot may be from the middle of a rollout."""
+    today = situation.live_object(*workload) if workload.kind in _TEMPLATE_KINDS else None
+    if today and (stored := situation.snapshot.get(*workload)):
+        for _, new, old in _pair_images(_images(today.spec.template.spec), stored.spec.template.spec):
+            if new != old:
+                return f"goes back from {new} to {old}"
+    group = groups.by_workload[workload]
+    names = group.stored
+    for newer in group.newer if names else ():
+        name = f"{newer.namespace}/{newer.name}"
+        older = name if name in situation.snapshot.names("Pod") else names[0]
+        if workload.kind == "Deployment" and older.rpartition("-")[0] == name.rpartition("-")[0]:
+            continue  # one ReplicaSet has made both
+        if change := _describe_pod_images(situation, newer, groups.running[newer.uid], older, today):
+            return change
+    return None
+
+
+def _describe_pod_images(
+    situation: Situation, newer: HostPod, node: str, older: str, controller: Outline | None
+) -> str | None:
+    pod = situation.snapshot.get("Pod", older)
+    if pod is None:
+        return None
+    declared = _declared_images(situation, newer, controller)
+    for container, reported, old in _pair_images(newer.images, pod.spec):
+        if not _is_other_image(reported, old):
+            continue
+        new = _short_name(declared.get(container, reported))
+        if _is_other_image(new, old) and new not in _other_names(situation, older, container, old, node):
+            return f"goes back from {new} to {old}"
+    return None
+
+
+def _declared_images(situation: Situation, newer: HostPod, controller: Outline | None) -> Mapping[str, str]:
+    today = situation.live_object("Pod", f"{newer.namespace}/{newer.name}")
+    if today and today.metadata.uid == newer.uid:
+        return _images(today.spec)
+    if controller and situation.has_current_objects:
+        return _images(controller.spec.template.spec)
+    return {}
+
+
+def _other_names(situation: Situation, pod_name: str, container: str, image: str, node_name: str) -> Iterator[str]:
+    """Yield what the runtimes called a container's image at the time of the snapshot."""
+    pod = situation.snapshot.get("Pod", pod_name, view="PodImages")
+    for status in (*pod.status.containerStatuses, *pod.status.initContainerStatuses) if pod else ():
+        if status.name == container:
+            yield _short_name(status.image)
+    node = situation.snapshot.get("Node", node_name, view="NodeImages")
+    for stored in node.status.images if node else ():
+        names = [_short_name(name) for name in stored.names]
+        if image in names:
+            yield from names
+
+
+def _pair_images(new_images: Mapping[str, str], old_spec: Outline) -> Iterator[tuple[str, str, str]]:
+    for container, old in _images(old_spec).items():
+        yield container, _short_name(new_images.get(container, old)), _short_name(old)
+
+
+def _images(spec: Outline) -> dict[str, str]:
+    return {container.name: str(container.image) for container in (*spec.containers, *spec.initContainers)}
+
+
+def _short_name(image: str) -> str:
+    """Leave out the registry, and add the default tag, because a runtime reports a name in full."""
+    name = image.rpartition("/")[2]
+    return name if ":" in name else f"{name}:latest"
+
+
+def _is_other_image(new: str, old: str) -> bool:
+    """Compare a runtime's name with a pod's. A runtime may report the same image by its digest alone."""
+    new_tag, _, new_digest = new.partition("@")
+    old_tag, _, old_digest = old.partition("@")
+    if new_digest and old_digest:
+        return new_digest != old_digest
+    has_only_digest = ":" not in new_tag or ":" not in old_tag or new_tag.startswith("sha256:")
+    return not has_only_digest and new_tag != old_tag

@@ -1,0 +1,141 @@
+"""Nodes that have joined, left or changed since the snapshot, and those that the inventory omits."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator
+
+from orchestrator.core.applications.pod_groups import PodGroups
+from orchestrator.core.applications.situation import Harm, Situation
+from orchestrator.core.model.applications import EffectKind, ProtectiveWrite, WriteKind
+from orchestrator.core.text import join_names
+from orchestrator.kubernetes.outlines import Outline, is_terminating
+
+_AUTOMATIC_TAINTS = (
+    "node.kubernetes.io/not-ready",
+    "node.kubernetes.io/unreachable",
+    "node.kubernetes.io/unschedulable",
+    "node.kubernetes.io/network-unavailable",
+    "node.kubernetes.io/disk-pressure",
+    "node.kubernetes.io/memory-pressure",
+    "node.kubernetes.io/pid-pressure",
+    "node.cloudprovider.kubernetes.io/shutdown",
+    "node.cloudprovider.kubernetes.io/uninitialized",
+    "DeletionCandidateOfClusterAutoscaler",
+)
+"""Controllers keep these in step with a Node's state."""
+
+
+def node_harms(situation: Situation, groups: PodGroups) -> Iterator[Harm]:
+    yield from _newer_node_harms(situation)
+    yield from _left_node_harms(situation, groups)
+    yield from _restriction_harms(situation)
+    yield from _omitted_node_harms(situation, groups)
+
+
+def _newer_node_harms(situation: Situation) -> Iterator[Harm]:
+    what = "joined since, and loses its labels, taints and address range"
+    known = {*situation.snapshot.names("Node"), *situation.created("Node")}
+    if not situation.has_current_objects:
+        for name in set(situation.workers) - known:
+            yield Harm(EffectKind.NODE_FORGOTTEN, f"Node {name}", what)
+    if situation.live is None:
+        return
+    stored = {name: (node.metadata.uid, _ranges(node)) for name, node in situation.snapshot.items("Node")}
+    stored_uids = {uid for uid, _ in stored.values()}
+    newer = {
+        name: _ranges(node)
+        for name, node in situation.live.items("Node")
+        if node.metadata.uid not in stored_uids and not is_terminating(node)
+    }
+    staying = {name: ranges for name, (_, ranges) in stored.items() if name not in newer}
+    for name, ranges in newer.items():
+        rival = next((other for other, taken in staying.items() if taken & ranges), "")
+        write = ProtectiveWrite(kind=WriteKind.KEEP_NODE, name=name, argument=rival, is_from_live=True)
+        yield Harm(EffectKind.NODE_FORGOTTEN, f"Node {name}", what, (write,))
+        if rival:
+            conflict = f"gets another address range, because {rival} has it in the snapshot: reboot {name} afterwards"
+            yield Harm(EffectKind.NODE_FORGOTTEN, f"Node {name}", conflict)
+
+
+def _ranges(node: Outline) -> set[str]:
+    return {node.spec.podCIDR, *node.spec.podCIDRs} - {""}
+
+
+def _left_node_harms(situation: Situation, groups: PodGroups) -> Iterator[Harm]:
+    left = set(filter(situation.has_left, situation.snapshot.names("Node")))
+    if not left:
+        return
+    stranded = defaultdict(list)
+    for workload, group in groups.by_workload.items():
+        if workload.kind == "DaemonSet":  # its pod is needed nowhere else
+            continue
+        for name in group.stored:
+            if (node := _node_of(situation, name)) in left:
+                stranded[node].append(name)
+    for node, names in stranded.items():
+        what = f"has left, but comes back with {join_names(sorted(names))}: delete the Node, so that its pods move"
+        yield Harm(EffectKind.NODE_LEFT, f"Node {node}", what)
+
+
+def _node_of(situation: Situation, name: str) -> str | None:
+    pod = situation.snapshot.get("Pod", name)
+    return str(pod.spec.nodeName) if pod else None
+
+
+def _restriction_harms(situation: Situation) -> Iterator[Harm]:
+    for name, node in situation.snapshot.items("Node"):
+        today = situation.live_object("Node", name)
+        if today is None or today.metadata.uid != node.metadata.uid:
+            continue
+        if lost := _restrictions(today) - _restrictions(node):
+            yield Harm(EffectKind.NODE_RESTRICTIONS, f"Node {name}", f"loses {join_names(sorted(lost))}")
+        if lifted := _restrictions(node) - _restrictions(today):
+            yield Harm(EffectKind.NODE_RESTRICTIONS, f"Node {name}", f"gets {join_names(sorted(lifted))} back")
+
+
+def _restrictions(node: Outline) -> set[str]:
+    restrictions = {"its cordon"} if node.spec.unschedulable else set()
+    for taint in node.spec.taints:
+        if taint.key not in _AUTOMATIC_TAINTS:
+            label = f"{taint.key}={taint.value}" if taint.value else taint.key
+            restrictions.add(f"its taint {label}:{taint.effect}")
+    return restrictions
+
+
+def _omitted_node_harms(situation: Situation, groups: PodGroups) -> Iterator[Harm]:
+    """Name the pods that may have a newer namesake on a host which the run neither asks nor waits for."""
+    omitted = situation.omitted_nodes()
+    if not omitted or situation.has_current_objects:  # those show where each namesake is
+        return
+    nodes = join_names(sorted(omitted))
+    for workload, group in groups.by_workload.items():
+        if not workload.is_stateful_set:
+            continue
+        located = {f"{pod.namespace}/{pod.name}" for pod in group.newer}
+        names = [name for name in group.stored if name not in located and _may_be_replaced(situation, groups, name)]
+        if names:
+            what = f"may run {join_names(sorted(names))} twice: a newer pod may be on {nodes} (not in the inventory)"
+            yield Harm(EffectKind.RUNS_TWICE, str(workload), what)
+
+
+def _may_be_replaced(situation: Situation, groups: PodGroups, name: str) -> bool:
+    """Return whether no host shows the snapshot's pod, and no object shows where its successor is."""
+    pod = situation.snapshot.get("Pod", name)
+    if pod and pod.metadata.uid in groups.running:
+        return False
+    today = situation.live_object("Pod", name)
+    return not (today and today.spec.nodeName and situation.is_replaced("Pod", name))
+
+
+def unwatched_stateful_sets(situation: Situation, groups: PodGroups) -> list[str]:
+    """Return the StatefulSets that have a pod on an omitted Node, in the snapshot or today."""
+    omitted = situation.omitted_nodes()
+    stores = list(filter(None, (situation.snapshot, situation.live)))
+    subjects = set()
+    for workload, group in groups.by_workload.items():
+        if omitted and workload.is_stateful_set:
+            pods = (store.get("Pod", name) for name in group.stored for store in stores)
+            if any(pod and pod.spec.nodeName in omitted for pod in pods):
+                subjects.add(str(workload))
+    return sorted(subjects)
