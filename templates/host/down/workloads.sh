@@ -3,12 +3,13 @@
 # values: limit_s drop_ins [known] [undone] [also] [host_volumes] units...
 # values: [chosen] [sidecars] [node] [kubeconfig]
 #   known    the first digits of the UID of each pod that the snapshot binds to this host
-#   undone   in a rollback, the restore: the pods that it found here are those that the old data knows
+#   undone   in a rollback, the restore: the pods that it found here are those that the old data knows. If it has
+#            recorded none, `known` applies.
+#   chosen   the UIDs of further pods that stop, such as those of a `Recreate` Deployment, which a host cannot recognize
 #   also     which other pods stop: any of the words `newer`, `stateful` and `volumes`
 #   units    kubelet's units, which are held only if a pod must stop; none if the run holds them already
-{% include "host/lib/services/stop_containers.sh" %}
-{% include "host/lib/kubernetes/describe_pods.sh" %}
-{% include "host/lib/kubernetes/hold_kubelet.sh" %}
+{% include "host/lib/kubernetes/newer_pods.sh" %}
+{% include "host/lib/kubernetes/watch_hold.sh" %}
 all_pods() { # kubelet also has a directory for a pod that is between two crashes, or is pulling its image.
     find_pod_directory
     { running_pods; ls "$pod_directory" 2>/dev/null; } | without_static_pods
@@ -29,6 +30,10 @@ pods_to_stop() {
     for pod in $chosen; do echo "$pods" | grep -xF "$pod"; done
 }
 
+if is_watcher; then
+    watch_hold
+    exit
+fi
 # The run does not wait for a silent worker. If this step arrives after the worker's release, nothing would end its hold.
 for started in "$STATE/$RUN"/steps/api.kubelet/*/started "$STATE/$RUN"/steps/workers.restart/*/started; do
     if [ -e "$started" ]; then exit 0; fi
@@ -39,9 +44,13 @@ if [ -n "$undone" ] && [ -e "$STATE/$undone/pods" ]; then known=$(cat "$STATE/$u
 newer=$(echo "$pods" | except_pods "$(printf '%s\n' $known)")
 [ -e "$STATE/$RUN/pods" ] || record pods "$pods" || exit 1
 record newer "$newer" || exit 1
-[ -n "$newer$also$chosen" ] || exit 0
 
-stopping=$(pods_to_stop | without_static_pods)
-[ -n "$stopping" ] || exit 0
-hold_kubelet "$@" || exit 1
-stop_pods "$stopping"
+stopping=''
+if [ -n "$newer$also$chosen" ]; then stopping=$(pods_to_stop | without_static_pods); fi
+if [ $# -gt 0 ]; then
+    [ -n "$stopping" ] || [ -e "$kubelet_hold" ] || exit 0 # An earlier run's hold is taken over, with its watcher's job.
+    record_kubelet_hold "$@" || exit 1
+    start_watcher || exit 1
+    hold_kubelet "$@" || exit 1
+fi
+stop_pods_promptly "$stopping"

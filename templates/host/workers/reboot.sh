@@ -2,6 +2,7 @@
 # values: limit_s drop_ins kubelet_units [sidecars]
 {% include "host/lib/services/stop_containers.sh" %}
 {% include "host/lib/kubernetes/hold_kubelet.sh" %}
+trap 'release_kubelet; exit 1' TERM # The step's timeout must not leave kubelet down.
 stopping=$(running_pods)
 if [ -n "$stopping" ]; then
     if ! hold_kubelet $kubelet_units; then
@@ -11,7 +12,7 @@ if [ -n "$stopping" ]; then
     stop_pods "$(running_pods)"
 fi
 lift_kubelet_hold
-rm -f "$kubelet_hold"
+forget_kubelet_hold
 touch "$STATE/$RUN/kubelet.stopped"
 if ! systemctl reboot; then
     systemctl start -- "${kubelet_units%% *}"

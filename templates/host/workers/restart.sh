@@ -2,27 +2,33 @@
 # first, with its grace period.
 # values: limit_s drop_ins kubelet_units node [kubeconfig] [pods] units...
 # values: [patience_s] [newer] [chosen] [host_volumes] [sidecars]
-#   pods    not empty to stop every container that is older than this restart, so that kubelet restarts it
-#   units   the units, in the order in which they stop; starting the first one starts the others
+#   pods         not empty to stop every container that is older than this restart, so that kubelet restarts it
+#   units        the units, in the order in which they stop; starting the first one starts the others
+#   patience_s   the time in which a running kubelet notices the restore; empty if it never will, for lack of a bump
+#   newer        the first digits of the UID of each newer pod that the plan has found; `-` for none, empty if unknown
 {% include "host/lib/kubernetes/newer_pods.sh" %}
 {% include "host/lib/kubernetes/stale_containers.sh" %}
-trap release_kubelet EXIT # A failure must not leave kubelet down.
+{% include "host/lib/kubernetes/await_kubelet.sh" %}
+trap release_kubelet EXIT # Neither a failure nor the step's timeout may leave kubelet down.
+trap 'exit 1' TERM
 restart_units() {
+    if [ -n "$patience_s" ] && systemctl is-active --quiet -- "${kubelet_units##* }"; then await_kubelet; fi
     if [ "$*" = "$kubelet_units" ]; then
-        stopping=$(newer_pods)
+        stopping=$(newer_pods "$newer")
     else
         stopping=$(running_pods) # Docker restarts too, and would give every container ten seconds.
     fi
     if [ -n "$stopping" ]; then
         hold_kubelet $kubelet_units || exit 1
         stop_pods_on_ready_node "$stopping"
+        restart_plugins_if_due
     fi
     if [ $# -gt 1 ]; then
         for unit; do systemctl stop "$unit" || exit 1; done
     fi
     lift_kubelet_hold || exit 1
     systemctl restart "$1" || exit 1
-    rm -f "$kubelet_hold"
+    forget_kubelet_hold
     touch "$STATE/$RUN/kubelet.stopped"
 }
 # A held kubelet has only just started, and a second restart would delay its pods. A later attempt does restart it.

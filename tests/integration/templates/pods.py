@@ -1,4 +1,4 @@
-"""A host with pods. The processes are real, and a `grep` stub reports their cgroups."""
+"""A host with pods. The processes are real, and a stub reports their cgroups."""
 
 from __future__ import annotations
 
@@ -24,14 +24,9 @@ CGROUPFS = "/lab/kubepods/besteffort/pod{}/{}{:064x}"
 MIXED = "/system.slice/containerd.service/kubepods-burstable-pod{}.slice:{}{:064x}"
 """The format when kubelet uses the systemd driver and containerd does not."""
 
-GREP = """case $* in
-*kubepods*)
-    while read -r line; do
-        read -r _ _ state _ 2>/dev/null <"${{line%%cgroup:*}}stat" && [ "$state" != Z ] && echo "$line"
-    done 2>/dev/null <{root}/groups
-    ;;
-*) exec /usr/bin/grep "$@" ;;
-esac"""
+CGROUPS = """while read -r line; do
+    read -r _ _ state _ <"${{line%%cgroup:*}}stat" && [ "$state" != Z ] && echo "$line"
+done 2>/dev/null <{root}/groups"""
 """Reports the cgroups of the processes that are alive."""
 
 DOCKER = """case $* in
@@ -40,6 +35,11 @@ exec*) shift 2; "$@" ;;
 *pod-name=db-*|*pod.name=*) echo sandbox ;;
 esac"""
 """Only the pods `db-N` have a StatefulSet's label."""
+
+
+def until_signal(action: str) -> str:
+    """Return a container's command, which runs ``action`` on each SIGTERM."""
+    return f"trap '{action}' TERM; while :; do sleep 0.1; done"
 
 
 def start_ticks(pid: int) -> int:
@@ -52,7 +52,13 @@ class Pods:
     """Real processes in simulated kubelet cgroups."""
 
     host: FakeHost
+    texts: dict[str, str]
     started: list[subprocess.Popen[bytes]] = field(default_factory=list)
+
+    def rewrite(self, old: str, new: str) -> None:
+        """Replace a path or a waiting time in every script."""
+        assert any(old in text for text in self.texts.values()), old
+        self.texts.update({name: text.replace(old, new) for name, text in self.texts.items()})
 
     def start(self, uid: str, number: int, form: str = CGROUPFS, prefix: str = "", command: str = "sleep 60") -> int:
         """Start a container's first process and return its PID. No two processes start in the same tick."""
@@ -103,6 +109,21 @@ class Pods:
         kubeconfig.write_text("server: https://127.0.0.1:1\ntoken: abc\n")
         return kubeconfig
 
+    def run_container(self, pod: int, number: int, container: str, command: str, grace_s: int = 30) -> int:
+        """Start a container of the pod `shop/db-POD`."""
+        described = {
+            "io.kubernetes.pod.namespace": "shop",
+            "io.kubernetes.pod.name": f"db-{pod}",
+            "io.kubernetes.container.name": container,
+            "io.kubernetes.pod.terminationGracePeriod": str(grace_s),
+        }
+        (self.host.root / f"{number:064x}").write_text(json.dumps(described, indent=1))
+        return self.start(UID.format(pod), number, command=command)
+
+    def mark_as_plugin(self, pid: int) -> None:
+        line = "51 40 8:1 /var/lib/kubelet/plugins_registry /registration rw - ext4 /dev/sda1 rw\n"
+        (self.host.root / f"mountinfo.{pid}").write_text(line)
+
     def directory(self, number: int) -> Path:
         """Return kubelet's directory of that pod."""
         return self.host.root / "var/lib/kubelet/pods" / UID.format(number)
@@ -116,7 +137,8 @@ class Pods:
 
     @property
     def unit_changes(self) -> list[str]:
-        return [call.split()[1] for call in self.host.calls if call.startswith("systemctl") and "reload" not in call]
+        verbs = [call.split()[1] for call in self.host.calls if call.startswith("systemctl")]
+        return [verb for verb in verbs if verb not in ("daemon-reload", "is-active")]
 
     def kill_all(self) -> None:
         for process in self.started:
@@ -126,19 +148,22 @@ class Pods:
 
 def simulate_pods(host: FakeHost, monkeypatch: pytest.MonkeyPatch) -> Iterator[Pods]:
     """Point the scripts at a stub of Docker and at directories below the host's root, not at this machine's."""
-    texts = {
-        name: text.replace('[ -S "$3" ] && grep -qsx "$1" /proc/[0-9]*/comm', '[ "$1" = dockerd ]')
-        .replace("/proc/self/mounts", f"{host.root}/mounts")
-        .replace("/var/l", f"{host.root}/var/l")
-        for name, text in scripts().items()
-    }
+    texts = {name: scripts()[name] for name in scripts() if name.startswith(("api/", "down/", "observe/", "workers/"))}
     monkeypatch.setattr(host_module, "scripts", lambda: texts)
+    pods = Pods(host, texts)
+    pods.rewrite('[ -S "$3" ] && grep -qsx "$1" /proc/[0-9]*/comm', '[ "$1" = dockerd ]')
+    pods.rewrite("grep -s kubepods /proc/[0-9]*/cgroup", "cgroups")
+    pods.rewrite("/var/l", f"{host.root}/var/l")
+    pods.rewrite("/proc/self/mounts", f"{host.root}/mounts")
+    pods.rewrite("/proc/$pid/mountinfo", f"{host.root}/mountinfo.$pid")
+    pods.rewrite("watch_poll_s=5", "watch_poll_s=0.2")
+    pods.rewrite("laptop_first_s=10", "laptop_first_s=0.2")
     for name in ("mounts", "groups"):
         (host.root / name).touch()
-    host.program("grep", GREP.format(root=host.root))
+    host.program("cgroups", CGROUPS.format(root=host.root))
     host.program("docker", DOCKER.format(root=host.root))
     host.program("systemctl", "")
     host.program("journalctl", "")
-    pods = Pods(host)
     yield pods
+    (host.state / "kubelet.watcher").unlink(missing_ok=True)  # ends the watcher of a hold
     pods.kill_all()

@@ -8,10 +8,7 @@ import time
 
 import pytest
 
-from tests.integration.templates.host import WITHOUT_APPLETS
 from tests.integration.templates.pods import STATIC_UID, SYSTEMD, UID, Pods
-
-pytestmark = WITHOUT_APPLETS
 
 HANDLE_SUM = hashlib.sha256(b"vol-1").hexdigest()
 WITH_VOLUME = f"{UID.format(1)}=data,{HANDLE_SUM}"

@@ -8,10 +8,8 @@ import pytest
 
 from orchestrator.core.hosts.pods import HostPod, PodParser
 from orchestrator.core.proof.old_pods import ContainerAges, read_ages
-from tests.integration.templates.host import RUN, WITHOUT_APPLETS
-from tests.integration.templates.pods import KUBELET, MIXED, STATIC_UID, SYSTEMD, UID, Pods, start_ticks
-
-pytestmark = WITHOUT_APPLETS
+from tests.integration.templates.host import OTHER_RUN, RUN
+from tests.integration.templates.pods import KUBELET, MIXED, STATIC_UID, SYSTEMD, UID, Pods, start_ticks, until_signal
 
 
 def names(pods: Pods) -> list[str]:
@@ -259,3 +257,79 @@ def test_batch_waits_for_a_fresh_ready_status(pods: Pods) -> None:
     result = pods.host.look("workers/are_pods_ready.sh", **values)
     assert result.returncode == 1
     assert result.stdout.splitlines() == ["shop/stale is not ready", "shop/starting is not ready"]
+
+
+def test_sidecars_stop_last_and_in_reverse_order(pods: Pods) -> None:
+    log = pods.host.root / "order"
+    for number, (name, flush_s) in enumerate({"proxy": 0, "shipper": 0.5, "app": 1}.items(), start=1):
+        action = f"echo {name} >>{log}; sleep {flush_s}; echo {name} >>{log}; exit"
+        pods.run_container(1, number, name, until_signal(action))
+    assert pods.stop_newer(sidecars="shop/d=app shop/db-=proxy,shipper pay/db-1=app") == ""
+    assert log.read_text().split() == ["app", "app", "shipper", "shipper", "proxy", "proxy"]
+
+
+def test_sidecar_gets_its_signal_when_the_grace_period_is_over(pods: Pods) -> None:
+    pods.run_container(1, 1, "proxy", "exec sleep 60", grace_s=1)
+    pods.run_container(1, 2, "app", until_signal(":"), grace_s=1)
+    pods.stop_newer(sidecars="shop/db-=proxy")
+    assert [process.wait(10) for process in pods.started] == [-15, -9]
+
+
+def test_plugin_stops_after_the_other_pods_with_all_its_containers(pods: Pods) -> None:
+    log = pods.host.root / "order"
+    pods.mark_as_plugin(pods.run_container(1, 1, "registrar", "exec sleep 60"))
+    pods.run_container(1, 2, "driver", until_signal(f"echo driver >>{log}; exit"))
+    pods.run_container(2, 3, "app", until_signal(f"sleep 0.5; echo app >>{log}; exit"))
+    pods.stop_newer()
+    assert log.read_text().split() == ["app", "driver"]
+
+
+@pytest.mark.parametrize(
+    ("file", "codes"),
+    [
+        ("api/kubelet.sh", [-9, 0, 0, 0]),
+        ("api/workloads.sh", [-9, 0, 0, 0]),
+        ("workers/restart.sh", [-9, 0, 0, 0]),
+        ("workers/reboot.sh", [0, 0, 0, 0]),
+    ],
+)
+def test_only_stateless_pods_are_hurried(pods: Pods, file: str, codes: list[int]) -> None:
+    pods.rewrite("now_s + 30", "now_s + 1")
+    for number, name in enumerate(("web", "db-0", "files", "recreated"), start=1):
+        pods.run(number, name, until_signal("sleep 3.5; exit 0"))
+    add_volume(pods, 3, "nfs/files")
+    (pods.host.folder / "newer").write_text("".join(f"{UID.format(number)}\n" for number in range(1, 5)))
+    (pods.host.state / "kubelet.hold").write_text(f"{KUBELET}\n")  # all that 0.6.0 leaves of a hold
+    if file == "workers/restart.sh":
+        pods.restart(chosen=UID.format(4))
+    elif file == "workers/reboot.sh":
+        pods.act(file, kubelet_units=KUBELET)
+    elif file == "api/workloads.sh":
+        pods.host.act(file, limit_s=20, chosen=UID.format(4))
+    else:
+        pods.act(file, chosen=UID.format(4))
+    assert [process.wait(10) for process in pods.started] == codes
+
+
+def test_chosen_pod_stops_although_the_host_sees_no_reason(pods: Pods) -> None:
+    pods.run(1, "recreated")
+    pods.run(2, "web")
+    pods.stop_newer(chosen=UID.format(9))
+    assert pods.unit_changes == []
+    pods.stop_newer(chosen=f"{UID.format(9)} {UID.format(1)}")
+    assert pods.alive == [False, True]
+
+
+def test_rollback_uses_the_plan_where_the_restore_has_recorded_nothing(pods: Pods) -> None:
+    pods.run(1, "db-0")
+    pods.run(2, "db-1")
+    pods.stop_newer(undone=OTHER_RUN, known="00000001")
+    assert pods.alive == [True, False]
+
+
+@pytest.mark.parametrize(("newer", "alive"), [("00000002", [True, False]), ("-", [True, True]), ("", [False, False])])
+def test_restart_uses_the_plan_if_nothing_else_names_the_newer_pods(pods: Pods, newer: str, alive: list[bool]) -> None:
+    pods.run(1, "known")
+    pods.run(2, "newer")
+    pods.restart(newer=newer)
+    assert pods.alive == alive

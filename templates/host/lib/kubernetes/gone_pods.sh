@@ -13,25 +13,30 @@ present_pods() {
         for directory in /var/log/pods/*_*_*; do echo "${directory##*_}"; done
     } | without_static_pods
 }
-# volumes_in_use: prints /WORD/ for each volume that a pod has mounted. The staging path of a CSI volume has its name, or
-# since Kubernetes 1.24 the sha256 of its handle (pkg/volume/csi/csi_attacher.go, makeDeviceMountPath).
-volumes_in_use() {
-    echo "$mounts" | while read -r mount; do
+# volume_words: for each pod's mount on standard input, prints the words by which the volume's staging path may be named.
+# For CSI that is its name, or in later versions the sha256 of its handle (pkg/volume/csi, makeDeviceMountPath).
+volume_words() {
+    while read -r mount; do
         case $mount in
         *~configmap/* | *~downward-api/* | *~empty-dir/* | *~projected/* | *~secret/* | */volumeDevices/staging/*) ;;
         */pods/*/volumes/*~csi/*/mount)
-            echo "${mount##*~csi}"
-            handle=$(sed -n 's/.*"volumeHandle":"\([^"]*\)".*/\1/p' "${mount%/mount}/vol_data.json" 2>/dev/null)
-            echo "/$(printf %s "$handle" | sha256sum | cut -d ' ' -f 1)/"
+            volume=${mount%/mount}
+            echo "${volume##*/}"
+            handle=$(sed -n 's/.*"volumeHandle":"\([^"]*\)".*/\1/p' "$volume/vol_data.json" 2>/dev/null)
+            printf %s "$handle" | sha256sum | cut -d ' ' -f 1
             ;;
-        */pods/*/volumes/*) echo "/${mount##*/}/" ;;
-        */plugins/*/volumeDevices/*) echo "${mount##*/volumeDevices}" ;; # A block device has a mount for each pod.
+        */pods/*/volumes/*) echo "${mount##*/}" ;;
+        */plugins/*/volumeDevices/*) # A block device: NAME/POD_UID, NAME/dev/POD_UID or publish/NAME/POD_UID
+            volume=${mount%/*}
+            volume=${volume%/dev}
+            echo "${volume##*/}"
+            ;;
         esac
     done
 }
 is_staged() { # WORD: succeeds if that volume is still mounted for the host, although no pod uses it.
     echo "$mounts" | sed -n 's#.*/plugins\(/.*\)#\1/#p' | grep -qF "/$1/" || return 1
-    ! volumes_in_use | grep -qF "/$1/"
+    ! echo "$mounts" | volume_words | grep -qxF "$1"
 }
 # has_kubelet_restarted STEPS_DIRECTORY: succeeds if the run has stopped this host's kubelet. The next kubelet knows only
 # the restored pods, and may never remove the directory of another one.
@@ -66,6 +71,6 @@ gone_pods() (
         echo "$item"
     done
 )
-remaining_pods() { # STEPS_DIRECTORY POD_UIDS: prints those that are not gone, one on each line like POD_UIDS.
+remaining_pods() { # STEPS_DIRECTORY ITEMS: prints the items that are not gone. Both have one on each line.
     echo "$2" | except_pods "$(gone_pods "$1" $2)"
 }

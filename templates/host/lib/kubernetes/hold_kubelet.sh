@@ -1,10 +1,12 @@
 # Keeps kubelet down, or it would start the containers that a run stops. Needs the variable `drop_ins`, systemd's unit
 # directory under /run. So a reboot ends this hold, just as it ends the pods that needed it.
 kubelet_hold=$STATE/kubelet.hold # lists the held units; starting the first one starts the others
+kubelet_watcher=$STATE/kubelet.watcher # names the attempt whose watcher may end the hold; see watch_hold.sh
+record_kubelet_hold() { echo "$*" >"$kubelet_hold.part" && mv "$kubelet_hold.part" "$kubelet_hold"; } # UNIT...
+forget_kubelet_hold() { rm -f "$kubelet_hold" "$kubelet_watcher"; }
 hold_kubelet() { # UNIT...
     [ $# -gt 0 ] || return 0
-    echo "$*" >"$kubelet_hold.part" || return 1
-    mv "$kubelet_hold.part" "$kubelet_hold" || return 1
+    record_kubelet_hold "$@" || return 1
     for unit; do
         mkdir -p "$drop_ins/$unit.d" || return 1
         printf '[Unit]\nConditionPathExists=!%s\n' "$kubelet_hold" >"$drop_ins/$unit.d/50-orchestrator-pods.conf" || return 1
@@ -26,5 +28,5 @@ release_kubelet() { # Starts the held units. The file goes last, so that an inte
     [ -e "$kubelet_hold" ] || return 0
     lift_kubelet_hold || return 1
     systemctl start -- "${held_units%% *}" || return 1
-    rm -f "$kubelet_hold"
+    forget_kubelet_hold
 }

@@ -1,17 +1,26 @@
 # A kubelet that starts gives each pod that the API server does not know two seconds. So those must stop before it starts.
-{% include "host/lib/services/stop_containers.sh" %}
+{% include "host/lib/kubernetes/stateless_pods.sh" %}
 {% include "host/lib/kubernetes/hold_kubelet.sh" %}
 {% include "host/lib/kubernetes/as_kubelet.sh" %}
-# newer_pods: prints the running pods that the cluster does not bind to this host. If the API server cannot be asked, they
-# are those that down/workloads.sh has recorded. If that step has not run either, any pod may be newer.
-newer_pods() (
-    running=$(running_pods)
-    [ -n "$running" ] || exit 0
-    if bound=$(list_bound_pods "$STATE/$RUN"); then
-        echo "$running" | except_pods "$(echo "$bound" | grep -oE '"uid": ?"[0-9a-f-]{36}' | cut -d '"' -f 4)"
+# newer_among POD_UIDS [PLANNED]: prints those that the cluster does not bind to this host. If the API server cannot be
+# asked, they are those that down/workloads.sh has recorded, or else those that start with a word of PLANNED. Fails if
+# there is neither.
+newer_among() (
+    [ -n "$1" ] || exit 0
+    if bound=$(bound_uids "$STATE/$RUN"); then
+        echo "$1" | except_pods "$bound"
     elif [ -e "$STATE/$RUN/newer" ]; then
-        echo "$running" | grep -xFf "$STATE/$RUN/newer"
+        echo "$1" | grep -xFf "$STATE/$RUN/newer"
+    elif [ -n "${2:-}" ]; then
+        for digits in $2; do echo "$1" | grep "^$digits"; done
     else
+        exit 1
+    fi
+    exit 0
+)
+newer_pods() ( # [PLANNED]: prints the running pods that are newer, or may be.
+    running=$(running_pods)
+    if ! newer_among "$running" "${1:-}"; then
         echo "kubelet's login cannot list its pods: stopping all of them, because any may be unknown to the cluster" >&2
         echo "$running"
     fi
@@ -25,7 +34,7 @@ renew_node_lease() {
 # silence, the controllers would take the host's other pods out of their Services.
 stop_pods_on_ready_node() {
     [ -n "$1" ] || return 0
-    stop_pods "$1" &
+    stop_pods_promptly "$1" &
     stopper=$!
     fifths=0
     while kill -0 "$stopper" 2>/dev/null; do

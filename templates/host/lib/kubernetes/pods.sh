@@ -27,6 +27,7 @@ containers_of_pods() {
 without_static_pods() { grep -E '^[0-9a-f]{8}-[0-9a-f-]{27}$' | sort -u; } # A static pod's UID is a hash without dashes.
 running_pods() { containers_of_pods | cut -d ' ' -f 3 | without_static_pods; }
 except_pods() { grep -vF "${1:-none}"; } # UIDS, or parts of them, one on each line: drops them from standard input.
+only_pods() { grep -F "${1:-none}"; } # UIDS: the opposite
 containers_older_than() { # TICKS: prints the containers that started before TICKS since boot, or none if TICKS is empty.
     containers_of_pods | while read -r start rest; do [ "$start" -ge "${1:-0}" ] || echo "$start $rest"; done
 }

@@ -1,4 +1,7 @@
-# Stops containers as kubelet would. Needs the variable `limit_s`: after that time, whatever is left is killed.
+# Stops containers as kubelet would. Needs these variables:
+#   limit_s    after that time, whatever is left is killed
+#   sidecars   words NAMESPACE/PREFIX=CONTAINER,CONTAINER: the sidecars of the pods whose names start so, in the order of
+#              the pod's spec. kubelet does not tell the runtime which containers those are (kuberuntime/labels.go).
 {% include "host/lib/services/inspect_container.sh" %}
 {% include "host/lib/kubernetes/pods.sh" %}
 {% include "host/lib/kubernetes/pre_stop.sh" %}
@@ -20,18 +23,45 @@ wait_for_exit() { # UNTIL_S PID START: fails if the process is still alive after
 # signalled_containers: prints the ids of the containers that kubelet or an earlier attempt has told to stop. Many
 # programs take a second signal as the order to exit at once.
 signalled_containers() {
+    since_s=$((limit_s + ${waited_s:-0})) # A caller that has waited for kubelet sets `waited_s`.
     {
         cat "$STATE"/*/signalled
-        timeout 5 journalctl --quiet --output=cat "--since=-${limit_s}s" _COMM=containerd _COMM=crio |
+        timeout 5 journalctl --quiet --output=cat "--since=-${since_s}s" _COMM=containerd _COMM=crio |
             grep -E 'StopContainer for|Stopping container'
         case $runtimes in
-        *docker*) ask_runtime docker events --since "${limit_s}s" --until 0s --filter event=kill ;;
+        *docker*) ask_runtime docker events --since "${since_s}s" --until 0s --filter event=kill ;;
         esac
     } 2>/dev/null | grep -oE '[0-9a-f]{64}'
 }
 setting() { echo "$settings" | sed -n "s/^$1 //p"; } # KEY
-signal_container() { # Runs the preStop hook, and sends the image's stop signal.
+sidecars_of() ( # NAMESPACE/NAME: prints the pod's sidecars. The longest prefix that matches decides.
+    longest=''
+    names=''
+    for word in $sidecars; do
+        prefix=${word%%=*}
+        case $1 in "$prefix"*) ;; *) continue ;; esac
+        if [ ${#prefix} -gt ${#longest} ]; then
+            longest=$prefix
+            names=${word#*=}
+        fi
+    done
+    echo "$names"
+)
+wait_for_turn() ( # A sidecar waits for the pod's other containers, except the sidecars that come before it in the spec.
+    container=$(setting container)
+    order=,$(sidecars_of "$(setting namespace)/$(setting name)"),
+    [ -n "$container" ] || exit 0
+    case $order in *",$container,"*) ;; *) exit 0 ;; esac
+    not_awaited=${order%%",$container,"*},$container,
+    echo "$to_stop" | grep -F " $pod " | while read -r other_start other_pid _ other_id; do
+        other=$(container_settings "$other_id" | sed -n 's/^container //p')
+        case $not_awaited in *",$other,"*) continue ;; esac
+        wait_for_exit "$until_s" "$other_pid" "$other_start"
+    done
+)
+signal_container() { # Runs the preStop hook, and sends the image's stop signal. As in kubelet, a sidecar's hook does not wait.
     run_pre_stop "$id" "$grace_s" || echo "$name: its preStop hook has failed, or is an HTTP request, which is not sent"
+    wait_for_turn
     is_alive "$pid" "$start" || return 0 # The pid may belong to another process by now.
     signal=$(setting signal)
     signal=${signal#[Ss][Ii][Gg]}
@@ -39,8 +69,9 @@ signal_container() { # Runs the preStop hook, and sends the image's stop signal.
     echo "$id" >>"$STATE/$RUN/signalled"
 }
 stop_container() ( # START PID POD ID
-    start=$1 pid=$2 id=$4
-    name=$(pod_name "$3")
+    start=$1 pid=$2 pod=$3 id=$4
+    name=$(pod_name "$pod")
+    case $hurried in *"$pod"*) deadline_s=$hurried_deadline_s ;; esac
     settings=$(container_settings "$id")
     grace_s=$(setting grace)
     grace_s=${grace_s:-30} # Kubernetes' default
@@ -52,7 +83,7 @@ stop_container() ( # START PID POD ID
     *"$id"*) ;;
     *) signal_container ;;
     esac
-    # Like kubelet, allow a moment even if the hook has used up the grace period.
+    # Like kubelet, allow a moment even if the hook or other containers have used up the grace period.
     read_clock
     if [ "$until_s" -le "$now_s" ]; then until_s=$((now_s + 1)); fi
     if wait_for_exit "$until_s" "$pid" "$start"; then exit 0; fi
@@ -60,27 +91,38 @@ stop_container() ( # START PID POD ID
     kill -s KILL "$pid" 2>/dev/null
     wait_for_exit $((now_s + 5)) "$pid" "$start" || echo "$name still hangs in the kernel"
 )
-stop_together() { # WAVE: stops the containers in `chosen` that belong to the wave `first` or `last`.
-    echo "$chosen" | {
-        while read -r start pid pod id; do
-            wave=first
-            # The other pods need the network and storage plugins while they stop.
-            if grep -qsE '/cni/|/kubelet/plugins' "/proc/$pid/mountinfo"; then wave=last; fi
-            if [ "$wave" = "$1" ]; then stop_container "$start" "$pid" "$pod" "$id" & fi
-        done
-        wait
-    }
+# plugin_pods: prints the pods that are network or storage plugins, among the containers on standard input. A plugin has
+# mounted a directory of CNI, or the one where it registers with kubelet. The fourth field is the mounted directory.
+plugin_pods() {
+    while read -r _ pid pod _; do
+        if grep -qsE '^([^ ]+ ){3}[^ ]*(/cni/|/plugins_registry)' "/proc/$pid/mountinfo"; then echo "$pod"; fi
+    done | sort -u
 }
-stop_containers() ( # Stops the containers on standard input, which has lines of containers_of_pods.
-    chosen=$(cat)
-    [ -n "$chosen" ] || exit 0
+stop_together() { # Stops the containers on standard input at the same time.
+    while read -r start pid pod id; do
+        stop_container "$start" "$pid" "$pod" "$id" &
+    done
+    wait
+}
+# stop_containers [POD_UIDS]: stops the containers on standard input, which has lines of containers_of_pods. The pods in
+# POD_UIDS are hurried: together they get 30 s at most.
+stop_containers() (
+    hurried=${1:-}
+    to_stop=$(cat)
+    [ -n "$to_stop" ] || exit 0
     find_runtimes
     signalled=$(signalled_containers)
     read_clock
     deadline_s=$((now_s + limit_s))
-    stop_together first
-    stop_together last
+    hurried_deadline_s=$((now_s + 30))
+    if [ "$hurried_deadline_s" -gt "$deadline_s" ]; then hurried_deadline_s=$deadline_s; fi
+    # The other pods need the network and storage plugins while they stop.
+    plugins=$(echo "$to_stop" | plugin_pods)
+    echo "$to_stop" | except_pods "$plugins" | stop_together
+    echo "$to_stop" | only_pods "$plugins" | stop_together
 )
-stop_pods() { # POD_UIDS, one on each line. Sandboxes stay, because the network plugin cannot remove them without its data.
-    if [ -n "$1" ]; then containers_of_pods | grep -F "$1" | stop_containers; fi
+# stop_pods POD_UIDS [HURRIED_UIDS], one on each line. Sandboxes stay, because the network plugin cannot remove them without
+# its data.
+stop_pods() {
+    if [ -n "$1" ]; then containers_of_pods | only_pods "$1" | stop_containers "${2:-}"; fi
 }
