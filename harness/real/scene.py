@@ -13,7 +13,8 @@ from typing import Any
 import yaml
 
 from harness.commands import LabError, each
-from harness.laptop import FinishedCommand, Laptop
+from harness.laptop import FinishedCommand, Laptop, Process
+from harness.real.applications.logs import now_s
 from harness.real.cluster import RealCluster
 from harness.real.contents import Contents, changes, contents
 from harness.real.hosts import log_progress
@@ -144,6 +145,35 @@ class Scene:
             process.until(f" {phase}: ")
             process.kill()
         self.expire_heartbeat()
+
+    def wait_for_api(self, process: Process) -> float:
+        """Wait until the command has brought an API server back, and return the last time at which none was ready."""
+        process.until(" start: ")
+        away_s = now_s()
+
+        def is_back() -> bool:
+            nonlocal away_s
+            asked_s = now_s()
+            if any(self.real.ready(host.name, within_s=1) for host in self.real.hosts.servers):
+                return True
+            assert process.popen.poll() is None, process.end()
+            away_s = asked_s
+            return False
+
+        self.real.wait(is_back, "return of an API server")
+        return away_s
+
+    def crash_when_api_is_back(self, process: Process) -> None:
+        """Kill the command once the workers' API server is ready. No worker has had the time to end a pod by then."""
+        self.real.wait(lambda: self.real.ready(self.real.hosts.servers[0].name), "first master's API server")
+        assert process.popen.poll() is None, process.end()
+        process.kill()
+        self.expire_heartbeat()
+
+    def parked_pods(self, laptop: Laptop, inventory: Path) -> dict[str, dict[str, str]]:
+        """Return the parked pods that `status` names, by `NAMESPACE/NAME`."""
+        shown = laptop.run("status", "-i", inventory, "--json")
+        return {pod["name"]: pod for pod in json.loads(shown.out).get("parked_pods", ())}
 
     def crash_and_resume(self, phase: str, homes: Path, *arguments: str | Path) -> FinishedCommand:
         """Kill a command in the given phase, then resume from another laptop that has only the inventory."""

@@ -59,7 +59,7 @@ class Applications:
             _web(self.web_replicas, version=1),
             _wiki(version=1),
         )
-        self._wait_rolled_out("deployments,statefulsets")
+        self.wait_rolled_out("deployments,statefulsets")
         self.kubectl("wait", "pods", "--all", "--for=condition=Ready", "--timeout=5m")
         # A mistake, which takes effect only when the claim's pod ends.
         self.kubectl("delete", "pvc/archive", "--wait=false")
@@ -67,7 +67,8 @@ class Applications:
     def install(self, host: str) -> None:
         machines = self.real.machines
         machines.shell(host, f"rm -rf {FOLDER} {DISKS}")
-        machines.write(host, f"{FOLDER}/app.sh", Path(__file__).with_name("app.sh").read_bytes())
+        for script in Path(__file__).parent.glob("*.sh"):
+            machines.write(host, f"{FOLDER}/{script.name}", script.read_bytes())
         tags = (manifests.image(1), manifests.image(2))
         machines.exec(host, ["ctr", "-n", "k8s.io", "images", "tag", "--force", SANDBOX, *tags])
 
@@ -91,11 +92,11 @@ class Applications:
     def replace_database(self) -> None:
         self.kubectl("delete", "pod/db-0")
         self.wait_working("db")
-        self._wait_rolled_out("statefulset/db")
+        self.wait_rolled_out("statefulset/db")
 
     def move_queue(self) -> None:
         self.apply(_queue(WORKER))
-        self._wait_rolled_out("statefulset/queue")
+        self.wait_rolled_out("statefulset/queue")
 
     def finish_invoice(self) -> None:
         """Let the Job finish, and remove its pod. From a container that is left, kubelet would know of the end."""
@@ -112,11 +113,11 @@ class Applications:
 
     def roll_out_web(self) -> None:
         self.apply(_web(self.web_replicas, version=2))
-        self._wait_rolled_out("deployment/web")
+        self.wait_rolled_out("deployment/web")
 
     def upgrade_wiki(self) -> None:
         self.apply(_wiki(version=2))
-        self._wait_rolled_out("deployment/wiki")
+        self.wait_rolled_out("deployment/wiki")
 
     def uninstall_webhook(self) -> None:
         self.real.kubectl("delete", "validatingwebhookconfiguration", WEBHOOK)
@@ -179,7 +180,7 @@ class Applications:
     def apply(self, *documents: Manifest) -> None:
         self.kubectl("apply", "--filename=-", stdin=yaml.safe_dump_all(documents).encode())
 
-    def _wait_rolled_out(self, workloads: str) -> None:
+    def wait_rolled_out(self, workloads: str) -> None:
         self.kubectl("rollout", "status", workloads, "--timeout=5m")
 
 

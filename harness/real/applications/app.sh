@@ -16,6 +16,9 @@ stop() {
     log stopping
     sleep "${FLUSH_S:-0}"
     log flushed
+    if [ -n "${DONE_WHEN:-}" ]; then
+        exit 1 # or an interrupted Job would count as complete
+    fi
     exit 0
 }
 

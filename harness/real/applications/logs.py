@@ -39,11 +39,11 @@ class Logs:
 
     @classmethod
     def parse(cls, text_by_host: Mapping[str, str]) -> Logs:
-        containers: dict[tuple[str, str], Container] = {}
+        containers: dict[tuple[str, str, str], Container] = {}
         for host, text in text_by_host.items():
             for line in text.splitlines():
                 app, version, pod_uid, started, at_s, event = line.split()
-                container = containers.setdefault((pod_uid, started), Container(app, int(version), host, pod_uid))
+                container = containers.setdefault((app, pod_uid, started), Container(app, int(version), host, pod_uid))
                 container.events[event] = float(at_s)
         return cls(sorted(containers.values(), key=lambda container: container.first_s))
 
@@ -61,3 +61,23 @@ class Logs:
     def overlaps(self, app: str) -> list[tuple[Container, Container]]:
         """Return the pairs of containers that ran at the same time."""
         return [(older, newer) for older, newer in combinations(self.of(app), 2) if newer.first_s < older.last_s]
+
+    def since(self, since_s: float) -> Logs:
+        """Return the containers that ran at that time or later."""
+        return Logs([container for container in self.containers if container.last_s > since_s])
+
+    def twice_s(self, app: str) -> float:
+        """Return the longest time for which two of the application's containers ran together."""
+        spans = [min(older.last_s, newer.last_s) - newer.first_s for older, newer in self.overlaps(app)]
+        return max(spans, default=0)
+
+    def gaps_s(self, app: str) -> list[float]:
+        """Return the length of each time without a container, between two that ran."""
+        first, *others = self.of(app)
+        gaps = []
+        ran_until_s = first.last_s
+        for container in others:
+            if container.first_s > ran_until_s:
+                gaps.append(container.first_s - ran_until_s)
+            ran_until_s = max(ran_until_s, container.last_s)
+        return gaps

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Any
 
 Manifest = dict[str, Any]
@@ -57,6 +58,31 @@ def pod(app: str, host: str, version: int = 1, *, has_claim: bool = False, **var
     return _object("v1", "Pod", app, spec=spec)
 
 
+def with_sidecar(main: Manifest) -> Manifest:
+    """Add the application APP-sidecar, which kubelet stops after the pod's own container."""
+    sidecar = pod(f"{main['metadata']['name']}-sidecar", "")["spec"]["containers"][0]
+    return main | {"spec": main["spec"] | {"initContainers": [sidecar | {"restartPolicy": "Always"}]}}
+
+
+def with_index(main: Manifest, label: str) -> Manifest:
+    """Let the pod's variables use $(INDEX), the value of that label, and log as APP-INDEX."""
+    (container,) = main["spec"]["containers"]
+    index = {"name": "INDEX", "valueFrom": {"fieldRef": {"fieldPath": f"metadata.labels['{label}']"}}}
+    app = {"name": "APP", "value": f"{container['name']}-$(INDEX)"}
+    others = [variable for variable in container["env"] if variable["name"] != "APP"]
+    return _with_container(main, env=[index, app, *others])
+
+
+def with_readiness(main: Manifest, script: str) -> Manifest:
+    probe = {"exec": {"command": ["/busybox", "sh", f"/lab/{script}"]}, "periodSeconds": 3, "timeoutSeconds": 10}
+    return _with_container(main, readinessProbe=probe)
+
+
+def _with_container(main: Manifest, **fields: object) -> Manifest:
+    (container,) = main["spec"]["containers"]
+    return main | {"spec": main["spec"] | {"containers": [container | fields]}}
+
+
 def _template(pod: Manifest, **spec: object) -> Manifest:
     return {"metadata": {"labels": pod["metadata"]["labels"]}, "spec": pod["spec"] | spec}
 
@@ -67,13 +93,13 @@ def workload(kind: str, pod: Manifest, **spec: object) -> Manifest:
     return _object("apps/v1", kind, pod["metadata"]["name"], spec=spec)
 
 
-def job(pod: Manifest) -> Manifest:
-    spec = {"template": _template(pod, restartPolicy="OnFailure")}
+def job(pod: Manifest, **spec: object) -> Manifest:
+    spec |= {"template": _template(pod, restartPolicy="OnFailure")}
     return _object("batch/v1", "Job", pod["metadata"]["name"], spec=spec)
 
 
-def cron_job(pod: Manifest, schedule: str) -> Manifest:
-    spec = {"schedule": schedule, "jobTemplate": {"spec": job(pod)["spec"]}}
+def cron_job(pod: Manifest, schedule: str, **spec: object) -> Manifest:
+    spec |= {"schedule": schedule, "jobTemplate": {"spec": job(pod)["spec"]}}
     return _object("batch/v1", "CronJob", pod["metadata"]["name"], spec=spec)
 
 
@@ -86,6 +112,15 @@ def volume(name: str, reclaim_policy: str = "Retain") -> Manifest:
         "persistentVolumeReclaimPolicy": reclaim_policy,
         "hostPath": {"path": f"{DISKS}/{name}", "type": "DirectoryOrCreate"},
     }
+    return _object("v1", "PersistentVolume", name, spec=spec)
+
+
+def local_volume(name: str, hosts: Sequence[str]) -> Manifest:
+    """Return a volume that kubelet mounts, unlike a hostPath. It stands in for a disk that any of the hosts can use."""
+    spec = volume(name)["spec"]
+    spec["local"] = {"path": spec.pop("hostPath")["path"]}
+    on_hosts = {"key": "kubernetes.io/hostname", "operator": "In", "values": list(hosts)}
+    spec["nodeAffinity"] = {"required": {"nodeSelectorTerms": [{"matchExpressions": [on_hosts]}]}}
     return _object("v1", "PersistentVolume", name, spec=spec)
 
 

@@ -5,21 +5,24 @@ The tests share one backup and one day. Only the last test does not return the c
 
 import json
 import os
-import shlex
 import time
 from dataclasses import replace
 
 import pytest
 
-from harness.commands import LabError, each
+from harness.commands import LabError, each, run
 from harness.laptop import Laptop
-from harness.real.applications import Applications
+from harness.real.applications import MASTER, WORKER, Applications
+from harness.real.applications.delicate import MEMBERS, MOVED_DISK, DelicateApplications
 from harness.real.applications.logs import now_s
 from harness.real.applications.manifests import GUARDED, image
 from harness.real.contents import contents
 from harness.real.observers import outlived
 from harness.real.scene import EVERYWHERE, Scene
+from harness.real.witnesses import watch_mounts
+from tests.e2e.real.judges import BACK_WITHIN_S, Judges, Timeline
 from tests.e2e.real.new_worker import assert_node_is_kept, new_worker
+from tests.e2e.real.verdict import Verdict
 
 PREVENTABLE = {
     ("disk-deleted", "volume archive-disk"),
@@ -50,13 +53,17 @@ def scene(apps, shared_scene, tmp_path_factory):
     shared_scene.known.clear()  # its objects are replaced, so later tests need a new backup
     folder = tmp_path_factory.mktemp("day")
     scene = Scene(apps.real)
-    scene.begin()
+    delicate = DelicateApplications(apps)
+    apps.work(scene.begin, delicate.deploy)
     apps.install_webhook()
     apps.schedule_report()
     scene.back_up(Laptop(folder / "laptop", None), folder / "backup")
     with new_worker(apps.real) as grown:
-        apps.work(scene.change_after_backup, apps.replace_database, apps.move_queue, apps.roll_out_web)
+        apps.work(scene.change_after_backup, apps.move_queue, apps.roll_out_web, delicate.replace_all_members)
         apps.work(apps.upgrade_wiki, apps.finish_invoice, apps.rescue_and_bind_volumes, apps.uninstall_webhook)
+        apps.work(delicate.move_store, delicate.move_mailer, delicate.replace_ledger, delicate.begin_next_migration)
+        # The database's start is the yardstick for the restores, so nothing else starts at that time.
+        apps.work(apps.replace_database, delicate.roll_out_ingress, delicate.finish_one_shard, delicate.finish_sync)
         apps.wait_for_report()
         scene.wait_pods(EVERYWHERE, len(grown.hosts.nodes))
         scene.objects = contents(grown)  # with the new worker's pod, which a rollback must keep
@@ -73,44 +80,68 @@ def test_plan_names_every_effect_and_suggests_protection(scene, laptop):
 
 
 def test_protected_restore_and_its_rollback_are_resumed_from_fresh_laptops(scene, apps, laptop, tmp_path):
-    """The laptop dies in three phases of the restore, and in two of the rollback."""
+    """The laptop dies twice in the outage, once while pods are parked, and in two phases of the rollback."""
     saved = tmp_path / "plan.json"
     planned = laptop.json(*plan_command(scene), "--protect", "-o", saved)
-    assert effects(planned) & (PREVENTABLE | UNAVOIDABLE) == UNAVOIDABLE
+    resume = ("resume", *scene.confirmed)
 
-    since_s = now_s()
-    apply = ("apply", saved, "--confirm", scene.real.machines.name)
-    restored = resume_elsewhere(scene, tmp_path / "restore", apply, ("stop", "commit", "api"))
-    assert_harms_are_prevented(scene, apps, since_s)
-    screen = " ".join(restored.out.split())
-    assert "but 1 workload is not back and 1 webhook refuses writes" in screen, restored
-    assert "Deployment office/wiki, 0 of 1 ready" in screen, restored
-    assert_printed_commands_work(apps, restored.out)
+    with Verdict() as verdict:
+        with verdict.requires("the plan keeps only the effects that it cannot prevent"):
+            assert effects(planned) & (PREVENTABLE | UNAVOIDABLE) == UNAVOIDABLE
+        with watch_mounts(scene.real, MOVED_DISK, (WORKER, MASTER)) as mounts:
+            timeline = Timeline()
+            scene.crash_at("stop", laptop, "apply", saved, "--confirm", scene.real.machines.name)
+            with Laptop(tmp_path / "second", None).start(*resume) as process:
+                process.until(" down: ")
+                down_s = now_s()
+                process.until(" commit: ")
+                process.kill()
+            timeline.outage.append((down_s, now_s()))
+            scene.expire_heartbeat()
+            with Laptop(tmp_path / "third", None).start(*resume) as process:
+                follow_outage(scene, process, "start", timeline)
+                scene.crash_when_api_is_back(process)
+            with verdict.requires("the command that status prints releases a parked pod"):
+                release_queue_by_hand(scene, apps, laptop)
+            restored = Laptop(tmp_path / "fourth", None).run(*resume)
+            assert restored.code == 0, restored
+            judges = Judges(apps, timeline, mounts, effects(planned))
+            judges.judge(verdict)
+        judge_protection(verdict, scene, apps, timeline.began_s)
+        with verdict.requires("the result names what is not back"):
+            screen = " ".join(restored.out.split())
+            assert "but 1 workload is not back and 1 webhook refuses writes" in screen, restored
+            assert "Deployment office/wiki, 0 of 1 ready" in screen, restored
+        with verdict.requires("the printed commands work, and repeat no work"):
+            assert_printed_commands_work(apps, restored.out)
+            apps.assert_no_job_ran(timeline.began_s)
+            judges.finished_shard_repeats_only_if_the_plan_says_so()
+        with verdict.requires("the rollback returns to the end of the day"):
+            assert_rolled_back(scene, apps, planned["run"], tmp_path / "rollback")
 
-    since_s = now_s()
-    started_s = time.time()
-    rollback = ("rollback", planned["run"], *scene.confirmed)
-    resume_elsewhere(scene, tmp_path / "rollback", rollback, ("down", "start"), "--require-healthy")
-    scene.assert_as_before()
-    scene.assert_new_containers(started_s)
-    assert outlived(scene.real) == []
-    apps.wait_as_after_work()
-    apps.wait_working("wiki", version=2)
-    apps.assert_stopped_properly()
-    apps.assert_no_job_ran(since_s)
 
-
-def test_the_survivors_data_protects_without_a_quorum(scene, apps, laptop):
+def test_the_survivors_data_protects_without_a_quorum(scene, apps, laptop, tmp_path):
     each(scene.real.hosts.masters[:2], lambda host: scene.real.damage_database(host.name))
-    assert_plan_names_every_effect(scene, laptop)
+    saved = tmp_path / "plan.json"
 
-    since_s = now_s()
-    restored = laptop.run(*scene.restore, "--protect", "--require-healthy", "--json")
-    assert restored.code == 20, restored
-    assert_harms_are_prevented(scene, apps, since_s)
-    health = json.loads(restored.out)["applications"]
-    assert [workload["name"] for workload in health["not_back"]] == ["wiki"]
-    assert [webhook["name"] for webhook in health["failing_webhooks"]] == ["doorman.office.lab"]
+    with Verdict() as verdict:
+        with verdict.requires("the plan names every effect"):
+            assert_plan_names_every_effect(scene, laptop)
+        planned = laptop.json(*plan_command(scene), "--protect", "-o", saved)
+        apply = ("apply", saved, "--confirm", scene.real.machines.name, "--require-healthy", "--json")
+        with watch_mounts(scene.real, MOVED_DISK, (WORKER, MASTER)) as mounts:
+            timeline = Timeline()
+            with laptop.start(*apply) as process:
+                follow_outage(scene, process, "stop", timeline)
+                restored = process.end()
+            assert restored.code == 20, restored
+            Judges(apps, timeline, mounts, effects(planned)).judge(verdict)
+        judge_protection(verdict, scene, apps, timeline.began_s)
+        with verdict.requires("the result names what is not back"):
+            result = json.loads(restored.out)
+            assert [workload["name"] for workload in result["applications"]["not_back"]] == ["wiki"]
+            assert [webhook["name"] for webhook in result["applications"]["failing_webhooks"]] == ["doorman.office.lab"]
+            assert result.get("parked_pods") == []
 
 
 def plan_command(scene):
@@ -127,52 +158,81 @@ def assert_plan_names_every_effect(scene, laptop):
     assert [subject for _, subject in named if "cache" in subject] == []
 
 
-def resume_elsewhere(scene, homes, command, phases, *last_options):
-    """Kill the command in each phase, and each time resume from a new laptop that has only the inventory."""
-    for phase in phases:
-        scene.crash_at(phase, Laptop(homes / phase, None), *command)
-        command = ("resume", *scene.confirmed)
-    ended = Laptop(homes / "last", None).run(*command, *last_options)
-    assert ended.code == 0, ended
-    return ended
+def follow_outage(scene, process, phase, timeline):
+    """Record the time from that phase to the API's return."""
+    process.until(f" {phase}: ")
+    start_s = now_s()
+    timeline.api_return_s = scene.wait_for_api(process)
+    timeline.outage.append((start_s, timeline.api_return_s))
 
 
-def assert_harms_are_prevented(scene, apps, since_s):
-    scene.assert_restored()
-    apps.wait_as_in_backup()
-    apps.assert_stopped_properly()
-    apps.assert_volumes_are_kept()
-    apps.assert_no_job_ran(since_s)
-    assert_node_is_kept(scene.real)
-
-    logs = apps.logs()
-    api_started_s = min(api_server_start_s(scene.real, host.name) for host in scene.real.hosts.servers)
-    for app in ("db", "queue", "wiki"):
-        (newer,) = logs.logged(app, "flushed", since_s)
-        assert newer.last_s < api_started_s, f"{app} ran beside the restored API"
-    stateless = logs.logged("web", "flushed", api_started_s)
-    assert [container.version for container in stateless] == [2, 2], "web was stopped early, or killed"
-    apps.wait_working("cache")
-    assert apps.logs().logged("cache", "started", since_s) == []
-    assert logs.logged("wiki", "crashed", since_s), "nothing can prevent this, so the result has to name it"
+def release_queue_by_hand(scene, apps, laptop):
+    """Act as an operator without a running laptop: wait for the end of the newer pod, and type the command."""
+    since_s = now_s()
+    parked = scene.parked_pods(laptop, scene.real.inventory)
+    assert "office/queue-0" in parked, f"status names only {sorted(parked)}"
+    assert parked["office/queue-0"]["node"] == MASTER
+    assert "nodeName" not in apps.get("pod/queue-0")["spec"]
+    scene.real.wait(lambda: apps.logs().logged("queue", "flushed", since_s), "end of the newer pod", BACK_WITHIN_S)
+    type_command(scene.real, parked["office/queue-0"]["command"])
+    assert apps.get("pod/queue-0")["spec"].get("nodeName") == MASTER
 
 
-def api_server_start_s(real, host):
-    ticks = real.machines.shell(host, "cut -d ' ' -f 22 /proc/$(pgrep -x kube-apiserver)/stat")
-    return int(ticks) / os.sysconf("SC_CLK_TCK")
+def type_command(real, line):
+    variables = {"PATH": f"{real.folder}/bin:{os.environ['PATH']}", "KUBECONFIG": str(real.folder / "admin.conf")}
+    run(["sh", "-c", line], environment=variables, within_s=BACK_WITHIN_S)
+
+
+def judge_protection(verdict, scene, apps, since_s):
+    with verdict.requires("the backup's objects and pods are back"):
+        scene.assert_restored()
+        apps.wait_as_in_backup()
+        apps.assert_stopped_properly()
+    with verdict.requires("volumes and the newer Node are kept"):
+        apps.assert_volumes_are_kept()
+        assert_node_is_kept(scene.real)
+    with verdict.requires("a finished Job has its status, and is not held back"):
+        apps.assert_no_job_ran(since_s)
+        invoice = apps.get("job/invoice")
+        assert not invoice["spec"]["suspend"], "it is suspended"
+        assert "Complete" in [condition["type"] for condition in invoice["status"]["conditions"]]
+    with verdict.requires("an unchanged pod keeps running"):
+        apps.wait_working("cache")
+        assert apps.logs().logged("cache", "started", since_s) == []
+    with verdict.requires("the older wiki crashes, which nothing can prevent"):
+        assert apps.logs().logged("wiki", "crashed", since_s)
 
 
 def assert_printed_commands_work(apps, screen):
-    """Run the result's commands, which release the Job and the volume, and let pods pass the webhook."""
+    """Run the result's commands, which release the volume, and let pods pass the webhook."""
     real = apps.real
     create_pod = ("run", "guest", f"--image={image(1)}", "--namespace", GUARDED, "--dry-run=server")
     with pytest.raises(LabError, match="failed calling webhook"):
         real.kubectl(*create_pod)
-    since_s = now_s()
     for line in screen.splitlines():
         command = line.removeprefix("next:").strip()
         if command.startswith("kubectl "):
-            real.kubectl(*shlex.split(command)[1:])
+            type_command(real, command)
     real.wait(lambda: real.kubectl(*create_pod), "pod that passes the webhook")
-    real.wait(lambda: apps.logs().logged("invoice", "finished", since_s), "run of the released Job")
     real.wait(lambda: "/archive-disk" not in real.objects("pv"), "deletion of the released volume")
+
+
+def assert_rolled_back(scene, apps, run_id, homes):
+    """Kill the rollback in two phases, and each time resume from a new laptop that has only the inventory."""
+    since_s = now_s()
+    started_s = time.time()
+    resume = ("resume", *scene.confirmed)
+    scene.crash_at("down", Laptop(homes / "first", None), "rollback", run_id, *scene.confirmed)
+    scene.crash_at("start", Laptop(homes / "second", None), *resume)
+    ended = Laptop(homes / "third", None).run(*resume, "--require-healthy")
+    assert ended.code == 0, ended
+    scene.assert_as_before()
+    scene.assert_new_containers(started_s)
+    assert outlived(scene.real) == []
+    apps.wait_as_after_work()
+    for app in ("wiki", "ingress", "migration"):
+        apps.wait_working(app, version=2)
+    for app in ("store", "mailer", "ledger", "shards-1", *MEMBERS):
+        apps.wait_working(app)
+    apps.assert_stopped_properly()
+    apps.assert_no_job_ran(since_s)

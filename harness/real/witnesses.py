@@ -1,0 +1,63 @@
+"""What the hosts themselves tell about a run: their mount tables and their journals. Times are those of `now_s`."""
+
+from __future__ import annotations
+
+import json
+import threading
+import time
+from collections.abc import Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from pathlib import Path
+
+from harness.commands import run
+from harness.real.applications.logs import now_s
+from harness.real.cluster import RealCluster
+
+SAMPLE_S = 0.2
+MountSamples = list[tuple[float, set[str]]]
+"""When the mount tables were read, and which hosts had the volume."""
+
+
+@contextmanager
+def watch_mounts(real: RealCluster, volume: str, hosts: Sequence[str]) -> Iterator[MountSamples]:
+    """Yield a list that grows during the block. ``volume`` is a PersistentVolume of the type `local`."""
+    tables = {host: _mount_table(real, host) for host in hosts}
+    mount_point = f"/kubernetes.io~local-volume/{volume} "
+    samples: MountSamples = []
+    is_done = threading.Event()
+
+    def sample() -> None:
+        while not is_done.wait(SAMPLE_S):
+            mounted = {host for host, table in tables.items() if mount_point in table.read_text()}
+            samples.append((now_s(), mounted))
+
+    with ThreadPoolExecutor() as pool:
+        sampler = pool.submit(sample)
+        try:
+            yield samples
+        finally:
+            is_done.set()
+    sampler.result()
+
+
+def _mount_table(real: RealCluster, host: str) -> Path:
+    pid = run(["docker", "inspect", "--format", "{{.State.Pid}}", real.machines.container(host)]).strip()
+    return Path("/proc", pid, "mountinfo")
+
+
+def command_times(real: RealCluster, host: str) -> list[float]:
+    """Return when the host ran a command through sudo, as it does with every script of the product."""
+    return [at_s for at_s, message in _journal(real, host, "SYSLOG_IDENTIFIER=sudo") if "COMMAND=" in message]
+
+
+def kubelet_stop_times(real: RealCluster, host: str) -> list[float]:
+    return [at_s for at_s, _ in _journal(real, host, "UNIT=kubelet.service", "JOB_TYPE=stop")]
+
+
+def _journal(real: RealCluster, host: str, *matches: str) -> Iterator[tuple[float, str]]:
+    lines = real.machines.exec(host, ["journalctl", "--output=json", "--all", "--output-fields=MESSAGE", *matches])
+    boot_s = time.time() - now_s()
+    for line in lines.splitlines():
+        entry = json.loads(line)
+        yield int(entry["__REALTIME_TIMESTAMP"]) / 1e6 - boot_s, str(entry["MESSAGE"])
