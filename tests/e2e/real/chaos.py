@@ -61,9 +61,7 @@ class ChaosRun:
                 self.scene.assert_as_before()
                 return outcome
             self.scene.assert_restored()
-            # Only a restore with a revision bump reaches clients that never lost their connection.
-            if self.scenario.strategy == "manual":
-                assert unsettled(informer) == []
+            assert unsettled(informer) == []
         assert {
             host.name: diff
             for host in self.scene.real.hosts.servers

@@ -47,8 +47,7 @@ def round_trip(real: RealCluster, shared_scene: Scene, tmp_path_factory: pytest.
     shared_scene.prepare(laptop, tmp_path_factory.mktemp("backup"))
     with informers(real, *(host.name for host in real.hosts.servers[-2:])) as (running, paused):
         paused.stop()
-        # Use etcd's own tool on Kublr too: the agent cannot bump the revision, so clients would miss the restore.
-        restore = (*shared_scene.restore, "--strategy", "manual", "--json")
+        restore = (*shared_scene.restore, "--json")
         with probe(real, f"restore-{real.layout.name}") as probed, laptop.start(*restore) as process:
             process.until(" start: ")
             start_s = time.time()
