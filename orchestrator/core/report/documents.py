@@ -7,8 +7,8 @@ from typing import Any, Literal
 from pydantic import Field
 
 from orchestrator.core.health.result import ApplicationHealth
-from orchestrator.core.model.applications import Effect
 from orchestrator.core.hosts.host_facts import Claim
+from orchestrator.core.model.applications import Effect
 from orchestrator.core.model.component import StillDown
 from orchestrator.core.model.cost import Cost
 from orchestrator.core.model.plan import Plan, PlanKind

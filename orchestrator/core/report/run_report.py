@@ -14,7 +14,7 @@ from orchestrator.core.model.cost import ChangeKind
 from orchestrator.core.model.finding import Severity
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.step_name import step_phase
-from orchestrator.core.report.applications import effect_lines, release_lines
+from orchestrator.core.report.applications import effect_lines, effects_to_check, release_lines
 from orchestrator.core.report.cost import change_heading, change_rows, cost_lines, cost_warnings
 from orchestrator.core.report.documents import ResultDocument
 from orchestrator.core.report.evidence import evidence_lines, member_rows
@@ -248,6 +248,8 @@ def _application_tables(plan: Plan, end: CompletedRun | None) -> tuple[ReportTab
         texts = (*workloads, *map(describe_webhook, end.health.failing_webhooks), *end.health.unchecked)
         rows = [(printable(text),) for text in texts]
         tables.append(ReportTable(title="Applications that need attention", rows=(("finding",), *rows)))
+    if to_check := [(printable(f"{effect.subject} {effect.what}"),) for effect in effects_to_check(plan)]:
+        tables.append(ReportTable(title="To check after the run", rows=(("effect",), *to_check)))
     if releases := release_lines(plan):
         tables.append(ReportTable(title="Held back by --protect", rows=(("object", "command"), *releases)))
     effects = [(line,) for line in effect_lines(plan)]

@@ -163,6 +163,7 @@ def test_untouched_pod_needs_no_wait(world):
         ([pod(is_ready=False)], "runs, but is not ready", LIMIT_S),
         ([pod(node="dead")], "kubelet does not report", 0),
         ([pod(node="")], "has no Node", PATIENCE_S),
+        ([pod() | {"spec": {"schedulerName": "orchestrator-parked"}}], "is parked", 0),
         ([pod(state={"waiting": {"reason": "ErrImagePull", "message": "gone"}})], "ErrImagePull: gone", PATIENCE_S),
         ([], "has not created 1 pod", PATIENCE_S),
     ],
@@ -202,6 +203,14 @@ def test_pod_on_an_unknown_host_counts_only_with_a_new_status(world):
 def test_expects_no_more_than_was_ready_and_is_wanted(world, was_ready, desired):
     world.desired = {"web": desired, "broken": 1}
     assert world.wait(lambda _: [pod(is_ready=False), pod()], plan_with(ready=ready("web", was_ready))).is_healthy
+
+
+def test_ready_pods_do_not_confirm_a_workload_whose_secret_goes_back(world):
+    doubted = ready("web")[0].model_copy(update={"doubt": "gets older data from Secret shop/login"})
+    health = world.wait(lambda _: [pod()], plan_with(ready=(doubted,)))
+    assert health.back == 0
+    assert "Secret shop/login" in health.unconfirmed[0].reason
+    assert health.waited_s == 0
 
 
 def test_rollback_expects_what_ran_before_the_restore(world):

@@ -4,6 +4,7 @@ import json
 
 from orchestrator.core.applications.forecast import forecast_applications
 from orchestrator.core.applications.situation import Situation
+from orchestrator.core.applications.writes import new_values
 from orchestrator.core.hosts.pods import HostPod
 from orchestrator.core.runs.timeline import to_unix_time
 from orchestrator.kubernetes.outline_store import OutlineStore
@@ -14,9 +15,10 @@ DELETING = {"deletionTimestamp": "2030-01-01T00:00:00Z"}
 
 def stored(kind, name, spec=None, status=None, *, owner="", **metadata):
     if owner:
-        owner_kind, owner_name = owner.split()
+        qualified_kind, owner_name = owner.split()
+        owner_kind, _, group = qualified_kind.partition(".")
         reference = {"kind": owner_kind, "name": owner_name, "uid": f"shop/{owner_name}", "controller": True}
-        metadata["ownerReferences"] = [reference]
+        metadata["ownerReferences"] = [reference | {"apiVersion": f"{group or 'apps'}/v1"}]
     return kind, name, {"metadata": {"uid": name, **metadata}, "spec": spec, "status": status}
 
 
@@ -55,6 +57,11 @@ def situation(snapshot, live=None, pods=None, stopped_s=NOW_S, **fields):
     pods_by_node = {} if pods is None else {"w1": pods}
     live_store = None if live is None else store(live)
     return Situation(store(snapshot), NOW_S, live_store, pods_by_node=pods_by_node, stopped_s=stopped_s, **fields)
+
+
+def protect(given):
+    forecast = forecast_applications(given, protects=True)
+    return forecast, given.snapshot.with_changes(new_values(forecast.writes, given.snapshot, given.live))
 
 
 def effects(*arguments, **fields):

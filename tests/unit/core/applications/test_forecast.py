@@ -2,6 +2,7 @@ import pytest
 
 from orchestrator.core.applications.cron import latest_slot
 from orchestrator.core.applications.forecast import forecast_applications
+from orchestrator.core.applications.pod_groups import PodGroups
 from orchestrator.core.health.statuses import read_pod
 from orchestrator.core.health.workloads import expected_pods, unlisted_workloads
 from orchestrator.core.hosts.pods import HostPod
@@ -252,3 +253,57 @@ def test_the_result_can_wait_for_the_pods_of_any_controller():
     ready = forecast_applications(situation([(kind, name, content), *JOB]), protects=False).applications.ready
 
     assert expected_pods(ready, unlisted_workloads(ready)) == {read_pod(content).workload: 1}
+
+
+def test_one_unreadable_pod_leaves_only_its_namesake_in_doubt():
+    snapshot = [*WEB, workload("StatefulSet", "db"), ("Pod", "shop/db-0", b"damaged")]
+    given = situation(snapshot, None, [*OLD_WEB, running("db-0")])
+
+    forecast = forecast_applications(given, protects=False)
+
+    assert forecast.known_by_node == {"w1": [one.uid for one in OLD_WEB]}
+    assert forecast.applications.effects == ()
+    assert PodGroups(given).doubtful_by_node == {"w1": [running("db-0")]}
+
+
+def test_a_stateful_set_of_another_api_group_is_not_the_built_in_one():
+    kind, name, content = pod("db-0", "StatefulSet.apps.kruise.io db", restartPolicy="Always")
+    content["status"]["conditions"] = [{"type": "Ready", "status": "True"}]
+    content["metadata"] |= {"namespace": "shop", "name": "db-0"}
+    snapshot = [(kind, name, content), volume("pv", "data"), claim("data", owner="StatefulSet.apps.kruise.io db")]
+
+    applications = forecast_applications(situation(snapshot, snapshot), protects=False).applications
+
+    assert applications.effects == ()
+    expected = expected_pods(applications.ready, unlisted_workloads(applications.ready))
+    assert expected == {("StatefulSet.apps.kruise.io", "shop", "db"): 1}
+    assert read_pod(content).workload in expected
+
+
+@pytest.mark.parametrize(
+    ("kind", "name"), [("Namespace", "other"), ("Deployment", "shop/web"), ("CronJob", "shop/night")]
+)
+def test_an_object_that_was_made_again_is_another_object(kind, name):
+    spec = {"suspend": True}
+
+    (effect,) = effects([stored(kind, name, spec)], [stored(kind, name, spec, uid="another")])
+
+    assert "older" in effect
+
+
+@pytest.mark.parametrize("evidence", ["template", "newer pod", "status", "node", None])
+def test_a_runtimes_other_tag_for_an_image_is_no_change(evidence):
+    controller = workload("StatefulSet", "db", image="pause:3.10")
+    older = pod("db-0", "StatefulSet db", "pause:3.10")
+    newer = pod("db-0", "StatefulSet db", "pause:3.10")
+    newer[2]["metadata"]["uid"] = "another"
+    snapshot = [controller, older]
+    if evidence == "status":
+        older[2]["status"]["containerStatuses"] = [{"name": "app", "image": "library/pause:3.10.1"}]
+    if evidence == "node":
+        snapshot.append(stored("Node", "w1", status={"images": [{"names": ["a/pause:3.10.1", "a/pause:3.10"]}]}))
+    live = {"template": [controller], "newer pod": [newer]}.get(evidence)
+
+    (effect,) = effects(snapshot, live, [running("db-0", "another", "pause:3.10.1")])
+
+    assert ("goes back" in effect) == (evidence is None)

@@ -1,19 +1,10 @@
 import json
 from itertools import product
 
-from orchestrator.core.applications.forecast import forecast_applications
-from orchestrator.core.applications.writes import new_values
-from tests.unit.core.applications.objects import DELETING, claim, pod, situation, stored, volume
+from tests.unit.core.applications.objects import DELETING, claim, pod, protect, situation, stored, volume
 
 POLICIES = ("Delete", "Recycle", "Retain")
 CLAIM_STATES = ("bound", "terminating", "released")
-
-
-def protect(given):
-    forecast = forecast_applications(given, protects=True)
-    values = new_values(forecast.writes, given.snapshot, given.live)
-    assert len(values) == len(forecast.writes)
-    return forecast, given.snapshot.with_changes(values)
 
 
 def volume_in(state, policy, name="old", uid="1"):
@@ -31,8 +22,9 @@ def test_no_history_of_a_volume_ends_with_wanted_data_deleted_or_offered():
     for case in product(states, POLICIES, states, POLICIES, claims):
         before, old_policy, after, new_policy, (name, uid) = case
 
-        _, restored = protect(situation(volume_in(before, old_policy), volume_in(after, new_policy, name, uid)))
+        forecast, restored = protect(situation(volume_in(before, old_policy), volume_in(after, new_policy, name, uid)))
 
+        assert len(forecast.writes) <= 1, case
         result = restored.get("PersistentVolume", "pv")
         if before in ("terminating", "released"):
             assert result.spec.persistentVolumeReclaimPolicy == "Retain", case

@@ -1,0 +1,209 @@
+"""Real controllers start on the copy of `--protect`. The tests stand in for kubelet and for the storage's attacher."""
+
+from __future__ import annotations
+
+import json
+import time
+from dataclasses import dataclass
+from hashlib import sha256
+
+import pytest
+
+from harness import snapshots
+from harness.real.build import Versions, build_kubernetes
+from harness.real.loopback import ControlPlane
+from orchestrator.adapters.replay.files import write_parts
+from orchestrator.adapters.stores.snapshot_file import open_snapshot
+from orchestrator.core.applications.forecast import ApplicationForecast, forecast_applications
+from orchestrator.core.applications.situation import Situation
+from orchestrator.core.applications.writes import new_values
+from orchestrator.core.hosts.pods import HostPod
+from orchestrator.core.model.applications import EffectKind, WriteKind
+from orchestrator.core.model.replay import CONFIRMED_TRANSACTION
+from orchestrator.etcd.amend import amend
+from orchestrator.kubernetes.outline_store import index_outlines
+
+pytestmark = pytest.mark.full
+
+LIMIT_S = 150
+"""The restored controllers wait for the old leader's Lease, and a CronJob for the next minute."""
+DRIVER = "disks.example.com"
+DISK = f"kubernetes.io/csi/{DRIVER}^disk-1"
+FINALIZER = "external-attacher/disks-example-com"
+CONTAINERS = [{"name": "app", "image": "app:1"}]
+BATCH = {"spec": {"nodeName": "old", "restartPolicy": "OnFailure", "containers": CONTAINERS}}
+
+
+class Cluster:
+    def __init__(self, plane):
+        self.plane = plane
+
+    def create(self, api_version, kind, name, **fields):
+        value = {"apiVersion": api_version, "kind": kind, "metadata": {"name": name}, **fields}
+        self.plane.kubectl("create", "-f-", stdin=json.dumps(value))
+
+    def get(self, *words):
+        return json.loads(self.plane.kubectl("get", *words, "--output=json"))
+
+    def patch(self, name, **fields):
+        options = ["--subresource=status"] if "status" in fields else []
+        self.plane.kubectl("patch", name, "--type=merge", "--patch", json.dumps(fields), *options)
+
+    def names(self, *words):
+        return sorted(item["metadata"]["name"] for item in self.get(*words)["items"])
+
+    def pods_of(self, job):
+        return self.names("pods", f"--selector=job-name={job}")
+
+    def runs_of(self, cron_job):
+        return [name for name in self.names("jobs") if name.startswith(f"{cron_job}-")]
+
+    def attachments(self):
+        return {item["spec"]["nodeName"]: item for item in self.get("volumeattachments")["items"]}
+
+    def finish(self, pod):
+        self.patch(f"pod/{pod}", status={"phase": "Succeeded"})
+
+    def start_database(self, node):
+        volumes = [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]
+        self.create("v1", "Pod", "db", spec={"nodeName": node, "containers": CONTAINERS, "volumes": volumes})
+        wait(lambda: node in self.attachments())
+        self.patch(attachment_on(node), metadata={"finalizers": [FINALIZER]})
+        self.patch(attachment_on(node), status={"attached": True})
+        wait(lambda: self.get(f"node/{node}")["status"].get("volumesAttached"))
+        self.patch(f"node/{node}", status={"volumesInUse": [DISK]})
+
+    def unmount(self, node):
+        self.patch(f"node/{node}", status={"volumesInUse": None})
+        wait(lambda: "deletionTimestamp" in self.attachments()[node]["metadata"])
+        self.patch(attachment_on(node), metadata={"finalizers": None})
+
+
+def attachment_on(node):
+    return "volumeattachment/csi-" + sha256(f"disk-1{DRIVER}{node}".encode()).hexdigest()
+
+
+def wait(condition):
+    deadline = time.monotonic() + LIMIT_S
+    while not (result := condition()):
+        assert time.monotonic() < deadline
+        time.sleep(0.5)
+    return result
+
+
+def deploy(cluster):
+    managed = {"volumes.kubernetes.io/controller-managed-attach-detach": "true"}
+    for node in ("old", "new"):
+        cluster.create("v1", "Node", node, metadata={"name": node, "annotations": managed})
+    for name in ("nightly", "pruned", "orphan"):
+        schedule = {
+            "schedule": "* * * * *",
+            "concurrencyPolicy": "Forbid",
+            "jobTemplate": {"spec": {"template": BATCH}},
+        }
+        cluster.create("batch/v1", "CronJob", name, spec=schedule)
+    shards = {"completionMode": "Indexed", "completions": 2, "parallelism": 2, "template": BATCH}
+    cluster.create("batch/v1", "Job", "shards", spec=shards)
+    size = {"storage": "1Gi"}
+    modes = {"accessModes": ["ReadWriteOnce"]}
+    source = {"driver": DRIVER, "volumeHandle": "disk-1"}
+    cluster.create("v1", "PersistentVolume", "disk", spec={**modes, "capacity": size, "csi": source})
+    cluster.create("v1", "PersistentVolumeClaim", "data", spec={**modes, "resources": {"requests": size}})
+    cluster.start_database("old")
+    wait(lambda: len(cluster.names("pods")) == 6)
+
+
+def work(cluster):
+    """Finish the runs and one shard, and move the database."""
+    for cron_job in ("nightly", "pruned"):
+        (run,) = cluster.runs_of(cron_job)
+        cluster.finish(*cluster.pods_of(run))
+        cluster.plane.kubectl("wait", "--for=condition=Complete", f"job/{run}")
+    cluster.plane.kubectl("delete", f"job/{run}", "cronjob/orphan")
+    cluster.finish(cluster.pods_of("shards")[0])
+    wait(lambda: cluster.get("job/shards")["status"].get("completedIndexes") == "0")
+    cluster.plane.kubectl("delete", "pod/db", "--force")
+    cluster.unmount("old")
+    cluster.start_database("new")
+
+
+@dataclass
+class Restored:
+    cluster: Cluster
+    forecast: ApplicationForecast
+    runs: dict[str, str]
+    final_status: dict
+    healthy_shard: str
+
+
+@pytest.fixture(scope="module")
+def restored(tmp_path_factory):
+    programs = build_kubernetes(Versions())
+    folder = tmp_path_factory.mktemp("before")
+    with ControlPlane(folder, programs) as plane:
+        cluster = Cluster(plane)
+        deploy(cluster)
+        runs = {name: cluster.runs_of(name)[0] for name in ("nightly", "pruned", "orphan")}
+        backup = open_snapshot(plane.snapshot(folder / "backup.db"))
+        work(cluster)
+        final_status = cluster.get(f"job/{runs['nightly']}")["status"]
+        shard = cluster.get(f"pod/{cluster.pods_of('shards')[1]}")["metadata"]
+        today = open_snapshot(plane.snapshot(folder / "today.db"))
+    snapshot = index_outlines(backup.keys, b"/registry/")
+    live = index_outlines(today.keys, b"/registry/")
+    pods_by_node = {"old": [HostPod(shard["uid"], "default", shard["name"], ("container",))]}
+    situation = Situation(snapshot, time.time(), live, pods_by_node=pods_by_node, stopped_s=time.time())
+    forecast = forecast_applications(situation, protects=True)
+    amendment = amend(backup, new_values(forecast.writes, snapshot, live), 0)
+    write_parts(folder / "copy.db", amendment.file_parts(CONFIRMED_TRANSACTION))
+
+    plane = ControlPlane(tmp_path_factory.mktemp("after"), programs)
+    snapshots.restore(folder / "copy.db", snapshots.members("default")[0], plane.folder / "etcd", "token")
+    with plane:
+        cluster = Cluster(plane)
+        cluster.create("batch/v1", "Job", "sign-of-life", spec={"template": BATCH})
+        wait(lambda: cluster.pods_of("sign-of-life"))
+        yield Restored(cluster, forecast, runs, final_status, shard["name"])
+
+
+def test_a_moved_disk_is_detached_only_after_its_unmount_and_then_comes_back(restored):
+    cluster = restored.cluster
+    wait(lambda: "Multi-Attach" in cluster.plane.kubectl("get", "events"))
+    assert list(cluster.attachments()) == ["new"]
+    assert "deletionTimestamp" not in cluster.attachments()["new"]["metadata"]
+
+    cluster.unmount("new")
+
+    wait(lambda: list(cluster.attachments()) == ["old"])
+    assert EffectKind.DISK_MOVED not in [effect.kind for effect in restored.forecast.applications.effects]
+
+
+def test_a_finished_shard_is_not_repeated_and_the_other_goes_on(restored):
+    cluster = restored.cluster
+    assert cluster.pods_of("shards") == [restored.healthy_shard]
+
+    cluster.finish(restored.healthy_shard)
+
+    cluster.plane.kubectl("wait", "--for=condition=Complete", "job/shards")
+    assert cluster.pods_of("shards") == [restored.healthy_shard]
+    assert cluster.get("job/shards")["status"]["succeeded"] == 2
+
+
+def test_a_finished_run_has_its_real_status_and_can_still_be_written(restored):
+    run = restored.runs["nightly"]
+    restored.cluster.patch(f"job/{run}", metadata={"labels": {"seen": "yes"}})
+    restored.cluster.patch(f"job/{run}", status={"ready": 0, "terminating": 0, "uncountedTerminatedPods": {}})
+
+    assert restored.cluster.get(f"job/{run}")["status"] == restored.final_status
+    assert restored.cluster.pods_of(run) == []
+
+
+@pytest.mark.parametrize("cron_job", ["nightly", "pruned", "orphan"])
+def test_a_cron_job_with_forbid_goes_on_without_repeating_its_run(restored, cron_job):
+    run = restored.runs[cron_job]
+
+    wait(lambda: [later for later in restored.cluster.runs_of(cron_job) if later > run])
+
+    assert restored.cluster.pods_of(run) == []
+    suspended = [write.name for write in restored.forecast.writes if write.kind is WriteKind.SUSPEND_JOB]
+    assert (f"default/{run}" in suspended) == (cron_job == "orphan")

@@ -1,0 +1,47 @@
+import pytest
+
+from orchestrator.core.applications.forecast import forecast_applications
+from tests.unit.core.applications.objects import effects, pod, running, situation, stored, workload
+
+NODES = [stored("Node", "w1"), stored("Node", "w2")]
+
+
+def database(node):
+    return [*NODES, workload("StatefulSet", "db"), pod("db-0", "StatefulSet db", node=node)]
+
+
+@pytest.mark.parametrize(
+    ("live", "pods", "lost", "has_left"),
+    [([], None, [], True), (None, None, ["w1"], True), ([], [], [], False), (NODES, None, [], False)],
+)
+def test_a_node_that_has_left_is_named_with_its_pods(live, pods, lost, has_left):
+    found = effects([*database("w1"), pod("agent-bbbbb", "DaemonSet agent")], live, pods, lost_nodes=lost)
+
+    assert any(line.startswith("Node w1 has left, but comes back with shop/db-0:") for line in found) == has_left
+
+
+def test_a_cordon_or_taint_is_named_unless_a_controller_keeps_it():
+    taints = [{"key": "gpu", "value": "a", "effect": "NoSchedule"}, {"key": "node.kubernetes.io/unschedulable"}]
+    restricted = [stored("Node", "w1", {"unschedulable": True, "taints": taints})]
+
+    assert effects(NODES[:1], restricted) == ["Node w1 loses its cordon, its taint gpu=a:NoSchedule"]
+    assert effects(restricted, NODES[:1]) == ["Node w1 gets its cordon, its taint gpu=a:NoSchedule back"]
+
+
+@pytest.mark.parametrize(
+    ("node", "pods", "may_run_twice"),
+    [("w2", [], True), ("w1", [], True), ("w1", [running("db-0")], False), ("w2", [running("db-0", "newer")], False)],
+)
+def test_without_todays_objects_a_namesake_may_be_on_an_omitted_node(node, pods, may_run_twice):
+    found = effects(database(node), None, pods, listed_nodes=["w1"])
+
+    assert any("may run shop/db-0 twice: a newer pod may be on w2" in line for line in found) == may_run_twice
+
+
+def test_an_unchanged_stateful_set_on_an_omitted_node_is_named_as_unknown():
+    given = situation(database("w2"), database("w2"), [], listed_nodes=["w1"])
+
+    applications = forecast_applications(given, protects=False).applications
+
+    assert applications.effects == ()
+    assert "StatefulSet shop/db" in applications.unknown[1]
