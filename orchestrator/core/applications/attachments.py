@@ -60,8 +60,7 @@ def _moved_disk_harm(
     live: Attachments,
     carried: Mapping[tuple[str, str], ProtectiveWrite],
 ) -> Harm | None:
-    # A disk that has come back to its Node may have another device there.
-    newer = {name: one for name, one in live.items() if name not in stored or _device(one) != _device(stored[name])}
+    newer = {name: one for name, one in live.items() if not _is_same(stored.get(name), one)}
     ended = {name: one for name, one in stored.items() if situation.is_deleted(ATTACHMENT, name)}
     if newer:
         what = f"is attached to {_nodes(newer)} without the snapshot's knowledge, so its pod may not get it"
@@ -76,7 +75,8 @@ def _moved_disk_harm(
         node = attachment.spec.nodeName
         disk = _disk_name(situation.live, name, attachment)
         needed = [(VOLUME, volume), ("Node", node)]
-        if disk is None or not all(key in carried or situation.snapshot.get(*key) for key in needed):
+        is_complete = all(key in carried or situation.snapshot.get(*key) for key in needed)
+        if disk is None or not is_complete:
             return harm
         writes += [carried[key] for key in needed if key in carried]
         writes.append(ProtectiveWrite(kind=WriteKind.KEEP_ATTACHMENT, name=name, argument=volume, is_from_live=True))
@@ -90,8 +90,9 @@ def _moved_disk_harm(
     return Harm(harm.kind, harm.subject, what, tuple(writes))
 
 
-def _device(attachment: Outline) -> dict[str, str]:
-    return {entry.key: entry.value for entry in attachment.status.attachmentMetadata}
+def _is_same(stored: Outline | None, today: Outline) -> bool:
+    # A disk that has come back to its Node may have another device there.
+    return stored is not None and stored.status.attachmentMetadata == today.status.attachmentMetadata
 
 
 def _nodes(attachments: Attachments) -> str:
@@ -116,7 +117,8 @@ def _disk_name(store: OutlineStore, name: str, attachment: Outline) -> str | Non
 def _mounted_elsewhere_harms(situation: Situation, recorded: Mapping[str, Attachments]) -> Iterator[Harm]:
     """Find what the objects lack: a host mounts a disk that they attach only to other Nodes."""
     for node, pods in situation.pods_by_node.items():
-        for volume in {volume for pod in pods for volume in pod.volumes if volume in recorded}:
+        mounted = {volume for pod in pods for volume in pod.volumes}
+        for volume in mounted & recorded.keys():
             if all(attachment.spec.nodeName != node for attachment in recorded[volume].values()):
                 what = f"is mounted on {node} without the snapshot's knowledge, so its pod may not get it"
                 yield Harm(EffectKind.DISK_MOVED, f"volume {volume}", what)

@@ -127,8 +127,11 @@ def _pod_uses(snapshot: OutlineStore, workload: Workload, group: PodGroup | None
     names = group.stored if group else []
     if workload.kind in (*_TEMPLATE_KINDS, "Job"):  # its replicas are alike
         names = list({name.rpartition("-")[0]: name for name in names}.values())
-    pods = (snapshot.get("Pod", name, view="PodUses") for name in names)
-    return {use for pod in pods if pod for use in _uses(workload, pod.spec)}
+    uses: set[Use] = set()
+    for name in names:
+        if pod := snapshot.get("Pod", name, view="PodUses"):
+            uses |= _uses(workload, pod.spec)
+    return uses
 
 
 def _uses(workload: Workload, spec: Outline) -> set[Use]:

@@ -28,8 +28,8 @@ def job_harms(situation: Situation, groups: PodGroups) -> Iterator[Harm]:
     for name, job in situation.snapshot.items("Job"):
         if not (has_finished(job) or is_terminating(job)):
             yield from _UnfinishedJob(situation, groups, name, job).harms()
-    with_newer_pods = {name for (kind, name), group in groups.by_workload.items() if kind == "Job" and group.newer}
-    for name in with_newer_pods.union(situation.live.names("Job") if situation.live else ()):
+    with_pods = {name for kind, name in groups.by_workload if kind == "Job"}
+    for name in with_pods.union(situation.live.names("Job") if situation.live else ()):
         if what := _describe_end(situation, name, groups.by_workload.get(Workload("Job", name), PodGroup())):
             yield Harm(EffectKind.CUT_OFF, f"Job {name}", what)
 

@@ -112,8 +112,8 @@ def _omitted_node_harms(situation: Situation, groups: PodGroups) -> Iterator[Har
     for workload, group in groups.by_workload.items():
         if not workload.is_stateful_set:
             continue
-        located = {f"{pod.namespace}/{pod.name}" for pod in group.newer}
-        names = [name for name in group.stored if name not in located and _may_be_replaced(situation, groups, name)]
+        unlocated = set(group.stored) - {f"{pod.namespace}/{pod.name}" for pod in group.newer}
+        names = [name for name in unlocated if _may_be_replaced(situation, groups, name)]
         if names:
             what = f"may run {join_names(sorted(names))} twice: a newer pod may be on {nodes} (not in the inventory)"
             yield Harm(EffectKind.RUNS_TWICE, str(workload), what)

@@ -60,6 +60,12 @@ def test_an_attachment_that_has_ended_is_not_believed(today, devices):
     assert [one.status.attachmentMetadata[0].value for _, one in restored.items("VolumeAttachment")] == devices
 
 
+def test_an_attachment_that_has_stayed_needs_no_write():
+    objects = [*disk(), node("w1", DISK), attachment("w1")]
+
+    assert protect(situation(objects, objects))[0].writes == ()
+
+
 def test_an_attachment_is_never_written_without_its_node():
     forecast, _ = protect(situation(disk(), [*disk(), attachment("w2")]))
 
