@@ -67,6 +67,7 @@ def host_calls(phases: Iterable[Phase]) -> Iterator[Exec | Script]:
         probes = [phase.requires, phase.barrier]
         probes += [probe for step in phase.all_steps for probe in (step.requires, step.done_if, step.awaits)]
         yield from (query.call for probe in probes if probe for query in probe.looks)
+        yield from (query.call for query in phase.queries)
         yield from (step.act for step in phase.all_steps if isinstance(step.act, Exec | Script))
         yield from (step.act.call for step in phase.all_steps if step.act.kind == "reboot")
 

@@ -78,6 +78,22 @@ HELD_KUBELET_S = 30.0
 """How long held kubelets wait for the slowest master to start. The controllers on the other masters declare a silent
 Node unready 40 s after they have started (Kubernetes, `--node-monitor-grace-period`)."""
 
+RELIST_S = 150
+"""How long a kubelet may need to see the restored data. It repeats a failed watch, and then the list, each after up to
+a minute (client-go, tools/cache/reflector.go)."""
+
+UNMOUNT_S = 60.0
+"""How long kubelet gets to unmount the volumes of a pod that has ended, or that it finds after a restart."""
+
+PARKED_POLL_S = 1.0
+"""The pause before the run asks again whether an API server answers, or whether a parked pod's rivals are gone."""
+
+RELEASE_POD_S = 20.0
+"""Releasing one parked pod. Each of two logins may wait 10 s for a webhook."""
+
+RELEASE_RETRY_S = 5.0
+"""The pause before the run repeats a release that the API server has refused."""
+
 MEMBER_GRACE_S = 30
 """How long etcd gets to exit. This is kubelet's own grace period (Kubernetes, `terminationGracePeriodSeconds`)."""
 

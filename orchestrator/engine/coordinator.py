@@ -47,6 +47,7 @@ from orchestrator.core.text import group_reasons, one_per_line
 from orchestrator.engine.actions import ActionRunner
 from orchestrator.engine.fence import Fence
 from orchestrator.engine.hooks import HookRunner
+from orchestrator.engine.parked_pods import ParkedPods
 from orchestrator.engine.pod_steps import PodSteps
 from orchestrator.engine.probes import Prober
 from orchestrator.engine.recorder import ResultRecorder
@@ -101,6 +102,7 @@ class Coordinator:
     _actions: ActionRunner = field(init=False)
     _runner: StepRunner = field(init=False)
     _pod_steps: PodSteps = field(init=False)
+    _parked: ParkedPods = field(init=False)
     _recorder: ResultRecorder = field(init=False)
     _barrier_passed_at_s: dict[PhaseName, float] = field(default_factory=dict)
 
@@ -121,9 +123,11 @@ class Coordinator:
             transfers=self.transfers,
         )
         self._runner = StepRunner(self._actions, self._prober, self._fence, self.clock, self.result, self._log)
+        on_time = {name: remote for name, remote in self.remotes.items() if name not in self.late}
         self._pod_steps = PodSteps(
             self.plan, self.remotes, self._fence, self._runner, self.clock, self.reporter, self.result
         )
+        self._parked = ParkedPods(self.plan, on_time, self.clock, self.reporter, self.stop, self.result)
         self._recorder = ResultRecorder(self.result, self.clock)
 
     async def run(self) -> RunResult:
@@ -136,8 +140,10 @@ class Coordinator:
             if not isinstance(error, InterruptedRunError):
                 await self._fence.raise_if_fenced()
             await self._pod_steps.after_failure()
+            await self._parked.after_failure()
             raise
         finally:
+            self._parked.cancel()
             self._pod_steps.cancel()
 
     @property
@@ -175,6 +181,7 @@ class Coordinator:
             if self.before_outage and phase.name is PhaseName.STOP:
                 self.before_outage()
             await self._pod_steps.before(phase)
+            await self._parked.before(phase)
             await self._run_without_late(phase)
         self._stragglers.require_none_late()
         return self.result

@@ -3,20 +3,30 @@
 These steps run in the background, so that they prolong the outage only while a pod is really stopping. A worker that
 is dead or falls silent is named, and the run goes on. But if a step fails on a worker that responds, the run halts, so
 that `resume` can repeat the step. `core.plans.pods` explains the steps.
+
+A worker takes part only if the plan says so, or if one of its pods was replaced after the plan. No other worker is
+asked anything while the API is down.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Coroutine, Iterable, Mapping
+from collections.abc import Callable, Coroutine, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any
 
+from orchestrator.core.hosts.replaced_pods import record_path, replaced_pods
 from orchestrator.core.model.outcome import Command
 from orchestrator.core.model.plan import Phase, Plan, Step
 from orchestrator.core.model.step_name import PhaseName, StepName
-from orchestrator.core.runs.pod_steps import HELD_ADVICE, UNSTOPPED_WARNING, first_serving_phase, pod_steps
+from orchestrator.core.runs.pod_steps import (
+    HELD_ADVICE,
+    UNSTOPPED_WARNING,
+    due_steps,
+    is_serving_phase,
+    with_chosen_pods,
+)
 from orchestrator.core.runs.progress import worker_failure_error
 from orchestrator.core.runs.result import RunResult, StepResult
 from orchestrator.core.text import group_reasons, join_names
@@ -24,10 +34,11 @@ from orchestrator.core.timeouts import BRIEFLY_SILENT_S, HELD_KUBELET_S, SILENT_
 from orchestrator.engine.fence import Fence
 from orchestrator.engine.steps import StepRunner
 from orchestrator.errors import LockedError
-from orchestrator.ports import Clock, Remote, Reporter
+from orchestrator.ports import Clock, HostReadError, Remote, Reporter
 
 _Work = Coroutine[Any, Any, str | None]
 """Work on one host, which returns why it has failed, or None."""
+_Tasks = dict[str, asyncio.Task[str | None]]
 
 
 @dataclass(slots=True)
@@ -41,29 +52,43 @@ class PodSteps:
     clock: Clock
     reporter: Reporter
     result: RunResult
-    _settles: dict[str, asyncio.Task[str | None]] = field(default_factory=dict)
-    _stops: dict[str, asyncio.Task[str | None]] = field(default_factory=dict)
-    _releases: dict[str, asyncio.Task[str | None]] = field(default_factory=dict)
+    _settles: _Tasks = field(default_factory=dict)
+    _stops: _Tasks = field(default_factory=dict)
+    _releases: _Tasks = field(default_factory=dict)
+    _replaced: asyncio.Task[Mapping[str, Sequence[str]]] | None = None
     _failed: list[StepResult] = field(default_factory=list)
     _may_release: asyncio.Event = field(default_factory=asyncio.Event)
 
     async def before(self, phase: Phase) -> None:
         """Start the steps that are due, and wait for those that the phase needs. A resumed run may begin anywhere."""
         if phase.name is PhaseName.STOP:  # find the dead workers while the cluster still serves
-            self._settles = _start(pod_steps(self.plan, StepName.DOWN_WORKLOADS), self._settle)
+            _start(self._settles, due_steps(self.plan, StepName.DOWN_WORKLOADS, {}), self._settle)
             await asyncio.gather(*self._settles.values())
-        is_down = phase.name in (PhaseName.DOWN, PhaseName.KEEP, PhaseName.COMMIT, PhaseName.VOLUMES)
-        if is_down and not self._stops:
-            self._stops = _start(pod_steps(self.plan, StepName.DOWN_WORKLOADS), lambda step: self._stop(step, phase))
+        if phase.name in (PhaseName.KEEP, PhaseName.COMMIT, PhaseName.VOLUMES) and self._replaced is None:
+            self._replaced = asyncio.ensure_future(self._start_stops(phase))
         if phase.name in (PhaseName.VOLUMES, PhaseName.START):
             await self._finish_stops()
             self._raise_if_failed()
-        index = [planned.name for planned in self.plan.phases].index(phase.name)
-        if index >= first_serving_phase(self.plan) and not self._releases:
-            self._releases = _start(pod_steps(self.plan, StepName.API_KUBELET), lambda step: self._release(step, phase))
+        if is_serving_phase(self.plan, phase):
+            await self._start_releases(phase)
         if phase.name in (PhaseName.WORKERS, PhaseName.RELEASE):
             await self._finish_releases()
             self._raise_if_failed()
+
+    async def _start_stops(self, phase: Phase) -> Mapping[str, Sequence[str]]:
+        replaced = await read_replaced_pods(self.plan, self.remotes)
+        steps = due_steps(self.plan, StepName.DOWN_WORKLOADS, replaced)
+        if hosts := [step.host for step in steps if step.host in replaced]:
+            self.reporter.note(f"pods may have been replaced after the plan: stopping them on {join_names(hosts)}")
+        steps = [with_chosen_pods(step, replaced.get(step.host, ())) for step in steps]
+        _start(self._stops, steps, lambda step: self._stop(step, phase))
+        return replaced
+
+    async def _start_releases(self, phase: Phase) -> None:
+        if self._replaced is None:  # an earlier attempt has stopped the pods
+            self._replaced = asyncio.ensure_future(read_replaced_pods(self.plan, self.remotes))
+        steps = due_steps(self.plan, StepName.API_KUBELET, await self._replaced)
+        _start(self._releases, steps, lambda step: self._release(step, phase))
 
     def after_steps(self, phase: Phase) -> None:
         """Release the kubelets without waiting for the barrier: one API server that works is enough for them."""
@@ -75,12 +100,12 @@ class PodSteps:
         if self._releases:
             await self._finish_releases()
         elif self._stops:
-            self.reporter.note(
-                "where a worker's pods had to stop, its kubelet is down until the run is resumed or undone"
-            )
+            self.reporter.note("where a worker's pods had to stop, its kubelet is held until the API is back")
 
     def cancel(self) -> None:
         """Stop waiting. An action that has begun ends on its own."""
+        if self._replaced:
+            self._replaced.cancel()
         for tasks in (self._settles, self._stops, self._releases):
             for task in tasks.values():
                 if not task.cancel() and not task.cancelled():
@@ -91,6 +116,8 @@ class PodSteps:
             raise worker_failure_error(self._failed, self.plan, is_resumed=False)
 
     async def _finish_stops(self) -> None:
+        if self._replaced:
+            await self._replaced
         failures = await self._wait(self._stops)
         if failures and not self.result.unstopped_hosts:
             self.result.unstopped_hosts = tuple(failures)
@@ -164,5 +191,26 @@ class PodSteps:
         return "does not respond"
 
 
-def _start(steps: Iterable[Step], work: Callable[[Step], _Work]) -> dict[str, asyncio.Task[str | None]]:
-    return {step.host: asyncio.ensure_future(work(step)) for step in steps}
+def _start(tasks: _Tasks, steps: Iterable[Step], work: Callable[[Step], _Work]) -> None:
+    for step in steps:
+        if step.host not in tasks:
+            tasks[step.host] = asyncio.ensure_future(work(step))
+
+
+async def read_replaced_pods(plan: Plan, remotes: Mapping[str, Remote]) -> Mapping[str, Sequence[str]]:
+    """Return the UIDs of the pods that were replaced after the plan, by host. If that is unknown, name every host."""
+    if plan.parking is None:
+        return {}
+    hosts = [plan.inventory.host(step.host) for step in plan.steps_named(StepName.DOWN_REPLACED)]
+    reads = [_read(remotes[host.name], record_path(host, plan.run)) for host in hosts if host.name in remotes]
+    by_node = replaced_pods(plan.parking, await asyncio.gather(*reads))
+    if by_node is None:
+        return dict.fromkeys((host.name for host in plan.inventory.hosts), ())
+    return {host.name: by_node[host.node] for host in plan.inventory.hosts if host.node in by_node}
+
+
+async def _read(remote: Remote, path: str) -> bytes:
+    with suppress(HostReadError, TimeoutError):
+        async with asyncio.timeout(SILENT_S):
+            return b"".join([chunk async for chunk in remote.read(path)])
+    return b""

@@ -88,7 +88,7 @@ _MESSAGES = {
     "Template": "2 spec PodSpec",
     "PodSpec": "1 volumes []Volume, 2 containers []Container, 3 restartPolicy string, 10 nodeName string, "
     "19 schedulerName string, 20 initContainers []Container",
-    "Container": "1 name string, 2 image string",
+    "Container": "1 name string, 2 image string, 24 restartPolicy string",
     "Volume": f"1 name string, 2 {_INLINED} LastingSource",
     "LastingSource": "1 hostPath HostPath, 7 nfs Share, 10 persistentVolumeClaim ClaimName",
     "HostPath": "1 path string",

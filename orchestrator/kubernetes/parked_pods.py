@@ -23,3 +23,18 @@ def parked_pod(value: bytes, node: str) -> bytes:
 
 def is_parked(pod: Outline) -> bool:
     return pod.spec.schedulerName == SCHEDULER and not pod.spec.nodeName
+
+
+def has_ended(pod: Outline) -> bool:
+    return pod.status.phase in ("Succeeded", "Failed")
+
+
+def has_identity(pod: Outline) -> bool:
+    """Return whether the pod belongs to a StatefulSet, of any API group: all of them promise one pod for each name."""
+    return any(owner.controller and owner.kind == "StatefulSet" for owner in pod.metadata.ownerReferences)
+
+
+def has_lasting_volume(pod: Outline) -> bool:
+    """Return whether the pod has a claim or a share. A host's directory does not count: agents mount it for logs."""
+    sources = [volume.inlined for volume in pod.spec.volumes]
+    return any(source.HasField("persistentVolumeClaim") or source.HasField("nfs") for source in sources)

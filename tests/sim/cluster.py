@@ -11,11 +11,13 @@ from orchestrator.core.hosts.distro import Distro
 from orchestrator.core.hosts.etcd_tools import RestoreTool, ToolLocation
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.pods import PodCensus
-from orchestrator.core.inventory.declared import LateMaster
+from orchestrator.core.inventory.declared import LateMaster, Paths
 from orchestrator.core.inventory.inventory import Host, Inventory
+from orchestrator.core.model.parking import ParkedPod, Parking, Rival
 from orchestrator.core.model.plan import Estimate, Plan, PlanKind, StrategyName
 from orchestrator.core.plans.manual import cluster_token
 from orchestrator.core.plans.master import build_masters
+from orchestrator.core.plans.pods import complete_parking
 from orchestrator.core.plans.restore import RestorePlanner, make_strategy
 from orchestrator.core.plans.summary import binding_facts, restored_members
 from orchestrator.core.scripts import scripts_used_by
@@ -25,7 +27,7 @@ from orchestrator.etcd.snapshot import SnapshotFacts
 from tests.sim.history import OLD, RESTORED, MemberHistory, to_file
 from tests.sim.host import DB, RESTORE_DB, WAL, SimHost, VendorBehaviour
 from tests.sim.invariants import SHARED_ETCD_SIZE, InvariantChecker
-from tests.sim.pods import BOUND
+from tests.sim.pods import BOUND, PodRecords
 from tests.sim.world import World
 from tests.support import builders
 
@@ -38,6 +40,10 @@ LIVE = SNAPSHOT.write("pods/c x").write("events/2 x")
 SNAPSHOT_FILE = to_file(SNAPSHOT)
 INVENTORY = builders.inventory(3, 1)
 MAX_MASTERS = 7
+PARKING = Parking(
+    pods=(ParkedPod(name="shop/db-0", uid="db-old", node="worker-2", rivals=(Rival(host="worker-1", uid="db-new"),)),),
+    grace_s=30,
+)
 
 
 def make_world(vendor: VendorBehaviour | None = None, inventory: Inventory = INVENTORY) -> World:
@@ -50,6 +56,8 @@ def make_world(vendor: VendorBehaviour | None = None, inventory: Inventory = INV
         for host in inventory.hosts
     ]
     world = World(inventory, {host.name: host for host in hosts}, witness)
+    if vendor and vendor.parks:
+        world.pod_records = PodRecords({"db-old"}, was_ledger_replaced=vendor.replaces_pod)
     witness.watch(world.masters)
     for host in hosts:
         host.disk.write("/etc/hosts", HOSTS)
@@ -88,7 +96,13 @@ def with_data_entries(view: HostFacts, host: SimHost) -> HostFacts:
 
 @cache
 def make_plan(
-    inventory: Inventory, run: str, laptop: str = LAPTOP, *, manual: bool = False, serves: bool = True
+    inventory: Inventory,
+    run: str,
+    laptop: str = LAPTOP,
+    *,
+    manual: bool = False,
+    serves: bool = True,
+    parks: bool = False,
 ) -> Plan:
     """Build the restore plan for this cluster with the product's planner.
 
@@ -114,6 +128,9 @@ def make_plan(
         strategy, snapshot_facts(), build_masters(inventory, views, run), KUBLR, run, bump=bump
     )
     census = PodCensus(known_by_node=BOUND[RESTORED])
+    if parks:
+        views = {name: _with_login(view) for name, view in views.items()}
+        census = replace(census, parking=complete_parking(PARKING, inventory, views, census))
     phases = RestorePlanner(inventory, views, KUBLR, restore_strategy, run, laptop, pods=census).phases()
     return Plan(
         kind=PlanKind.RESTORE,
@@ -129,8 +146,17 @@ def make_plan(
         snapshot_path="/backups/etcd.db",
         facts=binding_facts(inventory, views),
         estimate=Estimate(upload_bytes=0, kept_bytes=0, outage_s=0, total_s=0),
+        parking=census.parking,
         files=scripts_used_by(phases, builders.scripts()),
         phases=phases,
+    )
+
+
+def _with_login(view: HostFacts) -> HostFacts:
+    """Add what parking needs: a kubeconfig, and a member that answers clients."""
+    needs = replace(view.needs, logins=((Paths().kubeconfig, ""),))
+    return builders.altered(
+        view, needs=needs, live=view.member.live and replace(view.member.live, answers_clients=True)
     )
 
 

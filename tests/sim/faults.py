@@ -12,6 +12,7 @@ from orchestrator.core.model.call import Exec, Script
 from orchestrator.core.model.hooks import Hook
 from orchestrator.core.model.outcome import Command
 from orchestrator.core.model.plan import Plan, Reboot
+from orchestrator.core.runs.parked_pods import GONE_SCRIPT, PARKED_SCRIPT
 
 
 class FaultKind(StrEnum):
@@ -69,6 +70,7 @@ class CallRecord:
 
 
 OUTSIDE_THE_PLAN = (
+    PARKED_SCRIPT,
     "stat",
     "claim/end_heartbeat.sh",
     "observe/head.sh",
@@ -165,7 +167,7 @@ class LaptopLink:
 
     def is_planned(self, command: Command) -> bool:
         """Return True if the plan lists this command, or if the command is of a kind that no plan lists."""
-        if (command.words, command.script) in self._planned_commands or command.argv[0] in OUTSIDE_THE_PLAN:
+        if _without_pods(command) in self._planned_commands or command.argv[0] in OUTSIDE_THE_PLAN:
             return True
         if command.values.get("hash_at", "").isdecimal() and _at_any_revision(command) in self._planned_commands:
             return True
@@ -179,6 +181,15 @@ def _at_any_revision(command: Command) -> tuple[tuple[str, ...], str]:
     return replace(command, values={**command.values, "hash_at": "REVISION"}).words, command.script
 
 
+def _without_pods(command: Command) -> tuple[tuple[str, ...], str]:
+    """Drop the pods that the engine names when it knows them."""
+    if command.argv[0] == "down/workloads.sh":
+        return replace(command, values={**command.values, "chosen": ""}).words, command.script
+    if command.argv[0] == GONE_SCRIPT:
+        return replace(command, argv=command.argv[:1]).words, command.script
+    return command.words, command.script
+
+
 def planned_commands(plan: Plan) -> frozenset[tuple[tuple[str, ...], str]]:
     """Return every command line that a plan lists, with the text of its script."""
     commands: set[tuple[tuple[str, ...], str]] = set()
@@ -186,6 +197,7 @@ def planned_commands(plan: Plan) -> frozenset[tuple[tuple[str, ...], str]]:
         probes = [phase.requires, phase.barrier]
         probes += [probe for step in phase.steps for probe in (step.requires, step.done_if, step.awaits)]
         calls: list[Exec | Script | Hook] = [query.call for probe in probes if probe for query in probe.looks]
+        calls += [query.call for query in phase.queries]
         hashing = (query for probe in probes if probe and probe.in_turn for query in probe.looks)
         commands |= {_at_any_revision(plan.command(query.call)) for query in hashing}
         for step in phase.all_steps:
@@ -196,5 +208,5 @@ def planned_commands(plan: Plan) -> frozenset[tuple[tuple[str, ...], str]]:
                     calls.append(step.act.call)
         for call in calls:
             command = plan.command(call)
-            commands.add((command.words, command.script))
+            commands.add(_without_pods(command))
     return frozenset(commands)

@@ -40,6 +40,8 @@ class VendorBehaviour:
     api_outlives: bool = True  # an API server that hangs at shutdown outlives Docker; only our signal kills it
     late_api_s: float | None = None  # an API server that was being created starts this late, and exits without etcd
     has_pods: bool = False  # the workers run the applications of `pods.py`
+    parks: bool = False  # their plan parks the database, which needs the bump of the manual strategy
+    replaces_pod: bool = False  # one of them moves after the plan
     fresh_token: bool = False
     idle: bool = False  # the manual strategy restores, so the vendor's software does not
 
@@ -158,6 +160,7 @@ class SimHost:
         self.api = None
         self.pods_since_s = now_s
         self.pods.running = set()
+        self.pods.mounted = set()
         if not graceful:
             self.disk.cut_power()
         self.actions.power_off()

@@ -16,6 +16,7 @@ from orchestrator.app.restore.undo import UndoKind, fence_and_replan, plan_undo
 from orchestrator.app.runs.execute import run_coordinator
 from orchestrator.app.runs.exits import find_lasting_exits
 from orchestrator.app.runs.history import require_run
+from orchestrator.app.runs.listing import parked_in_run
 from orchestrator.app.runs.outage import down_in_run, record_down_components
 from orchestrator.app.runs.resumable import prepare_resume
 from orchestrator.app.runs.takeover import find_predecessor, refuse_open_run, take_over_from
@@ -112,6 +113,13 @@ async def status(world: World, run: str) -> StatusSummary:
         plan, state.records, state.claims, state.undone_by, down=await down_in_run(cluster, state, plan)
     )
     return with_exits(summary, await find_lasting_exits(cluster, plan, state.records))
+
+
+async def parked_in_status(world: World, run: str) -> set[str]:
+    """Return the UIDs of the pods that `status` names as parked."""
+    cluster = _Laptop(world, LaptopLink(), frozenset()).cluster()
+    state = await require_run(cluster, run)
+    return {entry.pod.uid for entry in await parked_in_run(cluster, state, await state.read_likely_plan(cluster))}
 
 
 async def _run_on_new_laptop(

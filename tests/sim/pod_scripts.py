@@ -3,13 +3,18 @@
 from __future__ import annotations
 
 import asyncio
+import json
+from base64 import b64encode
 from collections.abc import Sequence
 from dataclasses import replace
 
 from tests.sim.actions import ScriptCall
+from tests.sim.history import RESTORED
 from tests.sim.host import STATE, SimHost
 from tests.sim.host_scripts import SimScript, now_s, restart_services, systemctl, true
 from tests.sim.pods import STATEFUL, STOP_S
+from tests.sim.probes import http_response
+from tests.sim.units import KUBELET
 from tests.sim.world import World
 
 KUBELET_HOLD = f"{STATE}/kubelet.hold"
@@ -32,7 +37,7 @@ async def stop_pods(host: SimHost, call: ScriptCall, pods: set[str]) -> None:
 async def stop_newer_pods(world: World, host: SimHost, call: ScriptCall) -> int:
     if {"api.kubelet", "workers.restart"} & {record.step for record in host.actions.records(call.run)}:
         return 0
-    known = host.disk.text(f"{STATE}/{call['undone']}/pods") if call["undone"] else call["known"]
+    known = host.disk.text(f"{STATE}/{call['undone']}/pods") or call["known"]
     newer = host.pods.running - set(known.split())
     if not host.pods.running:
         return 0
@@ -66,7 +71,16 @@ async def _stop_all_pods(world: World, host: SimHost, call: ScriptCall) -> None:
         world.checker.report_violation(violation)
 
 
+async def _await_newer_pods(world: World, host: SimHost, call: ScriptCall) -> None:
+    newer = host.pods.running - world.pod_records.bound(RESTORED, host.name)
+    deadline_s = now_s() + int(call["patience_s"]) + STOP_S
+    while newer & host.pods.mounted and host.units.is_active(KUBELET) and now_s() < deadline_s:
+        await asyncio.sleep(1)
+
+
 async def restart_worker(world: World, host: SimHost, call: ScriptCall) -> int:
+    if call["patience_s"]:
+        await _await_newer_pods(world, host, call)
     await _stop_all_pods(world, host, call)
     code = await restart_services(world, host, call)
     host.disk.remove(KUBELET_HOLD)
@@ -83,10 +97,61 @@ async def are_pods_ready(world: World, host: SimHost, call: ScriptCall) -> int:
     return 0 if not host.vendor.has_pods or host.pods.running == host.pods.wanted else 1
 
 
+async def record_replaced_pods(world: World, host: SimHost, call: ScriptCall) -> int:
+    if not host.etcd:
+        return 0
+    pairs = []
+    if world.pod_records.was_ledger_replaced:
+        owner = {"kind": "StatefulSet", "controller": True}
+        pod = {"metadata": {"uid": "ledger-2", "ownerReferences": [owner]}, "spec": {"nodeName": "worker-1"}}
+        key = b64encode(b"/registry/pods/shop/ledger").decode()
+        revision = json.loads(call["request"])["min_create_revision"]
+        pairs.append({"key": key, "value": b64encode(json.dumps(pod).encode()).decode(), "create_revision": revision})
+    await call.pause()
+    host.disk.write(f"{call.run_dir}/replaced", http_response({"header": {"revision": 1}, "kvs": pairs}))
+    return 0
+
+
+async def list_or_release_parked(world: World, host: SimHost, call: ScriptCall) -> int:
+    if not (world.api_ready(host) and host.api and host.api.port_is_open):
+        return 0
+    records = world.pod_records
+    parked = records.parked if host.log == RESTORED else set()
+    for uid in () if call.args else parked:
+        call.print_line(uid)
+    for item in call.args:
+        uid = item.split("/")[2]
+        if records.refuses_bindings:
+            call.print_line(f"{uid} 500 failed calling webhook")
+            continue
+        call.print_line(f"{uid} {201 if uid in parked else 409}")
+        if uid in parked and any("db-new" in worker.pods.mounted for worker in world.workers):
+            world.checker.report_violation(f"{uid} is released while its rival is mounted")
+        parked.discard(uid)
+    call.print_line("end")
+    return 0
+
+
+async def await_gone_pods(world: World, host: SimHost, call: ScriptCall) -> int:
+    deadline_s = now_s() + int(call["seconds"])
+    while host.pods.mounted.issuperset(call.args) and now_s() < deadline_s:
+        await asyncio.sleep(1)
+    if host.responds:
+        for line in (*set(call.args) - host.pods.mounted, "end"):
+            call.print_line(line)
+    return 0
+
+
 POD_ACTIONS: dict[str, SimScript] = {
     "api/kubelet.sh": release_kubelet,
+    "down/replaced.sh": record_replaced_pods,
     "down/workloads.sh": stop_newer_pods,
     "workers/reboot.sh": reboot_worker,
     "workers/restart.sh": restart_worker,
 }
-POD_PROBES: dict[str, SimScript] = {"workers/are_pods_ready.sh": are_pods_ready, "observe/host_pods.sh": true}
+POD_PROBES: dict[str, SimScript] = {
+    "api/gone_pods.sh": await_gone_pods,
+    "api/parked.sh": list_or_release_parked,
+    "observe/host_pods.sh": true,
+    "workers/are_pods_ready.sh": are_pods_ready,
+}

@@ -12,9 +12,10 @@ from tests.sim.byzantine_responses import ByzantineHost
 from tests.sim.clock import VirtualClock, run_in_virtual_time
 from tests.sim.cluster import HOSTS, INVENTORY, RUN, SNAPSHOT, make_plan, make_world
 from tests.sim.faults import CallRecord, Faults
+from tests.sim.history import RESTORED
 from tests.sim.host import RESTORE_DB, STATE, SimHost, VendorBehaviour
 from tests.sim.invariants import is_restored
-from tests.sim.laptop import LaptopSession, confirm_hook_if_asked, never_started, restore, resume
+from tests.sim.laptop import LaptopSession, confirm_hook_if_asked, never_started, parked_in_status, restore, resume
 from tests.sim.units import ALL, UNIT_DIR
 from tests.sim.world import World
 
@@ -110,7 +111,8 @@ async def _run_until_done(
     run, has_begun = RUN, False
     for number in range(max_laptops):
         laptop_faults = faults[number] if number < len(faults) else {}
-        plan = make_plan(world.inventory, run, manual=world.masters[0].vendor.idle)
+        vendor = world.masters[0].vendor
+        plan = make_plan(world.inventory, run, manual=vendor.idle, parks=vendor.parks)
         answers = await confirm_hook_if_asked(world, run, scenario.sessions[-1]) if scenario.sessions else frozenset()
         session = await (
             resume(world, run, laptop_faults, answers) if has_begun else restore(world, plan, laptop_faults)
@@ -118,6 +120,7 @@ async def _run_until_done(
         scenario.sessions.append(session)
         if session.is_done:
             break
+        await check_parked_pods_are_named(world, run)
         if between:
             between(world)
         has_begun = True
@@ -125,6 +128,13 @@ async def _run_until_done(
             run, has_begun = f"{RUN}{number}", False
         await asyncio.sleep(wait_s)
     return run
+
+
+async def check_parked_pods_are_named(world: World, run: str) -> None:
+    if world.pod_records.parked and any(master.log == RESTORED for master in world.masters):
+        named = await parked_in_status(world, run)
+        for pod in world.pod_records.parked - named:
+            world.checker.report_violation(f"{pod} is parked, and `status` does not say so")
 
 
 async def check_final_state(world: World, scenario: ScenarioResult, run: str) -> None:
@@ -144,6 +154,7 @@ async def check_final_state(world: World, scenario: ScenarioResult, run: str) ->
         problem for host in hosts for problem in (*_check_part_files(host, run), *check_host_released(host))
     ] + check_restored(world)
     violations += [problem for host in hosts if not host.is_master for problem in check_watches(world, host)]
+    violations += [f"{pod} is left parked" for pod in world.pod_records.parked]
     scenario.lost = tuple(world.lost)
     violations += await check_power_cut(world)
     violations += [f"after a power cut: {problem}" for problem in check_restored(world)]

@@ -91,9 +91,9 @@ def run_undo_scenario(
         world = make_world(vendor, inventory)
         world.start_ticking()
         scenario, operator = ScenarioResult(), _Operator(world, wants)
-        scenario.restore_session = await restore(
-            world, make_plan(inventory, RUN, manual=world.masters[0].vendor.idle), restore_faults
-        )
+        behaviour = world.masters[0].vendor
+        plan = make_plan(inventory, RUN, manual=behaviour.idle, parks=behaviour.parks)
+        scenario.restore_session = await restore(world, plan, restore_faults)
         if between:
             between(world)
         if late:

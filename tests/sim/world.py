@@ -12,6 +12,7 @@ from tests.sim.clock import EPOCH
 from tests.sim.history import MemberHistory
 from tests.sim.host import SimHost
 from tests.sim.invariants import InvariantChecker
+from tests.sim.pods import PodRecords, running_twice
 from tests.sim.units import KUBELET
 
 LEASE_S, EVENT_S, COMPACT_S = 10, 5, 300
@@ -37,6 +38,7 @@ class World:
     sizes: dict[str, int] = field(default_factory=dict)
     byzantine: ByzantineHost | None = None
     late: frozenset[str] = frozenset()
+    pod_records: PodRecords = field(default_factory=PodRecords)
     _masters: list[SimHost] = field(init=False)
     _returned: list[SimHost] = field(default_factory=list)
     _restarting: dict[str, str] = field(default_factory=dict)  # the run that took each worker out of service
@@ -145,15 +147,28 @@ class World:
             self._serve(members, int(now_s))
         else:
             self._api_since_s, self._compacts_to = None, -1
-        self._run_pods(next((host.log for host in members if host.api and host.api.port_is_open), ""))
+        self._run_pods()
         self.checker.check()
 
-    def _run_pods(self, served_log: str) -> None:
-        for host in self.workers:
-            if host.vendor.has_pods:
-                host.pods.was_unreachable |= not host.is_reachable
-                for violation in host.pods.tick(host.units.since.get(KUBELET), served_log):
-                    self.checker.report_violation(violation)
+    @property
+    def serving_master(self) -> SimHost | None:
+        """Return a master whose API server answers."""
+        return next((host for host in self.quorum() if host.api and host.api.port_is_open), None)
+
+    def _run_pods(self) -> None:
+        workers = [host for host in self.workers if host.vendor.has_pods]
+        if not workers:
+            return
+        master = self.serving_master
+        log = master.log if master else ""
+        is_bumped = bool(master and master.etcd and master.etcd.bumped)
+        violations: list[str] = []
+        for host in workers:
+            host.pods.was_unreachable |= not host.is_reachable
+            violations += host.pods.tick(host.units.since.get(KUBELET), log, self.pod_records, is_bumped=is_bumped)
+        violations += running_twice(host.pods for host in workers)
+        for violation in violations:
+            self.checker.report_violation(violation)
 
     def _serve(self, members: list[SimHost], second: int) -> None:
         """Write and compact as the API servers do."""

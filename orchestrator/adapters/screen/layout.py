@@ -58,7 +58,7 @@ def print_pairs(console: Console, lines: Lines, style_by_label: Mapping[str, str
         prefix = label.ljust(width + 2)
         if label == "next":
             print_next_command(console, value)
-        elif value.startswith(("orchestrator ", "kubectl ", "ssh ")):
+        elif value.startswith(("orchestrator ", "kubectl ", "ssh ", "echo ")):
             print_whole(console, value, prefix, "dim")
         else:
             print_text(console, printable(value), prefix, "dim", (style_by_label or {}).get(label, ""))

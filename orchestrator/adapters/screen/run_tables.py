@@ -5,7 +5,7 @@ The texts come from `core/report`; this module only lays them out.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from itertools import groupby
 
 from rich.console import Console
@@ -24,9 +24,11 @@ from orchestrator.adapters.screen.layout import (
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.report import plan as render
 from orchestrator.core.report.findings import group_hosts_by_message
+from orchestrator.core.report.parking import still_parked_lines
 from orchestrator.core.report.run_status import RunStatus, event_line, holder_lines
 from orchestrator.core.report.runs import RunList, kept_data_heading, kept_data_lines, run_rows
 from orchestrator.core.runs.markers import RecordsByHost
+from orchestrator.core.runs.result import StillParked
 from orchestrator.core.runs.status import PhaseState, ProgressState, phase_states
 from orchestrator.core.text import join_names, printable, truncate_list
 
@@ -55,6 +57,7 @@ def print_status(console: Console, status: RunStatus | RunList) -> None:
         print_text(console, line, "  ")
     console.print()
     print_columns(console, _phase_rows(plan, status.records))
+    _print_parked_pods(console, status.parked_pods)
     events = [event_line(event) for event in status.history if status.shows_history]
     if events:
         print_heading(console, "Journal on this laptop")
@@ -77,10 +80,17 @@ def print_runs(console: Console, runs: RunList) -> None:
         print_heading(console, kept_data_heading(run))
         print_pairs(console, kept_data_lines(run, runs.render))
     print_stopped_components(console, runs.down)
+    _print_parked_pods(console, runs.parked_pods)
     if runs.diagnosis:
         print_diagnosis(console, runs.diagnosis, runs.render)
     elif runs.no_diagnosis:
         print_text(console, runs.no_diagnosis)
+
+
+def _print_parked_pods(console: Console, parked: Sequence[StillParked]) -> None:
+    if parked:
+        console.print()
+        print_pairs(console, still_parked_lines(parked))
 
 
 def _phase_rows(plan: Plan, records: RecordsByHost) -> Iterator[tuple[str, Text, Text]]:

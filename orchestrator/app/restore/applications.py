@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import re
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import replace
+from itertools import chain
 
 from orchestrator.app.restore.checks import CheckedRestore
 from orchestrator.app.restore.cost import DetailedCost
@@ -17,6 +19,7 @@ from orchestrator.app.session.snapshot_scan import SnapshotScan
 from orchestrator.core import timeouts
 from orchestrator.core.applications.configuration import rewritten_sources
 from orchestrator.core.applications.forecast import ApplicationForecast, forecast_applications, no_forecast
+from orchestrator.core.applications.parking import unseen_rivals
 from orchestrator.core.applications.situation import Situation
 from orchestrator.core.cost.comparison import stopped_at_latest
 from orchestrator.core.hosts.history import is_of_other_cluster
@@ -44,12 +47,13 @@ async def forecast_restore(
     host_pods: Mapping[str, Sequence[HostPod]],
     *,
     protects: bool,
+    can_park: bool,
 ) -> ApplicationForecast:
     """Return the forecast, or one that says why it failed. Only `--protect` depends on it, and raises RefusedError."""
 
     async def work() -> ApplicationForecast:
         situation = await _gather_situation(cluster, checked, costing, host_pods, protects=protects)
-        return forecast_applications(situation, protects=protects)
+        return forecast_applications(replace(situation, can_park=can_park), protects=protects)
 
     limit_s = timeouts.COPY_S if protects else timeouts.reading_s(checked.scan.facts.size_bytes)
     forecast = await optional(work(), limit_s)
@@ -74,7 +78,7 @@ async def _gather_situation(
     own = {name: facts for name, facts in masters.items() if not is_of_other_cluster(facts, scan.facts)}
     skipped_database = False
     try:
-        live, note = await _read_live(cluster, checked.source, scan, own, costing, protects=protects)
+        live, note = await _read_live(cluster, checked.source, scan, own, costing, host_pods, protects=protects)
     except ResponseError as error:
         live = None
         note = str(error)
@@ -88,6 +92,10 @@ async def _gather_situation(
     now_s = cluster.clock.time()
     policies = cluster.inventory.policies
     master_count = len(masters) + len(cluster.inventory.left_out)
+    lost_hosts = (*cluster.inventory.skipped, *cluster.inventory.left_out)
+    move = checked.rebuild.outfit.move if checked.rebuild else None
+    # A new machine may take the name of a Node that the run deletes.
+    replaced_masters = set(move.gone_nodes if move else ()).difference(host.node for host in cluster.inventory.hosts)
     return Situation(
         snapshot=scan.outlines,
         now_s=now_s,
@@ -96,8 +104,9 @@ async def _gather_situation(
         skipped_database=skipped_database,
         pods_by_node={cluster.inventory.host(name).node: pods for name, pods in host_pods.items()},
         workers=[host.node for host in cluster.inventory.workers],
-        listed_nodes=[host.node for host in cluster.inventory.hosts],
-        lost_nodes={host.node for host in (*cluster.inventory.skipped, *cluster.inventory.left_out)},
+        hosts_by_node={host.node: host.name for host in cluster.inventory.hosts},
+        listed_nodes=[*(host.node for host in cluster.inventory.hosts), *replaced_masters],
+        lost_nodes={*(host.node for host in lost_hosts), *replaced_masters},
         restarted_nodes=_restarted_nodes(cluster),
         stops_for_volumes=policies.pods.stop_for_volumes and policies.volumes not in (None, Volumes.NONE),
         stopped_s=stopped_at_latest(own, master_count, now_s),
@@ -129,12 +138,13 @@ async def _read_live(
     scan: SnapshotScan,
     masters: Mapping[str, HostFacts],
     costing: DetailedCost,
+    host_pods: Mapping[str, Sequence[HostPod]],
     *,
     protects: bool,
 ) -> tuple[OutlineStore, str]:
     """Return today's objects, and why they may lack the last writes. Raises ResponseError."""
     if member := masters.get(costing.cost.compared_with):
-        live = await _read_changes(cluster, member, scan.outlines, costing)
+        live = await _read_changes(cluster, member, scan.outlines, costing, chain(*host_pods.values()))
         # A member without any Namespace has started empty, and knows nothing of the applications.
         if live.names("Namespace") or not scan.outlines.names("Namespace"):
             return live, "" if member.member.has_quorum else f"{member.host} has no quorum, and may lack them"
@@ -153,17 +163,21 @@ async def _read_live(
 
 
 async def _read_changes(
-    cluster: Cluster, member: HostFacts, snapshot: OutlineStore, costing: DetailedCost
+    cluster: Cluster, member: HostFacts, snapshot: OutlineStore, costing: DetailedCost, host_pods: Iterable[HostPod]
 ) -> OutlineStore:
     if costing.outlined_changes is None:
         raise ResponseError(f"{member.host} has too many newer objects")
     values: dict[bytes, bytes | None] = {}
     wanted = []
+    created_pods = {}
     for key, change in costing.outlined_changes.items():
         if change is ChangeKind.DELETED:
             values[key] = None
         elif _is_worth_reading(snapshot.prefix, key, change):
             wanted.append(key)
+        elif change is ChangeKind.CREATED and (place := parse_key(snapshot.prefix, key)).resource == "pods":
+            created_pods[place.full_name] = key
+    wanted += [created_pods[name] for name in unseen_rivals(snapshot, created_pods, host_pods)]
     try:
         values |= await read_live_values(cluster, member, wanted, costing.cost.live_revision)
     except ResponseError as error:

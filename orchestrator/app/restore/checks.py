@@ -48,6 +48,7 @@ class PlanRequest:
         with_settings: Whether the control plane's manifests go back together with the data.
         protects: Whether to add the writes that prevent what cannot be undone.
         with_secrets: Whether masters that have lost their files get those of the snapshot's archive.
+        is_for_runbook: Whether a person will run the steps. Nothing would then release a parked pod.
     """
 
     snapshot: SnapshotRequest | SalvageRequest
@@ -59,6 +60,7 @@ class PlanRequest:
     with_settings: bool = False
     protects: bool = False
     with_secrets: bool = False
+    is_for_runbook: bool = False
 
     def __post_init__(self) -> None:
         if self.with_secrets and isinstance(self.snapshot, SalvageRequest):

@@ -46,7 +46,7 @@ class PreviewRequest:
 
 async def preview_restore(request: PreviewRequest, session: Session) -> PlanPreview:
     source = await load_source(request.plan.snapshot, session)
-    planned = await make_plan(request.plan, source, session)
+    planned = await make_plan(replace(request.plan, is_for_runbook=bool(request.runbook)), source, session)
     preview = await _with_advice(planned, session)
     if request.out:
         write_plan(preview.plan, request.out)

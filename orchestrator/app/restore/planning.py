@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from orchestrator.app.restore.applications import forecast_restore
@@ -33,6 +33,8 @@ from orchestrator.core.model.cost import Cost
 from orchestrator.core.model.plan import Plan, PlanKind
 from orchestrator.core.plans.manual import cluster_token
 from orchestrator.core.plans.master import build_masters
+from orchestrator.core.plans.parking import releasing_hosts
+from orchestrator.core.plans.pods import complete_parking
 from orchestrator.core.plans.restore import RestorePlanner, make_strategy
 from orchestrator.core.plans.summary import (
     describe_data_loss,
@@ -77,7 +79,14 @@ async def _plan_checked(request: PlanRequest, checked: CheckedRestore, session: 
     facts_by_host = checked.preflight.observation.facts_by_host
     method = restore_method(checked.strategy, checked.tool)
     bump_by = bump_amount(cluster.inventory, facts_by_host, method, scan.facts)
-    forecast = await forecast_restore(cluster, checked, costing, host_pods, protects=request.protects)
+    can_park = bool(bump_by and releasing_hosts(cluster.inventory, facts_by_host))
+    forecast = await forecast_restore(
+        cluster, checked, costing, host_pods, protects=request.protects, can_park=can_park
+    )
+    volumes = (*scan.contents.volumes, *forecast.newer_volumes)
+    pods = PodCensus(host_pods, forecast.known_by_node, volumes, forecast.sidecars)
+    if forecast.parking and not request.is_for_runbook:
+        pods = replace(pods, parking=complete_parking(forecast.parking, cluster.inventory, facts_by_host, pods))
     fields = {
         "overrides": tuple(sorted(request.overrides)),
         "inventory_path": cluster.inventory_path,
@@ -86,12 +95,11 @@ async def _plan_checked(request: PlanRequest, checked: CheckedRestore, session: 
     }
     if request.protects:
         fields["protection"] = Protection(base_sha256=scan.facts.sha256, writes=forecast.writes, gaps=forecast.gaps)
-    writes = forecast.writes
+    writes = (*forecast.writes, *(pods.parking.writes if pods.parking else ()))
     sent, bump = await _prepare_file(session, checked, writes, forecast.live, bump_by)
     if sent.path != checked.source.path:
         fields["copied_from"] = scan.facts
         fields["cost"] = count_copy(costing.cost, sent.contents)
-    pods = PodCensus(host_pods, forecast.known_by_node, (*scan.contents.volumes, *forecast.newer_volumes))
     plan = _plan_restore(cluster, checked, sent, bump, relay, pods, costing.cost)
     if checked.predecessor:
         plan = take_over_from(checked.predecessor, plan, cluster, facts_by_host)
@@ -210,5 +218,6 @@ def _plan_restore(
         replay=source.replay,
         findings=findings,
         lost=lost,
+        parking=pods.parking,
         volumes=sent.contents.volumes,
     )

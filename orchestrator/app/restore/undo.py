@@ -46,6 +46,7 @@ from orchestrator.core.plans.reconcile import credible_records
 from orchestrator.core.plans.undo import abort, finish, rollback
 from orchestrator.core.plans.undo.finish import NothingLeftError
 from orchestrator.core.plans.undo.paths import with_planned_paths
+from orchestrator.core.plans.undo.pods import rollback_census
 from orchestrator.core.plans.undo.rebuild import with_files_undone, with_planned_facts
 from orchestrator.core.plans.undo.replacement import is_replacement, plan_unlock_replacement
 from orchestrator.core.plans.undo.target import UndoTarget, describe_undo_loss, estimate_undo
@@ -57,6 +58,7 @@ from orchestrator.core.runs.past import PastRun, RunHistory, describe_kept_runs,
 from orchestrator.core.runs.status import is_released
 from orchestrator.core.text import pluralize
 from orchestrator.core.timeouts import SETTLE_WAIT_S
+from orchestrator.engine.pod_steps import read_replaced_pods
 from orchestrator.errors import (
     LockedError,
     NextStep,
@@ -206,7 +208,7 @@ async def _plan_undo(
     )
     pods = PodCensus()
     if kind is PlanKind.ROLLBACK and undone.kind is PlanKind.RESTORE:
-        pods = PodCensus(await read_host_pods(loaded.cluster, undone.volumes), volumes=undone.volumes)
+        pods = await _pods_since_restore(loaded, facts_by_host)
     plan = await _build_plan(kind, loaded, facts_by_host, pods, new_run_id(cluster.clock), other_runs)
     findings: list[Finding] = []
     if kind is PlanKind.ROLLBACK and undone.kind is PlanKind.RESTORE:
@@ -222,6 +224,14 @@ async def _plan_undo(
     if kind is PlanKind.FINISH:
         plan = plan.model_copy(update={"lost": (*plan.lost, *describe_kept_runs(runs, (undone.run, *other_runs)))})
     return PlannedUndo(plan, kind, loaded, facts_by_host, pods, other_runs, overridden)
+
+
+async def _pods_since_restore(loaded: LoadedRun, facts_by_host: Mapping[str, HostFacts]) -> PodCensus:
+    cluster = loaded.cluster
+    restore = loaded.plan
+    pods = await read_host_pods(cluster, restore.volumes)
+    replaced = await read_replaced_pods(restore, cluster.remotes)
+    return rollback_census(restore, cluster.inventory, facts_by_host, pods, has_replaced_pods=bool(replaced))
 
 
 async def _check_start(undo: Plan, loaded: LoadedRun, facts_by_host: Mapping[str, HostFacts]) -> tuple[Finding, ...]:
@@ -364,6 +374,7 @@ async def _build_plan(
         undoes=plan.run,
         lost=describe_undo_loss(kind, undone),
         volumes=plan.volumes,
+        parking=pods.parking,
     )
     if kind is PlanKind.ROLLBACK and plan.applications:
         undo = undo.model_copy(update={"applications": plan.applications.after_rollback()})

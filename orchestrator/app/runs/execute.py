@@ -233,7 +233,7 @@ def _start_journal(cluster: Cluster, plan: Plan, attempt: str) -> FileJournal:
 async def _execute_and_verify(cluster: Cluster, coordinator: Coordinator, journal: FileJournal) -> CompletedRun:
     """Execute the plan, record the end of the attempt, and then check what the cluster serves.
 
-    If etcd has passed its verification and only workers failed, the error is returned in the result instead of raised.
+    If etcd has passed its verification and only workers or parked pods are left, the error is part of the result.
     """
     try:
         result = await run_coordinator(cluster, coordinator)
@@ -242,7 +242,7 @@ async def _execute_and_verify(cluster: Cluster, coordinator: Coordinator, journa
     except OrchestratorError as error:
         await _stop_heartbeats(cluster, coordinator.plan, coordinator.attempt)
         _end_journal(journal, error=error.message, exit_code=error.exit_code)
-        if coordinator.result.failed_workers and coordinator.result.proof:
+        if coordinator.result.has_only_leftovers:
             return await _with_evidence(cluster, coordinator, journal, error)
         raise
     _end_journal(journal, exit_code=0, proof=result.proof.as_texts() if result.proof else {}, outage_s=result.outage_s)

@@ -19,6 +19,7 @@ from orchestrator.app.runs.history import (
     require_run,
 )
 from orchestrator.app.runs.outage import down_in_cluster, down_in_run
+from orchestrator.app.runs.parked_pods import find_parked_after_runs, find_parked_pods
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.ids import local_run_directory
 from orchestrator.app.session.optional import Unavailable, optional
@@ -31,7 +32,10 @@ from orchestrator.core.report.run_status import RunStatus, summarize_status, wit
 from orchestrator.core.report.runs import RunList
 from orchestrator.core.runs import past
 from orchestrator.core.runs.late import next_phase
+from orchestrator.core.runs.markers import has_phase_started
 from orchestrator.core.runs.past import ObservedRun, RunHistory
+from orchestrator.core.runs.result import StillParked
+from orchestrator.core.runs.status import is_released
 from orchestrator.core.runs.timeline import find_outage, merge_events
 from orchestrator.errors import HaltedError
 
@@ -47,6 +51,7 @@ async def read_status(run: str | None, session: Session) -> RunStatus | RunList:
     if run_and_plan is None:
         diagnosing = optional(diagnose_control_plane(cluster), timeouts.DIAGNOSIS_S)
         runs, diagnosis = await gather(list_runs(RECENT_RUN_COUNT, session), diagnosing)
+        runs = replace(runs, parked_pods=await find_parked_after_runs(cluster, runs.history.runs))
         if isinstance(diagnosis, Unavailable):
             return replace(runs, no_diagnosis=f"Whether the cluster works is unknown: {diagnosis.reason}.")
         return replace(runs, diagnosis=diagnosis)
@@ -64,7 +69,14 @@ async def read_status(run: str | None, session: Session) -> RunStatus | RunList:
         state.undone_by,
         unreachable=tuple(sorted(cluster.connections.failures)),
         shows_history=bool(session.verbose),
+        parked_pods=await parked_in_run(cluster, state, plan),
     )
+
+
+async def parked_in_run(cluster: Cluster, state: RunState, plan: Plan) -> tuple[StillParked, ...]:
+    if state.undone_by or not has_phase_started(state.records, PhaseName.START):
+        return ()
+    return await find_parked_pods(cluster, plan, is_open=not is_released(plan, state.records))
 
 
 async def watch_status(run: str | None, session: Session, show: Callable[[RunStatus | RunList], None]) -> None:

@@ -11,6 +11,7 @@ from orchestrator.app.session.cluster import Cluster
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.finding import Finding
 from orchestrator.core.model.newcomer import Newcomer
+from orchestrator.core.model.parking import Parking
 from orchestrator.core.model.plan import Estimate, Phase, Plan, PlanKind, StrategyName, ToolFile
 from orchestrator.core.model.rebuild import Rebuild
 from orchestrator.core.model.replay import ReplayFacts
@@ -43,6 +44,7 @@ class OptionalPlanFields(TypedDict, total=False):
     overrides: tuple[str, ...]
     findings: tuple[Finding, ...]
     lost: tuple[str, ...]
+    parking: Parking | None
     volumes: tuple[Volume, ...]
 
 

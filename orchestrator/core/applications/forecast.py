@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from orchestrator.core.applications.attachments import attachment_harms
 from orchestrator.core.applications.configuration import older_configuration
 from orchestrator.core.applications.cron_jobs import UNTIL_STOP_S, cron_job_harms
 from orchestrator.core.applications.jobs import job_harms
 from orchestrator.core.applications.nodes import node_harms, unwatched_stateful_sets
+from orchestrator.core.applications.parking import choose_parking
 from orchestrator.core.applications.pod_groups import PodGroups, Workload
+from orchestrator.core.applications.sidecars import find_sidecars
 from orchestrator.core.applications.situation import Harm, Situation
 from orchestrator.core.applications.surroundings import deletion_harms, network_harms, webhook_harms
 from orchestrator.core.applications.volumes import newer_volumes, volume_harms
@@ -21,7 +23,7 @@ from orchestrator.core.applications.workloads import (
     ready_workloads,
     workload_harms,
 )
-from orchestrator.core.applications.writes import REMOVALS, old_value
+from orchestrator.core.applications.writes import REMOVALS, WRITTEN_KINDS, old_value
 from orchestrator.core.model.applications import (
     Applications,
     Effect,
@@ -30,6 +32,7 @@ from orchestrator.core.model.applications import (
     ReadyWorkload,
     WriteKind,
 )
+from orchestrator.core.model.parking import Parking
 from orchestrator.core.text import format_utc, join_names, pluralize
 from orchestrator.kubernetes.fields import ENCRYPTED_PREFIX
 from orchestrator.kubernetes.outline_store import OutlineStore
@@ -53,6 +56,8 @@ class ApplicationForecast:
     gaps: tuple[str, ...] = ()
     live: OutlineStore | None = None
     newer_volumes: tuple[Volume, ...] = ()
+    sidecars: Mapping[str, str] = field(default_factory=dict)
+    parking: Parking | None = None
 
 
 def no_forecast(snapshot: OutlineStore, reason: str) -> ApplicationForecast:
@@ -79,6 +84,8 @@ def forecast_applications(situation: Situation, *, protects: bool) -> Applicatio
         *(Harm(EffectKind.OLDER_CONFIGURATION, str(workload), what) for workload, what in doubts.items()),
     ]
     harms += list(attachment_harms(situation, harms))
+    choice = choose_parking(situation, groups, _written_pods(harms) if protects else ())
+    harms += choice.harms
     harms.sort(key=lambda harm: (_RANKS[harm.kind], harm.subject, harm.what))
     effects: list[Effect] = []
     writes: list[ProtectiveWrite] = []
@@ -107,7 +114,14 @@ def forecast_applications(situation: Situation, *, protects: bool) -> Applicatio
     gaps = tuple(_gaps(situation, harms)) if protects else ()
     known_by_node = _restored_pods(situation, groups, writes)
     return ApplicationForecast(
-        applications, known_by_node, tuple(dict.fromkeys(writes)), gaps, situation.live, tuple(newer_volumes(situation))
+        applications,
+        known_by_node,
+        tuple(dict.fromkeys(writes)),
+        gaps,
+        situation.live,
+        tuple(newer_volumes(situation)),
+        find_sidecars(situation, groups),
+        choice.parking,
     )
 
 
@@ -115,6 +129,11 @@ def _with_doubts(ready: Readiness, doubts: Mapping[Workload, str]) -> Iterator[R
     for key, workload in ready.items():
         doubt = doubts.get(Workload(*key))
         yield workload.model_copy(update={"doubt": doubt}) if doubt else workload
+
+
+def _written_pods(harms: Sequence[Harm]) -> set[str]:
+    writes = [write for harm in harms for write in harm.writes]
+    return {write.name for write in writes if WRITTEN_KINDS[write.kind] == "Pod"}
 
 
 def _ready_today(situation: Situation, in_snapshot: Readiness) -> tuple[ReadyWorkload, ...] | None:

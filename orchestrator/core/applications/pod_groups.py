@@ -70,12 +70,14 @@ class PodGroups:
         known_by_node: The UIDs that the snapshot binds to each Node.
         doubtful_by_node: The running pods that have the name of an unreadable pod. They are neither known nor newer.
         running: The Node of each pod that runs on a host which has answered, by UID.
+        unbound: The pods that have no Node in the snapshot.
     """
 
     def __init__(self, situation: Situation) -> None:
         self.by_workload: dict[Workload, PodGroup] = defaultdict(PodGroup)
         self.known_by_node: dict[str, list[str]] = defaultdict(list)
         self.doubtful_by_node: dict[str, list[HostPod]] = defaultdict(list)
+        self.unbound: set[str] = set()
         self._situation = situation
         self.running: dict[str, str] = {}
         for node, pods in situation.pods_by_node.items():
@@ -113,6 +115,8 @@ class PodGroups:
         node = pod.spec.nodeName
         if node:
             self.known_by_node[node].append(uid)
+        else:
+            self.unbound.add(name)
         workload = self.workload_of(name, pod)
         is_mirror_pod = workload.kind == "Node"
         if is_mirror_pod or pod.status.phase in ("Succeeded", "Failed"):

@@ -23,6 +23,8 @@ class Situation:
         skipped_database: Whether a master has a database that only `--protect` would have read.
         pods_by_node: The pods of each host that has answered.
         workers: The Nodes of the inventory's workers.
+        hosts_by_node: The name of each Node's host in the inventory.
+        can_park: Whether kubelet will see the restored data by itself, and the run can release parked pods.
         listed_nodes: The Nodes of all the inventory's hosts. None stands for every Node.
         lost_nodes: The Nodes of the hosts that the operator has declared lost.
         restarted_nodes: The Nodes on which the run stops even the pods that the snapshot knows.
@@ -38,6 +40,8 @@ class Situation:
     skipped_database: bool = False
     pods_by_node: Mapping[str, Sequence[HostPod]] = field(default_factory=dict)
     workers: Collection[str] = ()
+    hosts_by_node: Mapping[str, str] = field(default_factory=dict)
+    can_park: bool = False
     listed_nodes: Collection[str] | None = None
     lost_nodes: Collection[str] = ()
     restarted_nodes: Collection[str] = ()

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 
 from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.inventory.inventory import Host
+from orchestrator.core.model.parking import Parking
 from orchestrator.kubernetes.volumes import Volume
 
 _RUNNING = re.compile(
@@ -15,6 +16,7 @@ _RUNNING = re.compile(
 )
 _ENDED = re.compile(r"^([a-z0-9-]+)_([a-z0-9.-]+)_([0-9a-f-]{36})$", re.MULTILINE)
 _PROVISIONED = re.compile(r"pvc-[0-9a-f-]{36}")
+_LONGEST_GENERATED_NAME = 63
 _MAX_ANSWER_CHARACTERS = 2 << 20
 """Enough for thousands of pods on one host. A faulty host could report millions."""
 
@@ -54,16 +56,29 @@ class PodCensus:
         known_by_node: The UIDs that the snapshot binds to each Node, or None if its pods cannot be read.
         volumes: The PersistentVolumes of the snapshot and of the live data. Without them, a host does not recognize
             those of the type hostPath.
+        sidecars: The sidecars, joined with commas, by the `NAMESPACE/NAME` with which their pods' names start.
+        parking: Which pods are parked, and on which workers pods stop. None means that they stop on every worker.
     """
 
     by_host: Mapping[str, Sequence[HostPod]] = field(default_factory=dict)
     known_by_node: Mapping[str, Collection[str]] | None = None
     volumes: Sequence[Volume] = ()
+    sidecars: Mapping[str, str] = field(default_factory=dict)
+    parking: Parking | None = None
 
     def newer_pods(self, host: Host) -> list[HostPod]:
         """Return the running pods that the snapshot does not bind to this host."""
         known = set((self.known_by_node or {}).get(host.node, ()))
         return [pod for pod in self.by_host.get(host.name, ()) if pod.containers and pod.uid not in known]
+
+
+def belongs_to_any(pod: str, deployments: Collection[str]) -> bool:
+    """Return whether one of the Deployments would give a pod this name. All names are `NAMESPACE/NAME`."""
+    namespace, _, name = pod.partition("/")
+    if len(name) < _LONGEST_GENERATED_NAME:
+        return pod.rsplit("-", 2)[0] in deployments
+    start = f"{namespace}/{name[:-5]}"  # the name was cut before its five random characters
+    return any(start.startswith(f"{deployment}-") or deployment.startswith(start) for deployment in deployments)
 
 
 def host_volume_words(volumes: Iterable[Volume]) -> str:

@@ -5,7 +5,6 @@ from __future__ import annotations
 from pydantic import Field
 
 from orchestrator.core.model.applications import ProtectiveWrite, WriteKind
-from orchestrator.core.model.call import Script
 from orchestrator.frozen import Frozen
 
 
@@ -41,22 +40,26 @@ class Parking(Frozen):
     """Which pods are parked, and on which workers the run must stop pods itself.
 
     Attributes:
-        stopping_workers: The workers whose pods stop during the outage. Any other worker is left alone, unless a pod
-            on it was replaced after the plan.
+        grace_s: The longest grace period of a rival.
+        stopping: The hosts whose pods stop during the outage, each with the UIDs of the pods that are known to need
+            it. Any other worker is left alone, unless a pod on it was replaced after the plan.
         revision: The live data's revision before the hosts listed their pods.
+        had_quorum: Whether the cluster could still replace pods then.
         recreated: The Deployments with the strategy `Recreate`, as `NAMESPACE/NAME`.
         unplaced: The UIDs of the newer pods that must not run twice, and had no Node yet.
         pods_by_host: The first digits of the UIDs of the pods that each host had. A rollback lets those run.
-        releases: By host, the script that lists and releases parked pods through that host's API server.
+        sidecars: For a rollback too: the workloads' sidecars, joined with commas, by `NAMESPACE/NAME`.
     """
 
     pods: tuple[ParkedPod, ...] = ()
-    stopping_workers: tuple[str, ...] = ()
+    grace_s: int = 0
+    stopping: dict[str, tuple[str, ...]] = Field(default_factory=dict)
     revision: int = 0
+    had_quorum: bool = False
     recreated: tuple[str, ...] = ()
     unplaced: tuple[str, ...] = ()
     pods_by_host: dict[str, str] = Field(default_factory=dict)
-    releases: dict[str, Script] = Field(default_factory=dict)
+    sidecars: dict[str, str] = Field(default_factory=dict)
 
     @property
     def writes(self) -> tuple[ProtectiveWrite, ...]:

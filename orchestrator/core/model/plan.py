@@ -250,6 +250,8 @@ class Phase(Frozen):
     Attributes:
         pod_steps: The steps that stop pods and release kubelets. They run beside ``steps``, and a dead host
             is named but halts nothing (see `engine.pod_steps`).
+        queries: The calls that watch and release parked pods. The engine adds the pods that each call concerns (see
+            `engine.parked_pods`).
         batch: The number of steps that run at once with `Order.ROLLING`.
         max_failures: The number of failed steps that `Order.ROLLING` tolerates.
         requires: A precondition that earlier phases have established. It is checked before the first step, under the
@@ -265,6 +267,7 @@ class Phase(Frozen):
     title: str
     steps: tuple[Step, ...] = ()
     pod_steps: tuple[Step, ...] = ()
+    queries: tuple[Query, ...] = ()
     order: Order = Order.PARALLEL
     batch: int = 1
     max_failures: int = 0

@@ -58,6 +58,7 @@ class StepName(StrEnum):
     STOP_PODS = "stop.pods"  # move the manifests of the API server and the controllers away
     STOP_UNIT = "stop.unit"  # stop a systemd unit; the part is the unit's name
     STOP_PROCESSES = "stop.processes"  # wait for the API server and the controllers to exit, or kill them
+    DOWN_REPLACED = "down.replaced"  # record the pods that were made after the plan
     DOWN_LAST = "down.last"  # delay the leader, so that it stops last
     DOWN_PODS = "down.pods"  # move etcd's manifest away
     DOWN_PROCESSES = "down.processes"  # wait for etcd to exit, or kill it

@@ -76,8 +76,8 @@ class LeasePlanner:
         names = [holder.facts.machine.hostname for holder in holders]
         values = {
             **api_values(machine.host, machine.facts, machine.run),
-            "manager_kubeconfig": _own_kubeconfig(machine.facts, ControlPlaneComponent.CONTROLLER_MANAGER),
-            "scheduler_kubeconfig": _own_kubeconfig(machine.facts, ControlPlaneComponent.SCHEDULER),
+            "manager_kubeconfig": own_kubeconfig(machine.facts, ControlPlaneComponent.CONTROLLER_MANAGER),
+            "scheduler_kubeconfig": own_kubeconfig(machine.facts, ControlPlaneComponent.SCHEDULER),
             "seconds": str(timeouts.LEASES_WAIT_S),
             "late": late_marker(""),
             "holders": " ".join((*names, *self.gone)),
@@ -88,6 +88,6 @@ class LeasePlanner:
         return script_step(StepName.API_LEASES, machine, title, values, timeout_s=timeouts.LEASES_S, rerunnable=True)
 
 
-def _own_kubeconfig(facts: HostFacts, component: ControlPlaneComponent) -> str:
+def own_kubeconfig(facts: HostFacts, component: ControlPlaneComponent) -> str:
     path = facts.pod_flags(component).get("kubeconfig", "")
     return path if is_host_path(path) else ""

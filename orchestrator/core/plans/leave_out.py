@@ -93,6 +93,7 @@ def _reduce_phase(phase: Phase, gone: Collection[str], masters: Sequence[str]) -
     changes = {
         "steps": tuple(filter(None, steps)),
         "pod_steps": tuple(step for step in phase.pod_steps if step.host not in gone),
+        "queries": tuple(query for query in phase.queries if query.host not in gone),
         "requires": _reduce_probe(phase.requires, gone),
         "barrier": _reduce_probe(phase.barrier, gone),
     }

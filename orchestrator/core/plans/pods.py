@@ -2,14 +2,14 @@
 
 A pod is newer if the data on which etcd starts does not bind it to its host. Two rules hold on every reachable host:
 
-1. No API server starts while a newer pod with a StatefulSet's identity or a persistent volume runs. Otherwise its
-   counterpart from the snapshot would run beside it.
+1. A pod that must not run twice does not start beside the newer pod in its place. Normally it is parked until kubelet
+   has ended the newer pod (see `core.applications.parking`). Otherwise the newer pod stops in the down phase, when no
+   API server is left to create more.
 2. No restarted kubelet reaches an API server while its host runs a newer pod. It would kill that pod within two seconds
    (Kubernetes, pkg/kubelet/kubelet_pods.go, HandlePodCleanups).
 
-The first kind stops in the down phase, when no API server is left to create more. Other newer pods serve until their
-kubelet restarts. Each host decides which pods are newer when its step runs, because pods come and go after planning.
-The census only supplies the snapshot's UIDs, and what the plan tells the operator.
+Every worker has steps, because a pod may be replaced after the plan. But the engine runs them only where they are
+needed (see `engine.pod_steps`). There, the host decides which of its pods are newer.
 """
 
 from __future__ import annotations
@@ -21,21 +21,22 @@ from functools import cached_property
 from orchestrator.core import timeouts
 from orchestrator.core.hosts.distro import Distro
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.hosts.pods import HostPod, PodCensus, host_volume_words
+from orchestrator.core.hosts.pods import HostPod, PodCensus
 from orchestrator.core.inventory.declared import Restart, Volumes
 from orchestrator.core.inventory.inventory import Host, Inventory, Role
 from orchestrator.core.model.call import Script
+from orchestrator.core.model.parking import Parking
 from orchestrator.core.model.plan import Pause, Phase, Plan, Step
 from orchestrator.core.model.script_header import ScriptValues
 from orchestrator.core.model.step_name import PhaseName, StepName, step_name_with_part
+from orchestrator.core.plans.pod_hints import PodHints, uid_words
 from orchestrator.core.plans.services import managed_units
 from orchestrator.core.plans.steps import step_script
 from orchestrator.core.text import format_duration, join_names, truncate_list
 
 DROP_INS = "/run/systemd/system"
 """Where a held kubelet's drop-in goes. A reboot empties this directory."""
-UID_DIGITS = 8
-"""How much of each UID a plan stores. On a full host, one in 40 million newer pods is taken for a known one."""
+_STATELESS_LIMIT_S = 30  # as in the scripts
 
 
 @dataclass(frozen=True)
@@ -65,15 +66,15 @@ class PodStopPlanner:
         return [*with_kubelet, *_touched_workers(self.inventory)]
 
     def _stops(self, host: Host, service: str) -> bool:
-        return host.role is not Role.WORKER and f"{service}.service" in managed_units(self.distro, host)
+        return stops_service(self.distro, host, service)
 
     @property
     def _limit_s(self) -> int:
         return self.inventory.policies.pods.grace_limit_s
 
     @cached_property
-    def _host_volumes(self) -> str:
-        return host_volume_words(self.census.volumes)
+    def _hints(self) -> PodHints:
+        return PodHints(self.census)
 
     def _down(self, phase: Phase) -> Phase:
         steps = list(phase.steps)
@@ -84,14 +85,17 @@ class PodStopPlanner:
                 stops_runtime = f"{step_name_with_part(StepName.DOWN_UNIT, host.units.runtime)}/{host.name}"
                 index = next((index for index, step in enumerate(steps) if step.id == stops_runtime), len(steps))
                 steps.insert(index, self._master_step(host))
-        title = "stop the newer pods that have an identity or a volume; hold kubelet only if there is one"
-        pod_steps = tuple(
-            self._stop_step(host, title, (), kubelet_units(self.distro, host)) for host in self._hosts_with_live_kubelet
-        )
+        pod_steps = tuple(map(self._holding_step, self._hosts_with_live_kubelet))
         changes = {"steps": tuple(steps), "pod_steps": pod_steps, "note": self._note()}
-        if any(self.census.by_host.values()):
+        if pods_stopped_in_outage(self.inventory, self.census):
             changes["title"] = f"stop etcd, and give newer pods up to {format_duration(self._limit_s)} to stop"
         return phase.model_copy(update=changes)
+
+    def _holding_step(self, host: Host) -> Step:
+        title = "stop the newer pods that must not run twice; hold kubelet only if there is one"
+        if host.role is Role.WORKER and not _stops_in_outage(host, self.census):
+            title = f"only if a pod was replaced here after the plan: {title}"
+        return self._stop_step(host, title, (), kubelet_units(self.distro, host))
 
     def _master_step(self, host: Host) -> Step:
         if self._stops(host, host.units.runtime):
@@ -112,25 +116,28 @@ class PodStopPlanner:
             also += ("volumes",)
             title += "; also stop every pod with a volume"
         known = (self.census.known_by_node or {}).get(host.node, ())
-        values: ScriptValues = {
+        values: dict[str, str | tuple[str, ...]] = {
             "drop_ins": DROP_INS,
-            "known": " ".join(sorted(uid[:UID_DIGITS] for uid in known)),
+            "known": uid_words(known),
             "undone": self.undone,
             "also": " ".join(also),
-            "host_volumes": self._host_volumes,
+            **self._hints.for_stop(host),
             "units": units,
         }
+        if units:
+            values |= kubelet_login(host, self.facts_by_host)
         return _step(StepName.DOWN_WORKLOADS, host.name, title, values, self._limit_s)
 
     def _api(self, phase: Phase) -> Phase:
         hosts = filter(self._serves_until_api, self.inventory.hosts_to_stop)
+        title = "stop the other newer pods"
         steps = [
-            _step(StepName.API_WORKLOADS, host.name, "stop the other newer pods", {}, self._limit_s) for host in hosts
+            _step(StepName.API_WORKLOADS, host.name, title, self._hints.for_stop(host), self._limit_s) for host in hosts
         ]
         return phase.model_copy(update={"steps": (*steps, *phase.steps)})
 
     def _release_step(self, host: Host) -> Step:
-        values = {"drop_ins": DROP_INS, **kubelet_login(host, self.facts_by_host)}
+        values = {"drop_ins": DROP_INS, **kubelet_login(host, self.facts_by_host), **self._hints.for_stop(host)}
         title = "if kubelet is held: stop the other newer pods, and start it"
         return _step(StepName.API_KUBELET, host.name, title, values, self._limit_s)
 
@@ -148,7 +155,8 @@ class PodStopPlanner:
         cut_short = [pod for pod in stopping if pod.grace_s > self._limit_s]
         if cut_short:
             notes.append(f"raise `policies.pods.grace_limit_s` if {join_names(_names(cut_short))} may need longer")
-        if not _touched_workers(self.inventory) and self.inventory.workers:
+        is_needed = any(_stops_in_outage(worker, self.census) for worker in self.inventory.workers)
+        if is_needed and not _touched_workers(self.inventory):
             notes.append("by your policy no pod stops on a worker, so a pod that has moved may run twice")
         return "; ".join(notes)
 
@@ -185,14 +193,49 @@ class PodStopPlanner:
 
 def pods_stopped_in_outage(inventory: Inventory, census: PodCensus) -> list[HostPod]:
     """Return the pods for which the control plane would wait, if the run started when the census was taken."""
-    workers = _touched_workers(inventory)
+    workers = [worker for worker in _touched_workers(inventory) if _stops_in_outage(worker, census)]
+    chosen = {uid for uids in PodHints(census).chosen.values() for uid in uids}
     pods = [pod for host in inventory.hosts_to_stop for pod in census.newer_pods(host)]
     for worker in workers:
-        pods += [pod for pod in census.newer_pods(worker) if pod.is_stateful]
+        pods += [pod for pod in census.newer_pods(worker) if pod.is_stateful or pod.uid in chosen]
     if _stops_for_volumes(inventory):
         for host in (*inventory.hosts_to_stop, *workers):
             pods += [pod for pod in census.by_host.get(host.name, ()) if pod.volumes]
     return pods
+
+
+def complete_parking(
+    parking: Parking, inventory: Inventory, facts_by_host: Mapping[str, HostFacts], census: PodCensus
+) -> Parking:
+    """Add the workers on which pods stop for the volumes phase, and what is known of the moment of the census."""
+    stopping = dict(parking.stopping)
+    for worker in inventory.workers:
+        if _has_writers_to_stop(inventory, census, worker):
+            stopping.setdefault(worker.name, ())
+    members = [facts_by_host[host.name].member for host in inventory.masters]
+    with_quorum = [member for member in members if member.has_quorum]
+    revisions = [member.revision for member in with_quorum or members if member.revision]
+    changes = {
+        "stopping": stopping,
+        "revision": min(revisions, default=0),
+        "had_quorum": bool(with_quorum),
+        "pods_by_host": {host: uid_words(pod.uid for pod in pods) for host, pods in census.by_host.items()},
+        "sidecars": dict(census.sidecars),
+    }
+    return parking.model_copy(update=changes)
+
+
+def _has_writers_to_stop(inventory: Inventory, census: PodCensus, worker: Host) -> bool:
+    if inventory.policies.volumes in (None, Volumes.NONE):
+        return False
+    if worker.name not in census.by_host:
+        return True
+    pods = census.by_host[worker.name] if _stops_for_volumes(inventory) else census.newer_pods(worker)
+    return any(pod.volumes for pod in pods)
+
+
+def _stops_in_outage(worker: Host, census: PodCensus) -> bool:
+    return census.parking is None or worker.name in census.parking.stopping
 
 
 def estimate_pod_wait_s(inventory: Inventory, census: PodCensus) -> int:
@@ -201,7 +244,12 @@ def estimate_pod_wait_s(inventory: Inventory, census: PodCensus) -> int:
     pods = pods_stopped_in_outage(inventory, census)
     stateful_s = max((pod.grace_s for pod in pods if pod.is_stateful), default=0)
     stateless_s = max((pod.grace_s for pod in pods if not pod.is_stateful), default=0)
-    return min(stateful_s, limit_s) + min(stateless_s, limit_s)
+    return min(stateful_s, limit_s) + min(stateless_s, limit_s, _STATELESS_LIMIT_S)
+
+
+def stops_service(distro: Distro, host: Host, service: str) -> bool:
+    """Return whether the service is down during the outage."""
+    return host.role is not Role.WORKER and f"{service}.service" in managed_units(distro, host)
 
 
 def kubelet_units(distro: Distro, host: Host) -> tuple[str, ...]:
@@ -244,7 +292,7 @@ def _step(name: StepName, host: str, title: str, values: ScriptValues, limit_s: 
         file=step_script(name),
         values=given,
         timeout_s=limit_s + timeouts.STOP_PODS_S,
-        leaves_daemon=name is StepName.API_KUBELET,
+        leaves_daemon=name is StepName.API_KUBELET or "units" in given,  # a hold has a watcher that ends it
     )
     return Step(id=f"{name}/{host}", host=host, title=title, act=action, rerunnable=True)
 

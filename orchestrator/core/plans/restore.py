@@ -33,6 +33,7 @@ from orchestrator.core.plans.leases import LeasePlanner, stops_every_controller
 from orchestrator.core.plans.manifests import stage_manifest_steps, with_old_manifests
 from orchestrator.core.plans.manual import ManualStrategy
 from orchestrator.core.plans.master import Machine, Master, build_api_hosts, build_masters
+from orchestrator.core.plans.parking import ParkingPlanner
 from orchestrator.core.plans.pods import PodStopPlanner
 from orchestrator.core.plans.resolve import remove_names_step, resolve_phase
 from orchestrator.core.plans.safeguard import safeguard_phase
@@ -126,8 +127,9 @@ class RestorePlanner:
             *preparation,
             *self.phases_from_stop(),
         )
-        census = self.pods or PodCensus(known_by_node={})
-        phases = PodStopPlanner(self.inventory, self.facts_by_host, self.distro, census).add_to(phases)
+        phases = PodStopPlanner(self.inventory, self.facts_by_host, self.distro, self._census).add_to(phases)
+        parking = ParkingPlanner(self.inventory, self.facts_by_host, self.distro, self.run, self._census.parking)
+        phases = parking.add_to(phases)
         # The distribution's agent might keep the old cluster id. An old member could then join the restored cluster, so
         # no phase is allowed to continue without a master.
         if not self.strategy.expected.cluster_id:
@@ -150,7 +152,7 @@ class RestorePlanner:
             self._volumes(),
             self._start(),
             self._api(),
-            workers_phase(self.inventory, self.facts_by_host, self.distro, self.run, self.strategy),
+            self._workers(),
             self._release(),
         )
 
@@ -171,6 +173,16 @@ class RestorePlanner:
     def services(self) -> ServicePlanner:
         is_lost = quorum_is_lost(self.inventory, self.facts_by_host)
         return ServicePlanner(self.distro, self.run, self.inventory.policies.stop_timeout, is_lost)
+
+    @property
+    def _census(self) -> PodCensus:
+        return self.pods or PodCensus(known_by_node={})
+
+    def _workers(self) -> Phase:
+        is_bumped = self.strategy.bump is not None
+        return workers_phase(
+            self.inventory, self.facts_by_host, self.distro, self.run, self._census, is_bumped=is_bumped
+        )
 
     def _stage(self) -> Phase:
         steps = stage_manifest_steps(self.machines, self.manifests)

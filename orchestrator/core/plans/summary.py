@@ -36,6 +36,8 @@ OVERHEAD_S = 20
 """The time for the checks before the outage, and for the verification after it."""
 CLEAN_UP_S = 5
 """The time to claim the masters, delete files there and release them."""
+USUAL_RELIST_S = 60
+"""How long after the API's return a kubelet begins to end its newer pods."""
 WORKER_READY_S = 8
 """The time that a worker needs to restart its services and to report that it is Ready."""
 USUAL_BOOT_S = 30
@@ -209,6 +211,8 @@ def estimate_restore(
     pods_s = estimate_pod_wait_s(inventory, pods) if pods else 0
     outage_s = RESTART_S + pods_s + (restore_s if strategy == "aided" else 0)
     workers_s = estimate_workers_s(inventory, facts_by_host)
+    if pods and pods.parking and pods.parking.pods:
+        workers_s += USUAL_RELIST_S
     return Estimate(
         upload_bytes=upload_bytes,
         kept_bytes=kept_bytes,

@@ -5,8 +5,8 @@ watches the cluster must restart, not only the kubelets. Such a client remembers
 gets no error, and misses changes (see `core.checks.bump`). So this phase also restarts those containers on the masters
 that kept running through the restore. kubelet stays up meanwhile, so no Node becomes NotReady and no pod is evicted.
 
-A pod that a worker's restart would kill stops first, with its grace period. Both happen in one action, so a laptop that
-dies cannot leave kubelet down.
+After a bump, a worker's restart waits until kubelet has ended its newer pods. Any other pod that the restart would kill
+stops first, with its grace period. All that happens in one action, so a laptop that dies cannot leave kubelet down.
 
 If the operator corrects the inventory and then resumes a run, this module replans the phase. The new plan is valid only
 for that `resume` command, and the plan that is stored on the hosts does not change. The steps keep their names, under
@@ -16,23 +16,25 @@ which each worker records its restart, so no worker is restarted twice.
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from orchestrator.core import timeouts
 from orchestrator.core.hosts.distro import Distro
 from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.hosts.pods import PodCensus
 from orchestrator.core.hosts.queries import api_values, client_values
 from orchestrator.core.inventory.declared import Restart
 from orchestrator.core.inventory.inventory import Host, Inventory, Role
 from orchestrator.core.model.call import Script
+from orchestrator.core.model.parking import Parking
 from orchestrator.core.model.plan import Action, Judge, Order, Phase, Plan, PlanKind, Probe, Query, Reboot, Step
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.leave_out import drop_waits_without_quorum
 from orchestrator.core.plans.master import build_masters
+from orchestrator.core.plans.pod_hints import HINT_NAMES, NO_PODS, PodHints
 from orchestrator.core.plans.pods import DROP_INS, kubelet_login, kubelet_units
 from orchestrator.core.plans.services import managed_units
 from orchestrator.core.plans.steps import claim_phase, make_phase, query_script, release_step
-from orchestrator.core.plans.strategy import Strategy
 from orchestrator.core.runs.phases import PHASES
 from orchestrator.core.scripts import scripts_used_by
 
@@ -48,6 +50,8 @@ class WorkerRestartPlanner:
     Attributes:
         with_masters: Whether to also restart the masters' containers that kept running through the restore.
         watches_are_stale: Whether the cluster's revision has gone back, so that existing watches miss changes.
+        is_bumped: Whether the kubelets will see the restored data by themselves.
+        hints: What each host must know of its pods (see `core.plans.pod_hints`).
     """
 
     inventory: Inventory
@@ -56,6 +60,9 @@ class WorkerRestartPlanner:
     run: str
     with_masters: bool
     watches_are_stale: bool = False
+    is_bumped: bool = False
+    hints: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
+    parking: Parking | None = None
 
     def phase(self) -> Phase:
         """Return the phase, with one step per host.
@@ -63,8 +70,7 @@ class WorkerRestartPlanner:
         The agent vendor's documentation says that after a restore, "worker nodes also will need to be restarted".
         """
         policy = self.inventory.policies.workers
-        # Unreachable workers come last, so that their failure does not keep the others from restarting.
-        workers = sorted(self.inventory.workers, key=lambda worker: worker.name not in self.facts_by_host)
+        workers = self._in_order()
         note = ""
         if policy.restart is Restart.NONE:
             note = "the policy leaves the workers alone: their watches are stale until you restart them"
@@ -82,6 +88,28 @@ class WorkerRestartPlanner:
             note=note,
         )
 
+    def _in_order(self) -> list[Host]:
+        """Return the workers, first those whose restart helps a parked pod."""
+        parked = self.parking.pods if self.parking else ()
+        awaited_nodes = {pod.node for pod in parked}
+        with_rivals = {rival.host for pod in parked for rival in pod.rivals}
+
+        def turn(worker: Host) -> int:
+            if worker.name not in self.facts_by_host:
+                return 4  # its failure must not keep the others from restarting
+            has_to_wait = self.is_bumped and self.hints.get(worker.name, {}).get("newer", NO_PODS) != NO_PODS
+            if worker.node in awaited_nodes and not has_to_wait:
+                return 0  # the restart ends a pause of up to a minute, in which kubelet would not start a released pod
+            if worker.name in with_rivals:
+                return 1  # if kubelet fails to end a rival, the restart does
+            return 3 if has_to_wait else 2
+
+        return sorted(self.inventory.workers, key=turn)
+
+    def _sidecars(self, host: Host) -> dict[str, str]:
+        words = self.hints.get(host.name, {}).get("sidecars")
+        return {"sidecars": words} if words else {}
+
     def _master_container_steps(self) -> Iterator[Step]:
         """Yield a step for each control plane host that restarts the containers which predate the restore."""
         if not self.with_masters:
@@ -96,7 +124,7 @@ class WorkerRestartPlanner:
                 title="stop the containers that have outlived the restore; kubelet starts them again",
                 act=Script(
                     file="workers/pods.sh",
-                    values={"limit_s": str(self._grace_s)},
+                    values={"limit_s": str(self._grace_s), **self._sidecars(host)},
                     timeout_s=self._grace_s + timeouts.STOP_PODS_S,
                 ),
                 done_if=Probe(looks=(Query(host=host.name, call=renewed),), wait_s=timeouts.SMALL_WRITE_S),
@@ -187,10 +215,16 @@ class WorkerRestartPlanner:
         }
         timeout_s = self._grace_s + timeouts.STOP_UNIT_S
         if mode is Restart.REBOOT:
+            values.update(self._sidecars(worker))
             script = Script(file="workers/reboot.sh", values=values, timeout_s=timeout_s, leaves_daemon=True)
             return "reboot, without a drain, once its pods have stopped", Reboot(script=script)
         values.update(kubelet_login(worker, self.facts_by_host), pods="", units=managed_units(self.distro, worker))
+        values.update(self.hints.get(worker.name, {}))
         title = "restart services"
+        if self.is_bumped:
+            title = "wait until kubelet has ended its newer pods, and restart services"
+            values["patience_s"] = str(timeouts.RELIST_S)
+            timeout_s += timeouts.RELIST_S + self._grace_s
         if mode is Restart.PODS:
             title += ", then every container of its pods"
             values["pods"] = "yes"
@@ -204,13 +238,39 @@ def containers_outlive_run(inventory: Inventory, distro: Distro) -> bool:
 
 
 def workers_phase(
-    inventory: Inventory, facts_by_host: Mapping[str, HostFacts], distro: Distro, run: str, strategy: Strategy
+    inventory: Inventory,
+    facts_by_host: Mapping[str, HostFacts],
+    distro: Distro,
+    run: str,
+    census: PodCensus,
+    *,
+    is_bumped: bool,
 ) -> Phase:
-    is_bumped = strategy.bump is not None
-    with_masters = not is_bumped and containers_outlive_run(inventory, distro)
     return WorkerRestartPlanner(
-        inventory, facts_by_host, distro, run, with_masters, watches_are_stale=not is_bumped
+        inventory,
+        facts_by_host,
+        distro,
+        run,
+        with_masters=not is_bumped and containers_outlive_run(inventory, distro),
+        watches_are_stale=not is_bumped,
+        is_bumped=is_bumped,
+        hints=hints_by_host(inventory, census),
+        parking=census.parking,
     ).phase()
+
+
+def hints_by_host(inventory: Inventory, census: PodCensus) -> dict[str, dict[str, str]]:
+    hints = PodHints(census)
+    return {host.name: hints.for_restart(host) for host in (*inventory.hosts_to_stop, *inventory.workers)}
+
+
+def _planned_hints(plan: Plan) -> dict[str, dict[str, str]]:
+    hints = {}
+    for step in plan.steps_named(RESTART_STEP):
+        call = step.act.call if isinstance(step.act, Reboot) else step.act
+        if isinstance(call, Script):
+            hints[step.host] = {name: str(value) for name, value in call.values.items() if name in HINT_NAMES}
+    return hints
 
 
 def with_rollback_restart(inventory: Inventory) -> Inventory:
@@ -289,7 +349,15 @@ def replan_workers(
     inventory = with_rollback_restart(merged) if plan.kind is PlanKind.ROLLBACK else merged
     is_stale = plan.kind is PlanKind.RESTORE and not plan.bump
     restarts = WorkerRestartPlanner(
-        inventory, facts_by_host, distro, plan.run, with_masters=False, watches_are_stale=is_stale
+        inventory,
+        facts_by_host,
+        distro,
+        plan.run,
+        with_masters=False,
+        watches_are_stale=is_stale,
+        is_bumped=plan.kind is PlanKind.RESTORE and not is_stale,
+        hints=_planned_hints(plan),
+        parking=plan.parking,
     ).phase()
     phases = list(plan.phases)
     for index, phase in enumerate(phases):

@@ -70,6 +70,21 @@ class SuggestedCommand(Frozen):
     meaning: str
 
 
+class ParkedPodEntry(Frozen):
+    """A pod that is still parked.
+
+    Attributes:
+        name: `NAMESPACE/NAME`.
+        node: The Node on which it will start, or empty if its controller will make it anew.
+        command: The shell line that releases it, without a look at its newer pod.
+    """
+
+    name: str
+    node: str
+    reason: str
+    command: str
+
+
 class ResultDocument(Document):
     """The result of a run. A run has several attempts if it was resumed.
 
@@ -124,6 +139,7 @@ class ResultDocument(Document):
     failed_workers: tuple[str, ...]
     unstopped_hosts: tuple[str, ...] = ()
     unreleased_hosts: tuple[str, ...] = ()
+    parked_pods: tuple[ParkedPodEntry, ...] = ()
     old_data: dict[str, str]
     hosts_file_kept: tuple[str, ...]
     report: str
@@ -169,6 +185,7 @@ class StatusDocument(Document):
         holders: The claims, by host. A claim reserves a host for one run. Its ``silent_s`` is the time since the last
             heartbeat of the process that holds the claim, or null if that process has exited.
         history: The events in this laptop's journal.
+        parked_pods: The pods that are parked, or may be if no API server answers.
     """
 
     kind: Literal["status"] = "status"
@@ -183,6 +200,7 @@ class StatusDocument(Document):
     holders: dict[str, Claim]
     phases: tuple[PhaseStatus, ...]
     history: tuple[dict[str, Any], ...]
+    parked_pods: tuple[ParkedPodEntry, ...] = ()
     down: StillDown = Field(default_factory=dict)
 
 
@@ -220,6 +238,7 @@ class RunsDocument(Document):
     silent: tuple[str, ...]
     down: StillDown = Field(default_factory=dict)
     diagnosis: str = Field("", description="Only from `status`: the verdict of `check`, without comparing the data.")
+    parked_pods: tuple[ParkedPodEntry, ...] = Field((), description="Only from `status`: what a restore has left.")
 
 
 class InitDocument(Document):

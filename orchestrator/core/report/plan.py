@@ -23,6 +23,7 @@ from orchestrator.core.report.documents import (
 )
 from orchestrator.core.report.losses import describe_losses
 from orchestrator.core.report.output import Lines, Suggesting
+from orchestrator.core.report.parking import planned_lines
 from orchestrator.core.report.replay import replay_lines
 from orchestrator.core.report.settings import version_lines
 from orchestrator.core.runs.choices import restore_choices
@@ -96,6 +97,7 @@ def summary_lines(plan: Plan, *, names_objects: bool = True) -> Lines:
     losses = describe_losses(plan, names_objects=names_objects)
     lines += [("" if number else "lost", text) for number, text in enumerate(losses)]
     lines += application_lines(plan, shows_all=not names_objects)
+    lines += planned_lines(plan, shows_all=not names_objects)
     total = format_duration(plan.estimate.total_s)
     if plan.estimate.outage_s:
         lines.append(("outage", f"about {format_duration(plan.estimate.outage_s)}; the whole run takes about {total}"))

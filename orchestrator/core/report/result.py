@@ -20,6 +20,7 @@ from orchestrator.core.report.down import DOWN_LABEL, down_lines
 from orchestrator.core.report.error import down_json
 from orchestrator.core.report.health import describe_problems, health_lines, investigate
 from orchestrator.core.report.output import Lines, Suggesting, Summary
+from orchestrator.core.report.parking import parked_entries, still_parked_lines
 from orchestrator.core.report.plan import (
     describe_masters,
     describe_set_aside,
@@ -32,7 +33,7 @@ from orchestrator.core.report.plan import (
 from orchestrator.core.report.settings import version_lines
 from orchestrator.core.runs.choices import absent_hosts, restore_choices
 from orchestrator.core.runs.result import RunResult
-from orchestrator.core.text import MAX_LISTED, format_duration, join_names, printable, truncate_list
+from orchestrator.core.text import MAX_LISTED, format_duration, join_names, pluralize, printable, truncate_list
 from orchestrator.errors import NextStep, OrchestratorError, suggest_command, suggest_external
 
 
@@ -64,6 +65,8 @@ class CompletedRun(Summary, Suggesting):
     @property
     def verdict(self) -> str:
         verdict = _verdict(self.plan, self.result)
+        if count := len(self.result.parked_pods):
+            verdict += f"; {pluralize(count, 'pod is', 'pods are')} still parked"
         if self.health and (problems := describe_problems(self.health)):
             return f"{verdict}; but {problems}"
         return verdict
@@ -107,6 +110,7 @@ class CompletedRun(Summary, Suggesting):
         lines += _held_back_lines(plan)
         lines += check_lines(plan)
         lines += health_lines(self.health) if self.health else ()
+        lines += still_parked_lines(result.parked_pods)
         lines += [("report", self.report)] if self.report else []
         lines.append(("next", self.render(next_command(plan, result, served, self.health))))
         return tuple((label, printable(text)) for label, text in lines)
@@ -133,6 +137,7 @@ class CompletedRun(Summary, Suggesting):
             failed_workers=result.failed_workers,
             unstopped_hosts=result.unstopped_hosts,
             unreleased_hosts=result.unreleased_hosts,
+            parked_pods=parked_entries(result.parked_pods),
             old_data=old_data_paths(plan),
             hosts_file_kept=tuple(masters_keeping_hosts_entries(plan)),
             report=self.report,
@@ -222,7 +227,7 @@ def next_command(
 
     This is never `finish`, which deletes the old data: the operator should inspect the cluster first.
     """
-    if result.failed_workers:
+    if result.failed_workers or result.next_step:
         return result.next_step or suggest_command("resume", plan.run)
     if result.down:  # `unlock` has freed the hosts, but a member that failed is still down
         return suggest_command("join", next(iter(result.down)))

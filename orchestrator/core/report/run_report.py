@@ -22,8 +22,10 @@ from orchestrator.core.report.findings import group_findings
 from orchestrator.core.report.health import UnhealthyError, describe_webhook, describe_workload
 from orchestrator.core.report.losses import describe_losses
 from orchestrator.core.report.output import Lines, Summary
+from orchestrator.core.report.parking import describe_parking
 from orchestrator.core.report.plan import PLAN_TITLES, describe_phase, identity_lines, snapshot_lines, subject_lines
 from orchestrator.core.report.result import CompletedRun
+from orchestrator.core.runs.parked_pods import planned_pods
 from orchestrator.core.runs.timeline import Event, StepSpan, event_time, find_outage, step_spans
 from orchestrator.core.text import format_duration, printable, strip_controls, truncate_list
 from orchestrator.formats import load_stored, validate_stored
@@ -252,7 +254,7 @@ def _application_tables(plan: Plan, end: CompletedRun | None) -> tuple[ReportTab
         tables.append(ReportTable(title="To check after the run", rows=(("effect",), *to_check)))
     if releases := release_lines(plan):
         tables.append(ReportTable(title="Held back by --protect", rows=(("object", "command"), *releases)))
-    effects = [(line,) for line in effect_lines(plan)]
+    effects = [(line,) for line in (*effect_lines(plan), *map(describe_parking, planned_pods(plan)))]
     if effects and not plan.is_undo:
         tables.append(ReportTable(title="Effects on the applications, as planned", rows=(("effect",), *effects)))
     return tuple(tables)

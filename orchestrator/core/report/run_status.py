@@ -12,11 +12,13 @@ from orchestrator.core.model.step_name import PhaseName, step_name, step_phase
 from orchestrator.core.report.documents import PhaseStatus, StatusDocument, SuggestedCommand
 from orchestrator.core.report.error import down_json
 from orchestrator.core.report.output import Suggesting
+from orchestrator.core.report.parking import parked_entries
 from orchestrator.core.report.plan import describe_phase
 from orchestrator.core.runs.down import DownComponents
 from orchestrator.core.runs.late import late_masters, next_phase
 from orchestrator.core.runs.markers import RecordsByHost
 from orchestrator.core.runs.phases import point_of_no_return
+from orchestrator.core.runs.result import StillParked
 from orchestrator.core.runs.status import PhaseState, ProgressState, is_released, phase_states
 from orchestrator.core.runs.timeline import Outage
 from orchestrator.core.runs.way_out import take_over_command, way_out_command
@@ -227,6 +229,7 @@ class RunStatus(Suggesting):
     undone_by: str = ""
     unreachable: Sequence[str] = ()
     shows_history: bool = False
+    parked_pods: Sequence[StillParked] = ()
 
     def document(self) -> StatusDocument:
         plan, summary = self.plan, self.summary
@@ -244,6 +247,7 @@ class RunStatus(Suggesting):
             holders=dict(self.claims),
             phases=tuple(_phase_status(phase_state) for phase_state in phase_states(plan, self.records)),
             history=tuple(dict(event) for event in self.history),
+            parked_pods=parked_entries(self.parked_pods),
             down=down_json(summary.down),
         )
 

@@ -10,9 +10,11 @@ from orchestrator.core.model.plan import PlanKind
 from orchestrator.core.report.documents import RunEntry, RunsDocument
 from orchestrator.core.report.error import down_json
 from orchestrator.core.report.output import Suggesting
+from orchestrator.core.report.parking import parked_entries
 from orchestrator.core.report.plan import describe_set_aside, phase_number
 from orchestrator.core.runs.down import DownComponents
 from orchestrator.core.runs.past import PastRun, RunHistory
+from orchestrator.core.runs.result import StillParked
 from orchestrator.core.runs.timeline import to_unix_time
 from orchestrator.core.text import format_duration
 from orchestrator.errors import Render, suggest_command
@@ -88,6 +90,7 @@ class RunList(Suggesting):
     now_s: float = 0.0
     diagnosis: Diagnosis | None = None
     no_diagnosis: str = ""
+    parked_pods: Sequence[StillParked] = ()
 
     @property
     def title(self) -> str:
@@ -108,6 +111,7 @@ class RunList(Suggesting):
             silent=tuple(self.unreachable),
             down=down_json(self.down),
             diagnosis=self.diagnosis.text if self.diagnosis else self.no_diagnosis,
+            parked_pods=parked_entries(self.parked_pods),
         )
 
 

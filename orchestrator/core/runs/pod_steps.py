@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
-from orchestrator.core.model.plan import Plan, Step
+from collections.abc import Collection, Sequence
+
+from orchestrator.core.model.call import Script
+from orchestrator.core.model.plan import Phase, Plan, Step
 from orchestrator.core.model.step_name import PhaseName, StepName
 
 UNSTOPPED_WARNING = "its pods were not stopped: they may run twice, and write to their volumes"
@@ -14,7 +17,32 @@ def pod_steps(plan: Plan, name: StepName) -> list[Step]:
     return [step for step in steps if step.name == name]
 
 
-def first_serving_phase(plan: Plan) -> int:
+def due_steps(plan: Plan, name: StepName, with_replaced_pods: Collection[str]) -> list[Step]:
+    """Return the pod steps that must run, given the hosts on which a pod was replaced after the plan."""
+    steps = pod_steps(plan, name)
+    may_inherit_holds = bool(plan.undoes) and name is StepName.API_KUBELET
+    if plan.parking is None or may_inherit_holds:
+        return steps
+    hosts = {*plan.parking.stopping, *with_replaced_pods, *(host.name for host in plan.inventory.hosts_to_stop)}
+    return [step for step in steps if step.host in hosts]
+
+
+def with_chosen_pods(step: Step, uids: Sequence[str]) -> Step:
+    """Return the step that also stops these pods."""
+    if not uids:
+        return step
+    assert isinstance(step.act, Script)
+    chosen = [*str(step.act.values.get("chosen", "")).split(), *uids]
+    script = step.act.model_copy(update={"values": {**step.act.values, "chosen": " ".join(chosen)}})
+    return step.model_copy(update={"act": script})
+
+
+def is_serving_phase(plan: Plan, phase: Phase) -> bool:
+    """Return whether API servers start in this phase, or have started before it."""
+    return [planned.name for planned in plan.phases].index(phase.name) >= _first_serving_phase(plan)
+
+
+def _first_serving_phase(plan: Plan) -> int:
     """Return the index of the phase in which API servers start, or of the last phase if the plan starts none."""
     names = [phase.name for phase in plan.phases]
     if any(step.name == StepName.API_START for step in plan.steps_in(PhaseName.API)):

@@ -9,6 +9,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
 from orchestrator.core.model.outcome import ActionOutcome, ActionResult, ProbeAnswer, ProbeVerdict
+from orchestrator.core.model.parking import ParkedPod
 from orchestrator.core.model.plan import Step
 from orchestrator.core.model.proof import Proof
 from orchestrator.errors import NextStep
@@ -77,6 +78,14 @@ class StepResult:
         return f"{self.step.host}: {self.step.title}: {self.reason}"
 
 
+@dataclass(frozen=True, slots=True)
+class StillParked:
+    """A pod that nobody has released, and why."""
+
+    pod: ParkedPod
+    reason: str
+
+
 @dataclass(slots=True)
 class RunResult:
     """The result of a finished run. Points in time (`_at_s`) are seconds on this process's monotonic clock.
@@ -86,7 +95,7 @@ class RunResult:
         old_pods: The pods that predate the restored cluster and still watch it with old revisions, by host.
         unstopped_hosts: The hosts on which the newer pods could not be stopped before the API servers started.
         unreleased_hosts: The hosts on which kubelet could not be started, in case it was held.
-        next_step: The command to suggest if workers have failed.
+        next_step: The command to suggest if workers have failed, or pods are still parked.
         down: The components that are still down, by host.
         stopped_at_s: When the run began to stop the first service.
         up_at_s: When the outage ended (see ``outage_s``).
@@ -103,6 +112,7 @@ class RunResult:
     old_pods: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     unstopped_hosts: tuple[str, ...] = ()
     unreleased_hosts: tuple[str, ...] = ()
+    parked_pods: tuple[StillParked, ...] = ()
     next_step: NextStep | None = None
     down: Mapping[str, Sequence[str]] = field(default_factory=dict)
     stopped_at_s: float | None = None
@@ -113,6 +123,13 @@ class RunResult:
     paused_s: float = 0.0
     dwell_s: float = 0.0
     earlier_s: float = 0.0
+
+    @property
+    def has_only_leftovers(self) -> bool:
+        """Whether the control plane is proven, and the attempt has failed only for workers or parked pods."""
+        if self.parked_pods and self.next_step:
+            return True
+        return bool(self.failed_workers and self.proof)
 
     @property
     def outage_s(self) -> float | None:

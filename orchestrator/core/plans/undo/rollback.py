@@ -13,6 +13,7 @@ from orchestrator.core.model.plan import Phase, Plan, PlanKind, Probe, Step
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.manifests import with_returned_manifests
 from orchestrator.core.plans.master import Master
+from orchestrator.core.plans.parking import ParkingPlanner
 from orchestrator.core.plans.pods import PodStopPlanner, releases_after, with_kubelet_releases
 from orchestrator.core.plans.steps import probe_all, script_step
 from orchestrator.core.plans.undo.phases import (
@@ -26,7 +27,12 @@ from orchestrator.core.plans.undo.phases import (
     undo_volumes_phase,
 )
 from orchestrator.core.plans.undo.target import UndoTarget
-from orchestrator.core.plans.workers import WorkerRestartPlanner, containers_outlive_run, with_rollback_restart
+from orchestrator.core.plans.workers import (
+    WorkerRestartPlanner,
+    containers_outlive_run,
+    hints_by_host,
+    with_rollback_restart,
+)
 from orchestrator.core.text import join_names
 from orchestrator.errors import RefusedError
 
@@ -55,7 +61,8 @@ def plan_rollback(target: UndoTarget) -> tuple[Phase, ...]:
     )
     pods = PodStopPlanner(target.inventory, target.facts_by_host, target.distro, target.pods, target.plan.run)
     if not target.plan.rebuilds_quorum:  # without a control plane, a stopped pod would never start again
-        phases = pods.add_to(phases)
+        parking = ParkingPlanner(target.inventory, target.facts_by_host, target.distro, target.run, target.pods.parking)
+        phases = parking.add_to(pods.add_to(phases))
     if target.has_phase_started(PhaseName.RELEASE):
         return phases
     return with_kubelet_releases(phases, releases_after(target.plan, target.inventory, replaces_data=True))
@@ -153,6 +160,7 @@ def _workers_phase(target: UndoTarget) -> Phase:
         target.distro,
         target.run,
         with_masters=containers_outlive_run(inventory, target.distro),
+        hints=hints_by_host(inventory, target.pods),
     ).phase()
 
 

@@ -4,13 +4,22 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+import pytest
+
+from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.pods import HostPod, PodCensus
 from orchestrator.core.inventory.declared import PodPolicy, Restart, Volumes
 from orchestrator.core.inventory.inventory import Inventory
+from orchestrator.core.model.parking import ParkedPod, Parking, Rival
 from orchestrator.core.model.plan import Phase, Plan
 from orchestrator.core.model.step_name import PhaseName, StepName
-from orchestrator.core.plans.pods import estimate_pod_wait_s, releases_after, with_kubelet_releases
+from orchestrator.core.plans.pod_hints import PodHints
+from orchestrator.core.plans.pods import complete_parking, estimate_pod_wait_s, releases_after, with_kubelet_releases
+from orchestrator.core.plans.undo.pods import rollback_census
+from orchestrator.core.plans.workers import workers_phase
 from orchestrator.core.runs.pod_steps import pod_steps
+from orchestrator.distros import KUBLR
+from orchestrator.kubernetes.volumes import Volume
 from tests.support import builders
 
 KNOWN = HostPod("11111111-a", "shop", "files", ("c1",), grace_s=90, volumes=("disk",))
@@ -71,3 +80,47 @@ def test_policy_none_touches_only_the_workers_that_an_earlier_run_may_hold() -> 
     phases = with_kubelet_releases(plan.phases, releases_after(builders.plan(), plan.inventory, replaces_data=True))
     releases = pod_steps(plan.model_copy(update={"phases": phases}), StepName.API_KUBELET)
     assert [step.host for step in releases] == ["worker-1", "worker-2"]
+
+
+def parked_census(inventory: Inventory, census: PodCensus = CENSUS) -> PodCensus:
+    parked = ParkedPod(name="shop/db-0", uid="old", node="worker-2", rivals=(Rival(host="worker-1", uid=NEWER.uid),))
+    return replace(census, parking=complete_parking(Parking(pods=(parked,)), inventory, builders.masters(), census))
+
+
+def test_parking_keeps_the_workers_out_of_the_outage_unless_their_volumes_go_back() -> None:
+    writer = replace(NEWER, volumes=("data",))
+    census = replace(CENSUS, by_host={"worker-1": (writer,), "worker-2": ()})
+    assert estimate_pod_wait_s(builders.inventory(), parked_census(builders.inventory(), census)) == 0
+    pausing = with_policy(PodPolicy())
+    assert estimate_pod_wait_s(pausing, parked_census(pausing, census)) == 60
+
+
+def test_the_node_of_a_parked_pod_restarts_before_a_worker_that_has_to_wait() -> None:
+    inventory = builders.inventory(restart=Restart.SERVICES)
+    views = {**builders.masters(), **{worker.name: HostFacts(worker.name) for worker in inventory.workers}}
+    phase = workers_phase(inventory, views, KUBLR, builders.RUN, parked_census(inventory), is_bumped=True)
+    assert [step.host for step in phase.steps] == ["worker-2", "worker-1"]
+
+
+@pytest.mark.parametrize(("has_replaced_pods", "stopping"), [(False, {}), (True, {"worker-1": (KNOWN.uid,)})])
+def test_a_rollback_stops_only_the_pods_that_the_old_data_may_lack(has_replaced_pods, stopping) -> None:
+    inventory = builders.inventory()
+    restore = builders.plan().model_copy(update={"parking": parked_census(inventory).parking})
+    restored = HostPod("44444444-d", "shop", "db-0", ("c4",), has_identity=True)
+    today = {**dict.fromkeys(restore.masters, ()), "worker-1": (KNOWN,), "worker-2": (restored,)}
+    census = rollback_census(restore, inventory, builders.masters(), today, has_replaced_pods=has_replaced_pods)
+    assert census.parking
+    assert census.parking.stopping == {**stopping, "worker-2": (restored.uid,)}
+
+
+def test_a_host_is_told_only_of_its_own_volumes_and_sidecars() -> None:
+    volumes = [
+        Volume(name=name, storage_class="", driver="hostPath", handle=f"/{name}", claim="") for name in ("disk", "b")
+    ]
+    census = replace(CENSUS, volumes=volumes, sidecars={"shop/db": "proxy,logs", "shop/other": "proxy"})
+    inventory = builders.inventory()
+    assert PodHints(parked_census(inventory, census)).for_stop(inventory.host("worker-1")) == {
+        "chosen": NEWER.uid,
+        "host_volumes": "disk=/disk",
+        "sidecars": "shop/db=proxy,logs",
+    }

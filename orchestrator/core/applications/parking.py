@@ -1,0 +1,332 @@
+"""Choose the pods that are parked: unbound in the copy of the snapshot, until the pods in their place have ended.
+
+A pod must not run twice if it has a StatefulSet's identity, a persistent volume or a `Recreate` Deployment. Its rivals
+are the newer pods that have its name, one of its volumes or its Deployment. After a revision bump, a running kubelet
+ends a newer pod better than anything else could: with its hooks, its sidecars last, and its volumes unmounted. But it
+does not wait for another host, nor does it delay a pod for another of the same name. Parking supplies that order.
+
+A pod is parked only on evidence that it was replaced. One that still runs would be ended by its kubelet. If a pod has a
+rival and cannot be parked, the run stops that rival during the outage (see `core.plans.pods`).
+"""
+
+from __future__ import annotations
+
+import hashlib
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Iterator
+from contextlib import suppress
+from dataclasses import dataclass, field
+
+from orchestrator.core.applications.pod_groups import PodGroup, PodGroups, Workload
+from orchestrator.core.applications.situation import Harm, Situation
+from orchestrator.core.hosts.pods import HostPod, belongs_to_any
+from orchestrator.core.model.applications import EffectKind
+from orchestrator.core.model.parking import ParkedPod, Parking, Rival
+from orchestrator.kubernetes.fields import ENCRYPTED_PREFIX, ObjectError
+from orchestrator.kubernetes.outline_store import OutlineStore
+from orchestrator.kubernetes.outlines import Outline, is_terminating
+from orchestrator.kubernetes.parked_pods import has_ended, has_identity, has_lasting_volume, is_parked
+from orchestrator.kubernetes.volumes import read_volume
+
+_DEFAULT_GRACE_S = 30
+
+
+@dataclass(frozen=True, slots=True)
+class _NewerPod:
+    """A pod that the snapshot does not bind to its Node. ``node`` is empty if it has none yet."""
+
+    uid: str
+    name: str
+    node: str
+    workload: Workload
+    volumes: frozenset[str]
+    grace_s: int = _DEFAULT_GRACE_S
+
+
+@dataclass(slots=True)
+class ParkingChoice:
+    """The pods to park and to stop, and what neither can prevent."""
+
+    pods: list[ParkedPod] = field(default_factory=list)
+    stopping: dict[str, set[str]] = field(default_factory=lambda: defaultdict(set))
+    unplaced: set[str] = field(default_factory=set)
+    recreated: Collection[str] = ()
+    grace_s: int = 0
+    harms: list[Harm] = field(default_factory=list)
+
+    @property
+    def parking(self) -> Parking:
+        return Parking(
+            pods=tuple(sorted(self.pods, key=lambda pod: pod.name)),
+            grace_s=self.grace_s,
+            stopping={host: tuple(sorted(uids)) for host, uids in sorted(self.stopping.items())},
+            recreated=tuple(sorted(self.recreated)),
+            unplaced=tuple(sorted(self.unplaced)),
+        )
+
+
+def choose_parking(situation: Situation, groups: PodGroups, removed: Collection[str]) -> ParkingChoice:
+    """Decide about all pods but the ``removed`` ones, which `--protect` takes out of the copy or ends there."""
+    chooser = _Chooser(situation, groups)
+    for workload, group in groups.by_workload.items():
+        for name in chooser.candidates(group):
+            if name not in removed:
+                chooser.consider(name, workload, group)
+        chooser.consider_missing(workload, group)
+    chooser.consider_unknown_pods()
+    return chooser.choice
+
+
+def unseen_rivals(snapshot: OutlineStore, created: Collection[str], host_pods: Iterable[HostPod]) -> list[str]:
+    """Return the created pods that no host runs, and that may be rivals. Only their objects show where they are."""
+    running = {f"{pod.namespace}/{pod.name}" for pod in host_pods if pod.containers}
+    unseen = [name for name in created if name not in running]
+    if not unseen:
+        return []
+    exclusive = {name for name, deployment in snapshot.items("Deployment") if _is_exclusive(deployment)}
+    return [name for name in unseen if name.rpartition("-")[2].isdecimal() or belongs_to_any(name, exclusive)]
+
+
+def _is_exclusive(deployment: Outline) -> bool:
+    return _is_recreated(deployment) or has_lasting_volume(deployment.spec.template)
+
+
+def _is_recreated(deployment: Outline) -> bool:
+    return bool(deployment.spec.strategy.type == "Recreate")
+
+
+class _NewerPods:
+    """The newer pods, by what makes them rivals. The hosts know most of them, and today's objects know the rest."""
+
+    def __init__(self, situation: Situation, groups: PodGroups) -> None:
+        self.by_name: dict[str, set[_NewerPod]] = defaultdict(set)
+        self.by_workload: dict[Workload, set[_NewerPod]] = defaultdict(set)
+        self.by_volume: dict[str, set[_NewerPod]] = defaultdict(set)
+        for pod in (*_on_hosts(situation, groups), *_in_live_data(situation, groups)):
+            self.by_name[pod.name].add(pod)
+            self.by_workload[pod.workload].add(pod)
+            for volume in pod.volumes:
+                self.by_volume[volume].add(pod)
+        self.namespaces = {name.partition("/")[0] for name in self.by_name}
+
+
+def _on_hosts(situation: Situation, groups: PodGroups) -> Iterator[_NewerPod]:
+    for workload, group in groups.by_workload.items():
+        for pod in group.newer:
+            yield _host_pod(pod, groups.running[pod.uid], workload)
+    if situation.has_current_objects:
+        return
+    # A pod between two crashes has no container, but it has its volumes, and starts again.
+    for node, pods in situation.pods_by_node.items():
+        known = set(groups.known_by_node.get(node, ()))
+        for pod in pods:
+            if not pod.containers and pod.uid not in known:
+                yield _host_pod(pod, node, groups.workload_of_host_pod(pod))
+
+
+def _host_pod(pod: HostPod, node: str, workload: Workload) -> _NewerPod:
+    return _NewerPod(pod.uid, f"{pod.namespace}/{pod.name}", node, workload, frozenset(pod.volumes), pod.grace_s)
+
+
+def _in_live_data(situation: Situation, groups: PodGroups) -> Iterator[_NewerPod]:
+    """Yield the newer pods that no host runs: they are on a host that has not answered, or are yet to start."""
+    live = situation.live
+    if live is None:
+        return
+    running = {f"{pod.namespace}/{pod.name}" for pod in situation.running_pods()}
+    known = {(node, uid) for node, uids in groups.known_by_node.items() for uid in uids}
+    volume_by_claim = _volumes_by_claim(live)
+    for name in live.names("Pod"):
+        if name in running or live.shares(situation.snapshot, "Pod", name):
+            continue
+        pod = live.get("Pod", name)
+        if pod is None or has_ended(pod) or (pod.spec.nodeName, pod.metadata.uid) in known:
+            continue
+        volumes = _volumes_of(name, pod, volume_by_claim)
+        yield _NewerPod(pod.metadata.uid, name, pod.spec.nodeName, groups.workload_of(name, pod), volumes)
+
+
+def _volumes_by_claim(store: OutlineStore) -> dict[str, str]:
+    references = {name: volume.spec.claimRef for name, volume in store.items("PersistentVolume")}
+    return {f"{claim.namespace}/{claim.name}": name for name, claim in references.items()}
+
+
+def _volumes_of(name: str, pod: Outline, volume_by_claim: dict[str, str]) -> frozenset[str]:
+    namespace = name.partition("/")[0]
+    claims = [f"{namespace}/{volume.inlined.persistentVolumeClaim.claimName}" for volume in pod.spec.volumes]
+    return frozenset(volume_by_claim[claim] for claim in claims if claim in volume_by_claim)
+
+
+class _Chooser:
+    def __init__(self, situation: Situation, groups: PodGroups) -> None:
+        self._situation = situation
+        self._groups = groups
+        self._snapshot = situation.snapshot
+        self._newer = _NewerPods(situation, groups)
+        self._volume_by_claim = _volumes_by_claim(self._snapshot)
+        self._on_hosts = {pod.uid for pods in situation.pods_by_node.values() for pod in pods}
+        self._omitted_nodes = situation.omitted_nodes()
+        self._silent_workers = sorted(set(situation.workers).difference(situation.pods_by_node))
+        recreated = {name for name, deployment in self._snapshot.items("Deployment") if _is_recreated(deployment)}
+        self.choice = ParkingChoice(recreated=recreated)
+
+    def candidates(self, group: PodGroup) -> Iterator[str]:
+        """Yield the pods that may have been replaced. Most are not, and decoding them all again would take seconds."""
+        yield from group.gone
+        for name in group.unknown:
+            if name in self._groups.unbound or name.partition("/")[0] in self._newer.namespaces:
+                yield name
+        # A pod without a Node may have got one since. The scheduler would choose again.
+        yield from (name for name in group.kept if name in self._groups.unbound)
+
+    def consider(self, name: str, workload: Workload, group: PodGroup) -> None:
+        """Decide about one pod of the snapshot."""
+        pod = self._snapshot.get("Pod", name)
+        if pod is None or not (is_parked(pod) or self._must_not_run_twice(pod, workload)):
+            return
+        volumes = _volumes_of(name, pod, self._volume_by_claim)
+        rivals = self._reachable(workload, self._find_rivals(name, pod, workload, volumes))
+        is_replaced = name in group.gone or any(rival.name == name for rival in rivals)
+        suspects = self._suspected_workers(pod, rivals) if is_replaced else []
+        if not (rivals or suspects or is_parked(pod)):
+            return
+        if (is_replaced or is_parked(pod)) and self._can_park(name, pod, workload):
+            self._park(name, pod, rivals, suspects, volumes)
+            return
+        self._stop(rivals, suspects)
+        if is_parked(pod):
+            what = "stays parked, as it was when the backup was taken: delete it to have it made anew"
+            self.choice.harms.append(Harm(EffectKind.ALL_REPLICAS_STOP, f"Pod {name}", what))
+
+    def consider_missing(self, workload: Workload, group: PodGroup) -> None:
+        """Stop the rivals of the pods that a controller will make at once, because the snapshot has too few."""
+        newer = self._newer.by_workload.get(workload)
+        if not newer or workload.kind not in ("Deployment", "StatefulSet"):
+            return
+        controller = self._snapshot.get(*workload)
+        if controller is None or len(group.stored) >= controller.spec.replicas:
+            return
+        if workload.kind == "StatefulSet":
+            newer = {pod for pod in newer if pod.name not in group.stored}
+        elif not _is_exclusive(controller):
+            return
+        self._stop(self._reachable(workload, newer), ())
+
+    def consider_unknown_pods(self) -> None:
+        """Stop the pods that may have replaced a pod which cannot be read."""
+        unreadable = self._snapshot.unreadable.get("Pod", set())
+        if not unreadable:
+            return
+        for workload, group in self._groups.by_workload.items():
+            if not unreadable.isdisjoint(group.unknown):
+                newer = self._newer.by_workload.get(workload, ())
+                self._stop([pod for pod in newer if self._is_exclusive_today(pod)], ())
+        for node, pods in self._groups.doubtful_by_node.items():
+            for pod in pods:
+                if pod.is_stateful:
+                    self.choice.stopping[self._host(node)].add(pod.uid)
+        if self._snapshot.is_all_unreadable("Pod"):
+            self._stop((), self._situation.workers)
+
+    def _is_exclusive_today(self, pod: _NewerPod) -> bool:
+        return bool(pod.volumes) or pod.workload.kind == "StatefulSet" or self._is_recreated(pod.workload)
+
+    def _is_recreated(self, workload: Workload) -> bool:
+        return workload.kind == "Deployment" and workload.name in self.choice.recreated
+
+    def _must_not_run_twice(self, pod: Outline, workload: Workload) -> bool:
+        if has_identity(pod) or has_lasting_volume(pod) or self._is_recreated(workload):
+            return True
+        # Only a host recognizes the other disks that a pod can name directly.
+        return any(newer.volumes for newer in self._newer.by_workload.get(workload, ()))
+
+    def _find_rivals(self, name: str, pod: Outline, workload: Workload, volumes: Iterable[str]) -> set[_NewerPod]:
+        rivals = set(self._newer.by_name.get(name, ()))
+        for volume in volumes:
+            rivals.update(self._newer.by_volume.get(volume, ()))
+        if not has_identity(pod):  # any newer pod of its controller may have taken its place
+            rivals.update(self._newer.by_workload.get(workload, ()))
+        return rivals
+
+    def _reachable(self, workload: Workload, rivals: Iterable[_NewerPod]) -> list[_NewerPod]:
+        """Return the rivals whose end the run can see, and record the others."""
+        reachable = []
+        for rival in sorted(rivals, key=lambda pod: pod.uid):
+            if not rival.node:
+                self.choice.unplaced.add(rival.uid)
+            elif rival.node in self._omitted_nodes:
+                what = f"may run twice: its newer pod is on {rival.node}, which the inventory omits"
+                harm = Harm(EffectKind.RUNS_TWICE, str(workload), what)
+                if harm not in self.choice.harms:
+                    self.choice.harms.append(harm)
+            elif self._is_listed(rival.node):
+                reachable.append(rival)
+        return reachable
+
+    def _is_listed(self, node: str) -> bool:
+        return node in self._situation.hosts_by_node or node in self._situation.pods_by_node
+
+    def _suspected_workers(self, pod: Outline, rivals: Collection[_NewerPod]) -> list[str]:
+        """Return the silent workers, if nothing else shows where the pod's successor is."""
+        may_be_crashing = pod.metadata.uid in self._on_hosts
+        if rivals or may_be_crashing or self._situation.live or pod.spec.restartPolicy in ("Never", "OnFailure"):
+            return []
+        return self._silent_workers
+
+    def _can_park(self, name: str, pod: Outline, workload: Workload) -> bool:
+        if not self._situation.can_park:
+            return False
+        if self._snapshot.value("Pod", name).startswith(ENCRYPTED_PREFIX):  # its plaintext must not reach the masters
+            return False
+        # The pod collector deletes an unbound pod that is terminating, and a DaemonSet's controller may replace one.
+        if is_terminating(pod) or workload.kind == "DaemonSet":
+            return False
+        # From the container that is left, kubelet reports that such a pod has finished. Parked, it would run again.
+        runs_once = pod.spec.restartPolicy in ("Never", "OnFailure")
+        return not (runs_once and pod.spec.nodeName and pod.metadata.uid in self._on_hosts)
+
+    def _park(
+        self, name: str, pod: Outline, rivals: list[_NewerPod], suspects: Iterable[str], volumes: frozenset[str]
+    ) -> None:
+        uid = pod.metadata.uid
+        node = self._next_node(pod, rivals)
+        others = [rival for rival in rivals if (rival.uid, rival.node) != (uid, node)]
+        awaited = [Rival(host=self._host(worker)) for worker in suspects]
+        for rival in others:
+            mounts = () if rival.node == node else self._mount_names(volumes & rival.volumes)
+            awaited.append(Rival(host=self._host(rival.node), uid=rival.uid, mounts=mounts))
+            self.choice.grace_s = max(self.choice.grace_s, rival.grace_s)
+        self.choice.pods.append(ParkedPod(name=name, uid=uid, node=node, rivals=tuple(awaited)))
+
+    def _next_node(self, pod: Outline, rivals: list[_NewerPod]) -> str:
+        """Return the pod's old Node, or nothing if its controller has to make it anew."""
+        running = [rival.node for rival in rivals if rival.uid == pod.metadata.uid]
+        if running:  # it was placed after the backup, and need not stop
+            return running[0]
+        node = str(pod.spec.nodeName or pod.status.nominatedNodeName)
+        has_controller = any(owner.controller for owner in pod.metadata.ownerReferences)
+        if has_controller and (not node or self._situation.has_left(node)):
+            return ""
+        if node or not rivals:
+            return node
+        return rivals[0].node
+
+    def _mount_names(self, volumes: Iterable[str]) -> tuple[str, ...]:
+        """Return the names of the staging mounts. Since Kubernetes 1.24, CSI's has the hash of the volume's handle."""
+        names = []
+        for name in sorted(volumes):
+            names.append(name)
+            with suppress(ObjectError):
+                handle = read_volume(self._snapshot.value("PersistentVolume", name)).handle
+                names.append(hashlib.sha256(handle.encode()).hexdigest())
+        return tuple(names)
+
+    def _stop(self, rivals: Iterable[_NewerPod], nodes: Iterable[str]) -> None:
+        for rival in rivals:
+            if self._is_listed(rival.node):
+                self.choice.stopping[self._host(rival.node)].add(rival.uid)
+        for node in nodes:
+            self.choice.stopping.setdefault(self._host(node), set())
+
+    def _host(self, node: str) -> str:
+        return self._situation.hosts_by_node.get(node, node)

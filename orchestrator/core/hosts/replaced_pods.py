@@ -1,0 +1,83 @@
+"""Find the pods that were replaced after the plan. The plan could not park their counterparts, so the run stops them.
+
+Each master records etcd's answer just before its member stops (`templates/host/down/replaced.sh`), so that a resumed
+run finds the same pods.
+"""
+
+from __future__ import annotations
+
+import json
+from base64 import b64encode
+from collections import defaultdict
+from collections.abc import Collection, Iterable
+
+from orchestrator.core.hosts.pods import belongs_to_any
+from orchestrator.core.hosts.queries import read_range
+from orchestrator.core.inventory.inventory import Host
+from orchestrator.core.model.parking import Parking
+from orchestrator.etcd.members import KeyValue, ResponseError
+from orchestrator.kubernetes.fields import ObjectError
+from orchestrator.kubernetes.outlines import Outline, read_outline
+from orchestrator.kubernetes.parked_pods import has_ended, has_identity, has_lasting_volume
+
+MAX_PODS = 1000
+"""If more pods have changed since the plan, the answer is too large to read during an outage."""
+
+
+def record_path(master: Host, run: str) -> str:
+    return f"{master.paths.state}/{run}/replaced"
+
+
+def range_request(prefix: str, parking: Parking) -> str:
+    """Return the request for the newer pods. A pod that only lacked its Node is found among the changed ones."""
+    since = "min_mod_revision" if parking.unplaced else "min_create_revision"
+    directory = f"{prefix.rstrip('/')}/pods"
+    request = {
+        "key": b64encode(f"{directory}/".encode()).decode(),
+        "range_end": b64encode(f"{directory}0".encode()).decode(),  # the character after the slash
+        since: parking.revision + 1,
+        "limit": MAX_PODS,
+        "serializable": True,
+    }
+    return json.dumps(request, separators=(",", ":"))
+
+
+def replaced_pods(parking: Parking, records: Iterable[bytes]) -> dict[str, list[str]] | None:
+    """Return the UIDs of the pods that must stop, by Node, or None if that is unknown."""
+    answers = []
+    for record in records:
+        try:
+            answers.append(read_range(record))
+        except ResponseError:
+            continue
+    if not answers:
+        return None if parking.had_quorum else {}
+    newest = max(answers, key=lambda answer: answer.revision)
+    if len(newest.kvs) >= MAX_PODS:
+        return None
+    try:
+        return _by_node(parking, newest.kvs)
+    except ObjectError:  # the pods are encrypted at rest
+        return None
+
+
+def _by_node(parking: Parking, pairs: Iterable[KeyValue]) -> dict[str, list[str]]:
+    planned = {rival.uid for pod in parking.pods for rival in pod.rivals}
+    recreated = set(parking.recreated)
+    uids: dict[str, list[str]] = defaultdict(list)
+    for pair in pairs:
+        pod = read_outline("Pod", pair.value)
+        uid = pod.metadata.uid
+        is_new = pair.create_revision > parking.revision or uid in parking.unplaced
+        if not is_new or uid in planned:
+            continue
+        name = "/".join(pair.key.decode(errors="replace").split("/")[-2:])
+        if pod.spec.nodeName and _must_not_run_twice(name, pod, recreated):
+            uids[pod.spec.nodeName].append(uid)
+    return uids
+
+
+def _must_not_run_twice(name: str, pod: Outline, recreated: Collection[str]) -> bool:
+    if has_ended(pod):
+        return False
+    return has_identity(pod) or has_lasting_volume(pod) or belongs_to_any(name, recreated)

@@ -1,0 +1,106 @@
+"""The parts of a plan that keep the workers out of the outage: the queries for parked pods, and the look at etcd."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+
+from orchestrator.core import timeouts
+from orchestrator.core.hosts.completion import find_kubeconfig
+from orchestrator.core.hosts.distro import Distro
+from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.hosts.kubelet import ControlPlaneComponent
+from orchestrator.core.hosts.queries import api_values, client_values
+from orchestrator.core.hosts.replaced_pods import range_request
+from orchestrator.core.inventory.inventory import Host, Inventory, Role
+from orchestrator.core.model.call import Script
+from orchestrator.core.model.parking import Parking
+from orchestrator.core.model.plan import Phase, Query, Step
+from orchestrator.core.model.step_name import PhaseName, StepName
+from orchestrator.core.plans.leases import own_kubeconfig
+from orchestrator.core.plans.pods import kubelet_login, stops_service
+from orchestrator.core.plans.steps import query_script, step_script
+from orchestrator.core.runs.parked_pods import GONE_SCRIPT, PARKED_SCRIPT, RELEASES_PER_CALL
+from orchestrator.kubernetes.parked_pods import SCHEDULER
+
+
+def releasing_hosts(inventory: Inventory, facts_by_host: Mapping[str, HostFacts]) -> list[Host]:
+    """Return the hosts that have an API server, and a login that may bind pods. Without one, no pod is parked."""
+    return [host for host in inventory.hosts_to_stop if _can_release(host, facts_by_host[host.name])]
+
+
+def _can_release(host: Host, facts: HostFacts) -> bool:
+    login = find_kubeconfig(host, facts)
+    if not (facts.api.is_installed and login):
+        return False
+    if login == own_kubeconfig(facts, ControlPlaneComponent.CONTROLLER_MANAGER):
+        return bool(own_kubeconfig(facts, ControlPlaneComponent.SCHEDULER))
+    return True
+
+
+@dataclass(frozen=True, slots=True)
+class ParkingPlanner:
+    """Adds those parts to the phases of a restore or a rollback."""
+
+    inventory: Inventory
+    facts_by_host: Mapping[str, HostFacts]
+    distro: Distro
+    run: str
+    parking: Parking | None
+
+    def add_to(self, phases: Sequence[Phase]) -> tuple[Phase, ...]:
+        if self.parking is None:
+            return tuple(phases)
+        return tuple(self._amend(phase, self.parking) for phase in phases)
+
+    def _amend(self, phase: Phase, parking: Parking) -> Phase:
+        if phase.name is PhaseName.DOWN and phase.pod_steps:
+            return phase.model_copy(update={"steps": (*self._record_steps(parking), *phase.steps)})
+        if phase.name is PhaseName.API and parking.pods:
+            return phase.model_copy(update={"queries": (*self._release_queries(), *self._gone_queries(parking))})
+        return phase
+
+    def _record_steps(self, parking: Parking) -> Iterator[Step]:
+        servers = [self.facts_by_host[host.name].api for host in self.inventory.hosts_to_stop]
+        prefix = next((api for api in servers if api.is_installed), servers[0]).etcd_prefix
+        request = range_request(prefix, parking)
+        for host in self.inventory.masters:
+            member = self.facts_by_host[host.name].member
+            # A member that hangs would add the request's whole timeout to the outage.
+            if member.config and member.live and member.live.answers_clients:
+                values = {**client_values(member.config), "request": request}
+                yield Step(
+                    id=f"{StepName.DOWN_REPLACED}/{host.name}",
+                    host=host.name,
+                    title="record the pods that were made after the plan",
+                    act=Script(file=step_script(StepName.DOWN_REPLACED), values=values),
+                    rerunnable=True,
+                )
+
+    def _release_queries(self) -> Iterator[Query]:
+        for host in releasing_hosts(self.inventory, self.facts_by_host):
+            facts = self.facts_by_host[host.name]
+            access = api_values(host, facts, self.run)
+            values = {
+                **access,
+                "addresses": " ".join(access["addresses"]),
+                "scheduler_kubeconfig": own_kubeconfig(facts, ControlPlaneComponent.SCHEDULER),
+                "scheduler": SCHEDULER,
+            }
+            timeout_s = timeouts.QUERY_S + RELEASES_PER_CALL * timeouts.RELEASE_POD_S
+            yield Query(host=host.name, call=query_script(PARKED_SCRIPT, values, timeout_s=timeout_s))
+
+    def _gone_queries(self, parking: Parking) -> Iterator[Query]:
+        names = {rival.host for pod in parking.pods for rival in pod.rivals}
+        for host in self.inventory.hosts:
+            if host.name in names:
+                directory = f"{host.paths.state}/{self.run}"
+                values = {
+                    "seconds": str(timeouts.ACTION_POLL_S),
+                    "private": directory,
+                    **kubelet_login(host, self.facts_by_host),
+                }
+                # A master's markers mean that its kubelet has restarted, unless its control plane needs none.
+                if host.role is Role.WORKER or stops_service(self.distro, host, host.units.kubelet):
+                    values["steps"] = f"{directory}/steps"
+                yield Query(host=host.name, call=query_script(GONE_SCRIPT, values))

@@ -1,0 +1,79 @@
+"""What the scripts that stop pods cannot find out on their host, as script values. Each host gets only its own part."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass
+from functools import cached_property
+
+from orchestrator.core.hosts.pods import HostPod, PodCensus, host_volume_words
+from orchestrator.core.inventory.inventory import Host
+from orchestrator.kubernetes.volumes import Volume
+
+UID_DIGITS = 8
+"""How much of each UID a plan stores. On a full host, one in 40 million newer pods is taken for a known one."""
+NO_PODS = "-"
+HINT_NAMES = ("chosen", "host_volumes", "sidecars", "newer")
+
+
+def uid_words(uids: Iterable[str]) -> str:
+    return " ".join(sorted(uid[:UID_DIGITS] for uid in uids))
+
+
+@dataclass(frozen=True)
+class PodHints:
+    """The values for each host. An empty one is left out."""
+
+    census: PodCensus
+
+    def for_stop(self, host: Host) -> dict[str, str]:
+        values = {
+            "chosen": " ".join(sorted(self.chosen.get(host.name, ()))),
+            "host_volumes": host_volume_words(self._volumes(host)),
+            "sidecars": " ".join(sorted(self._sidecar_words(host))),
+        }
+        return {name: value for name, value in values.items() if value}
+
+    def for_restart(self, worker: Host) -> dict[str, str]:
+        """Add the newer pods, for the case that kubelet's login cannot ask the API server for them."""
+        values = self.for_stop(worker)
+        if worker.name in self.census.by_host:
+            values["newer"] = uid_words(pod.uid for pod in self.census.newer_pods(worker)) or NO_PODS
+        return values
+
+    @cached_property
+    def chosen(self) -> Mapping[str, set[str]]:
+        """The UIDs of each host's newer pods that must not run twice."""
+        parking = self.census.parking
+        if parking is None:
+            return {}
+        uids = defaultdict(set, {host: set(stopping) for host, stopping in parking.stopping.items()})
+        for pod in parking.pods:
+            for rival in pod.rivals:
+                if rival.uid:
+                    uids[rival.host].add(rival.uid)
+        return uids
+
+    @cached_property
+    def _volume_by_name(self) -> Mapping[str, Volume]:
+        return {volume.name: volume for volume in self.census.volumes}
+
+    def _volumes(self, host: Host) -> Iterable[Volume]:
+        pods = self.census.by_host.get(host.name)
+        if self.census.parking is None:  # nothing else would show a pod that comes to this host after the plan
+            return self.census.volumes
+        names = {name for pod in pods or () for name in pod.volumes}
+        return [self._volume_by_name[name] for name in names if name in self._volume_by_name]
+
+    def _sidecar_words(self, host: Host) -> set[str]:
+        sidecars = self.census.sidecars
+        starts = {start for pod in self.census.by_host.get(host.name, ()) for start in _name_starts(pod)}
+        return {f"{start}={sidecars[start]}" for start in starts if start in sidecars}
+
+
+def _name_starts(pod: HostPod) -> Iterator[str]:
+    """Yield the names that the pod's controller may have."""
+    parts = pod.name.split("-")
+    for count in range(1, len(parts) + 1):
+        yield f"{pod.namespace}/{'-'.join(parts[:count])}"

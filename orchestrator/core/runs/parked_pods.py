@@ -1,0 +1,89 @@
+"""The queries that find and release parked pods, and what their answers mean."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Sequence
+
+from orchestrator.core.model.call import Script
+from orchestrator.core.model.outcome import Output
+from orchestrator.core.model.parking import ParkedPod, Rival
+from orchestrator.core.model.plan import Plan, Query
+from orchestrator.core.runs.progress import suggest_resume
+from orchestrator.core.runs.result import StillParked
+from orchestrator.core.text import join_names, one_per_line, truncate_list, with_advice
+from orchestrator.errors import HaltedError
+
+PARKED_SCRIPT = "api/parked.sh"
+GONE_SCRIPT = "api/gone_pods.sh"
+RELEASES_PER_CALL = 20
+"""How many pods one call releases. Each takes a request, which a slow webhook may hold for ten seconds."""
+
+
+def planned_pods(plan: Plan) -> tuple[ParkedPod, ...]:
+    return plan.parking.pods if plan.parking else ()
+
+
+def planned_queries(plan: Plan, file: str) -> list[Query]:
+    queries = [query for phase in plan.phases for query in phase.queries]
+    return [query for query in queries if isinstance(query.call, Script) and query.call.file == file]
+
+
+def with_pods(query: Query, items: Iterable[str]) -> Script:
+    assert isinstance(query.call, Script)
+    return query.call.model_copy(update={"values": {**query.call.values, "pods": tuple(items)}})
+
+
+def release_item(pod: ParkedPod) -> str:
+    return f"{pod.name}/{pod.uid}/{pod.node}"
+
+
+def rival_item(rival: Rival) -> str:
+    if not rival.uid:
+        return "newer"
+    if rival.mounts:
+        return f"{rival.uid}={','.join(rival.mounts)}"
+    return rival.uid
+
+
+def complete_lines(output: Output) -> list[str] | None:
+    """Return the lines of either script's answer, or None if the host or its API server has not answered."""
+    lines = output.text.splitlines()
+    if output.failure or lines[-1:] != ["end"]:
+        return None
+    return lines[:-1]
+
+
+def refusals(pods: Sequence[ParkedPod], lines: Iterable[str]) -> dict[str, str]:
+    """Return why the API server has not released a pod, by UID."""
+    answers = {}
+    for line in lines:
+        uid, _, answer = line.partition(" ")
+        answers[uid] = answer.strip()
+    reasons = {}
+    for pod in pods:
+        answer = answers.get(pod.uid, "")
+        if not answer or answer.startswith("000"):
+            reasons[pod.uid] = "no API server has answered the request to release it"
+        elif not answer.startswith("2"):
+            reasons[pod.uid] = f"the API server refuses to release it: {answer}"
+    return reasons
+
+
+def describe_wait(rivals: Iterable[Rival], silent_hosts: Collection[str] = ()) -> str:
+    hosts = sorted({rival.host for rival in rivals})
+    if silent := [host for host in hosts if host in silent_hosts]:
+        return f"its newer pod may still run on {join_names(silent)}, which the run cannot ask"
+    if hosts:
+        return f"its newer pod may still run, or have its volume mounted, on {join_names(hosts)}"
+    return "the run has not released it yet"
+
+
+def parked_error(plan: Plan, parked: Iterable[StillParked]) -> HaltedError | None:
+    """Return the error that keeps the run open. Only the operator can release a pod that waits for a skipped worker."""
+    skipped = {host.name for host in plan.inventory.skipped}
+    waiting = [entry for entry in parked if skipped.isdisjoint(rival.host for rival in entry.pod.rivals)]
+    if not waiting:
+        return None
+    lines = truncate_list([f"{entry.pod.name}: {entry.reason}" for entry in waiting])
+    advice = "`resume` tries again; to skip a worker that is gone for good, add --without WORKER"
+    return HaltedError(with_advice(one_per_line("pods are still parked", lines), advice), suggest_resume(plan.run))

@@ -1,0 +1,234 @@
+"""Release each parked pod as soon as its rivals are gone, beside the phases that start the API and restart the workers.
+
+Nothing is recorded. The API server knows which pods are parked, and each host knows which pods it runs, so any later
+attempt can go on from there. `core.applications.parking` explains why pods are parked.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Mapping
+from contextlib import suppress
+from dataclasses import dataclass, field
+
+from orchestrator.core import timeouts
+from orchestrator.core.model.parking import ParkedPod, Rival
+from orchestrator.core.model.plan import Phase, Plan, Query
+from orchestrator.core.model.step_name import PhaseName
+from orchestrator.core.runs.parked_pods import (
+    GONE_SCRIPT,
+    PARKED_SCRIPT,
+    RELEASES_PER_CALL,
+    complete_lines,
+    describe_wait,
+    parked_error,
+    planned_pods,
+    planned_queries,
+    refusals,
+    release_item,
+    rival_item,
+    with_pods,
+)
+from orchestrator.core.runs.pod_steps import is_serving_phase
+from orchestrator.core.runs.result import RunResult, StillParked
+from orchestrator.core.text import format_duration, join_names
+from orchestrator.engine.stop import StopState
+from orchestrator.ports import Clock, Remote, Reporter
+
+
+@dataclass(slots=True)
+class ParkedApi:
+    """Lists and releases parked pods, through the first API server that answers."""
+
+    plan: Plan
+    remotes: Mapping[str, Remote]
+    _queries: list[Query] = field(init=False)
+
+    def __post_init__(self) -> None:
+        self._queries = [query for query in planned_queries(self.plan, PARKED_SCRIPT) if query.host in self.remotes]
+
+    async def still_parked(self) -> list[ParkedPod] | None:
+        """Return the plan's pods that are parked, or None if no API server answers."""
+        lines = await self._ask(())
+        if lines is None:
+            return None
+        uids = set(lines)
+        return [pod for pod in planned_pods(self.plan) if pod.uid in uids]
+
+    async def release(self, pods: list[ParkedPod]) -> dict[str, str]:
+        """Return why a pod stays parked, by UID."""
+        lines = await self._ask([release_item(pod) for pod in pods])
+        reasons = refusals(pods, lines or ())
+        if reasons:  # another API server may have a better login, or reach the webhook
+            self._use_next_host()
+        return reasons
+
+    async def _ask(self, items: Collection[str]) -> list[str] | None:
+        for _ in range(len(self._queries)):
+            query = self._queries[0]
+            output = await self.remotes[query.host].query(self.plan.command(with_pods(query, items)))
+            lines = complete_lines(output)
+            if lines is not None:
+                return lines
+            self._use_next_host()
+        return None
+
+    def _use_next_host(self) -> None:
+        self._queries = [*self._queries[1:], *self._queries[:1]]
+
+
+@dataclass(slots=True)
+class ParkedPods:
+    """The releases of one attempt."""
+
+    plan: Plan
+    remotes: Mapping[str, Remote]
+    clock: Clock
+    reporter: Reporter
+    stop: StopState
+    result: RunResult
+    _api: ParkedApi = field(init=False)
+    _task: asyncio.Task[None] | None = None
+    _serving_since_s: float | None = None
+    _parked: dict[str, ParkedPod] = field(init=False)
+    _gone: set[Rival] = field(default_factory=set)
+    _refusals: dict[str, str] = field(default_factory=dict)
+    _silent_hosts: set[str] = field(default_factory=set)
+    _has_news: asyncio.Event = field(default_factory=asyncio.Event)
+
+    def __post_init__(self) -> None:
+        self._api = ParkedApi(self.plan, self.remotes)
+        self._parked = {pod.uid: pod for pod in planned_pods(self.plan)}
+
+    async def before(self, phase: Phase) -> None:
+        """Begin when the API servers start. Keep the run open while `resume` could release another pod."""
+        if self._parked and self._task is None and is_serving_phase(self.plan, phase):
+            self._task = asyncio.ensure_future(self._release_all())
+        if phase.name is not PhaseName.RELEASE or self._task is None:
+            return
+        await self._finish(self._task)
+        error = parked_error(self.plan, self.result.parked_pods)
+        if error and not self.stop.requested:
+            self.result.next_step = error.next_step
+            raise error
+
+    async def after_failure(self) -> None:
+        """Go on with the releases if the API is back: a master or a worker that has failed must not hold them up."""
+        if self._task is None or self.result.parked_pods:
+            return
+        if self._serving_since_s is not None:
+            await self._finish(self._task)
+        if names := [pod.name for pod in self._parked.values()]:
+            self.reporter.note(f"warning: these pods stay parked until the run is resumed: {join_names(names)}")
+
+    def cancel(self) -> None:
+        if self._task:
+            self._task.cancel()
+
+    async def _finish(self, task: asyncio.Task[None]) -> None:
+        """Wait for the releases that can still succeed, and record the pods that stay parked."""
+        self._silent_hosts &= set(self.result.failed_workers)  # any other host may only have been rebooting
+        await self._wait(task)
+        if not task.cancel():
+            task.result()
+        if self._parked and not self.stop.requested:
+            await self._refresh()  # the operator may have released some
+        self.result.parked_pods = tuple(StillParked(pod, self._describe(pod)) for pod in self._parked.values())
+
+    async def _wait(self, task: asyncio.Task[None]) -> None:
+        assert self.plan.parking is not None
+        now_s = self.clock.monotonic()
+        grace_s = min(self.plan.parking.grace_s, self.plan.inventory.policies.pods.grace_limit_s)
+        ended_s = (self._serving_since_s or now_s) + timeouts.RELIST_S + grace_s
+        deadline_s = max(ended_s, now_s) + timeouts.UNMOUNT_S
+        await asyncio.wait((task,), timeout=timeouts.STOPPING_NOTICE_S)
+        if names := self._awaited_names():
+            limit = format_duration(deadline_s - now_s)
+            self.reporter.note(f"waiting up to {limit} to release the parked pods: {join_names(names)}")
+        while self._awaited_names() and self.clock.monotonic() < deadline_s:
+            if task.done() or self.stop.requested:
+                return
+            await asyncio.wait((task,), timeout=timeouts.PARKED_POLL_S)
+
+    def _awaited_names(self) -> list[str]:
+        silent = self._unasked_hosts()
+        pods = self._parked.values()
+        return [pod.name for pod in pods if silent.isdisjoint(rival.host for rival in self._rivals(pod))]
+
+    def _unasked_hosts(self) -> set[str]:
+        inventory = self.plan.inventory
+        hosts = {host.name for host in inventory.hosts}
+        asked = {host.name for host in (*inventory.hosts_to_stop, *inventory.workers)} & self.remotes.keys()
+        return (hosts - asked) | self._silent_hosts
+
+    def _rivals(self, pod: ParkedPod) -> list[Rival]:
+        """Return the rivals that may be left. The operator has confirmed that a left-out master is destroyed."""
+        destroyed = {host.name for host in self.plan.inventory.left_out}
+        return [rival for rival in pod.rivals if rival not in self._gone and rival.host not in destroyed]
+
+    def _describe(self, pod: ParkedPod) -> str:
+        if self._serving_since_s is None:
+            return "no API server has listed the parked pods"
+        return self._refusals.get(pod.uid) or describe_wait(self._rivals(pod), self._unasked_hosts())
+
+    async def _refresh(self) -> bool:
+        pods = await self._api.still_parked()
+        if pods is not None:
+            self._parked = {pod.uid: pod for pod in pods if pod.uid in self._parked}
+        return pods is not None
+
+    async def _release_all(self) -> None:
+        while not await self._refresh():  # no worker is asked before the API is back
+            await self.clock.sleep(timeouts.PARKED_POLL_S)
+        self._serving_since_s = self.clock.monotonic()
+        async with asyncio.TaskGroup() as group:
+            watches = [group.create_task(self._watch(query, rivals)) for query, rivals in self._rivals_by_host()]
+            while self._parked:
+                self._has_news.clear()
+                await self._release_free_pods()
+                if self._parked:
+                    with suppress(TimeoutError):
+                        await asyncio.wait_for(self._has_news.wait(), timeouts.RELEASE_RETRY_S)
+            for watch in watches:
+                watch.cancel()
+
+    def _rivals_by_host(self) -> Iterable[tuple[Query, set[Rival]]]:
+        rivals: dict[str, set[Rival]] = defaultdict(set)
+        for pod in self._parked.values():
+            for rival in self._rivals(pod):
+                rivals[rival.host].add(rival)
+        asked = rivals.keys() - self._unasked_hosts()
+        return [(query, rivals[query.host]) for query in planned_queries(self.plan, GONE_SCRIPT) if query.host in asked]
+
+    async def _watch(self, query: Query, rivals: set[Rival]) -> None:
+        """Ask one host until its rivals are gone. The script waits on the host, so it answers at once when one is."""
+        while rivals:
+            script = with_pods(query, sorted(map(rival_item, rivals)))
+            lines = complete_lines(await self.remotes[query.host].query(self.plan.command(script)))
+            if lines is None:
+                self._silent_hosts.add(query.host)
+            else:
+                self._silent_hosts.discard(query.host)
+            gone = {rival for rival in rivals if rival_item(rival) in (lines or ())}
+            if gone:
+                rivals -= gone
+                self._gone |= gone
+                self._has_news.set()
+            else:
+                await self.clock.sleep(timeouts.PARKED_POLL_S)
+
+    async def _release_free_pods(self) -> None:
+        free = [pod for pod in self._parked.values() if not self._rivals(pod)]
+        free.sort(key=lambda pod: pod.uid in self._refusals)  # a pod that a slow webhook refuses must not delay others
+        for start in range(0, len(free), RELEASES_PER_CALL):
+            pods = free[start : start + RELEASES_PER_CALL]
+            reasons = await self._api.release(pods)
+            self._refusals |= reasons
+            released = [pod for pod in pods if pod.uid not in reasons]
+            for pod in released:
+                del self._parked[pod.uid]
+            if released:
+                self.reporter.note(f"released the parked pods: {join_names([pod.name for pod in released])}")
+        if any(pod.uid in self._parked for pod in free):
+            await self._refresh()  # the API server also refuses a pod that is gone, or has a Node already
