@@ -6,7 +6,7 @@ distribution: kublr
 policies:
   volumes: pause
   workers:
-    restart: reboot   # reboots each machine, without a drain
+    restart: services   # restarts kubelet; `reboot` reboots each machine, without a drain
 
 masters:
   hosts:

@@ -40,8 +40,8 @@ policies:
     grace_limit_s: 600       # a stopping pod is killed after this many seconds, whatever its grace period
     ready_timeout_s: 120     # how long the next batch of workers waits for the pods of the last one
     stop_for_volumes: false  # true stops every pod with a persistent volume before the volumes' pause or hook
-  # A manual restore raises the revision, so that every watching client relists. `auto` raises it by 1000000000 if the
-  # etcd tools of all masters support that. You can also set a number, or `off`.
+  # A restore raises the revision, so that every watching client relists. `auto` raises it by 1000000000, or past an
+  # earlier bump. You can also set a number, or `off`.
   bump_revision: auto
   # A program to run on your laptop after each attempt of a run. ORCHESTRATOR_REPORT is the path of the report:
   #   notify: [/opt/tell-the-team]

@@ -13,11 +13,7 @@ policies:
   # all masters are down, so that you can restore the volumes.
   volumes: none
   workers:
-{% if it.reboots_workers %}
-    restart: reboot   # reboots each machine, without a drain; `pods` restarts kubelet and every container instead
-{% else %}
     restart: services   # restarts kubelet; `reboot` reboots each machine, without a drain
-{% endif %}
 {% if it.login.user or it.login.port or it.key %}
 
 defaults:   # SSH login settings; the others come from your ssh_config

@@ -14,6 +14,8 @@ from contextlib import chdir
 from pathlib import Path
 from statistics import median
 
+import yaml
+
 from harness.laptop import Laptop, with_release
 from harness.real.applications import MASTER
 from harness.real.cluster import RealCluster
@@ -26,6 +28,7 @@ from tools.bench.usage import ProcessUsage, measure_command
 from tools.demo.etcd import Member
 
 BASELINE = "755818dc"
+NO_COPY = "plan with bump_revision: off"
 BUSY_TEAMS = range(0, TEAMS, 20)
 """The teams that have had their working day since the snapshot."""
 
@@ -59,15 +62,26 @@ def write_changes(member: Member, old: Keys, new: Keys) -> None:
         member.call("/v3/kv/txn", {"success": [delete_operation(key.decode()) for key in deleted]})
 
 
+def without_bump(inventory: Path) -> Path:
+    """Return an inventory whose plans make no copy of the snapshot: without a bump, no pod is parked either."""
+    document = yaml.safe_load(inventory.read_text())
+    document["policies"]["bump_revision"] = "off"
+    changed = inventory.with_name("without-bump.yml")
+    changed.write_text(yaml.safe_dump(document))
+    return changed
+
+
 def compare(inventory: Path, snapshot: Path, homes: Path) -> None:
     ours = Laptop(homes / "laptop", None)
     ours.home.mkdir()
+    plan = ["plan", "-i", str(inventory)]
     variants = {
-        BASELINE: (with_release(ours, BASELINE), ["plan"]),
-        "plan": (ours, ["plan"]),
-        "plan --protect": (ours, ["plan", "--protect"]),
+        BASELINE: (with_release(ours, BASELINE), plan),
+        NO_COPY: (ours, ["plan", "-i", str(without_bump(inventory))]),
+        "plan": (ours, plan),
+        "plan --protect": (ours, [*plan, "--protect"]),
     }
-    options = ["-i", str(inventory), "--snapshot", str(snapshot), "--override", "quorum-healthy", "--quiet"]
+    options = ["--snapshot", str(snapshot), "--override", "quorum-healthy", "--quiet"]
 
     def measure(name: str) -> tuple[str, ProcessUsage]:
         laptop, command = variants[name]
@@ -78,9 +92,11 @@ def compare(inventory: Path, snapshot: Path, homes: Path) -> None:
     run_in_turns((BASELINE, "plan"), measure, 1)  # compiles the bytecode
     rounds = run_in_turns(variants, measure, int(os.environ.get("ROUNDS") or 3))
     baseline_s, baseline_mb = medians(rounds, BASELINE)
+    no_copy_s, _ = medians(rounds, NO_COPY)
     for name in variants:
         cpu_s, memory_mb = medians(rounds, name)
-        print(f"{name}: {cpu_s:.1f} s of CPU, ratio {cpu_s / baseline_s:.2f}; ", end="")
+        print(f"{name}: {cpu_s:.1f} s of CPU, ratio {cpu_s / baseline_s:.2f}, ", end="")
+        print(f"{cpu_s / no_copy_s:.2f} times a plan without a copy; ", end="")
         print(f"{memory_mb:.0f} MB, ratio {memory_mb / baseline_mb:.2f}")
 
 

@@ -46,9 +46,10 @@ same HashKV. etcd 3.6 or later finds no peers after a restore by etcdctl 3.4.
 """
 
 TAIL = """
-Without the bump, clients that did not notice the outage miss changes until they restart. If one
-master cannot bump, none does: [no-bump](checks.md). `--etcdutl FILE` sends one
-tool to all masters.
+If one master's tool cannot bump, all masters get a
+[copy of the snapshot that has the bump](../how-it-works.md#the-revision-bump). Every etcd from 3.2.10
+on takes that copy; for an older one, see [no-bump](checks.md). `--etcdutl FILE` sends one tool to all
+masters.
 
 ## What differs between versions
 

@@ -120,9 +120,13 @@ class PushSources:
             return None
         source = FileSource(path)
         is_verified = self.is_first_attempt and self.snapshot  # the plan was made from this file a moment ago
-        if is_verified or await source.sha256(source.size_bytes) == sha256:
+        if is_verified:
             return source
-        may_be_base = self.plan.replay or self.plan.has_copy
+        found = await source.sha256(source.size_bytes)
+        if found == sha256:
+            return source
+        original = self.plan.original_snapshot
+        may_be_base = self.plan.replay or (original and found == original.sha256)
         if self.snapshot and not may_be_base:
             raise missing_snapshot_error(self.plan, f"{path} is not the run's file")
         return None

@@ -20,9 +20,9 @@ from orchestrator.core.applications.writes import WRITTEN_KINDS, new_values
 from orchestrator.core.cost.live_keys import is_only_behind, newest_serving_member
 from orchestrator.core.hosts.history import is_of_other_cluster
 from orchestrator.core.model.applications import ProtectiveWrite
-from orchestrator.core.model.plan import Plan
+from orchestrator.core.model.plan import Plan, describe_additions
 from orchestrator.core.model.replay import CONFIRMED_TRANSACTION
-from orchestrator.core.text import format_size, pluralize
+from orchestrator.core.text import format_size
 from orchestrator.errors import HaltedError, UsageError, suggest_command
 from orchestrator.etcd.amend import Amendment, amend
 from orchestrator.etcd.keyspace import Keyspace
@@ -53,10 +53,8 @@ async def write_copy(
     session: Session, scan: SnapshotScan, writes: Sequence[ProtectiveWrite], live: OutlineStore | None, bump: int = 0
 ) -> SentSnapshot:
     """Return the copy, which lasts as long as the session. Raises UsageError or ObjectError."""
-    additions = ["the revision bump"] if bump else []
-    if writes:
-        additions.append(pluralize(len(writes), "write"))
-    session.reporter.note(f"adding {' and '.join(additions)} to a copy of the snapshot")
+    additions = describe_additions(len(writes), has_bump=bool(bump))
+    session.reporter.note(f"adding {additions} to a copy of the snapshot")
     values = new_values(writes, scan.outlines, live)
     amendment = amend(scan.parsed, values, bump)
     path, sha256 = await _write(session, amendment, _append)

@@ -257,8 +257,8 @@ class Policies(_Model):
     )
     bump_revision: Bump = Field(
         "auto",
-        description="How much a manual restore raises the revision, so that clients relist: a number, or off. "
-        "auto: 1000000000 if the etcd tools of all masters support it.",
+        description="How much a restore raises the revision, so that clients relist: a number, or off. "
+        "auto: 1000000000, or past an earlier bump.",
     )
 
 

@@ -102,10 +102,6 @@ class Draft:
     left_out: tuple[str, ...] = ()
 
     @property
-    def reboots_workers(self) -> bool:
-        return self.distribution == "kublr"
-
-    @property
     def groups(self) -> Iterator[tuple[str, tuple[DraftHost, ...]]]:
         """The non-empty groups, as pairs of the inventory key and the hosts."""
         for name in ("masters", "api_servers", "workers", "bastions"):

@@ -28,6 +28,7 @@ from orchestrator.core.model.rebuild import Rebuild, RebuiltHost
 from orchestrator.core.model.replay import ReplayFacts
 from orchestrator.core.model.settings import ManifestChange, PlannedSettings
 from orchestrator.core.model.step_name import PhaseName
+from orchestrator.core.text import pluralize
 from orchestrator.core.transfer.relay import Relay
 from orchestrator.etcd.details import Bump
 from orchestrator.etcd.ids import ClusterIds, predict_ids
@@ -582,6 +583,14 @@ class ToolFile(Frozen):
     sha256: str
     size_bytes: int
     version: str = ""
+
+
+def describe_additions(writes: int, *, has_bump: bool) -> str:
+    """Name what the copy of a snapshot has, such as `the revision bump and 3 writes`."""
+    additions = ["the revision bump"] if has_bump else []
+    if writes:
+        additions.append(pluralize(writes, "write"))
+    return " and ".join(additions)
 
 
 def parse_plan(text: bytes) -> Plan:

@@ -44,10 +44,7 @@ class InitResult(Summary, Suggesting):
             "chose",
             "`volumes: none`: a restore leaves persistent volumes as they are; `pause` lets you put them back",
         )
-        if draft.reboots_workers:
-            yield "chose", "`restart: reboot`: a restore reboots every worker, without a drain; `pods` avoids that"
-        else:
-            yield "chose", "`restart: services`: a restore restarts kubelet on every worker"
+        yield "chose", "`restart: services`: a restore restarts kubelet on every worker"
         for sentence in draft.left_out:
             yield "left out", sentence
         for sentence in self.unknown:

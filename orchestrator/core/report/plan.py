@@ -9,11 +9,12 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
+from orchestrator.core.backups.locations import HostLocation, parse_location
 from orchestrator.core.hosts.host_facts import member_key
 from orchestrator.core.inventory.declared import HookPlace, Volumes, VolumesHook
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.cost import ResourceCost
-from orchestrator.core.model.plan import Phase, Plan, PlanKind, Reboot, Step
+from orchestrator.core.model.plan import Phase, Plan, PlanKind, Reboot, Step, describe_additions
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.report.applications import application_lines
 from orchestrator.core.report.cost import cost_warnings
@@ -122,6 +123,19 @@ def snapshot_lines(plan: Plan) -> Lines:
         ("", f"revision {snapshot.revision}, {keys}, {format_size(snapshot.size_bytes)}"),
         ("age", _describe_age(plan)),
         *version_lines(plan.settings),
+        *_upload_lines(plan),
+    )
+
+
+def _upload_lines(plan: Plan) -> Lines:
+    """Explain why a snapshot that is already on a master must be uploaded."""
+    if not plan.has_copy:
+        return ()
+    location = parse_location(plan.snapshot_address)
+    if not isinstance(location, HostLocation):
+        return ()
+    return (
+        ("upload", f"{location.host} has the snapshot, but this laptop must send its copy, with {_additions(plan)}"),
     )
 
 
@@ -189,10 +203,11 @@ def _describe_relation(plan: Plan) -> str:
 def _copy_lines(plan: Plan) -> Lines:
     if plan.snapshot is None or not plan.has_copy:
         return ()
-    additions = ["the revision bump"] if plan.is_bump_in_copy else []
-    if plan.writes:
-        additions.append(pluralize(len(plan.writes), "write"))
-    return (("copy", f"the masters get a copy with {' and '.join(additions)}"), ("", f"sha256 {plan.snapshot.sha256}"))
+    return (("copy", f"the masters get a copy with {_additions(plan)}"), ("", f"sha256 {plan.snapshot.sha256}"))
+
+
+def _additions(plan: Plan) -> str:
+    return describe_additions(len(plan.writes), has_bump=plan.is_bump_in_copy)
 
 
 def _bump_lines(plan: Plan) -> Lines:

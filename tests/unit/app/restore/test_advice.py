@@ -9,6 +9,7 @@ from unittest.mock import AsyncMock, MagicMock
 import pytest
 
 from orchestrator.adapters.clock import SystemClock
+from orchestrator.adapters.stores.spool import Spool
 from orchestrator.app.check import diagnosis
 from orchestrator.app.restore import advice, applications, checks, commands, join, planning
 from orchestrator.app.restore.checks import PlanRequest
@@ -52,7 +53,8 @@ async def computes_for_ever(*_, **__):
 
 
 @pytest.fixture
-async def session(monkeypatch):
+async def session(monkeypatch, tmp_path):
+    monkeypatch.setattr(Session, "new_spool", lambda _: Spool(tmp_path))  # a real spool starts a process
     preflight = PreflightResult((OUTAGE,), Observation(builders.masters(), {}), None)
     monkeypatch.setattr(checks, "run_preflight", AsyncMock(return_value=preflight))
     inventory = builders.inventory()

@@ -8,7 +8,7 @@ from orchestrator.core.inventory.values import parse_login
 from orchestrator.core.report.init_result import InitResult
 
 
-def test_worker_reboots_are_announced() -> None:
+def test_workers_of_kublr_are_not_rebooted() -> None:
     draft = Draft(
         cluster="prod",
         distribution="kublr",
@@ -17,5 +17,5 @@ def test_worker_reboots_are_announced() -> None:
         masters=(DraftHost("m1", "10.0.0.1"),),
     )
     choices = [text for label, text in InitResult("prod.yml", draft, {}, ()).lines() if label == "chose"]
-    assert choices[1].startswith("`restart: reboot`: a restore reboots every worker")
-    assert "restart: reboot " in render_draft(draft, read_templates())
+    assert choices[1].startswith("`restart: services`: a restore restarts kubelet")
+    assert "restart: services " in render_draft(draft, read_templates())
