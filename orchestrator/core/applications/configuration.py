@@ -20,7 +20,7 @@ _ROOT_CERTIFICATE = "/kube-root-ca.crt"
 """Every pod mounts this ConfigMap, and a controller corrects it at once."""
 
 
-class Source(NamedTuple):
+class DataSource(NamedTuple):
     """A Secret or a ConfigMap. ``name`` is `NAMESPACE/NAME`."""
 
     kind: str
@@ -30,18 +30,18 @@ class Source(NamedTuple):
         return f"{self.kind} {self.name}"
 
 
-Use = tuple[Source, str]
+Use = tuple[DataSource, str]
 """A source, and one of its keys. The empty key stands for all."""
 
 
-def rewritten_sources(snapshot: OutlineStore, live: OutlineStore) -> Iterator[Source]:
+def rewritten_sources(snapshot: OutlineStore, live: OutlineStore) -> Iterator[DataSource]:
     """Yield what was written since the snapshot. The data may be the same."""
     for kind in ("Secret", "ConfigMap"):
         for name in snapshot.names(kind):
             if live.shares(snapshot, kind, name) or name.endswith(_ROOT_CERTIFICATE):
                 continue
             if live.value(kind, name) not in (b"", snapshot.value(kind, name)):
-                yield Source(kind, name)
+                yield DataSource(kind, name)
 
 
 def older_configuration(situation: Situation, groups: PodGroups) -> dict[Workload, str]:
@@ -95,11 +95,11 @@ def _describe_exchange(snapshot: OutlineStore, live: OutlineStore, workload: Wor
     return None
 
 
-def _join(sources: set[Source]) -> str:
+def _join(sources: set[DataSource]) -> str:
     return join_names(sorted(map(str, sources)))
 
 
-def _changed_keys(snapshot: OutlineStore, live: OutlineStore, source: Source) -> set[str] | None:
+def _changed_keys(snapshot: OutlineStore, live: OutlineStore, source: DataSource) -> set[str] | None:
     stored = snapshot.get(*source)
     today = live.get(*source)
     if stored is None or today is None:
@@ -136,7 +136,7 @@ def _pod_uses(snapshot: OutlineStore, workload: Workload, group: PodGroup | None
 
 def _uses(workload: Workload, spec: Outline) -> set[Use]:
     namespace = workload.name.partition("/")[0]
-    return {(Source(kind, f"{namespace}/{name}"), key) for kind, name, key in _references(spec) if name}
+    return {(DataSource(kind, f"{namespace}/{name}"), key) for kind, name, key in _references(spec) if name}
 
 
 def _references(spec: Outline) -> Iterator[tuple[str, str, str]]:
