@@ -112,9 +112,10 @@ def test_protected_restore_and_its_rollback_are_resumed_from_fresh_laptops(scene
             screen = " ".join(restored.out.split())
             assert "but 1 workload is not back and 1 webhook refuses writes" in screen, restored
             assert "Deployment office/wiki, 0 of 1 ready" in screen, restored
-        with verdict.requires("the printed commands work, and repeat no work"):
+        with verdict.requires("the printed commands work, and repeat no Job"):
             assert_printed_commands_work(apps, restored.out)
             apps.assert_no_job_ran(timeline.began_s)
+        with verdict.requires("the printed commands repeat no shard"):
             judges.finished_shard_repeats_only_if_the_plan_says_so()
         with verdict.requires("the rollback returns to the end of the day"):
             assert_rolled_back(scene, apps, planned["run"], tmp_path / "rollback")
