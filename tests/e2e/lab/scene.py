@@ -82,8 +82,9 @@ class Scene:
     def assert_restored(self, without: tuple[str, ...] = ()) -> None:
         """Assert that the restore is complete and that `finish` deletes everything except the evidence."""
         masters = [master for master in MASTERS if master.name not in without]
-        hashes = {self.lab.hashkv(master.name, self.backup.revision) for master in masters}
-        assert {hashkv.hash for hashkv in hashes} == {self.backup.hash}
+        restored = truth.as_restored(self.lab, self.backup, masters[0].name)
+        hashes = {self.lab.hashkv(master.name, restored.revision) for master in masters}
+        assert {hashkv.hash for hashkv in hashes} == {restored.hash}
         assert len({(hashkv.compact_revision, hashkv.cluster_id) for hashkv in hashes}) == 1
         assert truth.value_digests(self.lab, KNOWN) == self.known, "the keys are exactly those of the backup"
         assert truth.leftovers(self.lab, without) == []

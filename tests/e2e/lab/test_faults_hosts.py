@@ -73,7 +73,7 @@ def test_restore_survives_power_cuts(scene: Scene) -> None:
     scene.crash_at("release.remove.1 acting", "finish", "-i", scene.inventory, run, "--confirm", "lab")
     finished = scene.resume(max(truth.runs(lab)))
     assert finished.code == 0, finished
-    assert [hashkv.hash for hashkv in truth.hashes(lab, scene.backup.revision)] == [scene.backup.hash]
+    truth.assert_hash_is_restored(lab, scene.backup)
     assert truth.value_digests(lab, KNOWN) == scene.known
     assert truth.hosts_files(lab) == scene.hosts_files
     assert truth.leftovers(lab) == []

@@ -57,10 +57,12 @@ def test_restore_after_data_loss_on_one_master(keys: int, lab: Lab, laptop: Lapt
     assert 0 < result["etcd_outage_s"] < result["outage_s"]
     print(f"outage {result['outage_s']:.1f} s, total {result['total_s']:.1f} s")
     expected = result["expected"]
-    assert (expected["revision"], expected["hash_kv"]) == (backup.revision, str(backup.hash))
+    restored = truth.as_restored(lab, backup)
+    assert restored.revision == backup.revision + 1_000_000_000
+    assert (expected["revision"], expected["hash_kv"]) == (restored.revision, str(restored.hash))
     assert expected["cluster_id"] == result["proof"]["cluster_id"], "the stand-in restores with the manifest's token"
-    assert_members_restored(lab, backup)
-    assert_evidence_matches(lab, backup, result["evidence"], before, in_backup)
+    assert_members_restored(lab, restored)
+    assert_evidence_matches(lab, restored, result["evidence"], before, in_backup)
     assert_keys_restored(lab, keys)
     assert_workers_rebooted(lab, boots)
     assert_no_leftovers(lab, hosts_files)

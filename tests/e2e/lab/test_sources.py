@@ -52,8 +52,9 @@ def back_up_and_restore(location: str, scene: Scene) -> None:
     resumed = scene.resume("--json")
     proof, facts = proof_of(resumed), backup["facts"]["snapshot"]
     assert f"reading {backup['path']}" in resumed.err, "no master had the complete snapshot"
-    assert proof["hash_kv"] == facts["hash_kv"]
-    assert {str(hashkv.hash) for hashkv in truth.hashes(lab, facts["revision"])} == {facts["hash_kv"]}
+    revision = facts["revision"] + 1_000_000_000
+    assert int(proof["revision"]) == revision
+    assert {str(hashkv.hash) for hashkv in truth.hashes(lab, revision)} == {proof["hash_kv"]}
     assert lab.range(LATER) == {}
     assert truth.leftovers(lab) == []
     # The next command that handles a snapshot on this laptop removes what the killed command left.

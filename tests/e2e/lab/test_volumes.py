@@ -74,7 +74,7 @@ def restore(inventory: Path, backup: Backup) -> tuple[str | Path, ...]:
 
 
 def assert_restored(lab: Lab, backup: Backup) -> None:
-    assert {hashkv.hash for hashkv in truth.hashes(lab, backup.revision)} == {backup.hash}
+    truth.assert_hash_is_restored(lab, backup)
     assert truth.leftovers(lab) == []
 
 

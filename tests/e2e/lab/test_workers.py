@@ -38,7 +38,7 @@ def test_run_stays_open_until_failed_worker_is_restarted(
     assert partial.code == 10, partial
     assert broken in partial.error
     assert healthy not in partial.error
-    assert {hashkv.hash for hashkv in truth.hashes(fresh, backup.revision)} == {backup.hash}
+    truth.assert_hash_is_restored(fresh, backup)
     status = json.loads(laptop.run("status", "-i", custom_inventory, "--json").out)
     assert set(status["holders"]) == {master.name for master in MASTERS}, "the run stays open"
 

@@ -11,6 +11,9 @@ from harness.commands import LabError, each, wait
 from harness.lab.hosts import DATA, HOSTS, MASTERS
 from harness.lab.lab import HashKV, Lab
 from harness.snapshots import status
+from orchestrator.adapters.stores.snapshot_file import open_snapshot
+from orchestrator.core.checks.bump import AUTO_REVISIONS
+from orchestrator.etcd.details import predict_bump
 
 STATE = "/var/lib/orchestrator"
 _RUNS = f"cd {STATE} && find . -name plan.json"
@@ -48,6 +51,23 @@ def back_up(lab: Lab, path: Path) -> Backup:
     lab.backup(MASTERS[0].name, path)
     revision = int(status(path)["revision"])
     return Backup(path, revision, lab.hashkv(MASTERS[0].name, revision).hash)
+
+
+def as_restored(lab: Lab, backup: Backup, host: str = MASTERS[0].name) -> Backup:
+    """Return the backup with the revision and HashKV that it has after the automatic bumps that the member shows.
+
+    A bump in a copy of the snapshot gives the same hash as one by etcdutl, which ``predict_bump`` is tested against.
+    """
+    amount = (lab.hashkv(host).revision - backup.revision) // AUTO_REVISIONS * AUTO_REVISIONS
+    if amount <= 0:
+        return backup
+    bump = predict_bump(open_snapshot(backup.path).keys, amount)
+    return Backup(backup.path, bump.revision, bump.hash_kv)
+
+
+def assert_hash_is_restored(lab: Lab, backup: Backup) -> None:
+    restored = as_restored(lab, backup)
+    assert [hashkv.hash for hashkv in hashes(lab, restored.revision)] == [restored.hash]
 
 
 def digest(value: bytes) -> str:
