@@ -52,7 +52,8 @@ def command_times(real: RealCluster, host: str) -> list[float]:
 
 
 def kubelet_stop_times(real: RealCluster, host: str) -> list[float]:
-    return [at_s for at_s, _ in _journal(real, host, "UNIT=kubelet.service", "JOB_TYPE=stop")]
+    either_unit = ("UNIT=kubelet.service", "UNIT=kublr-kubelet.service")
+    return [at_s for at_s, _ in _journal(real, host, *either_unit, "JOB_TYPE=stop")]
 
 
 def _journal(real: RealCluster, host: str, *matches: str) -> Iterator[tuple[float, str]]:
