@@ -45,7 +45,8 @@ Format 3 adds ``replay`` and ``wal_hint``; older plans need no migration.
 Format 4 adds ``settings``, ``newcomer`` and the step `api.leases`. An older release that undid such a run would leave
 the manifests behind.
 Format 5 adds ``applications``, ``protection`` and ``rebuild``.
-Format 6 adds ``parking`` and ``copied_from``. An older release that resumed such a run would leave the pods parked.
+Format 6 adds ``parking``, ``copied_from``, and more kinds of effects and writes. An older release that resumed such a
+run would leave the pods parked.
 """
 MIGRATED_FORMAT = 0
 """The format number of a plan that was converted from the layout of the first release.
