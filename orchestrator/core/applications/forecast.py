@@ -65,7 +65,8 @@ def no_forecast(snapshot: OutlineStore, reason: str) -> ApplicationForecast:
     known_by_node: dict[str, list[str]] = {}
     for _, pod in snapshot.items("Pod"):
         known_by_node.setdefault(pod.spec.nodeName, []).append(pod.metadata.uid)
-    applications = Applications(unknown=(f"unknown: what the restore does to them, because {reason}",))
+    unknown = f"unknown: what the restore does to them, because {reason}"
+    applications = Applications(unknown=(f"{unknown}; so no pod is parked, and newer ones stop during the outage",))
     return ApplicationForecast(applications, None if snapshot.is_all_unreadable("Pod") else known_by_node)
 
 

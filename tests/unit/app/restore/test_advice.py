@@ -3,39 +3,26 @@
 import asyncio
 import threading
 from dataclasses import replace
-from pathlib import Path
-from unittest.mock import AsyncMock, MagicMock
+from unittest.mock import AsyncMock
 
 import pytest
 
-from orchestrator.adapters.clock import SystemClock
-from orchestrator.adapters.stores.spool import Spool
 from orchestrator.app.check import diagnosis
-from orchestrator.app.restore import advice, applications, checks, commands, join, planning
-from orchestrator.app.restore.checks import PlanRequest
+from orchestrator.app.restore import advice, applications, commands, join, planning
 from orchestrator.app.runs import listing
 from orchestrator.app.runs.execute import RunOptions
-from orchestrator.app.session.checking import PreflightResult
-from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.optional import OptionalWorkExecutor, Unavailable, optional
-from orchestrator.app.session.session import Session
-from orchestrator.app.snapshots import SnapshotRequest
 from orchestrator.core import timeouts
 from orchestrator.core.model.check_name import Check
-from orchestrator.core.model.finding import block, warn
+from orchestrator.core.model.finding import block
+from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.report.runs import RunList
 from orchestrator.core.runs.past import RunHistory
-from orchestrator.distros import KUBLR
-from orchestrator.engine.observe import Observation
+from orchestrator.core.runs.pod_steps import due_steps
 from orchestrator.errors import RefusedError
-from orchestrator.ports import Reporter
 from tests.support import builders
-from tests.support.logins import connections
-from tests.unit.app.recorded_hosts import UNREACHABLE
+from tests.unit.app.restore.planned import OUTAGE, REQUEST, plan
 
-SNAPSHOT = Path(__file__).parents[3] / "fuzz/corpus/kubernetes.db"
-REQUEST = PlanRequest(SnapshotRequest.parse(str(SNAPSHOT), None), frozenset({"unhashed"}))
-OUTAGE = warn(Check.QUORUM_LOST, "", "no quorum", "")
 LIMIT_S = 0.05
 
 
@@ -52,22 +39,6 @@ async def computes_for_ever(*_, **__):
         pass
 
 
-@pytest.fixture
-async def session(monkeypatch, tmp_path):
-    monkeypatch.setattr(Session, "new_spool", lambda _: Spool(tmp_path))  # a real spool starts a process
-    preflight = PreflightResult((OUTAGE,), Observation(builders.masters(), {}), None)
-    monkeypatch.setattr(checks, "run_preflight", AsyncMock(return_value=preflight))
-    inventory = builders.inventory()
-    hosts = connections({host.name: UNREACHABLE for host in inventory.hosts})
-    session = Session.on(Cluster(inventory, KUBLR, builders.scripts(), hosts, SystemClock(), MagicMock(Reporter)))
-    async with session.cleanup:
-        yield session
-
-
-async def plan(session, request=REQUEST):
-    return (await commands.preview_restore(commands.PreviewRequest(request), session)).plan
-
-
 @pytest.mark.parametrize("fault", [raises, hangs, computes_for_ever])
 async def test_broken_diagnosis_and_hint_each_become_one_line(fault, session, monkeypatch):
     monkeypatch.setattr(timeouts, "ADVICE_S", LIMIT_S)
@@ -80,13 +51,16 @@ async def test_broken_diagnosis_and_hint_each_become_one_line(fault, session, mo
     assert "secret" not in outage
 
 
-async def test_broken_cost_and_forecast_change_no_step_but_stop_protect(session, monkeypatch):
+async def test_broken_cost_and_forecast_park_nothing_and_stop_protect(session, monkeypatch):
     monkeypatch.setattr(planning, "new_run_id", lambda _: builders.RUN)
     sound = await plan(session)
     monkeypatch.setattr(planning, "compute_cost", raises)
     monkeypatch.setattr(applications, "_gather_situation", raises)
     broken = await plan(session)
-    assert broken.phases == sound.phases
+    for phase, sound_phase in zip(broken.phases, sound.phases, strict=True):
+        assert phase == sound_phase or phase.name is PhaseName.DOWN
+    stopping = due_steps(broken, StepName.DOWN_WORKLOADS, ())
+    assert [step.host for step in stopping] == [worker.name for worker in broken.inventory.workers]
     assert "KeyError" in broken.cost.reason
     assert "KeyError" in broken.applications.unknown[0]
     with pytest.raises(RefusedError, match="--protect cannot examine"):

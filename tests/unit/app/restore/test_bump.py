@@ -15,9 +15,8 @@ from orchestrator.core.checks.bump import AUTO_REVISIONS
 from orchestrator.core.model.step_name import StepName
 from orchestrator.core.report.plan import summary_lines
 from orchestrator.errors import UsageError
-from tests.unit.app.restore.test_advice import REQUEST, SNAPSHOT, plan, session
+from tests.unit.app.restore.planned import REQUEST, SNAPSHOT, plan
 
-__all__ = ["session"]
 SHA256 = hashlib.sha256(SNAPSHOT.read_bytes()).hexdigest()
 
 
