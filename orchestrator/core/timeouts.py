@@ -88,8 +88,8 @@ UNMOUNT_S = 60.0
 PARKED_POLL_S = 1.0
 """The pause before the run asks again whether an API server answers, or whether a parked pod's rivals are gone."""
 
-RELEASE_POD_S = 20.0
-"""Releasing one parked pod. Each of two logins may wait 10 s for a webhook."""
+UNREADY_API_S = 30.0
+"""How long the run leaves the workers alone while an API server answers, but is not ready. kubelet does not wait."""
 
 RELEASE_RETRY_S = 5.0
 """The pause before the run repeats a release that the API server has refused."""

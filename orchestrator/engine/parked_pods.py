@@ -43,6 +43,7 @@ class ParkedApi:
 
     plan: Plan
     remotes: Mapping[str, Remote]
+    is_ready: bool = False
     _queries: list[Query] = field(init=False)
 
     def __post_init__(self) -> None:
@@ -54,6 +55,7 @@ class ParkedApi:
         if lines is None:
             return None
         uids = set(lines)
+        self.is_ready = "unready" not in uids
         return [pod for pod in planned_pods(self.plan) if pod.uid in uids]
 
     async def release(self, pods: list[ParkedPod]) -> dict[str, str]:
@@ -178,10 +180,17 @@ class ParkedPods:
             self._parked = {pod.uid: pod for pod in pods if pod.uid in self._parked}
         return pods is not None
 
-    async def _release_all(self) -> None:
-        while not await self._refresh():  # no worker is asked before the API is back
+    async def _await_api(self) -> None:
+        """Wait until the API is back. No worker is asked before that."""
+        while not await self._refresh():
             await self.clock.sleep(timeouts.PARKED_POLL_S)
         self._serving_since_s = self.clock.monotonic()
+        while not self._api.is_ready and self.clock.monotonic() < self._serving_since_s + timeouts.UNREADY_API_S:
+            await self.clock.sleep(timeouts.PARKED_POLL_S)
+            await self._refresh()
+
+    async def _release_all(self) -> None:
+        await self._await_api()
         async with asyncio.TaskGroup() as group:
             watches = [group.create_task(self._watch(query, rivals)) for query, rivals in self._rivals_by_host()]
             while self._parked:

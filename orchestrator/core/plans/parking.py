@@ -20,7 +20,7 @@ from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.leases import own_kubeconfig
 from orchestrator.core.plans.pods import kubelet_login, stops_service
 from orchestrator.core.plans.steps import query_script, step_script
-from orchestrator.core.runs.parked_pods import GONE_SCRIPT, PARKED_SCRIPT, RELEASES_PER_CALL
+from orchestrator.core.runs.parked_pods import GONE_SCRIPT, PARKED_SCRIPT
 from orchestrator.kubernetes.parked_pods import SCHEDULER
 
 
@@ -87,8 +87,7 @@ class ParkingPlanner:
                 "scheduler_kubeconfig": own_kubeconfig(facts, ControlPlaneComponent.SCHEDULER),
                 "scheduler": SCHEDULER,
             }
-            timeout_s = timeouts.QUERY_S + RELEASES_PER_CALL * timeouts.RELEASE_POD_S
-            yield Query(host=host.name, call=query_script(PARKED_SCRIPT, values, timeout_s=timeout_s))
+            yield Query(host=host.name, call=query_script(PARKED_SCRIPT, values))
 
     def _gone_queries(self, parking: Parking) -> Iterator[Query]:
         names = {rival.host for pod in parking.pods for rival in pod.rivals}

@@ -16,7 +16,7 @@ from orchestrator.errors import HaltedError
 PARKED_SCRIPT = "api/parked.sh"
 GONE_SCRIPT = "api/gone_pods.sh"
 RELEASES_PER_CALL = 20
-"""How many pods one call releases. Each takes a request, which a slow webhook may hold for ten seconds."""
+"""How many pods one call releases. Each takes a process on the master."""
 
 
 def planned_pods(plan: Plan) -> tuple[ParkedPod, ...]:
@@ -55,10 +55,11 @@ def complete_lines(output: Output) -> list[str] | None:
 
 def refusals(pods: Sequence[ParkedPod], lines: Iterable[str]) -> dict[str, str]:
     """Return why the API server has not released a pod, by UID."""
-    answers = {}
+    answers: dict[str, str] = {}
     for line in lines:
         uid, _, answer = line.partition(" ")
-        answers[uid] = answer.strip()
+        if not answers.get(uid, "").startswith("2"):  # a second login finds that pod released
+            answers[uid] = answer.strip()
     reasons = {}
     for pod in pods:
         answer = answers.get(pod.uid, "")

@@ -1,5 +1,6 @@
 # Releases PODS through this host's API server, and prints the UID and the answer for each. Without PODS, it prints the
-# UIDs of the pods that are parked. The last line is `end`, unless the API server cannot be asked.
+# UIDs of the pods that are parked, and `unready` if the API server says so. The last line is `end`, unless the API server
+# cannot be asked.
 # values: port addresses private kubeconfig [scheduler_kubeconfig] scheduler pods...
 #   addresses   where the API server listens on this host, separated by spaces
 #   private     a directory that holds the client's key while this script runs
@@ -20,29 +21,40 @@ send() { # METHOD PATH BODY: prints the HTTP status, and then the API server's m
     message=$(echo "$response" | sed -nE 's/.*"message": ?"(([^"\\]|\\.)*)".*"code".*/\1/p' | cut -c 1-300)
     echo "$status $message"
 }
-release() ( # POD KUBECONFIG
-    kubeconfig=$2
-    log_in "$private" || exit 0
+release() { # POD
     IFS=/ read -r namespace name uid node <<EOF
 $1
 EOF
     pod=/api/v1/namespaces/$namespace/pods/$name
     if [ -n "$node" ]; then
-        send POST "$pod/binding" "{\"metadata\":{\"name\":\"$name\",\"uid\":\"$uid\"},\"target\":{\"name\":\"$node\"}}"
+        answer=$(send POST "$pod/binding" "{\"metadata\":{\"name\":\"$name\",\"uid\":\"$uid\"},\"target\":{\"name\":\"$node\"}}")
     else
-        send DELETE "$pod" "{\"preconditions\":{\"uid\":\"$uid\"}}"
+        answer=$(send DELETE "$pod" "{\"preconditions\":{\"uid\":\"$uid\"}}")
     fi
+    echo "$uid $answer"
+}
+release_all() ( # KUBECONFIG POD...: at the same time, because each application is away until its pod is released.
+    kubeconfig=$1
+    shift
+    log_in "$private" || exit 1
+    for item; do release "$item" & done
+    wait
 )
-release_with_either() { # POD: the scheduler's own user may bind and delete pods, but the controller-manager's may not.
-    answer=$(release "$1" "$kubeconfig")
-    case $answer in
-    '' | 401* | 403*) if [ -n "$scheduler_kubeconfig" ]; then answer=$(release "$1" "$scheduler_kubeconfig"); fi ;;
-    esac
-    echo "$(echo "$1" | cut -d / -f 3) $answer"
+# release_with_either POD...: the scheduler's own user may bind and delete pods, but the controller-manager's may not.
+release_with_either() {
+    answers=$(release_all "$kubeconfig" "$@")
+    echo "$answers"
+    if [ -z "$answers" ] || echo "$answers" | grep -qE '^[^ ]+ 40[13]'; then
+        [ -z "$scheduler_kubeconfig" ] || release_all "$scheduler_kubeconfig" "$@"
+    fi
 }
 
 find_api "$port" $addresses
 [ -n "$ready" ] || exit 0
-if [ $# = 0 ]; then list_parked || exit 0; fi
-for item; do release_with_either "$item"; done
+if [ $# -gt 0 ]; then
+    release_with_either "$@"
+else
+    list_parked || exit 0
+    if [ "$ready" != ok ] && ! needs_login; then echo unready; fi
+fi
 echo end

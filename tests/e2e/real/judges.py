@@ -61,7 +61,6 @@ class Judges:
             self.forbid_cron_job_is_not_blocked,
             self.plan_names_the_migration_that_it_ends,
             self.ordered_set_regains_its_majority,
-            self.database_is_away_little_longer_than_it_needs,
             self.newer_pods_serve_through_the_outage_and_are_not_killed,
             self.no_kubelet_is_held,
             self.no_worker_is_asked,

@@ -136,7 +136,11 @@ def test_the_survivors_data_protects_without_a_quorum(scene, apps, laptop, tmp_p
                 follow_outage(scene, process, "stop", timeline)
                 restored = process.end()
             assert restored.code == 20, restored
-            Judges(apps, timeline, mounts, effects(planned)).judge(verdict)
+            judges = Judges(apps, timeline, mounts, effects(planned))
+            judges.judge(verdict)
+        # Only this restore has a laptop all the time. Without one, the database stays parked.
+        with verdict.requires("the database is away little longer than it needs"):
+            judges.database_is_away_little_longer_than_it_needs()
         judge_protection(verdict, scene, apps, timeline.began_s)
         with verdict.requires("the result names what is not back"):
             result = json.loads(restored.out)
