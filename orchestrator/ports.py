@@ -6,7 +6,7 @@ The adapters implement these interfaces for real hosts and stores. The simulator
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
-from contextlib import AbstractContextManager
+from contextlib import AbstractAsyncContextManager, AbstractContextManager
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Protocol
@@ -118,7 +118,11 @@ class Remote(Protocol):
         """The host's name in the inventory."""
 
     async def query(self, command: Command) -> Output:
-        """Run a command that changes nothing on the host. It may be repeated after a broken connection."""
+        """Run a command that changes nothing on the host. It may be repeated after a broken connection.
+
+        Time limits count as in `Uplink.timeout`. With ``command.give_up_s``, a host that has not answered by then is
+        UNREACHABLE: no reconnect and no diagnosis goes on beyond that time, and `--host-timeout` does not scale it.
+        """
         ...
 
     async def run_action(self, step: str, attempt: str, command: Command) -> ActionOutcome:
@@ -168,6 +172,18 @@ class Remote(Protocol):
         """Close the connection."""
 
 
+class Uplink(Protocol):
+    """The laptop's link, which all hosts share. Workers take turns on it, and masters go first."""
+
+    def is_waiting(self, host: str) -> bool:
+        """Return whether a login or a call for the host is not delivered yet, so that its silence means nothing."""
+        ...
+
+    def timeout(self, host: str, limit_s: float) -> AbstractAsyncContextManager[None]:
+        """Like `asyncio.timeout`, but on a clock that stands still while the host `is_waiting`."""
+        ...
+
+
 @dataclass(frozen=True, slots=True)
 class Connections:
     """The results of logging in to the hosts.
@@ -175,11 +191,13 @@ class Connections:
     Attributes:
         failures: The error of each host whose login failed, by host name.
         silent: The hosts among the failures that have shown no sign of life, and are still being tried.
+        uplink: The link that these connections share. It is None if nothing ever waits for a turn.
     """
 
     remotes: dict[str, Remote] = field(default_factory=dict)
     failures: dict[str, Output] = field(default_factory=dict)
     silent: set[str] = field(default_factory=set)
+    uplink: Uplink | None = None
 
     def update(self, newer: Connections) -> None:
         for host in newer.remotes:

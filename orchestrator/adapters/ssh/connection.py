@@ -127,6 +127,7 @@ class Connection:
         self._via = via
         self._timeouts = timeouts
         self._scope = scope or LoginScope()
+        self.uplink = self._scope.uplink
         self._control_master = ControlMaster(endpoint.settings, timeouts.connect_timeout_s / 2)
         self._is_proxied = False
         self._key_sufficed = False

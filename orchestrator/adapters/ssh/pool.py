@@ -103,7 +103,7 @@ class ConnectionPool:
             if name not in self._logins:
                 self._logins[name] = PendingLogin(self._host_connection(name), self._login_slots)
         results = await asyncio.gather(*(self._await_login(name, self._logins[name], are_needed) for name in hosts))
-        opened = Connections()
+        opened = Connections(uplink=self._scope.uplink)
         for result in results:
             opened.update(result)
         return opened

@@ -63,11 +63,19 @@ class SshRemote:
     async def query(self, command: Command) -> Output:
         """Run a read-only command, and repeat it if the connection breaks."""
         began_s = time.monotonic()
-        output = await self._run_query(self._scale_timeout(command))
+        run = self._run_or_give_up if command.give_up_s else self._run_query
+        output = await run(self._scale_timeout(command))
         # Never log the command's values or its output, because they may contain secrets.
         result = output.failure or f"exit {output.exit_code}"
         log.debug("%s: probe %s: %s after %.1f s", self.name, command.argv[0], result, time.monotonic() - began_s)
         return output
+
+    async def _run_or_give_up(self, command: Command) -> Output:
+        try:
+            async with self._shell.connection.uplink.timeout(self.name, command.give_up_s):
+                return await self._run_query(command)
+        except TimeoutError:
+            return self._shell.unreachable_error(f"no response within {command.give_up_s:g} s").to_output()
 
     async def _run_query(self, command: Command) -> Output:
         argv, stdin = query_argv_and_stdin(command)

@@ -14,6 +14,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Protocol
 
 from orchestrator.adapters.ssh.passwords import PasswordGate
+from orchestrator.adapters.uplink import UplinkGate
 from orchestrator.core.model.outcome import Failure
 
 if TYPE_CHECKING:
@@ -44,6 +45,7 @@ class LoginScope:
 
     operator: Operator | None = None
     connections: dict[Endpoint, Connection] = field(default_factory=dict)
+    uplink: UplinkGate = field(default_factory=UplinkGate)
     _gates: dict[Endpoint | None, PasswordGate] = field(default_factory=dict)
 
     def gate_for(self, endpoint: Endpoint) -> PasswordGate:

@@ -1,0 +1,192 @@
+"""Shares the laptop's link among the hosts, so that its own queue never makes a healthy host look dead.
+
+Bytes that were written to a socket cannot be overtaken or taken back. So they wait here instead, and only as many are
+on their way as the link has just proved to carry in a moment. This module knows nothing of SSH, and reads only the
+event loop's clock.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import math
+from collections import defaultdict, deque
+from collections.abc import AsyncIterator, Iterator
+from dataclasses import dataclass
+from enum import Enum, auto
+
+MIN_WINDOW_BYTES = 32 << 10
+"""What may be on its way before the link has proved anything. This is half a second of 0.5 Mbit/s."""
+QUEUE_S = 0.4
+"""How much longer than a round trip the bytes on their way may take. A master's call waits behind no more than this."""
+WINDOW_S = 4.0
+"""After this time, a full window has left the laptop even if no host confirms it. That holds down to 64 kbit/s."""
+_RECHECK_S = 0.05
+
+
+class Priority(Enum):
+    MASTER = auto()  # never waits, but counts
+    UPLOAD = auto()
+    WORKER = auto()
+
+
+@dataclass(eq=False, slots=True)
+class Parcel:
+    """Bytes for one host. ``turn`` is done once they may be sent."""
+
+    host: str
+    size_bytes: int
+    turn: asyncio.Future[None]
+    sent_s: float = 0.0
+
+
+@dataclass(slots=True)
+class _HostClock:
+    """A clock that stands still while something for the host is undelivered."""
+
+    undelivered: int = 0
+    stopped_at_s: float = 0.0
+    lost_s: float = 0.0
+
+    def read(self) -> float:
+        return (self.stopped_at_s if self.undelivered else _now_s()) - self.lost_s
+
+    def stop(self) -> None:
+        if not self.undelivered:
+            self.stopped_at_s = _now_s()
+        self.undelivered += 1
+
+    def resume(self) -> None:
+        self.undelivered -= 1
+        if not self.undelivered:
+            self.lost_s += _now_s() - self.stopped_at_s
+
+
+class UplinkGate:
+    """Limits the bytes on their way to all hosts, and implements ``ports.Uplink``.
+
+    A sender awaits ``admit``, sends, and calls ``confirm`` when the host has the bytes. A dead host confirms nothing.
+    Its parcel counts as delivered once a later one has arrived, or once the slowest link would have carried it.
+    """
+
+    def __init__(self) -> None:
+        self._queues: dict[Priority, deque[Parcel]] = {Priority.UPLOAD: deque(), Priority.WORKER: deque()}
+        self._on_the_way: dict[Parcel, asyncio.TimerHandle] = {}
+        self._on_the_way_bytes = 0
+        self._confirmed: deque[tuple[float, int]] = deque()  # time and size
+        self._confirmed_bytes = 0
+        self._round_trip_s = math.inf
+        self._clocks: dict[str, _HostClock] = defaultdict(_HostClock)
+
+    @property
+    def window_bytes(self) -> int:
+        """How much may be on its way. On a link with room to spare, this doubles with about every round trip."""
+        oldest_s = _now_s() - self._round_trip_s - QUEUE_S
+        while self._confirmed and self._confirmed[0][0] < oldest_s:
+            self._confirmed_bytes -= self._confirmed.popleft()[1]
+        return max(MIN_WINDOW_BYTES, self._confirmed_bytes)
+
+    async def admit(self, host: str, size_bytes: int, priority: Priority) -> Parcel:
+        """Wait until the bytes may be sent. The host's clock stands still until they are delivered."""
+        parcel = Parcel(host, size_bytes, asyncio.get_running_loop().create_future())
+        self._clocks[host].stop()
+        if priority is Priority.MASTER:
+            self._send(parcel)
+        else:
+            self._queues[priority].append(parcel)
+            self._send_waiting()
+        try:
+            await parcel.turn
+        except asyncio.CancelledError:
+            if parcel.turn.cancelled():
+                self._clocks[host].resume()
+            self.forget(parcel)
+            raise
+        return parcel
+
+    def confirm(self, parcel: Parcel) -> None:
+        """Record that the host has received the parcel."""
+        self._round_trip_s = min(self._round_trip_s, _now_s() - parcel.sent_s)
+        self._confirmed.append((_now_s(), parcel.size_bytes))
+        self._confirmed_bytes += parcel.size_bytes
+        for delivered in self._delivered_with(parcel):
+            self._remove(delivered)
+        self._send_waiting()
+
+    def forget(self, parcel: Parcel) -> None:
+        """Stop counting a parcel that may never be confirmed. This does nothing if the parcel no longer counts."""
+        if parcel in self._on_the_way:
+            self._remove(parcel)
+            self._send_waiting()
+
+    def is_waiting(self, host: str) -> bool:
+        return self._clocks[host].undelivered > 0
+
+    @contextlib.contextmanager
+    def waiting(self, host: str) -> Iterator[None]:
+        """Stop the host's clock while it waits in another queue of the laptop."""
+        self._clocks[host].stop()
+        try:
+            yield
+        finally:
+            self._clocks[host].resume()
+
+    def host_time_s(self, host: str) -> float:
+        """Return the event loop's time, less all the time in which the host has waited for the laptop."""
+        return self._clocks[host].read()
+
+    @contextlib.asynccontextmanager
+    async def timeout(self, host: str, limit_s: float) -> AsyncIterator[None]:
+        loop = asyncio.get_running_loop()
+        deadline_s = self.host_time_s(host) + limit_s
+        timer: asyncio.TimerHandle
+
+        def check() -> None:
+            nonlocal timer
+            left_s = deadline_s - self.host_time_s(host)
+            if left_s > 0:
+                timer = loop.call_later(max(left_s, _RECHECK_S), check)
+            else:
+                limit.reschedule(loop.time())
+
+        async with asyncio.timeout(None) as limit:
+            timer = loop.call_later(limit_s, check)
+            try:
+                yield
+            finally:
+                timer.cancel()
+
+    def _delivered_with(self, confirmed: Parcel) -> list[Parcel]:
+        """Return the parcel and those that it has overtaken. A fair router lets a small one pass a far larger one."""
+        if confirmed not in self._on_the_way:
+            return []
+        delivered = []
+        for parcel in self._on_the_way:
+            if parcel.size_bytes <= 2 * confirmed.size_bytes:
+                delivered.append(parcel)
+            if parcel is confirmed:
+                break
+        return delivered
+
+    def _send_waiting(self) -> None:
+        for queue in self._queues.values():
+            while queue and self._on_the_way_bytes < self.window_bytes:
+                parcel = queue.popleft()
+                if not parcel.turn.cancelled():
+                    self._send(parcel)
+
+    def _send(self, parcel: Parcel) -> None:
+        parcel.sent_s = _now_s()
+        self._on_the_way_bytes += parcel.size_bytes
+        longest_s = WINDOW_S * self._on_the_way_bytes / self.window_bytes
+        self._on_the_way[parcel] = asyncio.get_running_loop().call_later(longest_s, self.forget, parcel)
+        parcel.turn.set_result(None)
+
+    def _remove(self, parcel: Parcel) -> None:
+        self._on_the_way.pop(parcel).cancel()
+        self._on_the_way_bytes -= parcel.size_bytes
+        self._clocks[parcel.host].resume()
+
+
+def _now_s() -> float:
+    return asyncio.get_running_loop().time()
