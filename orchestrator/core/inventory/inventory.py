@@ -5,9 +5,10 @@ The operator writes an `InventoryDocument`, with settings for all hosts, for a g
 default. No field holds a password, so an inventory, and any plan that contains it, is safe to show.
 """
 
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from enum import StrEnum
-from typing import Literal, Self
+from functools import cached_property
+from typing import Any, Literal, Self
 
 from orchestrator.core.inventory.declared import Policies, Restart, Settings, _Model
 from orchestrator.core.inventory.document import did_you_mean
@@ -70,8 +71,23 @@ class Inventory(_Model):
     hosts: tuple[Host, ...]
     gone: tuple[str, ...] = ()
 
+    @cached_property
+    def _by_name(self) -> Mapping[str, Host]:
+        return {host.name: host for host in self.hosts}
+
+    @cached_property
+    def _by_role(self) -> Mapping[Role, tuple[Host, ...]]:
+        return {role: tuple(host for host in self.hosts if host.role is role) for role in Role}
+
+    def model_copy(self, *, update: Mapping[str, Any] | None = None, deep: bool = False) -> Self:
+        """Return a copy without the cached indexes, because the copy may have other hosts."""
+        inventory = super().model_copy(update=update, deep=deep)
+        vars(inventory).pop("_by_name", None)
+        vars(inventory).pop("_by_role", None)
+        return inventory
+
     def hosts_with_role(self, role: Role) -> tuple[Host, ...]:
-        return tuple(host for host in self.hosts if host.role is role)
+        return self._by_role[role]
 
     @property
     def masters(self) -> tuple[Host, ...]:
@@ -115,8 +131,9 @@ class Inventory(_Model):
         for name in names:
             if self.host(name).role not in _ROLE_WHEN_EXCLUDED:
                 raise UsageError(f"{name} is neither a master nor a worker: only those can be left out")
+        lost = set(names)
         hosts = tuple(
-            host.model_copy(update={"role": _ROLE_WHEN_EXCLUDED[host.role]}) if host.name in names else host
+            host.model_copy(update={"role": _ROLE_WHEN_EXCLUDED[host.role]}) if host.name in lost else host
             for host in self.hosts
         )
         return self.model_copy(update={"hosts": hosts})
@@ -127,7 +144,7 @@ class Inventory(_Model):
         Raises UsageError for the name of a host in the inventory, which must be excluded with ``leave_out`` instead.
         """
         for name in names:
-            if name in {host.name for host in self.hosts}:
+            if name in self._by_name:
                 raise UsageError(f"{name} is a host of the inventory: a lost master is left out with --without {name}")
         return self.model_copy(update={"gone": tuple(names)})
 
@@ -147,10 +164,9 @@ class Inventory(_Model):
 
     def host(self, name: str) -> Host:
         """Return the host with this name. Raises UsageError if there is none."""
-        for host in self.hosts:
-            if host.name == name:
-                return host
-        hint = did_you_mean(name, (host.name for host in self.hosts))
+        if name in self._by_name:
+            return self._by_name[name]
+        hint = did_you_mean(name, self._by_name)
         raise UsageError(f"{name} is not a host of {self.cluster}{hint}")
 
     def master(self, name: str) -> Host:
