@@ -92,12 +92,13 @@ def _print_settings(console: Console, plan: Plan, settings: PlannedSettings) -> 
 
 def _print_phases(console: Console, plan: Plan, verbose: int) -> None:
     no_return = point_of_no_return(plan) if plan.snapshot else None
+    widths = _column_widths(plan)
     for phase in plan.phases:
         if phase is no_return:
             console.print()
             _print_no_return(console)
             console.print(Padding(Text(render.NO_RETURN_NOTE), (0, 0, 0, 2)))
-        _print_phase(console, plan, phase, verbose)
+        _print_phase(console, plan, phase, verbose, widths)
 
 
 def _print_phase_titles(console: Console, plan: Plan) -> None:
@@ -140,10 +141,9 @@ def _print_no_return(console: Console) -> None:
     )
 
 
-def _print_phase(console: Console, plan: Plan, phase: Phase, verbose: int) -> None:
+def _print_phase(console: Console, plan: Plan, phase: Phase, verbose: int, widths: tuple[int, int]) -> None:
     console.print()
     print_columns(console, [(Text(render.phase_heading(plan, phase), "bold"), phase.title)], indent=0)
-    widths = _column_widths(plan)
     steps = [(render.describe_hosts(plan, row.hosts), row.name, row.title) for row in step_words.step_rows(plan, phase)]
     if not verbose:
         print_columns(console, [(hosts, description) for hosts, _, description in steps], widths[:1])

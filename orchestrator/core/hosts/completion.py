@@ -13,6 +13,7 @@ from orchestrator.core.hosts.network import is_loopback
 from orchestrator.core.inventory.declared import Paths, Units
 from orchestrator.core.inventory.inventory import Host, Inventory, Role
 from orchestrator.core.inventory.values import is_host_path
+from orchestrator.core.text import join_names
 
 NodeAddresses = Mapping[str, str]
 """The internal address of each Node, by Node name. The address is empty if the Node has none."""
@@ -71,7 +72,7 @@ def overruled_runtime_warnings(inventory: Inventory, facts_by_host: Mapping[str,
         if "runtime" in host.units.model_fields_set and (facts := facts_by_host.get(host.name)):
             names.setdefault((host.units.runtime, runtime_unit(host, facts)), []).append(host.name)
     return tuple(
-        f"`units.runtime` is {declared}, but {found} runs the pods of {', '.join(hosts)}: using {found}; "
+        f"`units.runtime` is {declared}, but {found} runs the pods of {join_names(hosts)}: using {found}; "
         "correct or remove the setting"
         for (declared, found), hosts in names.items()
         if declared != found and {declared, found} != {"cri-o", "crio"}  # one unit has both names

@@ -261,9 +261,8 @@ def describe_phase(plan: Plan, phase: Phase) -> str:
 
 def describe_hosts(plan: Plan, hosts: Sequence[str]) -> str:
     """Return `all masters` or `all workers` if the hosts are exactly that group, and otherwise their names."""
-    workers = tuple(host.name for host in plan.inventory.workers)
-    for group, label in ((plan.masters, "all masters"), (workers, "all workers")):
-        if len(group) > 1 and sorted(hosts) == sorted(group):
+    for group, label in ((plan.inventory.masters, "all masters"), (plan.inventory.workers, "all workers")):
+        if len(group) == len(hosts) > 1 and set(hosts) == {host.name for host in group}:
             return label
     return join_names(hosts)
 

@@ -168,19 +168,24 @@ def command_rows(plan: Plan, phase: Phase) -> tuple[tuple[str, str, str], ...]:
 
 
 def _collapse_worker_commands(plan: Plan, lines: Sequence[tuple[str, str, str]]) -> Iterator[tuple[str, str, str]]:
-    """Shorten a long series of commands that differ only in a worker's name: yield the first, and count the rest."""
+    """Shorten a long series of one script's calls for different workers: yield the first, and count the rest."""
     workers = {name for host in plan.inventory.workers for name in (host.name, host.node)}
     by_pattern: dict[tuple[str, str, str], list[tuple[str, str, str]]] = {}
     for line in lines:
         verb, hosts, command = line
-        pattern = " ".join(_mask_worker_name(workers, word) for word in command.split(" "))
-        by_pattern.setdefault((verb, "WORKER" if hosts in workers else hosts, pattern), []).append(line)
+        words = command.split(" ")
+        if hosts in workers:  # the values describe the worker's own pods
+            key = (verb, "WORKER", words[0])
+        else:
+            key = (verb, hosts, " ".join(_mask_worker_name(workers, word) for word in words))
+        by_pattern.setdefault(key, []).append(line)
     for (verb, hosts, _), similar in by_pattern.items():
         if len(similar) <= MAX_LISTED:
             yield from similar
         else:
             yield similar[0]
-            yield verb, hosts, f"({len(similar) - 1:,} more, each with another worker's name)"
+            difference = "that worker's own values" if hosts == "WORKER" else "another worker's name"
+            yield verb, hosts, f"({len(similar) - 1:,} more, each with {difference})"
 
 
 def _mask_worker_name(workers: set[str], word: str) -> str:
