@@ -18,7 +18,10 @@ class Frozen(BaseModel):
 
 def canonical_json(model: BaseModel) -> str:
     """Return JSON with sorted keys and no spaces, so that equal values give identical text on every machine."""
-    value: Any = model.model_dump(mode="json")
+    return canonical_text(model.model_dump(mode="json"))
+
+
+def canonical_text(value: dict[str, Any]) -> str:
     return json.dumps(value, sort_keys=True, separators=(",", ":"), ensure_ascii=True)
 
 

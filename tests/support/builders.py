@@ -17,7 +17,7 @@ from orchestrator.core.checks.preflight import check_all
 from orchestrator.core.hosts.etcd_config import EtcdConfig, Tls
 from orchestrator.core.hosts.host_facts import Disk, HostFacts, LiveMember, MachineFacts, MemberFacts, VolumeFacts
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent, StaticPod
-from orchestrator.core.hosts.pods import PodCensus
+from orchestrator.core.hosts.pods import PodCensus, host_volume_words
 from orchestrator.core.hosts.roster import Roster
 from orchestrator.core.hosts.trust import StartRequirements
 from orchestrator.core.inventory.declared import Policies, Restart, Units, Volumes, VolumesHook, WorkerPolicy
@@ -247,6 +247,7 @@ def plan(
         host_keys={host.name: f"SHA256:{host.name}" for host in cluster.hosts},
         findings=check_all(cluster, snapshot, views, overrides, RestoreMethod(strategy)),
         lost=(*describe_data_loss(snapshot, views), *left_out_warnings(cluster, strategy, members)),
+        host_volumes=host_volume_words(pods.volumes if pods else ()),
         estimate=estimate_restore(cluster, snapshot, views, strategy, origin=origin),
         files=scripts_used_by(phases, scripts()),
         phases=phases,

@@ -26,7 +26,7 @@ from orchestrator.core import timeouts
 from orchestrator.core.checks.bump import bump_amount, tools_can_bump
 from orchestrator.core.checks.snapshot import check_other_machines
 from orchestrator.core.cost.comparison import count_objects
-from orchestrator.core.hosts.pods import PodCensus
+from orchestrator.core.hosts.pods import PodCensus, host_volume_words
 from orchestrator.core.model.applications import Protection, ProtectiveWrite
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.cost import Cost
@@ -220,4 +220,5 @@ def _plan_restore(
         lost=lost,
         parking=pods.parking,
         volumes=sent.contents.volumes,
+        host_volumes=host_volume_words(pods.volumes),
     )

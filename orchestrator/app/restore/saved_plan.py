@@ -13,7 +13,7 @@ from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.refusals import refuse_blocked, refuse_claimed
 from orchestrator.core.checks.bump import stale_bump_reason
 from orchestrator.core.checks.move import after_move
-from orchestrator.core.model.plan import MasterFacts, Plan, parse_plan
+from orchestrator.core.model.plan import MasterFacts, Plan, parse_plan, read_back_fault
 from orchestrator.core.plans.summary import binding_facts
 from orchestrator.core.runs.choices import restore_choices
 from orchestrator.core.settings.old_manifests import manifests_sha256
@@ -116,6 +116,8 @@ def _comparable_inventory(plan: Plan) -> str:
 
 def write_plan(plan: Plan, path: Path) -> None:
     """Save a plan to a file that only its owner can read. Raises UsageError."""
+    if fault := read_back_fault(plan, MAX_GENERATED_BYTES):
+        raise UsageError(f"the plan is not saved, because `apply` could not read it: it would be {printable(fault)}")
     write_private(path, plan.text.decode() + "\n", "plan")
 
 

@@ -37,7 +37,7 @@ from orchestrator.core.checks.start import (
 )
 from orchestrator.core.hosts.completion import complete_from_plan
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.hosts.pods import PodCensus
+from orchestrator.core.hosts.pods import PodCensus, host_volume_words
 from orchestrator.core.model.finding import Finding, apply_overrides
 from orchestrator.core.model.plan import Phase, Plan, PlanKind
 from orchestrator.core.model.step_name import PhaseName
@@ -374,6 +374,7 @@ async def _build_plan(
         undoes=plan.run,
         lost=describe_undo_loss(kind, undone),
         volumes=plan.volumes,
+        host_volumes=host_volume_words(plan.volumes),
         parking=pods.parking,
     )
     if kind is PlanKind.ROLLBACK and plan.applications:

@@ -44,24 +44,24 @@ from orchestrator.app.session.member_hashes import MemberHasher
 from orchestrator.app.session.session import Session
 from orchestrator.app.session.terminal import ask
 from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
+from orchestrator.core.inventory.declared import VolumesHook
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.component import Component
-from orchestrator.core.model.hooks import LocalHook
+from orchestrator.core.model.hooks import PLAN_PATH_ENV, WHOLE_PLAN_FILE, LocalHook
 from orchestrator.core.model.outcome import ActionOutcome
-from orchestrator.core.model.plan import Pause, Plan, PlanKind
-from orchestrator.core.plans.volumes import PLAN_PATH_ENV
+from orchestrator.core.model.plan import Pause, Plan, PlanKind, read_back_fault
 from orchestrator.core.plans.workers import disrupts_more
 from orchestrator.core.report.health import unhealthy_error
 from orchestrator.core.report.result import CompletedRun
 from orchestrator.core.runs.down import still_down
 from orchestrator.core.runs.result import RunResult
 from orchestrator.core.runs.timeline import Event, find_outage, merge_events, seconds_before
-from orchestrator.core.text import join_names, parse_rate
+from orchestrator.core.text import join_names, parse_rate, printable
 from orchestrator.core.timeouts import END_HEARTBEAT_S, SERVED_WAIT_S
 from orchestrator.engine.coordinator import Coordinator
 from orchestrator.engine.hooks import HookRunner, RunLocalHook
 from orchestrator.engine.transfer import TransferManager
-from orchestrator.errors import InterruptedRunError, LockedError, OrchestratorError, suggest_command
+from orchestrator.errors import InterruptedRunError, LockedError, OrchestratorError, RefusedError, suggest_command
 from orchestrator.ports import Clock
 
 
@@ -114,6 +114,8 @@ async def run_plan(cluster: Cluster, plan: Plan, attempt: Attempt | None = None)
     Raises OrchestratorError, whose suggested command continues the run.
     """
     attempt = attempt or Attempt()
+    if attempt.stored is None:  # a stored plan has just been read back
+        _refuse_unreadable(plan)
     await verify_presumed_lost(cluster, plan)
     try:
         completed = await _run_attempt(cluster, plan, attempt)
@@ -132,6 +134,14 @@ async def run_plan(cluster: Cluster, plan: Plan, attempt: Attempt | None = None)
     path = write_attempt_report(plan, cluster.clock, completed)
     await notify(cluster, path)
     return replace(completed, report=str(path or ""))
+
+
+def _refuse_unreadable(plan: Plan) -> None:
+    """Raise RefusedError if `resume`, `abort` and `rollback` could not read the plan back from the masters."""
+    if fault := read_back_fault(plan):
+        raise RefusedError(
+            f"nothing was changed, because `resume` could not read this plan back: it would be {printable(fault)}"
+        )
 
 
 async def _with_applications(cluster: Cluster, completed: CompletedRun, options: RunOptions) -> CompletedRun:
@@ -216,10 +226,9 @@ def _start_journal(cluster: Cluster, plan: Plan, attempt: str) -> FileJournal:
     """Open the journal and save the plan next to it. Raises OrchestratorError if the laptop cannot write them."""
     try:
         journal = open_journal(plan.inventory.cluster, plan.run, cluster.clock)
-        path = journal.directory / "plan.json"
-        path.touch(mode=0o600)
-        path.chmod(0o600)  # the file may already exist from an earlier attempt
-        path.write_bytes(plan.text)
+        _write_private(journal.directory / "plan.json", plan.text)
+        if plan.may_be_packed and isinstance(plan.inventory.policies.volumes, VolumesHook):
+            _write_private(journal.directory / WHOLE_PLAN_FILE, plan.whole_text)
         release = {"format": JOURNAL_FORMAT, "tool_version": __version__, "tool_build": build_id()}
         journal.write("attempt", attempt=attempt, laptop=laptop_name(), plan_sha256=plan.sha256, **release)
     except OSError as error:
@@ -228,6 +237,12 @@ def _start_journal(cluster: Cluster, plan: Plan, attempt: str) -> FileJournal:
             "free some space, or set XDG_STATE_HOME to a directory with free space"
         ) from error
     return journal
+
+
+def _write_private(path: Path, content: bytes) -> None:
+    path.touch(mode=0o600)
+    path.chmod(0o600)  # the file may already exist from an earlier attempt
+    path.write_bytes(content)
 
 
 async def _execute_and_verify(cluster: Cluster, coordinator: Coordinator, journal: FileJournal) -> CompletedRun:
@@ -390,7 +405,10 @@ def local_hook_runner(directory: Path, attempt: str, clock: Clock) -> RunLocalHo
 
     async def run(hook: LocalHook, name: str) -> ActionOutcome:
         inherited = {name: value for name, value in os.environ.items() if not name.startswith("ORCHESTRATOR_")}
-        env = inherited | hook.env | {PLAN_PATH_ENV: str(directory / "plan.json")}
+        plan_path = directory / WHOLE_PLAN_FILE
+        if not plan_path.exists():
+            plan_path = directory / "plan.json"
+        env = inherited | hook.env | {PLAN_PATH_ENV: str(plan_path)}
         return await run_local_command(hook.argv, env, hook.timeout_s, directory / f"{name}-{attempt}.log", clock)
 
     return run

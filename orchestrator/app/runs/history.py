@@ -24,7 +24,8 @@ from orchestrator.core.hosts.parse_host import parse_claim
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.outcome import ActionRecord
-from orchestrator.core.model.plan import Plan, parse_plan
+from orchestrator.core.model.packed_plan import MAX_PLAN_BYTES
+from orchestrator.core.model.plan import Plan, estimate_plan_memory, fits_in_memory, parse_plan
 from orchestrator.core.plans.reconcile import (
     agreed_plan,
     credible_records,
@@ -48,11 +49,10 @@ from orchestrator.errors import (
     suggest_command,
 )
 from orchestrator.formats import FormatError
-from orchestrator.parse_limit import MAX_PARSE_MEMORY_BYTES, MEMORY_LIMIT_MESSAGE, estimate_model_memory
+from orchestrator.parse_limit import MAX_PARSE_MEMORY_BYTES, MEMORY_LIMIT_MESSAGE
 from orchestrator.ports import HostReadError
 
-_MAX_PLAN_BYTES = 32 << 20
-"""The size limit for a plan file. It is generous, because a plan grows with the number of workers and volumes."""
+_MAX_MINORITY_PLAN_BYTES = 32 << 20
 
 
 async def read_plans(cluster: Cluster, run: str, sha256s: Mapping[str, str]) -> dict[str, Plan | None]:
@@ -64,41 +64,58 @@ async def read_plans(cluster: Cluster, run: str, sha256s: Mapping[str, str]) -> 
 
     Raises HaltedError if no master has a readable plan.
     """
+    if not sha256s:
+        raise HaltedError(f"no master has the plan of run {run}: the run has not started; make a new plan")
     plans: dict[str, Plan | None] = dict.fromkeys(sha256s.values())
     errors: list[HaltedError] = []
     holder_counts = Counter(sha256s.values())
-    max_weight = MAX_PARSE_MEMORY_BYTES
+    majority_text = None
     connected_count = sum(host.name in cluster.remotes for host in cluster.inventory.masters)
     for name, sha256 in sorted(sha256s.items(), key=lambda entry: -holder_counts[entry[1]]):
         if plans[sha256]:
             continue
-        path = f"{cluster.inventory.host(name).paths.state}/{run}/plan.json"
+        is_majority = 2 * holder_counts[sha256] >= connected_count
+        max_bytes = MAX_PLAN_BYTES if is_majority else max(_MAX_MINORITY_PLAN_BYTES, 2 * len(majority_text or b""))
         try:
-            text = await read_bytes(cluster.remotes[name], path, _MAX_PLAN_BYTES)
-            if hashlib.sha256(text).hexdigest() != sha256:
-                continue
-            if 2 * holder_counts[sha256] >= connected_count:
-                max_weight = max(max_weight, 2 * estimate_model_memory(text))
-            elif estimate_model_memory(text) > max_weight:
-                errors.append(HaltedError(f"{name}: cannot read {path}: {MEMORY_LIMIT_MESSAGE}"))
-                continue
+            text = await _read_plan_file(cluster, name, run, sha256, max_bytes)
+            if not is_majority:
+                _refuse_heavy(name, text, majority_text)
             plans[sha256] = _parse_run_plan(text, run)
-        except HostReadError:
-            continue
+        except HostReadError as error:
+            errors.append(HaltedError(f"the plan of run {run} exists, but cannot be read: {printable(str(error))}"))
+        except FormatError as error:
+            errors.append(HaltedError(f"the plan of run {run} is {printable(str(error))}"))
         except HaltedError as error:
             errors.append(error)
+        else:
+            if is_majority:
+                majority_text = text
     if not any(plans.values()):
-        no_plan = HaltedError(f"no master has the plan of run {run}: the run has not started; make a new plan")
-        raise errors[0] if errors else no_plan
+        raise errors[0]
     return {name: plans[sha256] for name, sha256 in sha256s.items()}
 
 
+async def _read_plan_file(cluster: Cluster, master: str, run: str, sha256: str, max_bytes: int) -> bytes:
+    """Return the plan file that the master has reported. Raises HostReadError."""
+    path = f"{cluster.inventory.host(master).paths.state}/{run}/plan.json"
+    text = await read_bytes(cluster.remotes[master], path, max_bytes)
+    if hashlib.sha256(text).hexdigest() != sha256:
+        raise HostReadError(f"{master}: {path} has changed while it was read")
+    return text
+
+
+def _refuse_heavy(master: str, text: bytes, majority_text: bytes | None) -> None:
+    """Raise HostReadError if a minority's plan needs too much memory. Raises FormatError."""
+    max_bytes = MAX_PARSE_MEMORY_BYTES
+    if majority_text:
+        max_bytes = max(max_bytes, 2 * estimate_plan_memory(majority_text))
+    if not fits_in_memory(text, max_bytes):
+        raise HostReadError(f"{master}: {MEMORY_LIMIT_MESSAGE}")
+
+
 def _parse_run_plan(text: bytes, run: str) -> Plan:
-    """Parse a plan from a host. Raises HaltedError."""
-    try:
-        plan = parse_plan(text)
-    except FormatError as error:
-        raise HaltedError(f"the plan of run {run} is {printable(str(error))}") from error
+    """Parse a plan from a host. Raises FormatError, or HaltedError if it is the plan of another run."""
+    plan = parse_plan(text)
     if plan.run != run:
         raise HaltedError(f"the plan in the directory of run {run} belongs to another run")
     return plan

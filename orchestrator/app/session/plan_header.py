@@ -46,6 +46,7 @@ class OptionalPlanFields(TypedDict, total=False):
     lost: tuple[str, ...]
     parking: Parking | None
     volumes: tuple[Volume, ...]
+    host_volumes: str
 
 
 def assemble_plan(

@@ -8,6 +8,11 @@ from pydantic import Field
 
 from orchestrator.frozen import Frozen
 
+PLAN_PATH_ENV = "ORCHESTRATOR_FACTS"
+"""The environment variable that gives a hook the path of the plan."""
+WHOLE_PLAN_FILE = "whole-plan.json"
+"""The file that a hook gets instead of a packed `plan.json`, in the same directory."""
+
 
 class Hook(Frozen):
     """A hook that runs as root on its step's host. The plan shows its arguments and its environment.

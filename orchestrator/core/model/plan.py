@@ -8,9 +8,11 @@ from __future__ import annotations
 import hashlib
 from collections.abc import Mapping
 from enum import StrEnum
+from functools import cached_property
+from posixpath import dirname
 from typing import Annotated, Any, Literal, Self
 
-from pydantic import Field, GetCoreSchemaHandler, PrivateAttr
+from pydantic import Field, GetCoreSchemaHandler
 from pydantic_core import CoreSchema, core_schema
 
 from orchestrator.core.inventory.inventory import Inventory
@@ -19,25 +21,36 @@ from orchestrator.core.model.call import Call, Exec, Script
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.cost import Cost
 from orchestrator.core.model.finding import Finding
-from orchestrator.core.model.hooks import Hook, LocalHook
+from orchestrator.core.model.hooks import PLAN_PATH_ENV, WHOLE_PLAN_FILE, Hook, LocalHook, command_line
 from orchestrator.core.model.newcomer import Newcomer
 from orchestrator.core.model.outcome import Command
+from orchestrator.core.model.packed_plan import (
+    MAX_PLAIN_HOSTS,
+    MAX_PLAN_BYTES,
+    PACKED_KEY,
+    check_readable_parts,
+    is_credible,
+    pack,
+    unpack,
+    with_whole_plan,
+)
 from orchestrator.core.model.parking import Parking
 from orchestrator.core.model.proof import RestoredState, restored_state, tool_bump
 from orchestrator.core.model.rebuild import Rebuild, RebuiltHost
 from orchestrator.core.model.replay import ReplayFacts
 from orchestrator.core.model.settings import ManifestChange, PlannedSettings
 from orchestrator.core.model.step_name import PhaseName
-from orchestrator.core.text import pluralize
+from orchestrator.core.text import format_size, pluralize
 from orchestrator.core.transfer.relay import Relay
 from orchestrator.etcd.details import Bump
 from orchestrator.etcd.ids import ClusterIds, predict_ids
 from orchestrator.etcd.snapshot import SnapshotFacts
 from orchestrator.formats import FormatError, load_stored, validate_stored
-from orchestrator.frozen import Frozen, canonical_json
+from orchestrator.frozen import Frozen, canonical_json, canonical_text
 from orchestrator.kubernetes.volumes import Volume
+from orchestrator.parse_limit import estimate_model_memory
 
-PLAN_FORMAT = 6
+PLAN_FORMAT = 7
 """The format number of the plans that this release writes.
 
 Format 2 adds the host role `skipped` and the steps `commit.disarm`, `api.wait` and `api.controllers`.
@@ -47,7 +60,11 @@ the manifests behind.
 Format 5 adds ``applications``, ``protection`` and ``rebuild``.
 Format 6 adds ``parking``, ``copied_from``, and more kinds of effects and writes. An older release that resumed such a
 run would leave the pods parked.
+Format 7 adds ``host_volumes``, and packs the plan of a large cluster (see `core.model.packed_plan`).
 """
+_FIRST_PACKED_FORMAT = 7
+ALL_HOST_VOLUMES = "*"
+"""As a script's value `host_volumes`, this stands for the plan's ``host_volumes``."""
 MIGRATED_FORMAT = 0
 """The format number of a plan that was converted from the layout of the first release.
 
@@ -362,6 +379,8 @@ class Plan(Frozen):
         protection: What `--protect` has added to the snapshot, or None without that option.
         parking: Which pods are parked. Without it, every worker stops its newer pods during the outage.
         volumes: The persistent volumes in the snapshot.
+        host_volumes: `NAME=PATH` for each volume of the type hostPath. A script whose value `host_volumes` is `*` gets
+            all of them.
         files: The text of every script that the plan runs, by file name.
     """
 
@@ -398,17 +417,32 @@ class Plan(Frozen):
     protection: Protection | None = None
     parking: Parking | None = None
     volumes: tuple[Volume, ...] = ()
+    host_volumes: str = ""
     estimate: Estimate
     files: dict[str, str]
     phases: tuple[Phase, ...]
-    _stored: bytes = PrivateAttr(b"")
 
-    @property
+    @cached_property
     def text(self) -> bytes:
-        """The plan as it is stored: the bytes that it was read from, or else its canonical JSON."""
-        return self._stored or canonical_json(self).encode()
+        """The plan as it is stored: the bytes that it was read from, or else its canonical JSON, plain or packed."""
+        document = self.model_dump(mode="json")
+        whole = canonical_text(document).encode()
+        if not self.may_be_packed:
+            return whole
+        packed = canonical_text(pack(document, whole)).encode()
+        # A plan of an older format may repeat so much that a reader would take its packed form for a forgery.
+        return packed if is_credible(whole, len(packed)) else whole
 
     @property
+    def may_be_packed(self) -> bool:
+        return self.format >= _FIRST_PACKED_FORMAT and len(self.inventory.hosts) > MAX_PLAIN_HOSTS
+
+    @property
+    def whole_text(self) -> bytes:
+        """The plan's JSON with every key in place."""
+        return canonical_json(self).encode() if self.may_be_packed else self.text
+
+    @cached_property
     def sha256(self) -> str:
         """The sha256 of the stored plan, which identifies it."""
         return hashlib.sha256(self.text).hexdigest()
@@ -428,13 +462,14 @@ class Plan(Frozen):
         Hosts and journals identify a plan by the sha256 of those bytes.
         """
         plan = self.model_copy()
-        plan._stored = b"" if text == self.text else text
+        vars(plan)["text"] = text
         return plan
 
     def model_copy(self, *, update: Mapping[str, Any] | None = None, deep: bool = False) -> Self:
         """Return a copy without the stored bytes, because those bytes would not describe a changed plan."""
         plan = super().model_copy(update=update, deep=deep)
-        plan._stored = b""
+        for cached in ("text", "sha256", "_steps_by_name"):
+            vars(plan).pop(cached, None)
         return plan
 
     @property
@@ -493,8 +528,16 @@ class Plan(Frozen):
 
     def steps_named(self, *names: str) -> list[Step]:
         """Return the steps with these names from all phases, pod steps included."""
-        steps = [step for phase in self.phases for step in phase.all_steps]
-        return [step for step in steps if step.name in names]
+        numbered = [entry for name in set(names) for entry in self._steps_by_name.get(name, ())]
+        return [step for _, step in sorted(numbered)]
+
+    @cached_property
+    def _steps_by_name(self) -> Mapping[str, list[tuple[int, Step]]]:
+        """The steps of each name, with their positions in the plan."""
+        steps: dict[str, list[tuple[int, Step]]] = {}
+        for position, step in enumerate(step for phase in self.phases for step in phase.all_steps):
+            steps.setdefault(step.name, []).append((position, step))
+        return steps
 
     def steps_in(self, name: PhaseName) -> tuple[Step, ...]:
         """Return the steps of a phase, which the plan may lack."""
@@ -571,10 +614,24 @@ class Plan(Frozen):
     def command(self, call: Exec | Script | Hook) -> Command:
         """Return the command that runs ``call``. A script's text comes from this plan."""
         if isinstance(call, Script):
-            return call.command(self.files[call.file])
+            return self._with_host_volumes(call).command(self.files[call.file])
         if isinstance(call, Hook):
-            return Command(call.command_line, timeout_s=call.timeout_s, leaves_daemon=call.leaves_daemon, is_hook=True)
+            argv = self._hook_argv(call)
+            return Command(argv, timeout_s=call.timeout_s, leaves_daemon=call.leaves_daemon, is_hook=True)
         return Command(call.argv, timeout_s=call.timeout_s, leaves_daemon=call.leaves_daemon)
+
+    def _with_host_volumes(self, script: Script) -> Script:
+        if script.values.get("host_volumes") != ALL_HOST_VOLUMES:
+            return script
+        return script.model_copy(update={"values": script.values | {"host_volumes": self.host_volumes}})
+
+    def _hook_argv(self, hook: Hook) -> tuple[str, ...]:
+        """Return the command line of a hook on a master. A hook reads the same keys in a cluster of any size."""
+        if not self.may_be_packed or PLAN_PATH_ENV not in hook.env:
+            return hook.command_line
+        path = hook.env[PLAN_PATH_ENV]
+        whole_path = f"{dirname(path)}/{WHOLE_PLAN_FILE}"
+        return with_whole_plan(path, whole_path, command_line(hook.argv, hook.env | {PLAN_PATH_ENV: whole_path}))
 
 
 class ToolFile(Frozen):
@@ -597,12 +654,39 @@ def describe_additions(writes: int, *, has_bump: bool) -> str:
 def parse_plan(text: bytes) -> Plan:
     """Parse a stored plan. The result remembers the original bytes, whose hash identifies it. Raises FormatError."""
     document = load_stored(text, PLAN_FORMAT)
+    if PACKED_KEY in document:
+        packed = document
+        document = load_stored(unpack(packed, len(text)), PLAN_FORMAT)
+        check_readable_parts(packed, document)
     if document["format"] == 1 and "members" not in document:  # the first release's format 1 had no `members`
         try:
             _migrate(document)
         except (KeyError, TypeError, AttributeError) as error:
             raise FormatError("damaged: a part of the plan is missing or has the wrong type") from error
     return validate_stored(Plan, document).with_stored_bytes(text.strip())
+
+
+def fits_in_memory(text: bytes, max_bytes: int) -> bool:
+    """Return whether a stored plan can be parsed with this much memory. Raises FormatError."""
+    return estimate_model_memory(text) <= max_bytes and estimate_plan_memory(text) <= max_bytes
+
+
+def estimate_plan_memory(text: bytes) -> int:
+    """Estimate the memory needed to parse a stored plan, with what it expands to. Raises FormatError."""
+    document = load_stored(text, PLAN_FORMAT)
+    whole = unpack(document, len(text)) if PACKED_KEY in document else b""
+    return estimate_model_memory(text) + estimate_model_memory(whole)
+
+
+def read_back_fault(plan: Plan, max_bytes: int = MAX_PLAN_BYTES) -> str | None:
+    """Return why the stored plan could not be read again, as the rest of "it would be ...", or None if it could."""
+    if len(plan.text) > max_bytes:
+        return f"too large: {format_size(len(plan.text))}, and the limit is {format_size(max_bytes)}"
+    try:
+        parse_plan(plan.text)
+    except FormatError as error:
+        return str(error)
+    return None
 
 
 def _migrate(plan: dict[str, Any]) -> None:

@@ -9,6 +9,7 @@ from functools import cached_property
 
 from orchestrator.core.hosts.pods import HostPod, PodCensus, host_volume_words
 from orchestrator.core.inventory.inventory import Host
+from orchestrator.core.model.plan import ALL_HOST_VOLUMES
 from orchestrator.kubernetes.volumes import Volume
 
 UID_DIGITS = 8
@@ -30,7 +31,7 @@ class PodHints:
     def for_stop(self, host: Host) -> dict[str, str]:
         values = {
             "chosen": " ".join(sorted(self.chosen.get(host.name, ()))),
-            "host_volumes": host_volume_words(self._volumes(host)),
+            "host_volumes": self._host_volumes(host),
             "sidecars": " ".join(sorted(self._sidecar_words(host))),
         }
         return {name: value for name, value in values.items() if value}
@@ -59,12 +60,15 @@ class PodHints:
     def _volume_by_name(self) -> Mapping[str, Volume]:
         return {volume.name: volume for volume in self.census.volumes}
 
-    def _volumes(self, host: Host) -> Iterable[Volume]:
-        pods = self.census.by_host.get(host.name)
+    @cached_property
+    def _has_host_volumes(self) -> bool:
+        return bool(host_volume_words(self.census.volumes))
+
+    def _host_volumes(self, host: Host) -> str:
         if self.census.parking is None:  # nothing else would show a pod that comes to this host after the plan
-            return self.census.volumes
-        names = {name for pod in pods or () for name in pod.volumes}
-        return [self._volume_by_name[name] for name in names if name in self._volume_by_name]
+            return ALL_HOST_VOLUMES if self._has_host_volumes else ""
+        names = {name for pod in self.census.by_host.get(host.name, ()) for name in pod.volumes}
+        return host_volume_words(self._volume_by_name[name] for name in names if name in self._volume_by_name)
 
     def _sidecar_words(self, host: Host) -> set[str]:
         sidecars = self.census.sidecars

@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from orchestrator.core.inventory.declared import HookPlace, Volumes, VolumesHook
-from orchestrator.core.model.hooks import Hook, LocalHook
+from orchestrator.core.model.hooks import PLAN_PATH_ENV, Hook, LocalHook
 from orchestrator.core.model.plan import Pause, Phase, PlanKind, Probe, Step
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.master import Master
@@ -21,8 +21,7 @@ from orchestrator.etcd.snapshot import SnapshotFacts
 VOLUMES_DONE_OPTION = "--volumes-done"
 """The option with which the operator confirms that the persistent volumes are restored."""
 MASTERS_ENV = "ORCHESTRATOR_MASTERS"
-PLAN_PATH_ENV = "ORCHESTRATOR_FACTS"
-"""The environment variables that give a hook the masters' names and the path of a file with the plan."""
+"""The environment variable that gives a hook the masters' names."""
 
 
 @dataclass(frozen=True, slots=True)

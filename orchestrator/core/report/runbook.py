@@ -17,6 +17,7 @@ from jinja2 import DictLoader, Environment, StrictUndefined
 from orchestrator.core.inventory.declared import Sudo
 from orchestrator.core.inventory.ssh_command import SshRoute
 from orchestrator.core.model.hooks import LocalHook
+from orchestrator.core.model.packed_plan import print_whole_plan
 from orchestrator.core.model.plan import Judge, Order, Pause, Phase, Plan, Push, Reboot, Step
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.report.losses import describe_losses
@@ -254,9 +255,9 @@ def _local_blocks(plan: Plan, step: Step, copies: Mapping[str, str]) -> Iterator
                 yield CommandBlock(RUNBOOK_MACHINE, (f"{upload} <{shell_line([path])}",), instruction=instruction)
         case LocalHook() as hook:
             first = plan.masters[0]
-            fetch_plan = _over_ssh(
-                plan, first, shlex.join(("cat", f"{plan.inventory.host(first).paths.state}/{plan.run}/plan.json"))
-            )
+            path = f"{plan.inventory.host(first).paths.state}/{plan.run}/plan.json"
+            print_plan = print_whole_plan(path) if plan.may_be_packed else ("cat", path)
+            fetch_plan = _over_ssh(plan, first, shlex.join(print_plan))
             instruction = "Run your hook for the persistent volumes. All masters are down until you continue."
             run_hook = f'ORCHESTRATOR_FACTS="$PWD/plan.json" {shell_line(hook.command_line)}'
             yield CommandBlock(RUNBOOK_MACHINE, (f"{fetch_plan} >plan.json", run_hook), instruction=instruction)

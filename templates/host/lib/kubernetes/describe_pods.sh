@@ -32,6 +32,7 @@ list_by_label() { # RUNTIME POD_UID LABEL VALUE: prints the ids of the pod's san
 }
 describe_pod() ( # POD_UID
     description=$({
+        printf '%s\n' "declared $host_volumes" # As an argument of awk, they could not exceed 128 KiB.
         volumes_of "$1"
         echo "$containers" | grep -F " $1 " | while read -r _ _ _ id; do
             echo "id $id"
@@ -45,10 +46,11 @@ describe_pod() ( # POD_UID
     echo "$1 $identity $description"
 )
 join_settings() { # LOGGED_NAME: turns the settings of a pod's containers into the last five words of its description.
-    awk -v name="$1" -v host_volumes="$host_volumes" '
+    awk -v name="$1" '
         function add_volume(volume) { if (!seen[volume]++) volumes = volumes "," volume }
         function list(items) { return items == "" ? "-" : substr(items, 2) }
-        BEGIN { value["grace"] = 30; count = split(host_volumes, declared, " ") }
+        BEGIN { value["grace"] = 30 }
+        NR == 1 { count = split(substr($0, length($1) + 1), declared, " "); next }
         { value[$1] = $2 }
         $1 == "volume" { add_volume($2) }
         $1 == "id" { ids = ids "," $2; value["image"] = "" }

@@ -17,6 +17,7 @@ from orchestrator.core.hosts.api_calls import ApiAccess, ApiRequest
 from orchestrator.core.model.outcome import Command, Failure, Output
 from orchestrator.distros import DISTROS
 from orchestrator.engine.observe import read_text
+from orchestrator.errors import HaltedError
 from orchestrator.frozen import canonical_json
 from orchestrator.ports import Connections, HostReadError, Remote, Reporter
 from tests.support import builders
@@ -35,6 +36,8 @@ class Master:
     name: str = "master"
 
     async def read(self, path: str, most_bytes: int = 0) -> AsyncIterator[bytes]:
+        if len(self.file) > most_bytes:
+            raise HostReadError(f"{path} is longer than expected")
         yield self.file
 
     async def query(self, command: Command) -> Output:
@@ -75,3 +78,15 @@ async def test_large_objects_are_fetched_in_separate_batches() -> None:
     assert [
         response.body["path"] for response in await api.send_requests([ApiRequest("GET", path) for path in paths])
     ] == paths
+
+
+async def test_oversized_plan_of_an_older_release_is_read() -> None:
+    file = LIGHT + b" " * (33 << 20)
+    files = dict.fromkeys(PLAN.masters, file)
+    plans = await read_plans(cluster_with(files), PLAN.run, dict.fromkeys(files, sha256(file).hexdigest()))
+    assert plans["master-1"] == PLAN
+
+
+async def test_unreadable_plan_is_not_taken_for_a_run_that_has_not_started() -> None:
+    with pytest.raises(HaltedError, match="exists, but cannot be read"):
+        await read_plans(cluster_with({"master-1": LIGHT}), PLAN.run, {"master-1": "another hash"})

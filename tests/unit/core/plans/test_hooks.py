@@ -8,14 +8,14 @@ from dataclasses import replace
 import pytest
 
 from orchestrator.core.inventory.declared import HookPlace, Volumes, VolumesHook
-from orchestrator.core.model.hooks import BEGUN_SUFFIX, Hook, LocalHook
+from orchestrator.core.model.hooks import BEGUN_SUFFIX, PLAN_PATH_ENV, Hook, LocalHook
 from orchestrator.core.model.outcome import ActionOutcome, ActionRecord, ActionResult, ActionState, ProbeAnswer
 from orchestrator.core.model.plan import Pause, Phase, Plan, Step
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.plans.leave_out import leave_out
 from orchestrator.core.plans.undo import abort, rollback
 from orchestrator.core.plans.undo.target import RunLeftovers, UndoTarget
-from orchestrator.core.plans.volumes import PLAN_PATH_ENV, VOLUMES_DONE_OPTION
+from orchestrator.core.plans.volumes import VOLUMES_DONE_OPTION
 from orchestrator.core.runs.phases import last_started_phase
 from orchestrator.core.runs.progress import (
     PriorResult,

@@ -1,0 +1,104 @@
+"""A large cluster's plan is stored packed, and comes back as it was."""
+
+from __future__ import annotations
+
+import base64
+import json
+import lzma
+
+import pytest
+
+from orchestrator.core.model.packed_plan import MAX_PLAIN_HOSTS, PACKED_KEY
+from orchestrator.core.model.plan import fits_in_memory, parse_plan, read_back_fault
+from orchestrator.core.model.step_name import StepName
+from orchestrator.core.plans.leave_out import leave_out
+from orchestrator.core.plans.reconcile import agreed_plan
+from orchestrator.formats import FormatError
+from orchestrator.frozen import canonical_json
+from orchestrator.parse_limit import estimate_model_memory
+from tests.support import builders
+from tests.support.wide_plans import wide_plan
+
+
+@pytest.fixture(scope="module")
+def packed():
+    return wide_plan(MAX_PLAIN_HOSTS, 20)
+
+
+def test_plan_for_2000_workers_and_500_volumes_is_under_2_mb():
+    plan = wide_plan(2000, 500)
+    assert len(plan.text) < 2_000_000
+    assert parse_plan(plan.text) == plan
+
+
+def test_plan_of_a_smaller_cluster_is_plain():
+    plan = builders.plan()
+    assert plan.text == canonical_json(plan).encode()
+
+
+def test_packed_plan_keeps_its_bytes_and_shows_its_hosts_and_volumes(packed):
+    assert parse_plan(packed.text + b"\n").sha256 == packed.sha256
+    stored = json.loads(packed.text)
+    whole = json.loads(packed.whole_text)
+    assert "phases" not in stored
+    assert stored["volumes"] == whole["volumes"]
+    assert [host["address"] for host in stored["inventory"]["hosts"]] == [
+        host.address for host in packed.inventory.hosts
+    ]
+    assert stored["bump"] == whole["bump"]  # hosts search their plans for it
+
+
+def test_reduced_plan_agrees_with_the_plain_one_of_an_older_release(packed):
+    def as_format_6(plan):
+        return parse_plan(plan.model_copy(update={"format": 6}).text)
+
+    reduced = leave_out(packed, ["master-5"])
+    plans = {"master-1": as_format_6(packed), "master-2": as_format_6(reduced), "master-3": parse_plan(reduced.text)}
+    assert PACKED_KEY not in json.loads(plans["master-1"].text)
+    assert agreed_plan(plans, ["master-5"]) == reduced
+
+
+def test_without_parking_the_host_volumes_are_stored_once_and_every_worker_gets_them():
+    plan = wide_plan(3, 2, parks=False)
+    assert plan.text.count(b"disk-1=/srv/disks/1") == 1
+    for step in plan.steps_named(StepName.WORKERS_RESTART, StepName.DOWN_WORKLOADS):
+        assert plan.command(step.act).values["host_volumes"] == "disk-0=/srv/disks/0 disk-1=/srv/disks/1"
+
+
+def forged(whole: bytes, cut_bytes: int = 0) -> bytes:
+    compressed = lzma.compress(whole, preset=0)
+    encoded = base64.b64encode(compressed[: len(compressed) - cut_bytes]).decode()
+    return json.dumps({"format": 7, PACKED_KEY: encoded, "run": "x" * 1000}).encode()
+
+
+@pytest.mark.parametrize(
+    ("text", "reason"),
+    [
+        pytest.param(forged(b" " * 2_000_000), "expands to more", id="long"),
+        pytest.param(forged(b'{"format":7,"facts":[' + b"{}," * 50_000 + b"{}]}"), "expands to more", id="heavy"),
+        pytest.param(forged(b'{"format":7}', cut_bytes=4), "does not end", id="cut"),
+        pytest.param(forged(b'{"format":7}'), "no valid inventory", id="empty"),
+        pytest.param(b'{"format":7,"packed_plan":1}', "cannot be decompressed", id="no text"),
+    ],
+)
+def test_forged_plan_is_refused(text, reason):
+    with pytest.raises(FormatError, match=reason):
+        parse_plan(text)
+
+
+def test_readable_part_cannot_differ_from_what_runs(packed):
+    edited = json.loads(packed.text) | {"snapshot_path": "/backups/other.db"}
+    with pytest.raises(FormatError, match="`snapshot_path` differs"):
+        parse_plan(json.dumps(edited).encode())
+
+
+def test_memory_counts_what_a_plan_expands_to(packed):
+    assert not fits_in_memory(packed.text, 2 * estimate_model_memory(packed.text))
+
+
+def test_plan_that_could_not_be_read_back_is_found():
+    plan = builders.plan()
+    assert read_back_fault(plan) is None
+    assert "too large" in read_back_fault(plan, 1000)
+    invalid = plan.inventory.model_copy(update={"cluster": "no name"})
+    assert "damaged" in read_back_fault(plan.model_copy(update={"inventory": invalid}))
