@@ -16,6 +16,7 @@ import asyncssh
 from orchestrator.adapters.config.text_file import read_lines
 from orchestrator.adapters.ssh.arguments import supported_algorithms
 from orchestrator.adapters.ssh.config import DEFAULT_PORT
+from orchestrator.adapters.ssh.hashed_hosts import HashedLines
 from orchestrator.adapters.ssh.openssh import default_configs
 from orchestrator.adapters.ssh.route import Endpoint
 from orchestrator.adapters.user_file import FileTooLargeError
@@ -133,6 +134,10 @@ class HostKeyCheck(asyncssh.SSHClient):
         """Keep the connection, to look up the host's algorithms later. asyncssh calls this method."""
         self.connection = conn
 
+    def has_greeted(self) -> bool:
+        """Return whether sshd has sent its first line."""
+        return bool(self.connection and self.connection.get_extra_info("server_version"))
+
     def untrusted_key_message(self) -> str:
         if self.certificate_fault:
             return f"host certificate rejected ({self.certificate_fault}); {self._plain_key_message()}"
@@ -206,19 +211,38 @@ def _route(endpoint: Endpoint) -> SshRoute:
     )
 
 
+class _Entries:
+    """asyncssh's list of known hosts, which gets a hashed line only once a login has asked for its name."""
+
+    def __init__(self, lines: Sequence[str]) -> None:
+        self._hashed = HashedLines(lines)
+        self._entries = _import_entries(self._hashed.other_lines)
+
+    def match(self, host: str, addr: str, port: int | None) -> tuple[_Keys, _Keys]:
+        """Return the host's keys and its CA keys."""
+        names = [name for name in (host, addr) if name]
+        if port:
+            names += [f"[{name}]:{port}" for name in names]
+        for name in names:
+            for line in filter(_is_valid_entry, self._hashed.take(name)):
+                self._entries.load(line)
+        keys, ca_keys, *_ = self._entries.match(host, addr, port)
+        return keys, ca_keys
+
+
 class _KnownHosts:
     """A set of known_hosts entries. As in OpenSSH, host names match case-insensitively, and no revocation is lost."""
 
     def __init__(self, lines: Sequence[str]) -> None:
         # Before 2.25, asyncssh drops the keys that are revoked for `[host]:port` when it falls back to the bare host
         # name. Revocations are therefore kept apart, as plain entries, and looked up under both names.
-        self._trusted = _import_entries([line for line in lines if not line.startswith("@revoked ")])
-        self._revoked = _import_entries([line.partition(" ")[2] for line in lines if line.startswith("@revoked ")])
+        self._trusted = _Entries([line for line in lines if not line.startswith("@revoked ")])
+        self._revoked = _Entries([line.partition(" ")[2] for line in lines if line.startswith("@revoked ")])
 
     def match(self, host: str, addr: str, port: int | None) -> tuple[_Keys, _Keys, _Keys]:
         """Return a host's trusted keys, its trusted CA keys and its revoked keys."""
         host = host.lower()
-        keys, ca_keys, *_ = self._trusted.match(host, addr, port)
+        keys, ca_keys = self._trusted.match(host, addr, port)
         if ca_keys and not keys:  # a matching CA keeps asyncssh, but not `ssh`, from trying the name without its port
             keys = self._trusted.match(host, addr, None)[0]
         return keys, ca_keys, [*self._revoked.match(host, addr, port)[0], *self._revoked.match(host, addr, None)[0]]
