@@ -21,7 +21,7 @@ changes backslashes there.
 """
 
 START_MARKER = "orchestrator: it runs\n"
-"""Every script prints this first, on stdout and stderr, to show that sudo started it and the connection is alive.
+"""A new shell prints this first, on stdout and stderr, to show that sudo has started it.
 
 Any output before the marker comes from the login scripts or is a warning from sudo.
 """
@@ -43,11 +43,11 @@ def query_argv_and_stdin(command: Command) -> tuple[tuple[str, ...], bytes]:
 _PRINT_START_MARKER = f"printf %s {shlex.quote(START_MARKER)}; printf %s {shlex.quote(START_MARKER)} >&2\n"
 
 
-def command_with_start_marker(argv: Sequence[str], stdin: bytes) -> bytes:
-    """Return the input that makes `sh -s` print the start marker and then run ``argv`` with ``stdin`` as its input."""
-    if tuple(argv) != STDIN_SHELL_ARGV:
-        stdin = wrap_script(_pipeline(argv, stdin))
-    return _PRINT_START_MARKER.encode() + stdin
+def shell_input(argv: Sequence[str], stdin: bytes) -> bytes:
+    """Return the input that makes `sh -s` run ``argv`` with ``stdin`` as its input."""
+    if tuple(argv) == STDIN_SHELL_ARGV:
+        return stdin
+    return wrap_script(_pipeline(argv, stdin))
 
 
 def _pipeline(argv: Sequence[str], stdin: bytes) -> str:

@@ -12,6 +12,7 @@ import math
 import os
 import re
 import socket
+from collections.abc import AsyncIterator
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -28,13 +29,14 @@ from orchestrator.adapters.ssh.algorithms import describe_mismatch
 from orchestrator.adapters.ssh.arguments import connect_arguments
 from orchestrator.adapters.ssh.control_master import ControlMaster
 from orchestrator.adapters.ssh.dialogue import LoginDialogue
-from orchestrator.adapters.ssh.dns import NameLookup, is_dns_name
+from orchestrator.adapters.ssh.dns import NameLookup, ResolvedHost, is_dns_name
 from orchestrator.adapters.ssh.errors import SshError, is_worth_retrying
 from orchestrator.adapters.ssh.identities import offered_keys
 from orchestrator.adapters.ssh.known_hosts import HostKeyCheck, fingerprint, is_revoked
 from orchestrator.adapters.ssh.proxy import ProxyProcess
 from orchestrator.adapters.ssh.route import Endpoint
 from orchestrator.adapters.ssh.scope import LoginScope
+from orchestrator.adapters.uplink import Priority
 from orchestrator.adapters.user_file import FileTooLargeError, read_file
 from orchestrator.core.model.outcome import Failure
 from orchestrator.core.timeouts import (
@@ -113,6 +115,7 @@ class Connection:
             is known for the host yet.
         public_key: The trusted host key in known_hosts format, after a successful login.
         last_error: Why the latest try failed.
+        priority: The rank of this host's logins and calls on the laptop's link.
     """
 
     def __init__(
@@ -123,6 +126,9 @@ class Connection:
         self.public_key = ""
         self.login = ""
         self.last_error = ""
+        self.priority = Priority.MASTER
+        self._is_not_queued = asyncio.Event()
+        self._is_not_queued.set()
         self._tries: list[HostKeyCheck] = []
         self._via = via
         self._timeouts = timeouts
@@ -158,10 +164,13 @@ class Connection:
         """This connection, or that of a bastion on its way, if it has been tried and has never shown a sign of life."""
         if not self._tries:
             return self._via.silent_hop if self._via else None
-        accepted = [check.connection for check in self._tries if check.connection]
         if self._is_proxied:  # a proxy accepts at once, so only sshd's greeting counts
-            accepted = [connection for connection in accepted if connection.get_extra_info("server_version")]
-        return None if accepted else self
+            return None if any(check.has_greeted() for check in self._tries) else self
+        return None if any(check.connection for check in self._tries) else self
+
+    async def wait_for_first_turn(self) -> None:
+        """Return at once, unless the first login is waiting for a slot. Thousands may wait, so they must not poll."""
+        await self._is_not_queued.wait()
 
     def patience_s(self, *, is_needed: bool) -> float:
         """Return how long a command waits for the first sign of life."""
@@ -185,7 +194,9 @@ class Connection:
 
     def clone(self) -> Connection:
         """Return a new, unopened connection to the same endpoint. This helps if sshd limits sessions per connection."""
-        return Connection(self.endpoint, self._via, self._timeouts, self._scope)
+        clone = Connection(self.endpoint, self._via, self._timeouts, self._scope)
+        clone.priority = self.priority
+        return clone
 
     async def ensure_connected(self) -> asyncssh.SSHClientConnection:
         """Return the open asyncssh connection. If there is none, try once to open it. Raises SshError."""
@@ -255,10 +266,12 @@ class Connection:
         with contextlib.ExitStack() as on_failure:
             proxy = None
             try:
-                if proxy := self._start_proxy(session_command):
-                    on_failure.callback(proxy.stop)
-                self._is_proxied = proxy is not None
-                connection = await self._login(check, tunnel, proxy)
+                resolved = await self._lookup.resolve() if self._lookup else None
+                self._is_proxied = bool(session_command or self.endpoint.proxy_command)
+                async with self._login_turn(check):
+                    if proxy := self._start_proxy(session_command):
+                        on_failure.callback(proxy.stop)
+                    connection = await self._login(check, tunnel or resolved, proxy)
             except SshError as error:
                 if error.failure is not Failure.LOGIN:
                     raise
@@ -289,6 +302,18 @@ class Connection:
         self.public_key = " ".join(key.export_public_key().decode().split()[:2]) if key else ""
         return connection
 
+    @contextlib.asynccontextmanager
+    async def _login_turn(self, check: HostKeyCheck) -> AsyncIterator[None]:
+        slots = self._scope.proxy_slots if self._is_proxied else self._scope.slots
+        if not self._tries:
+            self._is_not_queued.clear()
+        try:
+            async with slots.turn(self.uplink, self.endpoint.name, self.priority, check.has_greeted):
+                self._is_not_queued.set()
+                yield
+        finally:
+            self._is_not_queued.set()
+
     def _start_proxy(self, session_command: str | None) -> ProxyProcess | None:
         endpoint = self.endpoint
         if session_command and endpoint.via:
@@ -298,12 +323,14 @@ class Connection:
         return None
 
     async def _login(
-        self, check: LoginDialogue, tunnel: asyncssh.SSHClientConnection | None, proxy: ProxyProcess | None
+        self,
+        check: LoginDialogue,
+        tunnel: asyncssh.SSHClientConnection | ResolvedHost | None,
+        proxy: ProxyProcess | None,
     ) -> asyncssh.SSHClientConnection:
         endpoint, settings, timeouts = self.endpoint, self.endpoint.settings, self._timeouts
         # The ssh_config's ConnectTimeout may only extend our timeout: OpenSSH applies it to just a part of the login.
         timeout_s = max(timeouts.connect_timeout_s, settings.connect_timeout)
-        resolved = await self._lookup.resolve() if self._lookup else None
         async with contextlib.AsyncExitStack() as stack:
             sock = None
             async with asyncio.timeout(2 * timeout_s):
@@ -322,7 +349,7 @@ class Connection:
                 config=None,
                 known_hosts=check.revoked_keys_only,
                 server_host_key_algs=check.algorithms,
-                tunnel=tunnel or resolved,
+                tunnel=tunnel,
                 sock=sock,
                 proxy_command=None,
                 client_keys=keys or None,

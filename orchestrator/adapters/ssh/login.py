@@ -7,32 +7,26 @@ import asyncio
 from orchestrator.adapters.ssh.connection import Connection
 from orchestrator.adapters.ssh.dns import is_dns_name
 from orchestrator.adapters.ssh.errors import SshError
-from orchestrator.core.timeouts import CONNECT_S
-
-MAX_LOGIN_SLOT_S = CONNECT_S / 2
-"""How long one login may occupy a login slot.
-
-A slower login continues without a slot, because it is only waiting for the host and uses neither the CPU nor the token.
-"""
 
 _TICK_S = 0.1
 
 
 class PendingLogin:
-    """Opens the connection as soon as one of the ``slots`` is free, and measures how long the host stays silent.
+    """Opens the connection, and measures how long the host stays silent once its turn has come.
 
     Attributes:
         task: Ends with the error, or with None once the connection is open.
     """
 
-    def __init__(self, connection: Connection, slots: asyncio.Semaphore) -> None:
+    def __init__(self, connection: Connection) -> None:
         self._connection = connection
         self._silent_ticks = 0
-        self.task = asyncio.create_task(self._log_in(slots))
+        self.task = asyncio.create_task(self._log_in())
 
     async def wait(self, *, is_needed: bool) -> None:
         """Wait until the login ends, or the host has been silent for too long. Earlier silence counts."""
         while not self.task.done() and not self.is_overdue(is_needed=is_needed):
+            await self._connection.wait_for_first_turn()
             await asyncio.wait((self.task,), timeout=_TICK_S)
 
     def is_overdue(self, *, is_needed: bool) -> bool:
@@ -46,13 +40,11 @@ class PendingLogin:
             reason += f" (or DNS is slow on {silent.endpoint.via.name})"
         return silent.last_error or f"{silent.endpoint.label}: {reason}"
 
-    async def _log_in(self, slots: asyncio.Semaphore) -> SshError | None:
+    async def _log_in(self) -> SshError | None:
         self._connection.start_lookup()
         async with asyncio.TaskGroup() as tasks:
-            async with slots:
-                opening = tasks.create_task(self._open())
-                tasks.create_task(self._count_silence(opening))
-                await asyncio.wait((opening,), timeout=MAX_LOGIN_SLOT_S)
+            opening = tasks.create_task(self._open())
+            tasks.create_task(self._count_silence(opening))
             return await opening
 
     async def _open(self) -> SshError | None:
@@ -65,6 +57,7 @@ class PendingLogin:
     async def _count_silence(self, opening: asyncio.Task[SshError | None]) -> None:
         """Count ticks instead of reading a clock: while the laptop is too busy to listen, the host is not to blame."""
         while not opening.done():
+            await self._connection.wait_for_first_turn()
             silent = self._connection.silent_hop
             await asyncio.wait((opening,), timeout=_TICK_S)
             is_still_silent = silent is not None and silent is self._connection.silent_hop

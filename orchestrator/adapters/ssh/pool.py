@@ -27,17 +27,11 @@ from orchestrator.adapters.ssh.remote import SshRemote
 from orchestrator.adapters.ssh.route import Endpoint, resolve_host_endpoint
 from orchestrator.adapters.ssh.scope import current_scope
 from orchestrator.adapters.ssh.shell import Shell
+from orchestrator.adapters.uplink import Priority
 from orchestrator.core.inventory.inventory import Host, Inventory, Role
 from orchestrator.core.model.outcome import Command, Failure, Output
 from orchestrator.core.transfer.relay import Relay
 from orchestrator.ports import Connections
-
-MAX_CONCURRENT_LOGINS = 16
-"""The number of login slots.
-
-An SSH key on a hardware token signs about three logins a second. With many more slots, logins would reach their 10 s
-timeout while they wait for the token.
-"""
 
 MAX_CONCURRENT_LOOKUPS = 8
 """The limit on concurrent `ssh -G` processes. Each uses about 10 ms of CPU, but may wait for DNS or a `Match exec`."""
@@ -77,7 +71,6 @@ class ConnectionPool:
         self._remotes: dict[str, SshRemote] = {}
         self._logins: dict[str, PendingLogin] = {}
         self._sudo_locks: dict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
-        self._login_slots = asyncio.Semaphore(MAX_CONCURRENT_LOGINS)
 
     async def __aenter__(self) -> Self:
         _raise_open_files_limit()
@@ -99,9 +92,13 @@ class ConnectionPool:
         The login to a silent host goes on in the background, and a later call takes it up.
         """
         await self._resolve_routes([name for name in hosts if name not in self._connections_by_host])
-        for name in hosts:
+        workers = {host.name for host in self._inventory.hosts if host.role is Role.WORKER}
+        for name in sorted(hosts, key=lambda name: name in workers):
             if name not in self._logins:
-                self._logins[name] = PendingLogin(self._host_connection(name), self._login_slots)
+                connection = self._host_connection(name)
+                if name in workers:
+                    connection.priority = Priority.WORKER
+                self._logins[name] = PendingLogin(connection)
         results = await asyncio.gather(*(self._await_login(name, self._logins[name], are_needed) for name in hosts))
         opened = Connections(uplink=self._scope.uplink)
         for result in results:
@@ -196,9 +193,8 @@ class ConnectionPool:
                 await shell.detect_sudo(host.sudo)
             except SshError as error:
                 return error
-            if host.role is not Role.WORKER:  # open shells pay off only for repeated queries
-                shell.keep_shells_ready()
             self._remotes[host.name] = SshRemote(host, shell, self._templates)
+            self._remotes[host.name].warm_up()
         return None
 
 

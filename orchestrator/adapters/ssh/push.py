@@ -18,10 +18,10 @@ import asyncssh
 
 from orchestrator.adapters.push_source import BytesSource
 from orchestrator.adapters.ssh.command_text import format_function_call
+from orchestrator.adapters.ssh.delivery import Upload
 from orchestrator.adapters.ssh.errors import SshError
-from orchestrator.adapters.ssh.sessions import Process
 from orchestrator.adapters.ssh.shell import Shell
-from orchestrator.adapters.ssh.streams import wait_and_read_stderr
+from orchestrator.adapters.ssh.streams import Process, wait_and_read_stderr
 from orchestrator.core.model.outcome import ActionOutcome, ActionResult
 from orchestrator.core.runs.markers import PartialUpload, parse_upload_state
 from orchestrator.core.timeouts import HASH_S
@@ -140,10 +140,10 @@ class Pusher:
 
     async def _stream(self, process: Process, offset: int, progress: Progress | None) -> None:
         """Send the source until it ends or the receiver stops reading. The receiver's exit status then says why."""
+        upload = Upload(self._shell.connection.uplink, process)
         async for chunk in self._source.chunks(offset):
             try:
-                process.stdin.write(chunk)
-                await self._shell.with_stall_timeout(process.stdin.drain())
+                await self._shell.with_stall_timeout(upload.write(chunk))
             except (asyncssh.Error, OSError):
                 return
             offset += len(chunk)

@@ -22,11 +22,11 @@ import asyncssh
 
 from orchestrator.adapters.ssh.command_text import STDIN_SHELL_ARGV, wrap_script
 from orchestrator.adapters.ssh.compression import BandwidthLimit, CompressionTuner, compressed_frames
+from orchestrator.adapters.ssh.delivery import Upload
 from orchestrator.adapters.ssh.errors import SshError
 from orchestrator.adapters.ssh.push import PushTarget, call_part_function, failed_write_outcome
-from orchestrator.adapters.ssh.sessions import Process
 from orchestrator.adapters.ssh.shell import Shell
-from orchestrator.adapters.ssh.streams import read_lines_as_words, wait_and_read_stderr
+from orchestrator.adapters.ssh.streams import Process, read_lines_as_words, wait_and_read_stderr
 from orchestrator.core.model.outcome import ActionOutcome, ActionResult, Failure, Output
 from orchestrator.core.runs.markers import PartialUpload, fenced_message
 from orchestrator.core.text import to_int
@@ -272,13 +272,13 @@ class SshChainTransfer:
 
     async def _send_from_laptop(self, process: Process) -> None:
         tuner = CompressionTuner()
+        upload = Upload(self.hosts[self.chain.hosts[0]]().shell.connection.uplink, process)
         try:
             packing = self.relay.packing
             async for chunk, raw_bytes in compressed_frames(self.job.source, self.chain.offset, packing, tuner):
                 began_s = time.monotonic()
                 await self.limit.wait(len(chunk))
-                process.stdin.write(chunk)
-                await process.stdin.drain()
+                await upload.write(chunk)
                 now_s = time.monotonic()
                 tuner.record_frame(len(chunk), raw_bytes, now_s - began_s, now_s)
             process.stdin.write_eof()

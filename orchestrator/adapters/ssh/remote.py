@@ -9,6 +9,7 @@ import math
 import time
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from dataclasses import replace
+from functools import partial
 
 import asyncssh
 
@@ -24,7 +25,7 @@ from orchestrator.adapters.ssh.push import Pusher, PushTarget
 from orchestrator.adapters.ssh.relay import RelayHost
 from orchestrator.adapters.ssh.shell import Shell
 from orchestrator.adapters.ssh.streams import CHUNK_BYTES, Watcher, wait_and_read_stderr
-from orchestrator.core.inventory.inventory import Host
+from orchestrator.core.inventory.inventory import Host, Role
 from orchestrator.core.model.outcome import (
     MAX_OUTPUT_BYTES,
     ActionOutcome,
@@ -72,7 +73,7 @@ class SshRemote:
 
     async def _run_or_give_up(self, command: Command) -> Output:
         try:
-            async with self._shell.connection.uplink.timeout(self.name, command.give_up_s):
+            async with self._shell.timeout(command.give_up_s):
                 return await self._run_query(command)
         except TimeoutError:
             return self._shell.unreachable_error(f"no response within {command.give_up_s:g} s").to_output()
@@ -123,9 +124,10 @@ class SshRemote:
         values: list[object] = [self._host.paths.state, self._require_run(), attempt, self._action_wrapper]
         for step, command in actions:
             values += [step, math.ceil(command.timeout_s), int(command.leaves_daemon), action_script(command)]
-        deadline_s = time.monotonic() + sum(math.ceil(command.timeout_s) for _, command in actions) + ACTION_GRACE_S
+        host_time_s = partial(self._shell.connection.uplink.host_time_s, self.name)
+        deadline_s = host_time_s() + sum(math.ceil(command.timeout_s) for _, command in actions) + ACTION_GRACE_S
         watcher = (lambda output: on_done(count_succeeded(output))) if on_done else None
-        while time.monotonic() < deadline_s:
+        while host_time_s() < deadline_s:
             if outcomes := await self._start_or_reattach(values, query, watcher):
                 for (step, _), outcome in zip(actions, outcomes, strict=False):
                     log.debug("%s: step %s: %s, exit %s", self.name, step, outcome.result, outcome.exit_code)
@@ -215,8 +217,8 @@ class SshRemote:
     async def settle(self, run: str, attempt: str, wait_s: float) -> SettleResult:
         """Take over the host for this attempt, and return the recorded state of the run's actions there.
 
-        This method waits for up to ``wait_s`` for older actions to finish, and then fences the older attempts. It also
-        starts a heartbeat, which shows other operators' machines that this attempt is alive.
+        This method waits for up to ``wait_s`` for older actions to finish, and then fences the older attempts. Except
+        on a worker, it starts a heartbeat, which shows other operators' machines that this attempt is alive.
         """
         await self._stop_heartbeat()
         self._run, self._fenced_by = run, ""
@@ -231,7 +233,7 @@ class SshRemote:
             reason = reason_for(error, "invalid response")
             return SettleResult(failure=Failure.UNREACHABLE, detail=f"{self.name}: {reason}: {_stderr_text(output)}")
         self._fenced_by = settled.fenced_by
-        if settled.ok:
+        if settled.ok and self._host.role is not Role.WORKER:  # no run claims a worker, so nobody reads its heartbeat
             self._shell.keep_shells_ready()
             self._heartbeat = asyncio.create_task(
                 self._send_heartbeats(format_function_call("heartbeat", *attempt_arguments))
@@ -239,8 +241,9 @@ class SshRemote:
         return settled
 
     def warm_up(self) -> None:
-        """Start shells in advance, so that the next call takes a single round trip."""
-        self._shell.keep_shells_ready()
+        """Start shells in advance, so that the next call takes a single round trip. The outage waits for no worker."""
+        if self._host.role is not Role.WORKER:
+            self._shell.keep_shells_ready()
 
     async def close(self) -> None:
         await self._stop_heartbeat()

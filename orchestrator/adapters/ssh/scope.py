@@ -13,6 +13,13 @@ from contextvars import ContextVar
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Protocol
 
+from orchestrator.adapters.ssh.login_slots import (
+    FIRST_GREETING_S,
+    MAX_CONCURRENT_LOGINS,
+    MAX_LOGIN_SLOT_S,
+    MAX_PROXIED_LOGINS,
+    LoginSlots,
+)
 from orchestrator.adapters.ssh.passwords import PasswordGate
 from orchestrator.adapters.uplink import UplinkGate
 from orchestrator.core.model.outcome import Failure
@@ -46,6 +53,8 @@ class LoginScope:
     operator: Operator | None = None
     connections: dict[Endpoint, Connection] = field(default_factory=dict)
     uplink: UplinkGate = field(default_factory=UplinkGate)
+    slots: LoginSlots = field(default_factory=lambda: LoginSlots(MAX_CONCURRENT_LOGINS, FIRST_GREETING_S))
+    proxy_slots: LoginSlots = field(default_factory=lambda: LoginSlots(MAX_PROXIED_LOGINS, MAX_LOGIN_SLOT_S))
     _gates: dict[Endpoint | None, PasswordGate] = field(default_factory=dict)
 
     def gate_for(self, endpoint: Endpoint) -> PasswordGate:

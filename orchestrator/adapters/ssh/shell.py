@@ -1,7 +1,9 @@
 """Runs commands on one host over its SSH connection, with sudo if the login user is not root.
 
-Every command first prints a fixed line, the start marker. The marker shows that the command has started, and separates
-its output from the output of login scripts and sudo.
+Commands run in shells that stay open; see `interpreter`. A new shell first prints a fixed line, the start marker. The
+marker shows that the shell has started, and separates its output from the output of login scripts and sudo.
+
+Every time limit counts from delivery, on the host's clock of `UplinkGate`.
 """
 
 from __future__ import annotations
@@ -19,21 +21,25 @@ import asyncssh
 from orchestrator.adapters.ssh.command_text import (
     START_MARKER,
     STDIN_SHELL_ARGV,
-    command_with_start_marker,
     format_function_call,
+    shell_input,
     wrap_script,
     wrap_streaming_script,
 )
 from orchestrator.adapters.ssh.connection import Connection, Timeouts
+from orchestrator.adapters.ssh.delivery import send
 from orchestrator.adapters.ssh.errors import SshError, is_worth_retrying
+from orchestrator.adapters.ssh.interpreter import START_SCRIPT, Interpreter
 from orchestrator.adapters.ssh.passwords import WrongPasswordError
-from orchestrator.adapters.ssh.sessions import Process, ReadyShells, SessionOpener
+from orchestrator.adapters.ssh.sessions import ReadyShells, SessionOpener, UsedShells
 from orchestrator.adapters.ssh.streams import (
     CHUNK_BYTES,
     MAX_DIAGNOSTIC_BYTES,
     OutputTooLongError,
+    Process,
     Watcher,
-    read_split_at_marker,
+    read_past_marker,
+    read_to_end,
     wait_and_read_stderr,
 )
 from orchestrator.core.inventory.declared import Sudo
@@ -45,10 +51,10 @@ from orchestrator.reasons import CONNECTION_LOST, reason_for
 MAX_CHANNELS = 8
 """The limit on concurrent commands on one host. By default sshd allows ten sessions (sshd_config(5), MaxSessions)."""
 READY_SHELL_COUNT = 3
-"""How many shells are started in advance to wait for the next calls.
+"""How many unused shells wait for the next calls.
 
-Starting a shell takes two round trips, and a call takes one. With three shells, no call has to wait for a shell to
-start, even if two calls begin together.
+Starting a shell takes three round trips, and a call takes one. A stream uses up its shell, and several may begin
+together.
 """
 
 # Test sudo with exactly the command that is run later, `sh -s`. sudoers may exempt just that command from the password.
@@ -104,13 +110,18 @@ class Shell:
         self._become = SudoPrefix.NONE
         self._password = b""
         self._channels = asyncio.Semaphore(MAX_CHANNELS)
-        self._ready_shells = ReadyShells(lambda: self._start_process(STDIN_SHELL_ARGV))
-        self._sessions = SessionOpener(connection, timeouts, self._ready_shells.drop)
+        self._ready_shells = ReadyShells(self._start_shell)
+        self._used_shells = UsedShells()
+        self._sessions = SessionOpener(connection, timeouts, self._drop_idle_shells)
 
     @property
     def login_timeout_s(self) -> float:
         """How long the host may take to start a shell."""
         return self.timeouts.factor * BECOME_ROOT_S
+
+    def timeout(self, limit_s: float) -> contextlib.AbstractAsyncContextManager[None]:
+        """Like `asyncio.timeout`, but without the time in which the host waits for the laptop's link."""
+        return self.connection.uplink.timeout(self.connection.endpoint.name, limit_s)
 
     async def detect_sudo(self, sudo: Sudo) -> None:
         """Find out how the login user becomes root, and remember it. Raises SshError if the user cannot become root.
@@ -153,7 +164,7 @@ class Shell:
             with _convert_connection_errors(self.connection):
                 process = await self._sessions.start(_CHECK_PASSWORD)
                 with contextlib.closing(process):
-                    async with asyncio.timeout(self.login_timeout_s):
+                    async with self.timeout(self.login_timeout_s):
                         stderr = await _answer_one_prompt(process, password_line)
         except TimeoutError as error:
             reason = f"sudo took longer than {self.login_timeout_s:g} s to check the password"
@@ -170,12 +181,16 @@ class Shell:
             await self.run_with_reconnect(("true",), timeout_s=self.login_timeout_s)
 
     def keep_shells_ready(self) -> None:
-        """Keep shells waiting from now on, so that a call costs one round trip instead of three."""
+        """Keep shells waiting from now on, so that a call costs one round trip instead of four."""
         self._ready_shells.keep(READY_SHELL_COUNT)
 
     async def close(self) -> None:
-        self._ready_shells.drop()
+        self._drop_idle_shells()
         await self._sessions.close()
+
+    def _drop_idle_shells(self) -> None:
+        self._ready_shells.drop()
+        self._used_shells.drop()
 
     @contextlib.asynccontextmanager
     async def open_channel(self, script: str) -> AsyncIterator[Process]:
@@ -184,42 +199,72 @@ class Shell:
         Raises SshError if the script cannot be started or the connection stops responding.
         """
         async with self._channels:
-            ready_shell = await self._ready_shells.take()
-            process = ready_shell or await self._start_process(STDIN_SHELL_ARGV)
+            shell = await self._ready_shells.take() or await self._start_shell()
+            process = shell.process
             try:
                 with _convert_connection_errors(self.connection):
-                    process.stdin.write(wrap_streaming_script(script))
-                    await self._wait_for_start_marker(
-                        process, self.timeouts.connect_timeout_s if ready_shell else self.login_timeout_s
-                    )
+                    await self._deliver(process, shell.hand_over(wrap_streaming_script(script)))
+                    await self._wait_for_stream(process)
                 yield process
             except TimeoutError as error:
                 raise self.unreachable_error("the connection stopped responding") from error
             finally:
                 process.channel.abort()  # `close` would hang if the host does not read its input
 
-    async def _wait_for_start_marker(self, process: Process, start_timeout_s: float) -> None:
-        """Discard all output up to the start marker. Raises SshError if the marker does not arrive in time."""
-        for stream in (process.stdout, process.stderr):
-            try:
-                async with asyncio.timeout(start_timeout_s):
-                    await stream.readuntil(START_MARKER.encode())
-            except TimeoutError as error:
-                raise self._abort_unresponsive() from error
-            except asyncio.IncompleteReadError as error:
-                output = error.partial + await asyncio.wait_for(wait_and_read_stderr(process), start_timeout_s)
-                raise self._start_error(process, output) from error
+    async def _wait_for_stream(self, process: Process) -> None:
+        """Read the start marker of a streaming script, and nothing after it. Raises SshError or TimeoutError."""
+        try:
+            async with self.timeout(self.login_timeout_s):
+                await process.stdout.readexactly(len(START_MARKER))
+                await process.stderr.readexactly(len(START_MARKER))
+        except asyncio.IncompleteReadError as error:
+            raise self.unreachable_error("the connection broke before the command started") from error
 
-    async def _start_process(self, argv: Sequence[str], *, as_root: bool = True) -> Process:
-        """Start a command, with sudo if it must run as root and the login user is not root. Raises SshError."""
+    async def _deliver(self, process: Process, data: bytes) -> None:
+        """Send the data, and wait until the host's sshd has it. Raises SshError if the connection is dead."""
+        connection = self.connection
+        receipt = await send(connection.uplink, connection.endpoint.name, connection.priority, process, data)
+        try:
+            async with self.timeout(self.timeouts.connect_timeout_s):
+                await asyncio.wait((receipt,))
+        except TimeoutError as error:
+            self._sessions.abort()
+            self._used_shells.drop()
+            raise self.unreachable_error("the connection stopped responding") from error
+
+    async def _start_shell(self, *, as_root: bool = True) -> Interpreter:
+        """Start a shell, with sudo if it must run as root and the login user is not root. Raises SshError."""
         become = self._become if as_root else SudoPrefix.NONE
         if become is SudoPrefix.PASSWORD and self._password_refusal:
             raise self._sudo_error(self._password_refusal)
-        with _convert_connection_errors(self.connection):
-            process = await self._sessions.start(become.value + shlex.join(argv))
-            if become is SudoPrefix.PASSWORD:
-                process.stdin.write(self._password)
-        return process
+        password = self._password if become is SudoPrefix.PASSWORD else b""
+        try:
+            with _convert_connection_errors(self.connection), contextlib.ExitStack() as on_failure:
+                process = await self._sessions.start(become.value + shlex.join(STDIN_SHELL_ARGV))
+                on_failure.callback(process.close)
+                async with self.timeout(self.login_timeout_s):
+                    await self._deliver(process, password + START_SCRIPT)
+                    unpacker = await self._read_greeting(process, as_root=as_root)
+                on_failure.pop_all()
+        except TimeoutError as error:
+            reason = f"starting a shell took longer than {self.login_timeout_s:g} s"
+            raise SshError(Failure.TIMEOUT, f"{self.connection.endpoint.name}: {reason}") from error
+        return Interpreter(process, has_gzip=unpacker.startswith(b"gzip"))
+
+    async def _read_greeting(self, process: Process, *, as_root: bool) -> bytes:
+        """Return the line that a new shell prints after the start marker. Raises SshError if there is no marker.
+
+        Output before the marker is discarded, because login scripts and sudo may print. Such output does not mean
+        failure: sudo also prints harmless warnings, for example if the host's name does not resolve.
+        """
+        streams = (read_past_marker(process.stdout), read_past_marker(process.stderr))
+        (login_output, line), (warnings, _) = await asyncio.gather(*streams)
+        if line is None:
+            await process.wait_closed()
+            raise self._start_error(process, login_output + warnings, as_root=as_root)
+        if not line.endswith(b"\n"):
+            line += await process.stdout.readline()
+        return line
 
     async def run_once(
         self,
@@ -237,61 +282,38 @@ class Shell:
         the usual limits on output apply. Raises SshError if the host is unreachable, if sudo refuses, or if the command
         times out or prints too much.
         """
+        text = shell_input(argv, stdin)
         async with self._channels:
-            ready_shell = await self._ready_shells.take() if as_root else None
-            process = ready_shell or await self._start_process(STDIN_SHELL_ARGV, as_root=as_root)
-            start_timeout_s = self.timeouts.connect_timeout_s if ready_shell else None
-            try:
-                with _convert_connection_errors(self.connection):
-                    async with asyncio.timeout(timeout_s):
-                        write_and_close_stdin(process, command_with_start_marker(argv, stdin))
-                        return await self._read_output(process, file_bytes, start_timeout_s, watcher, as_root=as_root)
-            except TimeoutError as error:
-                reason = f"{shlex.join(argv[:6])} took longer than {timeout_s:g} s"
-                raise SshError(Failure.TIMEOUT, f"{self.connection.endpoint.name}: {reason}") from error
-            finally:
-                process.close()
+            shell = None
+            if as_root:
+                shell = self._used_shells.take(text) or await self._ready_shells.take()
+            shell = shell or await self._start_shell(as_root=as_root)
+            with contextlib.ExitStack() as cleanup:
+                cleanup.callback(shell.close)
+                try:
+                    async with self.timeout(timeout_s):
+                        output = await self._call(shell, text, file_bytes, watcher)
+                except TimeoutError as error:
+                    reason = f"{shlex.join(argv[:6])} took longer than {timeout_s:g} s"
+                    raise SshError(Failure.TIMEOUT, f"{self.connection.endpoint.name}: {reason}") from error
+                if as_root:
+                    cleanup.pop_all()
+                    self._used_shells.give_back(shell)
+        return output
 
-    async def _read_output(
-        self,
-        process: Process,
-        file_bytes: int,
-        start_timeout_s: float | None,
-        watcher: Watcher | None,
-        *,
-        as_root: bool,
-    ) -> Output:
-        """Read a command's whole output. The first bytes must arrive within ``start_timeout_s``.
-
-        Output before the start marker is discarded, because login scripts and sudo may print. Such output does not mean
-        failure: sudo also prints harmless warnings, for example if the host's name does not resolve. The command has
-        failed to start only if the marker is missing.
-        """
-        streams = (
-            read_split_at_marker(process.stdout, file_bytes or MAX_OUTPUT_BYTES, watcher=watcher),
-            self._read_stderr(process, start_timeout_s),
-        )
-        (login_output, stdout), (warnings, stderr) = await asyncio.gather(*streams)
-        await process.wait_closed()
-        if stdout is None:
-            raise self._start_error(process, login_output + warnings, as_root=as_root)
+    async def _call(self, shell: Interpreter, text: bytes, file_bytes: int, watcher: Watcher | None) -> Output:
+        request, stdout_stream, stderr_stream = shell.call(text)
+        with _convert_connection_errors(self.connection):
+            await self._deliver(shell.process, request)
+            stdout, stderr = await asyncio.gather(
+                read_to_end(stdout_stream, file_bytes or MAX_OUTPUT_BYTES, watcher),
+                read_to_end(stderr_stream, MAX_DIAGNOSTIC_BYTES),
+            )
+        if stdout_stream.exit_code is None:
+            raise self.unreachable_error("the connection broke before the command ended")
         if not file_bytes and estimate_parse_memory(stdout) > MAX_PARSE_MEMORY_BYTES:
             raise SshError(Failure.TOO_LONG, f"{self.connection.endpoint.name}: {MEMORY_LIMIT_MESSAGE}")
-        return Output(self.exit_code(process), stdout, stderr or b"")
-
-    async def _read_stderr(self, process: Process, start_timeout_s: float | None) -> tuple[bytes, bytes | None]:
-        try:
-            async with asyncio.timeout(start_timeout_s):
-                first_chunk = await process.stderr.read(CHUNK_BYTES)
-        except TimeoutError as error:
-            raise self._abort_unresponsive() from error
-        return await read_split_at_marker(process.stderr, MAX_DIAGNOSTIC_BYTES, first_chunk)
-
-    def _abort_unresponsive(self) -> SshError:
-        """Drop the unresponsive connections, and return the error to raise."""
-        self._ready_shells.drop()  # stop using shells started in advance: a slow sudo may be what delayed them
-        self._sessions.abort()
-        return self.unreachable_error("the connection stopped responding")
+        return Output(stdout_stream.exit_code, stdout, stderr)
 
     def _start_error(self, process: Process, output: bytes, *, as_root: bool = True) -> SshError:
         """Return an error that explains why the host did not start the shell."""
@@ -396,13 +418,6 @@ async def _answer_one_prompt(process: Process, password: bytes) -> str | None:
             raise OutputTooLongError(MAX_DIAGNOSTIC_BYTES)
     await wait_and_read_stderr(process)
     return " ".join(stderr.replace(_PROMPT, b"").decode("utf-8", "replace").split())
-
-
-def write_and_close_stdin(process: Process, data: bytes) -> None:
-    """Write a command's whole input, and close its stdin. Do nothing if the command has already exited."""
-    with contextlib.suppress(BrokenPipeError):
-        process.stdin.write(data)
-        process.stdin.write_eof()
 
 
 @contextlib.contextmanager

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import asyncio
 import io
+import re
 from collections.abc import AsyncIterator, Callable
 
 import asyncssh
 
 from orchestrator.adapters.ssh.command_text import START_MARKER
-from orchestrator.adapters.ssh.sessions import Process
 
+Process = asyncssh.SSHClientProcess[bytes]
 Reader = asyncssh.SSHReader[bytes]
 Watcher = Callable[[bytes], None]
 """Receives all output so far whenever more arrives, up to about ``CHUNK_BYTES``."""
@@ -31,12 +32,45 @@ class OutputTooLongError(OSError):
         super().__init__(f"its output has more than {max_bytes >> 20} MiB")
 
 
-async def read_to_end(
-    stream: Reader, max_bytes: int, already_read: bytes = b"", watcher: Watcher | None = None
-) -> bytes:
-    """Read a stream to its end, and return its data appended to ``already_read``. Raises OutputTooLongError."""
+class CallOutput:
+    """One call's part of a stream. It ends with a mark that no output contains, and three digits of exit status.
+
+    Attributes:
+        exit_code: None until the end has been read, and also if the stream has ended without the mark.
+    """
+
+    def __init__(self, stream: Reader, end_mark: bytes) -> None:
+        self.exit_code: int | None = None
+        self._stream = stream
+        self._end = re.compile(re.escape(end_mark) + rb"(\d{3})")
+        self._end_bytes = len(end_mark) + 3
+        self._first_byte = end_mark[:1]
+        self._held_back = b""
+
+    async def read(self, size_bytes: int) -> bytes:
+        """Return the next bytes, or none at the end."""
+        data = b""
+        while not data and self.exit_code is None:
+            chunk = await self._stream.read(size_bytes)
+            if not chunk:
+                break
+            data = self._without_end(self._held_back + chunk)
+        return data
+
+    def _without_end(self, data: bytes) -> bytes:
+        if end := self._end.search(data):
+            self.exit_code = int(end[1])
+            return data[: end.start()]
+        cut = data.rfind(self._first_byte, -self._end_bytes)  # the end may have arrived in part
+        if cut < 0:
+            cut = len(data)
+        self._held_back = data[cut:]
+        return data[:cut]
+
+
+async def read_to_end(stream: Reader | CallOutput, max_bytes: int, watcher: Watcher | None = None) -> bytes:
+    """Read a stream to its end, and return its data. Raises OutputTooLongError."""
     buffer = io.BytesIO()  # `getvalue` returns the content without copying it
-    buffer.write(already_read)
     while True:
         if watcher and buffer.tell() <= CHUNK_BYTES:
             watcher(buffer.getvalue())
@@ -47,22 +81,21 @@ async def read_to_end(
         buffer.write(chunk)
 
 
-async def read_split_at_marker(
-    stream: Reader, max_bytes: int, already_read: bytes = b"", watcher: Watcher | None = None
-) -> tuple[bytes, bytes | None]:
-    """Read a stream to its end, and return the data before the start marker and the data after it.
+async def read_past_marker(stream: Reader) -> tuple[bytes, bytes | None]:
+    """Read up to the start marker. Return the data before it, and as much as has already arrived after it.
 
-    The start marker is the fixed line that every command prints first, so the data before it comes from login scripts
-    or sudo. The second value is None if there is no marker. Raises OutputTooLongError.
+    The data before the marker comes from login scripts or sudo. The second value is None if the stream ends without a
+    marker. Raises OutputTooLongError.
     """
-    while START_MARKER.encode() not in already_read:
+    data = b""
+    while START_MARKER.encode() not in data:
         if not (chunk := await stream.read(CHUNK_BYTES)):
-            return already_read, None
-        if len(already_read) > MAX_DIAGNOSTIC_BYTES:
+            return data, None
+        if len(data) > MAX_DIAGNOSTIC_BYTES:
             raise OutputTooLongError(MAX_DIAGNOSTIC_BYTES)
-        already_read += chunk
-    before, _, after = already_read.partition(START_MARKER.encode())
-    return before, await read_to_end(stream, max_bytes, after, watcher)
+        data += chunk
+    before, _, after = data.partition(START_MARKER.encode())
+    return before, after
 
 
 async def read_lines_as_words(process: Process) -> AsyncIterator[list[str]]:

@@ -13,7 +13,8 @@ import pytest
 
 from harness.sshd import Sshd
 from orchestrator.adapters.ssh.connection import Timeouts
-from orchestrator.adapters.ssh.pool import MAX_CONCURRENT_LOGINS, ConnectionPool
+from orchestrator.adapters.ssh.login_slots import MAX_CONCURRENT_LOGINS
+from orchestrator.adapters.ssh.pool import ConnectionPool
 from orchestrator.core.inventory.inventory import Host, Role
 from orchestrator.ports import Connections
 from tests.integration.ssh.conftest import TEXTS, host, inventory

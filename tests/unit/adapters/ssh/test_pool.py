@@ -13,9 +13,9 @@ import pytest
 from orchestrator.adapters.config.text_file import read_lines
 from orchestrator.adapters.ssh import connection as ssh_line
 from orchestrator.adapters.ssh import known_hosts
-from orchestrator.adapters.ssh import pool as ssh
 from orchestrator.adapters.ssh.connection import Timeouts
 from orchestrator.adapters.ssh.known_hosts import HostKeyCheck
+from orchestrator.adapters.ssh.login_slots import MAX_CONCURRENT_LOGINS
 from orchestrator.adapters.ssh.pool import ConnectionPool
 from orchestrator.adapters.ssh.route import resolve_host_endpoint
 from orchestrator.core.inventory.declared import Policies, Sudo
@@ -112,7 +112,7 @@ async def test_logins_are_bounded_and_all_hosts_are_opened(monkeypatch: pytest.M
     async with ConnectionPool(inventory(NAMES), TEXTS, None) as pool:
         opened = await log_in_all(pool, NAMES)
     assert list(opened) == NAMES and not any(isinstance(remote, Output) for remote in opened.values())
-    assert network.peak_logins == ssh.MAX_CONCURRENT_LOGINS
+    assert network.peak_logins == MAX_CONCURRENT_LOGINS
 
 
 def test_unreachable_hosts_do_not_delay_others(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -120,8 +120,8 @@ def test_unreachable_hosts_do_not_delay_others(monkeypatch: pytest.MonkeyPatch) 
 
     If each kept its slot until it timed out, the last host would have to wait for most of them.
     """
-    monkeypatch.setattr("orchestrator.adapters.ssh.login.MAX_LOGIN_SLOT_S", 0.02)
-    unreachable = frozenset(NAMES[: 3 * ssh.MAX_CONCURRENT_LOGINS])
+    monkeypatch.setattr("orchestrator.adapters.ssh.login_slots.MAX_LOGIN_SLOT_S", 0.02)
+    unreachable = frozenset(NAMES[: 3 * MAX_CONCURRENT_LOGINS])
     network = install_network(monkeypatch, Network(unreachable=unreachable, timeout_s=3.0))
 
     async def scenario() -> dict[str, object]:
