@@ -3,14 +3,15 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Sequence
+from dataclasses import replace
 from functools import partial
 from urllib.parse import quote
 
 from orchestrator.app.runs.restored_api import PAGE_SIZE, RestoredApi
 from orchestrator.app.runs.webhooks import check_webhooks
 from orchestrator.app.session.cluster import Cluster
-from orchestrator.app.session.host_pods import read_host_pods
+from orchestrator.app.session.host_pods import read_container_ids
 from orchestrator.app.session.optional import log_failure
 from orchestrator.core.health.lists import ListError
 from orchestrator.core.health.result import ApplicationHealth, FailingWebhook
@@ -31,6 +32,7 @@ from orchestrator.core.health.workloads import (
     find_shortfalls,
     ready_workloads,
     summarize,
+    unconfirmed_nodes,
     unlisted_workloads,
 )
 from orchestrator.core.proof.api_check import ApiCheckResult
@@ -92,6 +94,7 @@ class _Wait:
         self.restored_s = run.result.up_at_s or self.began_s
         self.total = 0
         self.pages_of_pods = 0
+        self.containers: dict[str, Collection[str]] = {}
         self.shortfalls: dict[WorkloadName, Shortfall] = {}
         self.failing_webhooks: tuple[FailingWebhook, ...] = ()
         self.unchecked: list[str] = []
@@ -158,7 +161,9 @@ class _Wait:
             self.pages_of_pods = len(pods) // PAGE_SIZE
         now_s = self.api.now_s
         restored_s = now_s - (self.clock.monotonic() - self.restored_s)
-        hosts = Hosts(await self._read_containers(), self.served.silent_nodes, restored_s, now_s)
+        hosts = Hosts(dict(self.containers), frozenset(self.served.silent_nodes), restored_s, now_s)
+        await self._ask_hosts(unconfirmed_nodes(expected, pods, hosts))
+        hosts = replace(hosts, containers=self.containers)
         self.shortfalls = find_shortfalls(expected, live, pods, hosts, doubts_about(ready_workloads(self.plan)))
         self.total = total
 
@@ -170,10 +175,15 @@ class _Wait:
             pods += [pod for pod in selected if pod.workload == workload.key]  # selectors may overlap
         return pods
 
-    async def _read_containers(self) -> Mapping[str, Collection[str]]:
+    async def _ask_hosts(self, nodes: Collection[str]) -> None:
+        """Bring ``containers`` up to date for these Nodes."""
         # Only the plan's inventory is sure to know the Nodes' names: `resume` need not have asked the hosts for them.
-        nodes = {host.name: host.node for host in (*self.cluster.inventory.hosts, *self.plan.inventory.hosts)}
-        containers = {}
-        for host, pods in (await read_host_pods(self.cluster)).items():
-            containers[nodes[host]] = {container for pod in pods for container in pod.containers}
-        return containers
+        node_by_host = {host.name: host.node for host in (*self.cluster.inventory.hosts, *self.plan.inventory.hosts)}
+        hosts = (*self.cluster.inventory.hosts_to_stop, *self.cluster.inventory.workers)
+        names = [host.name for host in hosts if host.name in self.cluster.remotes and node_by_host[host.name] in nodes]
+        answers = await asyncio.gather(*(read_container_ids(self.cluster, name) for name in names))
+        for name, ids in zip(names, answers, strict=True):
+            if ids is None:  # an earlier answer would make the host's newer containers look like an old status
+                self.containers.pop(node_by_host[name], None)
+            else:
+                self.containers[node_by_host[name]] = ids

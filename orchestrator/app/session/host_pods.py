@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Iterable
 
 from orchestrator.app.session.cluster import Cluster
-from orchestrator.core.hosts.pods import HostPod, PodParser, host_volume_words
+from orchestrator.core.hosts.pods import HostPod, PodParser, host_volume_words, parse_container_ids
 from orchestrator.core.model.call import Script
 from orchestrator.core.timeouts import QUERY_S
 from orchestrator.kubernetes.volumes import Volume
@@ -28,3 +28,9 @@ async def read_host_pods(
     names = [host.name for host in hosts if host.name in connected]
     answers = await asyncio.gather(*map(read, names))
     return {name: pods for name, pods in zip(names, answers, strict=True) if pods is not None}
+
+
+async def read_container_ids(cluster: Cluster, host: str) -> frozenset[str] | None:
+    """Return the ids of the containers that run on a connected host, or None if it does not answer."""
+    output = await cluster.query(host, Script(file="observe/containers.sh", timeout_s=QUERY_S))
+    return None if output.failure else parse_container_ids(output.text)

@@ -97,6 +97,21 @@ def expected_pods(ready: Sequence[ReadyWorkload], live: Mapping[WorkloadName, Li
     return expected
 
 
+def unconfirmed_nodes(expected: Collection[WorkloadName], pods: Iterable[LivePod], hosts: Hosts) -> set[str]:
+    """Return the Nodes whose hosts can still change a verdict, because a status names a container not yet seen there.
+
+    A container that was seen needs no second look: if it ends, its kubelet reports that.
+    """
+    nodes = set()
+    for pod in pods:
+        if pod.workload not in expected or pod.is_terminating or pod.node in hosts.dead_nodes:
+            continue
+        seen = hosts.containers.get(pod.node, ())
+        if any(container.id not in seen for container in pod.containers if container.started_s is not None):
+            nodes.add(pod.node)
+    return nodes
+
+
 def find_shortfalls(
     expected: Mapping[WorkloadName, int],
     live: Mapping[WorkloadName, LiveWorkload],

@@ -15,6 +15,7 @@ _RUNNING = re.compile(
     r"^([0-9a-f-]{36}) (yes|no) ([a-z0-9-]*)/([a-z0-9.-]*) ([0-9]{1,18}) ([!-~]+) ([0-9a-f,-]+) ([!-~]+)$", re.MULTILINE
 )
 _ENDED = re.compile(r"^([a-z0-9-]+)_([a-z0-9.-]+)_([0-9a-f-]{36})$", re.MULTILINE)
+_CONTAINER_ID = re.compile(r"^[0-9a-f]{64}$", re.MULTILINE)
 _PROVISIONED = re.compile(r"pvc-[0-9a-f-]{36}")
 _LONGEST_GENERATED_NAME = 63
 _MAX_ANSWER_CHARACTERS = 2 << 20
@@ -85,6 +86,12 @@ def host_volume_words(volumes: Iterable[Volume]) -> str:
     """Return `NAME=PATH` for each volume that a host cannot tell from any other directory that a pod mounts."""
     on_hosts = (volume for volume in volumes if volume.driver == "hostPath" and not _PROVISIONED.search(volume.handle))
     return " ".join(sorted({f"{volume.name}={volume.handle.rstrip('/')}" for volume in on_hosts}))
+
+
+def parse_container_ids(text: str) -> frozenset[str] | None:
+    """Parse the output of `observe/containers.sh`. Return None if it is incomplete."""
+    listing = parse_facts(text[:_MAX_ANSWER_CHARACTERS]).get("containers")
+    return None if listing is None else frozenset(_CONTAINER_ID.findall(listing))
 
 
 class PodParser:

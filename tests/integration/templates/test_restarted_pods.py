@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from orchestrator.core.hosts.pods import HostPod, PodParser
+from orchestrator.core.hosts.pods import HostPod, PodParser, parse_container_ids
 from orchestrator.core.proof.old_pods import ContainerAges, read_ages
 from tests.integration.templates.host import OTHER_RUN, RUN
 from tests.integration.templates.pods import KUBELET, MIXED, STATIC_UID, SYSTEMD, UID, Pods, start_ticks, until_signal
@@ -132,6 +132,20 @@ def test_host_describes_its_pods_without_their_environment(pods: Pods) -> None:
         HostPod(UID.format(3), "pay", "job-x"),
     )
     assert PodParser().parse(text[:-50]) is None
+
+
+def test_host_lists_its_containers(pods: Pods) -> None:
+    pods.run(1, "db-0")
+    text = pods.host.look("observe/containers.sh").stdout
+    assert parse_container_ids(text) == {f"{1:064x}"}
+    assert parse_container_ids(text[:-50]) is None
+
+
+def test_host_volumes_may_exceed_the_limit_for_an_argument(pods: Pods) -> None:
+    pods.run(1, "db-0", Source="/disks/9999")
+    volumes = " ".join(f"disk-{number}=/disks/{number}" for number in range(10_000))
+    text = pods.host.look("observe/host_pods.sh", host_volumes=volumes).stdout
+    assert [pod.volumes for pod in PodParser().parse(text) or ()] == [("disk-9999",)]
 
 
 def test_stateful_pods_stop_first_and_other_newer_pods_before_kubelet_starts(pods: Pods) -> None:

@@ -13,10 +13,8 @@ import pytest
 
 from orchestrator.adapters.screen.reporters import QuietReporter
 from orchestrator.adapters.templates import read_templates
-from orchestrator.app.runs import applications
 from orchestrator.app.runs.applications import LIMIT_S, PATIENCE_S, check_applications
 from orchestrator.app.session.cluster import Cluster
-from orchestrator.core.hosts.pods import HostPod
 from orchestrator.core.model.applications import (
     Applications,
     Effect,
@@ -37,9 +35,11 @@ from orchestrator.core.report.run_report import make_report
 from orchestrator.core.runs.result import RunResult
 from orchestrator.distros import KUBLR
 from tests.support import builders
+from tests.support.facts_text import facts_text
 from tests.support.logins import connections
 
 RESTORED_S = 1_800_000_000
+REAL = "a" * 64
 NODES = {"master-1": "Ready", "foreign": "Ready", "dead": "Ready"}
 SERVER = ApiServerResponses(host="master-1", readyz="ok", nodes=NODES, renewed=("master-1", "foreign"))
 PLAN = builders.plan()
@@ -51,7 +51,7 @@ def at(seconds):
 
 def pod(*, app="web", node="master-1", started_s=-900, is_ready=True, **container):
     running = {"running": {"startedAt": at(started_s)}}
-    status = {"name": "app", "containerID": "containerd://real", "restartCount": 0, "state": running, **container}
+    status = {"name": "app", "containerID": f"containerd://{REAL}", "restartCount": 0, "state": running, **container}
     ready = {"type": "Ready", "status": str(is_ready), "lastTransitionTime": at(started_s)}
     return {
         "metadata": {
@@ -86,6 +86,8 @@ class World:
         self.now_s = 0
         self.desired = {"web": 1}
         self.paths = []
+        self.containers = [REAL]
+        self.container_queries = 0
         self.largest_page = 1000
         self.cluster = Cluster(
             PLAN.inventory, KUBLR, builders.scripts(), connections({"master-1": self}), self, QuietReporter()
@@ -99,6 +101,9 @@ class World:
         await asyncio.sleep(0)
 
     async def query(self, command):
+        if command.argv[0] == "observe/containers.sh":
+            self.container_queries += 1
+            return Output(0, facts_text({"containers": "\n".join(self.containers)}).encode())
         path, _, text = dict(command.values)["page"].partition("?")
         query = dict(parse_qsl(text))
         self.paths.append(path)
@@ -133,11 +138,7 @@ class World:
 
 
 @pytest.fixture
-def world(monkeypatch):
-    async def read_host_pods(_):
-        return {"master-1": (HostPod("uid", "shop", "web", ("real",)),)}
-
-    monkeypatch.setattr(applications, "read_host_pods", read_host_pods)
+def world():
     return World()
 
 
@@ -147,6 +148,24 @@ def ready(name, replicas=1):
 
 def plan_with(**fields):
     return PLAN.model_copy(update={"applications": Applications(**fields)})
+
+
+@pytest.mark.parametrize(("app", "queries"), [("web", 1), ("unexpected", 0)])
+def test_host_is_asked_only_while_it_can_change_the_verdict(world, app, queries):
+    health = world.wait(lambda _: [pod(app=app, is_ready=False)])
+    assert health.waited_s >= PATIENCE_S
+    assert world.container_queries == queries
+
+
+def test_host_is_asked_again_for_a_new_container(world):
+    def pods_at(now_s):
+        if now_s < 10:
+            return [pod(is_ready=False)]
+        world.containers = ["b" * 64]
+        return [pod(started_s=10, containerID=f"containerd://{'b' * 64}")]
+
+    assert world.wait(pods_at).back == 1
+    assert world.container_queries == 2
 
 
 def test_untouched_pod_needs_no_wait(world):
