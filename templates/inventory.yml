@@ -14,6 +14,13 @@ policies:
   volumes: none
   workers:
     restart: services   # restarts kubelet; `reboot` reboots each machine, without a drain
+{% if it.workers|length >= 20 %}
+    # Pods keep running through `services`. A rollback restarts them too, so a batch must be a share that you can spare.
+    batch: 10%   # with `reboot`, choose less
+{% endif %}
+{% if it.workers|length >= 50 %}
+    max_failures: {{ it.workers|length // 50 }}   # a few dead workers do not halt the others' restart
+{% endif %}
 {% if it.login.user or it.login.port or it.key %}
 
 defaults:   # SSH login settings; the others come from your ssh_config

@@ -18,7 +18,8 @@ from orchestrator.core.inventory.declared import Restart
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.plan import Plan, PlanKind
 from orchestrator.core.model.step_name import PhaseName
-from orchestrator.core.plans.summary import CLEAN_UP_S, estimate_workers_s
+from orchestrator.core.plans.restart_time import estimate_restart_s, estimate_workers_s
+from orchestrator.core.plans.summary import CLEAN_UP_S
 from orchestrator.core.plans.workers import merge_workers, plan_worker_restart, replan_workers, workers_differ
 from orchestrator.errors import LockedError, UsageError, suggest_command
 from orchestrator.etcd.members import ResponseError
@@ -45,6 +46,7 @@ async def plan_workers(cluster: Cluster) -> Plan:
     await _resolve_node_names(cluster, facts_by_host)
     phases = plan_worker_restart(cluster.inventory, facts_by_host, cluster.distro, run, laptop_name())
     estimate = no_outage_estimate(CLEAN_UP_S + estimate_workers_s(cluster.inventory, facts_by_host))
+    estimate = estimate.model_copy(update={"restart_s": estimate_restart_s(cluster.inventory, facts_by_host)})
     return assemble_plan(cluster, PlanKind.WORKERS, run, facts_by_host, phases, estimate, findings=preflight.findings)
 
 

@@ -339,6 +339,7 @@ class Estimate(Frozen):
         outage_s: How long the control plane is down.
         total_s: How long the whole run takes.
         pods_s: The part of the outage in which pods stop, if they use their whole grace periods.
+        restart_s: How long one worker takes to restart, or 0 if none restarts or that is unknown.
     """
 
     upload_bytes: int
@@ -346,6 +347,7 @@ class Estimate(Frozen):
     outage_s: int
     total_s: int
     pods_s: int = 0
+    restart_s: int = 0
 
 
 class Plan(Frozen):

@@ -6,7 +6,6 @@ aided strategy lets the distribution's agent restore during the outage.
 
 from __future__ import annotations
 
-import math
 from collections.abc import Mapping, Sequence, Sized
 
 from orchestrator.core.backups.locations import HostLocation
@@ -15,12 +14,12 @@ from orchestrator.core.checks.volume import WAL_BYTES
 from orchestrator.core.hosts.history import doubt_about_history
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.pods import PodCensus
-from orchestrator.core.inventory.declared import Restart
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.cost import Cost
 from orchestrator.core.model.plan import Estimate, MasterFacts, StrategyName
 from orchestrator.core.model.replay import ReplayFacts, describe_left_out
 from orchestrator.core.plans.pods import estimate_pod_wait_s
+from orchestrator.core.plans.restart_time import estimate_restart_s, estimate_workers_s
 from orchestrator.core.text import join_names, pluralize, printable
 from orchestrator.core.timeouts import RESTART_S
 from orchestrator.core.transfer.chains import LAPTOP
@@ -38,10 +37,6 @@ CLEAN_UP_S = 5
 """The time to claim the masters, delete files there and release them."""
 USUAL_RELIST_S = 60
 """How long after the API's return a kubelet begins to end its newer pods."""
-WORKER_READY_S = 8
-"""The time that a worker needs to restart its services and to report that it is Ready."""
-USUAL_BOOT_S = 30
-"""The boot time of a worker that does not report its own."""
 
 
 def binding_facts(inventory: Inventory, facts_by_host: Mapping[str, HostFacts]) -> tuple[MasterFacts, ...]:
@@ -219,18 +214,5 @@ def estimate_restore(
         outage_s=outage_s,
         total_s=upload_bytes // UPLINK_BYTES_PER_S + RESTART_S + restore_s + pods_s + workers_s + OVERHEAD_S,
         pods_s=pods_s,
+        restart_s=estimate_restart_s(inventory, facts_by_host),
     )
-
-
-def estimate_workers_s(inventory: Inventory, facts_by_host: Mapping[str, HostFacts]) -> int:
-    """Estimate the restart of all workers. A boot takes seconds or minutes, so the workers' last boots decide."""
-    policy = inventory.policies.workers
-    if policy.restart is Restart.NONE or not inventory.workers:
-        return 0
-    batch_s = WORKER_READY_S
-    if policy.restart is Restart.REBOOT:
-        machines = [facts_by_host[host.name].machine for host in inventory.workers if host.name in facts_by_host]
-        boots_s = sorted(machine.boot_s for machine in machines if machine.boot_s)
-        median_s = boots_s[len(boots_s) // 2] if boots_s else USUAL_BOOT_S
-        batch_s += math.ceil(1.5 * median_s)  # the shutdown is assumed to take half as long as the boot
-    return batch_s * math.ceil(len(inventory.workers) / policy.batch_size(len(inventory.workers)))

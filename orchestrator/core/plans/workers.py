@@ -33,6 +33,7 @@ from orchestrator.core.plans.leave_out import drop_waits_without_quorum
 from orchestrator.core.plans.master import build_masters
 from orchestrator.core.plans.pod_hints import HINT_NAMES, NO_PODS, PodHints
 from orchestrator.core.plans.pods import DROP_INS, kubelet_login, kubelet_units
+from orchestrator.core.plans.restart_time import estimate_restart_s, poll_interval_s
 from orchestrator.core.plans.services import managed_units
 from orchestrator.core.plans.steps import claim_phase, make_phase, query_script, release_step
 from orchestrator.core.runs.phases import PHASES
@@ -146,8 +147,7 @@ class WorkerRestartPlanner:
                 "kubelet": f"{worker.units.kubelet}.service",
             },
         )
-        batch = policy.batch_size(len(self.inventory.workers))
-        poll_s = max(timeouts.WORKER_POLL_S, timeouts.POLL_PER_WORKER_S * batch)
+        poll_s = poll_interval_s(policy.batch_size(len(self.inventory.workers)))
         title, action = self._title_and_action(worker)
         return Step(
             id=f"{RESTART_STEP}/{worker.name}",
@@ -370,4 +370,5 @@ def replan_workers(
             phases[index] = phase.model_copy(update={"pod_steps": pod_steps})
     files = plan.files | scripts_used_by((restarts,), scripts)
     fitted = drop_waits_without_quorum(plan.kind, merged, tuple(phases))
-    return plan.model_copy(update={"inventory": merged, "phases": fitted, "files": files})
+    estimate = plan.estimate.model_copy(update={"restart_s": estimate_restart_s(inventory, facts_by_host)})
+    return plan.model_copy(update={"inventory": merged, "phases": fitted, "files": files, "estimate": estimate})

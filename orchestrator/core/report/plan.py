@@ -26,6 +26,7 @@ from orchestrator.core.report.losses import describe_losses
 from orchestrator.core.report.output import Lines, Suggesting
 from orchestrator.core.report.parking import planned_lines
 from orchestrator.core.report.replay import replay_lines
+from orchestrator.core.report.restart_time import long_restart_lines
 from orchestrator.core.report.settings import version_lines
 from orchestrator.core.runs.choices import restore_choices
 from orchestrator.core.runs.phases import point_of_no_return
@@ -107,6 +108,7 @@ def summary_lines(plan: Plan, *, names_objects: bool = True) -> Lines:
     if plan.estimate.pods_s:
         lines.append(("", f"pods may take up to {format_duration(plan.estimate.pods_s)} of the outage to stop"))
     lines += _reboot_lines(plan)
+    lines += long_restart_lines(plan, stops_pods=_stops_workers_pods(plan))
     if plan.snapshot and (phase := point_of_no_return(plan)):
         lines.append(("undo", _describe_undo(plan, phase)))
     if plan.wal_hint:
@@ -364,6 +366,10 @@ def _reboot_lines(plan: Plan) -> Lines:
     warning = ("reboots", f"{workers}, without a drain, {phase.batch} at a time: their pods stop")
     gentler = "this restore needs no reboot: `policies.workers.restart: services` is enough"
     return (warning, ("", gentler)) if plan.bump else (warning,)
+
+
+def _stops_workers_pods(plan: Plan) -> bool:
+    return reboots_workers(plan) or any(map(_restarts_containers, plan.steps_in(PhaseName.WORKERS)))
 
 
 def _restarts_containers(step: Step) -> bool:

@@ -24,6 +24,7 @@ from orchestrator.core.plans.restore import RestorePlanner, make_strategy
 from orchestrator.core.plans.services import ServicePlanner, managed_units, start_order
 from orchestrator.core.plans.steps import equal_data_probe, query_script, step_dir
 from orchestrator.core.plans.summary import CLEAN_UP_S, UPLINK_BYTES_PER_S, estimate_restore, left_out_warnings
+from orchestrator.core.plans.workers import with_rollback_restart
 from orchestrator.core.runs.down import DownComponents
 from orchestrator.core.runs.late import late_masters
 from orchestrator.core.runs.markers import all_records, has_phase_started
@@ -309,10 +310,11 @@ def estimate_undo(kind: PlanKind, target: UndoTarget) -> Estimate:
     it.
     """
     if kind is PlanKind.ROLLBACK and target.plan.snapshot:
+        inventory = with_rollback_restart(target.inventory)
         restore = estimate_restore(
-            target.inventory, target.plan.snapshot, target.facts_by_host, target.plan.strategy, pods=target.pods
+            inventory, target.plan.snapshot, target.facts_by_host, target.plan.strategy, pods=target.pods
         )
         total_s = restore.total_s - restore.upload_bytes // UPLINK_BYTES_PER_S
-        return Estimate(upload_bytes=0, kept_bytes=0, outage_s=restore.outage_s, total_s=total_s, pods_s=restore.pods_s)
+        return restore.model_copy(update={"upload_bytes": 0, "kept_bytes": 0, "total_s": total_s})
     outage_s = RESTART_S if kind is PlanKind.ABORT and target.holds else 0
     return Estimate(upload_bytes=0, kept_bytes=0, outage_s=outage_s, total_s=outage_s + CLEAN_UP_S)

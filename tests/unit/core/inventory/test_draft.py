@@ -40,6 +40,15 @@ def test_rendered_file_matches_the_draft(distribution: str) -> None:
     assert [host.host_key for host in inventory.masters] == [(KEY,), (), ()]
 
 
+@pytest.mark.parametrize(("count", "batch", "max_failures"), [(19, 1, 0), (24, 2, 0), (500, 50, 10)])
+def test_batch_and_tolerated_failures_grow_with_the_cluster(count: int, batch: int, max_failures: int) -> None:
+    workers = tuple(DraftHost(f"w-{number}", f"w-{number}.example") for number in range(count))
+    draft = Draft("prod", "kubeadm", Login("", "cp-1", None), "", MASTERS, workers=workers)
+    policy = round_trip(draft).policies.workers
+    assert policy.batch_size(count) == batch
+    assert policy.max_failures == max_failures
+
+
 def test_characters_special_to_yaml_are_escaped() -> None:
     draft = Draft("prod", "kubeadm", Login("", "cp-1", None), "/a\x85b\x7f", MASTERS[:1])
     assert '"/a\\U00000085b\\U0000007f"' in render_draft(draft, read_templates())

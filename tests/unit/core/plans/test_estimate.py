@@ -1,4 +1,4 @@
-"""The estimate of a reboot follows the workers' last boots."""
+"""The estimate of a reboot follows the workers' last boots, and a long restart comes with advice."""
 
 from __future__ import annotations
 
@@ -6,8 +6,11 @@ import pytest
 
 from orchestrator.core.hosts.host_facts import HostFacts, MachineFacts
 from orchestrator.core.hosts.parse_host import parse_boot_s
+from orchestrator.core.inventory.declared import Restart
+from orchestrator.core.plans.restart_time import better_batch
 from orchestrator.core.plans.summary import estimate_restore
-from tests.support.builders import inventory, masters, snapshot_facts
+from orchestrator.core.report.plan import summary_lines
+from tests.support.builders import inventory, masters, plan, snapshot_facts
 
 
 @pytest.mark.parametrize(
@@ -23,3 +26,19 @@ def test_estimate_for_two_reboots_is_within_a_factor_of_two(times_s, run_s):
     worker = HostFacts("worker-1", machine=MachineFacts(boot_s=parse_boot_s(text)))
     estimate = estimate_restore(inventory(), snapshot_facts(size_bytes=20 << 20), {**masters(), worker.host: worker})
     assert run_s / 2 <= estimate.total_s <= run_s * 2
+
+
+def test_long_restart_names_the_key_its_value_and_the_shorter_time():
+    text = "\n".join(line for _, line in summary_lines(plan(inventory(workers=100))))
+    assert "restarting 100 workers, 1 at a time, takes about 1h28m" in text
+    assert "`policies.workers.batch: 4` it takes about 22m05s, but the pods of 4 workers stop at once" in text
+
+
+@pytest.mark.parametrize("cluster", [inventory(workers=100, batch=4), inventory(workers=100, restart=Restart.SERVICES)])
+def test_short_restart_needs_no_advice(cluster):
+    assert "policies.workers.batch" not in str(summary_lines(plan(cluster)))
+
+
+def test_advice_never_takes_down_more_than_a_quarter_of_the_workers():
+    assert better_batch(40, 1, restart_s=900) == 10
+    assert better_batch(40, 10, restart_s=900) is None
