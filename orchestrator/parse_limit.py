@@ -32,6 +32,11 @@ def estimate_parse_memory(text: bytes) -> int:
     return len(text) * width * _BYTES_PER_CHARACTER + outline.count(b"a ") * _BYTES_PER_WORD + groups * _BYTES_PER_GROUP
 
 
+def longest_text_within(memory_bytes: int) -> int:
+    """Return a length above which no text can be parsed with this much memory."""
+    return memory_bytes // _BYTES_PER_CHARACTER
+
+
 def estimate_model_memory(text: bytes) -> int:
     """Estimate the bytes of memory needed to validate JSON with a pydantic model, even if every part is invalid.
 

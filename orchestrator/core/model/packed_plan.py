@@ -65,17 +65,22 @@ def _max_whole_bytes(file_bytes: int) -> int:
 
 def unpack(packed: dict[str, Any], file_bytes: int) -> bytes:
     """Return the JSON of the whole plan. ``file_bytes`` is the size of the packed plan. Raises FormatError."""
-    decompressor = lzma.LZMADecompressor(lzma.FORMAT_XZ, memlimit=_XZ_MEMORY_BYTES)
-    try:
-        compressed = base64.b64decode(packed[PACKED_KEY], validate=True)
-        text = decompressor.decompress(compressed, _max_whole_bytes(file_bytes) + 1)
-    except (TypeError, ValueError, lzma.LZMAError) as error:
-        raise FormatError(f"damaged: `{PACKED_KEY}` cannot be decompressed") from error
+    text, is_complete = decompress(packed, _max_whole_bytes(file_bytes) + 1)
     if not is_credible(text, file_bytes):
         raise FormatError(f"damaged: `{PACKED_KEY}` expands to more than a plan of its size can hold")
-    if not decompressor.eof or decompressor.unused_data:
+    if not is_complete:
         raise FormatError(f"damaged: `{PACKED_KEY}` does not end where it should")
     return text
+
+
+def decompress(packed: dict[str, Any], max_bytes: int) -> tuple[bytes, bool]:
+    """Return the first ``max_bytes`` of the whole plan's JSON, and whether that is all. Raises FormatError."""
+    decompressor = lzma.LZMADecompressor(lzma.FORMAT_XZ, memlimit=_XZ_MEMORY_BYTES)
+    try:
+        text = decompressor.decompress(base64.b64decode(packed[PACKED_KEY], validate=True), max_bytes)
+    except (TypeError, ValueError, lzma.LZMAError) as error:
+        raise FormatError(f"damaged: `{PACKED_KEY}` cannot be decompressed") from error
+    return text, decompressor.eof and not decompressor.unused_data
 
 
 def check_readable_parts(packed: dict[str, Any], plan: dict[str, Any]) -> None:

@@ -29,6 +29,7 @@ from orchestrator.core.model.packed_plan import (
     MAX_PLAN_BYTES,
     PACKED_KEY,
     check_readable_parts,
+    decompress,
     is_credible,
     pack,
     unpack,
@@ -48,7 +49,7 @@ from orchestrator.etcd.snapshot import SnapshotFacts
 from orchestrator.formats import FormatError, load_stored, validate_stored
 from orchestrator.frozen import Frozen, canonical_json, canonical_text
 from orchestrator.kubernetes.volumes import Volume
-from orchestrator.parse_limit import estimate_model_memory
+from orchestrator.parse_limit import estimate_model_memory, longest_text_within
 
 PLAN_FORMAT = 7
 """The format number of the plans that this release writes.
@@ -670,13 +671,17 @@ def parse_plan(text: bytes) -> Plan:
 
 def fits_in_memory(text: bytes, max_bytes: int) -> bool:
     """Return whether a stored plan can be parsed with this much memory. Raises FormatError."""
-    return estimate_model_memory(text) <= max_bytes and estimate_plan_memory(text) <= max_bytes
+    if estimate_model_memory(text) > max_bytes:
+        return False
+    return estimate_plan_memory(text, longest_text_within(max_bytes)) <= max_bytes
 
 
-def estimate_plan_memory(text: bytes) -> int:
-    """Estimate the memory needed to parse a stored plan, with what it expands to. Raises FormatError."""
+def estimate_plan_memory(text: bytes, max_whole_bytes: int = MAX_PLAN_BYTES) -> int:
+    """Estimate the memory needed to parse a stored plan, which is unpacked up to a limit. Raises FormatError."""
     document = load_stored(text, PLAN_FORMAT)
-    whole = unpack(document, len(text)) if PACKED_KEY in document else b""
+    whole = b""
+    if PACKED_KEY in document:
+        whole, _ = decompress(document, max_whole_bytes)
     return estimate_model_memory(text) + estimate_model_memory(whole)
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import base64
 import json
 import lzma
+import tracemalloc
 
 import pytest
 
@@ -94,6 +95,16 @@ def test_readable_part_cannot_differ_from_what_runs(packed):
 
 def test_memory_counts_what_a_plan_expands_to(packed):
     assert not fits_in_memory(packed.text, 2 * estimate_model_memory(packed.text))
+
+
+def test_weighing_a_forgery_unpacks_only_what_could_fit():
+    text = forged(b" " * 50_000_000)
+    tracemalloc.start()
+    fits = fits_in_memory(text, 8_000_000)
+    _, peak_bytes = tracemalloc.get_traced_memory()
+    tracemalloc.stop()
+    assert not fits
+    assert peak_bytes < 8_000_000
 
 
 def test_plan_that_could_not_be_read_back_is_found():
