@@ -22,6 +22,7 @@ from orchestrator.core.applications.situation import Harm, Situation
 from orchestrator.core.hosts.pods import HostPod, belongs_to_any
 from orchestrator.core.model.applications import EffectKind
 from orchestrator.core.model.parking import ParkedPod, Parking, Rival
+from orchestrator.core.text import join_names
 from orchestrator.kubernetes.fields import ENCRYPTED_PREFIX, ObjectError
 from orchestrator.kubernetes.outline_store import OutlineStore
 from orchestrator.kubernetes.outlines import Outline, is_terminating
@@ -74,6 +75,7 @@ def choose_parking(situation: Situation, groups: PodGroups, removed: Collection[
                 chooser.consider(name, workload, group)
         chooser.consider_missing(workload, group)
     chooser.consider_unknown_pods()
+    chooser.name_unprotected_workloads()
     return chooser.choice
 
 
@@ -167,6 +169,7 @@ class _Chooser:
         self._on_hosts = {pod.uid for pods in situation.pods_by_node.values() for pod in pods}
         self._omitted_nodes = situation.omitted_nodes()
         self._silent_workers = sorted(set(situation.workers).difference(situation.pods_by_node))
+        self._exposed: dict[Workload, set[str]] = defaultdict(set)  # the Nodes on which the run must stop its pods
         recreated = {name for name, deployment in self._snapshot.items("Deployment") if _is_recreated(deployment)}
         self.choice = ParkingChoice(recreated=recreated)
 
@@ -194,6 +197,7 @@ class _Chooser:
             self._park(name, pod, rivals, suspects, volumes)
             return
         self._stop(rivals, suspects)
+        self._exposed[workload].update(suspects)
         if is_parked(pod):
             what = "stays parked, as it was when the backup was taken: delete it to have it made anew"
             self.choice.harms.append(Harm(EffectKind.ALL_REPLICAS_STOP, f"Pod {name}", what))
@@ -227,6 +231,26 @@ class _Chooser:
                     self.choice.stopping[self._host(node)].add(pod.uid)
         if self._snapshot.is_all_unreadable("Pod"):
             self._stop((), self._situation.workers)
+
+    def name_unprotected_workloads(self) -> None:
+        """Record the pods that only a worker which has not answered could have kept from running twice."""
+        if not self._silent_workers:
+            return
+        for workload, group in self._groups.by_workload.items():
+            nodes = self._exposed[workload].intersection(self._silent_workers)
+            if any(self._may_have_unseen_successor(name, workload) for name in group.unknown):
+                nodes.update(self._silent_workers)
+            if nodes:
+                hosts = join_names(sorted(map(self._host, nodes)))
+                what = f"may run twice: a newer pod may be on {hosts} (no answer), and the older pod is not parked"
+                self.choice.harms.append(Harm(EffectKind.RUNS_TWICE, str(workload), what))
+
+    def _may_have_unseen_successor(self, name: str, workload: Workload) -> bool:
+        """Return whether nothing shows if this pod, which must not run twice, was replaced on a silent worker."""
+        pod = self._snapshot.get("Pod", name)
+        if pod is None or name in self._newer.by_name or pod.spec.nodeName in self._omitted_nodes:
+            return False
+        return workload.kind not in ("Pod", "DaemonSet") and self._must_not_run_twice(pod, workload)
 
     def _is_exclusive_today(self, pod: _NewerPod) -> bool:
         return bool(pod.volumes) or pod.workload.kind == "StatefulSet" or self._is_recreated(pod.workload)
@@ -325,6 +349,7 @@ class _Chooser:
         for rival in rivals:
             if self._is_listed(rival.node):
                 self.choice.stopping[self._host(rival.node)].add(rival.uid)
+                self._exposed[rival.workload].add(rival.node)
         for node in nodes:
             self.choice.stopping.setdefault(self._host(node), set())
 

@@ -220,3 +220,24 @@ def test_sidecars_come_from_the_older_pod_and_from_todays_template():
     result = forecast(snapshot, {"w1": [running("app-cccccc-ccccc")], "w2": []}, live)
 
     assert result.sidecars == {"shop/app": "injected,logs"}
+
+
+@pytest.mark.parametrize(
+    ("pods_by_node", "live", "can_park", "host"),
+    [
+        ({"w2": []}, None, True, "host-1"),
+        ({"w1": []}, None, False, "host-2"),
+        ({"w1": []}, successor_on("w2"), False, "host-2"),
+        ({"w1": []}, None, True, None),
+        ({"w2": []}, DB, True, None),
+        ({"w1": [running("db-0")]}, None, True, None),
+        ({"w2": [NEW_DB]}, None, True, None),
+    ],
+    ids=["no evidence", "a suspect", "a rival", "parked", "not replaced", "still running", "successor found"],
+)
+def test_the_plan_names_a_pod_that_a_silent_worker_leaves_unprotected(pods_by_node, live, can_park, host):
+    effects = forecast(DB, pods_by_node, live, can_park=can_park).applications.effects
+
+    warnings = [effect.what for effect in effects if "(no answer)" in effect.what]
+    expected = f"may run twice: a newer pod may be on {host} (no answer), and the older pod is not parked"
+    assert warnings == ([expected] if host else [])
