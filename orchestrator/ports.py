@@ -5,7 +5,7 @@ The adapters implement these interfaces for real hosts and stores. The simulator
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Callable, Mapping, Sequence
+from collections.abc import AsyncIterator, Callable, Collection, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, AbstractContextManager
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -18,6 +18,7 @@ if TYPE_CHECKING:
     from orchestrator.core.backups.foreign import ListedFile
     from orchestrator.core.hosts.api_calls import ApiRequest, ApiResponse
     from orchestrator.core.model.outcome import ActionOutcome, Command, SettleResult
+    from orchestrator.core.model.plan import Plan
     from orchestrator.core.transfer.chains import Chain
 
 Progress = Callable[[int], None]
@@ -207,6 +208,16 @@ class Connections:
         self.silent.difference_update(newer.hosts)
         self.silent.update(newer.silent)
 
+    def is_decided(self, host: str) -> bool:
+        """Return whether the login to the host has succeeded or failed."""
+        return host in self.remotes or (host in self.failures and host not in self.silent)
+
+    def give_up(self, host: str, failure: Output) -> None:
+        """Answer every query to the host with this failure, until a new login succeeds."""
+        self.remotes.pop(host, None)
+        self.silent.discard(host)
+        self.failures[host] = failure
+
     @property
     def hosts(self) -> set[str]:
         """The names of all hosts, with or without a connection."""
@@ -215,6 +226,16 @@ class Connections:
     async def query(self, host: str, command: Command) -> Output:
         """Run a read-only command on the host. If the login to the host failed, return that failure instead."""
         return self.failures[host] if host in self.failures else await self.remotes[host].query(command)
+
+
+class Workers(Protocol):
+    """Gives a run the workers that it is not connected to. Those that answer appear among its remotes."""
+
+    async def connect(self, host: str, *, again: bool) -> None:
+        """Log in to the host, unless that has been tried. With ``again``, repeat a login that has failed."""
+
+    async def examine(self, hosts: Collection[str]) -> Plan | None:
+        """Log in again if necessary. Return a plan with new steps for these workers, or None if the old ones fit."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -366,6 +387,9 @@ class Reporter(Protocol):
 
     def transfer_progress(self, host: str, done_bytes: int, total_bytes: int) -> None:
         """Show how much of a file a host has received."""
+
+    def restart_progress(self, done: int, total: int, left_s: float | None) -> None:
+        """Show how many hosts the rolling restart has finished, in place of a line for each."""
 
     def waiting(self, phase: str, reasons: dict[str, str]) -> None:
         """Show why the phase's barrier has not passed, with one reason per host."""

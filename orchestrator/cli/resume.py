@@ -52,6 +52,7 @@ def resume(
         confirm=confirm,
         without=without,
         late=late,
+        workers_later=True,
         destroyed=destroyed,
     )
     show(run_command(execute.resume, request, session), session, as_json, print_result)

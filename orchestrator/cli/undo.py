@@ -71,6 +71,7 @@ def make_command(kind: UndoKind) -> Callable[..., None]:
             confirm=confirm,
             without=without,
             destroyed=destroyed,
+            workers_later=kind == "abort",  # it needs no facts of theirs, and the API may be down
         )
         show(run_command(undo_run, request, session), session, as_json, print_result)
 

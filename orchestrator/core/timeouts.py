@@ -221,6 +221,10 @@ SILENT_S = 8.0
 BRIEFLY_SILENT_S = 2.0
 """The same for a host that the command can do without. This allows for one lost packet."""
 
+WORKERS_S = 15.0
+"""How long a command waits when no worker answers any more, before it goes on without the rest. A worker's login, its
+facts and its list of pods each take a second or two."""
+
 RECONNECT_S = 30.0
 """Reconnecting to a host that has responded before. A restarting switch or sshd is back within this time."""
 

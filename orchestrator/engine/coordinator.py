@@ -33,7 +33,6 @@ from orchestrator.core.runs.markers import RecordsByHost
 from orchestrator.core.runs.phases import GIVE_BACK, give_back_steps, waits_for_operator
 from orchestrator.core.runs.progress import (
     barrier_error,
-    batches,
     group_by_host,
     phase_rounds,
     step_failure_error,
@@ -43,20 +42,23 @@ from orchestrator.core.runs.progress import (
 from orchestrator.core.runs.result import RunResult, StepResult
 from orchestrator.core.runs.status import missing_markers
 from orchestrator.core.runs.way_out import barrier_is_stuck, steps_are_stuck, with_way_out, with_way_past_steps
+from orchestrator.core.runs.workers import may_have_restarted_workers
 from orchestrator.core.text import group_reasons, one_per_line
 from orchestrator.engine.actions import ActionRunner
 from orchestrator.engine.fence import Fence
 from orchestrator.engine.hooks import HookRunner
 from orchestrator.engine.parked_pods import ParkedPods
+from orchestrator.engine.patience import Patience
 from orchestrator.engine.pod_steps import PodSteps
 from orchestrator.engine.probes import Prober
 from orchestrator.engine.recorder import ResultRecorder
+from orchestrator.engine.rolling import RollingRestart
 from orchestrator.engine.steps import StepRunner
 from orchestrator.engine.stop import StopState
 from orchestrator.engine.stragglers import Stragglers
 from orchestrator.engine.transfer import TransferManager
 from orchestrator.errors import HaltedError, InterruptedRunError, LockedError, OrchestratorError, Render, render_nothing
-from orchestrator.ports import Clock, Journal, PushSource, Remote, Reporter, SnapshotHasher
+from orchestrator.ports import Clock, Journal, PushSource, Remote, Reporter, SnapshotHasher, Workers
 
 _Item = TypeVar("_Item")
 _Result = TypeVar("_Result")
@@ -72,10 +74,12 @@ class Coordinator:
         confirm_pause: Asks the operator, if one is present, whether to continue after a pause.
         transfers: Distributes a file from host to host. If it is None, the laptop pushes to each host separately.
         wait_for_leaders: Waits a while for the controllers to lead, and returns whether they do.
+        prove_api: Checks the API servers before any worker restarts, and returns an error if none should.
         before_outage: Is called before the first service stops.
         late: The masters that the operator has chosen to skip in this attempt. A later attempt restores them.
         stop: A request to start no more steps, set by a signal or a full disk.
         result: The timings and the hashes that verify the members. They are filled in as the run proceeds.
+        may_have_restarted_workers: Whether an earlier attempt may have reached the rolling restart.
     """
 
     plan: Plan
@@ -88,14 +92,18 @@ class Coordinator:
     open_source: Callable[[Push], Awaitable[PushSource]]
     confirm_pause: Callable[[Pause], Awaitable[bool]]
     hooks: HookRunner
+    workers: Workers
+    patience: Patience = field(default_factory=Patience)
     transfers: TransferManager | None = None
     hasher: SnapshotHasher | None = None
     wait_for_leaders: Callable[[Proof | None], Awaitable[bool]] | None = None
+    prove_api: Callable[[Proof | None], Awaitable[OrchestratorError | None]] | None = None
     before_outage: Callable[[], None] | None = None
     late: frozenset[str] = frozenset()
     stop: StopState = field(default_factory=StopState)
     result: RunResult = field(default_factory=RunResult)
     render: Render = render_nothing
+    may_have_restarted_workers: bool = field(default=False, init=False)
     _prober: Prober = field(init=False)
     _fence: Fence = field(init=False)
     _stragglers: Stragglers = field(init=False)
@@ -108,7 +116,7 @@ class Coordinator:
 
     def __post_init__(self) -> None:
         self._prober = Prober(self.plan, self.remotes, self.clock, self.stop, self.hasher)
-        self._fence = Fence(self.plan, self.attempt, self.remotes)
+        self._fence = Fence(self.plan, self.attempt, self.remotes, self.patience.uplink)
         self._stragglers = Stragglers(
             self.plan, self.attempt, self.remotes, self.reporter, self.clock, self.late, self.render
         )
@@ -123,11 +131,20 @@ class Coordinator:
             transfers=self.transfers,
         )
         self._runner = StepRunner(self._actions, self._prober, self._fence, self.clock, self.result, self._log)
-        on_time = {name: remote for name, remote in self.remotes.items() if name not in self.late}
         self._pod_steps = PodSteps(
-            self.plan, self.remotes, self._fence, self._runner, self.clock, self.reporter, self.result
+            self.plan,
+            self.remotes,
+            self.workers,
+            self.patience,
+            self._fence,
+            self._runner,
+            self.clock,
+            self.reporter,
+            self.result,
         )
-        self._parked = ParkedPods(self.plan, on_time, self.clock, self.reporter, self.stop, self.result)
+        self._parked = ParkedPods(
+            self.plan, self.remotes, self.workers, self.late, self.clock, self.reporter, self.stop, self.result
+        )
         self._recorder = ResultRecorder(self.result, self.clock)
 
     async def run(self) -> RunResult:
@@ -168,7 +185,8 @@ class Coordinator:
                 self._prober.started_earlier.add(host)
         # An undo starts from the state that another run left, so it must check its preconditions like a resumed run.
         self._runner.must_recheck = bool(any(records.values()) or self.plan.undoes)
-        for host in {step.host for phase in self.plan.phases for step in phase.steps} & self.remotes.keys():
+        self.may_have_restarted_workers = may_have_restarted_workers(self.plan, records)
+        for host in stopped:
             self.remotes[host].warm_up()
         await self._stragglers.write_markers()
         missed = missed_phases(self.plan, records)
@@ -180,11 +198,46 @@ class Coordinator:
             self._raise_if_stop_requested()
             if self.before_outage and phase.name is PhaseName.STOP:
                 self.before_outage()
+            if phase.name is PhaseName.WORKERS:
+                await self._run_workers_phase(phase)
+                continue
             await self._pod_steps.before(phase)
             await self._parked.before(phase)
             await self._run_without_late(phase)
         self._stragglers.require_none_late()
         return self.result
+
+    async def _run_workers_phase(self, phase: Phase) -> None:
+        """Prove the API, and then restart the workers. Held kubelets and parked pods are released meanwhile."""
+        await self._parked.before(phase)
+        proving = asyncio.ensure_future(self._prove_api())
+        examining = asyncio.ensure_future(self._examine_workers(phase))
+        try:
+            await self._pod_steps.before(phase)
+            unproven = await proving
+            self._raise_if_stop_requested()
+            if unproven and phase.steps:
+                # With a late master, the attempt ends without a result, which would call every member proven.
+                self.result.are_restarts_withheld = not self._stragglers.hosts
+                self.result.next_step = unproven.next_step
+                raise unproven
+            plan = await examining
+        finally:
+            proving.cancel()
+            examining.cancel()
+        if plan:
+            self._runner = self._runner.for_plan(plan)
+            phase = plan.phase(phase.name) or phase
+        await self._run_without_late(phase)
+
+    async def _prove_api(self) -> OrchestratorError | None:
+        return await self.prove_api(self.result.proof) if self.prove_api else None
+
+    async def _examine_workers(self, phase: Phase) -> Plan | None:
+        """Plan the restarts of a resumed run again. It has not asked the workers, so that the masters need not wait."""
+        if not (self._is_resumed and phase.steps):
+            return None
+        return await self.workers.examine([host.name for host in self.plan.inventory.workers])
 
     async def _upload_plan(self) -> None:
         """Push the plan to the masters before any master is claimed, so that another laptop can continue the run."""
@@ -286,36 +339,25 @@ class Coordinator:
         return any(self._fence.records.get(host) for host in self.plan.masters)
 
     async def _run_rolling(self, phase: Phase) -> None:
-        """Run the steps in batches, and stop early if more hosts fail than the plan allows.
-
-        Even a tolerated failure raises an error at the end, so that the run stays unfinished and can be resumed.
-        """
+        """Run the steps in batches. Even a tolerated failure raises an error, so that the run can be resumed."""
         if not phase.steps:
             return
-        unreachable = {step.host: "not reachable" for step in phase.steps if step.host not in self.remotes}
-        errors = await self._fence.settle(step.host for step in phase.steps if step.host not in unreachable)
-        for settle_error in errors.values():
-            if isinstance(settle_error, LockedError):  # the worker is fine, but another attempt has taken over
-                raise settle_error
-        unreachable |= {name: error.message for name, error in errors.items()}
-        failed: list[StepResult] = []
-        restarted: list[Step] = []
-        for batch in batches(phase.steps, phase.batch):
-            await asyncio.gather(*map(self._runner.await_pods, restarted))
-            self._raise_if_stop_requested()
-            results = await asyncio.gather(
-                *(self._runner.run(step, phase=phase) for step in batch if step.host not in unreachable)
-            )
-            restarted = [result.step for (result,) in results if result.ok]
-            failed += [result for (result,) in results if not result.ok]
-            failed += [
-                StepResult(step, ok=False, answer=ProbeAnswer.UNKNOWN, reason=unreachable[step.host])
-                for step in batch
-                if step.host in unreachable
-            ]
-            if len(failed) > phase.max_failures:
-                break
-        self.result.failed_workers = tuple(result.step.host for result in failed)
+        restart = RollingRestart(
+            plan=self.plan,
+            phase=phase,
+            remotes=self.remotes,
+            workers=self.workers,
+            patience=self.patience,
+            fence=self._fence,
+            runner=self._runner,
+            clock=self.clock,
+            reporter=self.reporter,
+            raise_if_stop_requested=self._raise_if_stop_requested,
+            is_continued=self.may_have_restarted_workers,
+        )
+        await restart.run()
+        failed = restart.failed
+        self._recorder.workers_ended(restart.restarted, failed)
         if failed:
             error = worker_failure_error(failed, self.plan, is_resumed=self._is_resumed)
             self.result.next_step = error.next_step

@@ -12,14 +12,16 @@ import asyncio
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 
+from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.outcome import ActionRecord
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.runs.markers import fenced_message, supersedes
 from orchestrator.core.runs.progress import suggest_resume
 from orchestrator.core.timeouts import FENCE_QUERY_S, SETTLE_WAIT_S
 from orchestrator.engine.observe import read_newest_attempt_name
+from orchestrator.engine.patience import time_limit
 from orchestrator.errors import HaltedError, LockedError, OrchestratorError, UnreachableError, suggest_command
-from orchestrator.ports import Remote
+from orchestrator.ports import Remote, Uplink
 
 
 @dataclass(slots=True)
@@ -33,6 +35,7 @@ class Fence:
     plan: Plan
     attempt: str
     remotes: Mapping[str, Remote]
+    uplink: Uplink | None = None
     records: dict[str, list[ActionRecord]] = field(default_factory=dict)
 
     async def settle(self, hosts: Iterable[str]) -> dict[str, OrchestratorError]:
@@ -63,13 +66,14 @@ class Fence:
         """
         hosts = self.plan.inventory.masters
         # Each read has its own timeout, so that a hung master cannot hide the responses of the others.
-        reads = (read_newest_attempt_name(self.remotes, host, self.plan.run) for host in hosts)
-        newest_attempts = await asyncio.gather(
-            *(asyncio.wait_for(read, FENCE_QUERY_S) for read in reads), return_exceptions=True
-        )
+        newest_attempts = await asyncio.gather(*map(self._read_newest_attempt, hosts), return_exceptions=True)
         for host, attempt in zip(hosts, newest_attempts, strict=True):
             if isinstance(attempt, str) and supersedes(attempt, self.attempt):
                 raise self.fenced_error(host.name, attempt)
+
+    async def _read_newest_attempt(self, host: Host) -> str:
+        async with time_limit(self.uplink, host.name, FENCE_QUERY_S):
+            return await read_newest_attempt_name(self.remotes, host, self.plan.run)
 
     def fenced_error(self, host: str, newer_attempt: str) -> LockedError:
         return self.locked_error(f"{host}: {fenced_message(newer_attempt)}")

@@ -34,7 +34,7 @@ from orchestrator.core.runs.pod_steps import is_serving_phase
 from orchestrator.core.runs.result import RunResult, StillParked
 from orchestrator.core.text import format_duration, join_names
 from orchestrator.engine.stop import StopState
-from orchestrator.ports import Clock, Remote, Reporter
+from orchestrator.ports import Clock, Remote, Reporter, Workers
 
 
 @dataclass(slots=True)
@@ -86,6 +86,8 @@ class ParkedPods:
 
     plan: Plan
     remotes: Mapping[str, Remote]
+    workers: Workers
+    late: Collection[str]
     clock: Clock
     reporter: Reporter
     stop: StopState
@@ -94,14 +96,16 @@ class ParkedPods:
     _task: asyncio.Task[None] | None = None
     _serving_since_s: float | None = None
     _parked: dict[str, ParkedPod] = field(init=False)
+    _destroyed: set[str] = field(init=False)
     _gone: set[Rival] = field(default_factory=set)
     _refusals: dict[str, str] = field(default_factory=dict)
     _silent_hosts: set[str] = field(default_factory=set)
     _has_news: asyncio.Event = field(default_factory=asyncio.Event)
 
     def __post_init__(self) -> None:
-        self._api = ParkedApi(self.plan, self.remotes)
+        self._api = ParkedApi(self.plan, {name: self.remotes[name] for name in self.remotes.keys() - self.late})
         self._parked = {pod.uid: pod for pod in planned_pods(self.plan)}
+        self._destroyed = {host.name for host in self.plan.inventory.left_out}
 
     async def before(self, phase: Phase) -> None:
         """Begin when the API servers start. Keep the run open while `resume` could release another pod."""
@@ -131,12 +135,14 @@ class ParkedPods:
     async def _finish(self, task: asyncio.Task[None]) -> None:
         """Wait for the releases that can still succeed, and record the pods that stay parked."""
         self._silent_hosts &= set(self.result.failed_workers)  # any other host may only have been rebooting
+        self._silent_hosts |= set(self.result.failed_workers) - self.remotes.keys()
         await self._wait(task)
         if not task.cancel():
             task.result()
         if self._parked and not self.stop.requested:
             await self._refresh()  # the operator may have released some
-        self.result.parked_pods = tuple(StillParked(pod, self._describe(pod)) for pod in self._parked.values())
+        unasked = self._unasked_hosts()
+        self.result.parked_pods = tuple(StillParked(pod, self._describe(pod, unasked)) for pod in self._parked.values())
 
     async def _wait(self, task: asyncio.Task[None]) -> None:
         assert self.plan.parking is not None
@@ -161,18 +167,17 @@ class ParkedPods:
     def _unasked_hosts(self) -> set[str]:
         inventory = self.plan.inventory
         hosts = {host.name for host in inventory.hosts}
-        asked = {host.name for host in (*inventory.hosts_to_stop, *inventory.workers)} & self.remotes.keys()
+        asked = {host.name for host in (*inventory.hosts_to_stop, *inventory.workers)}.difference(self.late)
         return (hosts - asked) | self._silent_hosts
 
     def _rivals(self, pod: ParkedPod) -> list[Rival]:
         """Return the rivals that may be left. The operator has confirmed that a left-out master is destroyed."""
-        destroyed = {host.name for host in self.plan.inventory.left_out}
-        return [rival for rival in pod.rivals if rival not in self._gone and rival.host not in destroyed]
+        return [rival for rival in pod.rivals if rival not in self._gone and rival.host not in self._destroyed]
 
-    def _describe(self, pod: ParkedPod) -> str:
+    def _describe(self, pod: ParkedPod, unasked: Collection[str]) -> str:
         if self._serving_since_s is None:
             return "no API server has listed the parked pods"
-        return self._refusals.get(pod.uid) or describe_wait(self._rivals(pod), self._unasked_hosts())
+        return self._refusals.get(pod.uid) or describe_wait(self._rivals(pod), unasked)
 
     async def _refresh(self) -> bool:
         pods = await self._api.still_parked()
@@ -213,8 +218,7 @@ class ParkedPods:
     async def _watch(self, query: Query, rivals: set[Rival]) -> None:
         """Ask one host until its rivals are gone. The script waits on the host, so it answers at once when one is."""
         while rivals:
-            script = with_pods(query, sorted(map(rival_item, rivals)))
-            lines = complete_lines(await self.remotes[query.host].query(self.plan.command(script)))
+            lines = await self._ask_for_gone(query, rivals)
             if lines is None:
                 self._silent_hosts.add(query.host)
             else:
@@ -224,8 +228,17 @@ class ParkedPods:
                 rivals -= gone
                 self._gone |= gone
                 self._has_news.set()
-            else:
+            elif query.host in self.remotes:
                 await self.clock.sleep(timeouts.PARKED_POLL_S)
+            else:
+                await self.clock.sleep(timeouts.RECONNECT_S)
+
+    async def _ask_for_gone(self, query: Query, rivals: set[Rival]) -> list[str] | None:
+        await self.workers.connect(query.host, again=True)
+        if query.host not in self.remotes:
+            return None
+        script = with_pods(query, sorted(map(rival_item, rivals)))
+        return complete_lines(await self.remotes[query.host].query(self.plan.command(script)))
 
     async def _release_free_pods(self) -> None:
         free = [pod for pod in self._parked.values() if not self._rivals(pod)]

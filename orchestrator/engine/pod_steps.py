@@ -17,7 +17,6 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from orchestrator.core.hosts.replaced_pods import record_path, replaced_pods
-from orchestrator.core.model.outcome import Command
 from orchestrator.core.model.plan import Phase, Plan, Step
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.runs.pod_steps import (
@@ -29,16 +28,19 @@ from orchestrator.core.runs.pod_steps import (
 )
 from orchestrator.core.runs.progress import worker_failure_error
 from orchestrator.core.runs.result import RunResult, StepResult
-from orchestrator.core.text import group_reasons, join_names
-from orchestrator.core.timeouts import BRIEFLY_SILENT_S, HELD_KUBELET_S, SILENT_S, STOPPING_NOTICE_S
+from orchestrator.core.text import group_reasons, join_names, truncate_list
+from orchestrator.core.timeouts import HELD_KUBELET_S, SILENT_S, STOPPING_NOTICE_S
 from orchestrator.engine.fence import Fence
+from orchestrator.engine.patience import Patience, time_limit, while_responding
 from orchestrator.engine.steps import StepRunner
 from orchestrator.errors import LockedError
-from orchestrator.ports import Clock, HostReadError, Remote, Reporter
+from orchestrator.ports import Clock, HostReadError, Remote, Reporter, Uplink, Workers
 
 _Work = Coroutine[Any, Any, str | None]
 """Work on one host, which returns why it has failed, or None."""
 _Tasks = dict[str, asyncio.Task[str | None]]
+_NOT_REACHABLE = "not reachable"
+_SILENT = "does not respond"
 
 
 @dataclass(slots=True)
@@ -47,6 +49,8 @@ class PodSteps:
 
     plan: Plan
     remotes: Mapping[str, Remote]
+    workers: Workers
+    patience: Patience
     fence: Fence
     runner: StepRunner
     clock: Clock
@@ -58,10 +62,13 @@ class PodSteps:
     _replaced: asyncio.Task[Mapping[str, Sequence[str]]] | None = None
     _failed: list[StepResult] = field(default_factory=list)
     _may_release: asyncio.Event = field(default_factory=asyncio.Event)
+    _began_outage: bool = False
+    _has_recorded_releases: bool = False
 
     async def before(self, phase: Phase) -> None:
         """Start the steps that are due, and wait for those that the phase needs. A resumed run may begin anywhere."""
         if phase.name is PhaseName.STOP:  # find the dead workers while the cluster still serves
+            self._began_outage = True
             _start(self._settles, due_steps(self.plan, StepName.DOWN_WORKLOADS, {}), self._settle)
             await asyncio.gather(*self._settles.values())
         if phase.name in (PhaseName.KEEP, PhaseName.COMMIT, PhaseName.VOLUMES) and self._replaced is None:
@@ -76,7 +83,7 @@ class PodSteps:
             self._raise_if_failed()
 
     async def _start_stops(self, phase: Phase) -> Mapping[str, Sequence[str]]:
-        replaced = await read_replaced_pods(self.plan, self.remotes)
+        replaced = await read_replaced_pods(self.plan, self.remotes, self.patience.uplink)
         steps = due_steps(self.plan, StepName.DOWN_WORKLOADS, replaced)
         if hosts := [step.host for step in steps if step.host in replaced]:
             self.reporter.note(f"pods may have been replaced after the plan: stopping them on {join_names(hosts)}")
@@ -86,7 +93,7 @@ class PodSteps:
 
     async def _start_releases(self, phase: Phase) -> None:
         if self._replaced is None:  # an earlier attempt has stopped the pods
-            self._replaced = asyncio.ensure_future(read_replaced_pods(self.plan, self.remotes))
+            self._replaced = asyncio.ensure_future(read_replaced_pods(self.plan, self.remotes, self.patience.uplink))
         steps = due_steps(self.plan, StepName.API_KUBELET, await self._replaced)
         _start(self._releases, steps, lambda step: self._release(step, phase))
 
@@ -126,12 +133,13 @@ class PodSteps:
     async def _finish_releases(self) -> None:
         self._may_release.set()
         failures = await self._wait(self._releases)
-        if failures and not self.result.unreleased_hosts:
+        if failures and not self._has_recorded_releases:  # a restart may have disproved some since
+            self._has_recorded_releases = True
             self.result.unreleased_hosts = tuple(failures)
             self._warn(failures, HELD_ADVICE)
 
     def _warn(self, failures: Mapping[str, str], consequence: str) -> None:
-        for reason in group_reasons(failures):
+        for reason in truncate_list(group_reasons(failures)):
             self.reporter.note(f"warning: {reason}; {consequence}")
 
     async def _wait(self, tasks: Mapping[str, asyncio.Task[str | None]]) -> dict[str, str]:
@@ -145,50 +153,42 @@ class PodSteps:
 
     async def _stop(self, step: Step, phase: Phase) -> str | None:
         reason = await (self._settles.get(step.host) or self._settle(step))
-        return reason or await self._while_responding(step.host, self._run(step, phase))
+        return reason or await self._run(step, phase)
 
     async def _release(self, step: Step, phase: Phase) -> str | None:
         with suppress(TimeoutError):
             await asyncio.wait_for(self._may_release.wait(), HELD_KUBELET_S)
-        return await self._settle(step) or await self._while_responding(step.host, self._run(step, phase))
+        await self.workers.connect(step.host, again=True)
+        return await self._settle(step) or await self._run(step, phase)
 
     async def _settle(self, step: Step) -> str | None:
+        await self.workers.connect(step.host, again=False)
         if step.host not in self.remotes:
-            return "not reachable"
-        return await self._while_responding(step.host, self._fence_host(step.host))
-
-    async def _fence_host(self, host: str) -> str | None:
-        error = (await self.fence.settle([host])).get(host)
-        return error.message.removeprefix(f"{host}: ") if error else None
+            return _NOT_REACHABLE
+        settling = self.fence.settle([step.host])
+        if self._began_outage:
+            errors = await self.patience.wait(step.host, settling)
+        else:  # an earlier attempt's step may hold the lock for as long as pods take to stop
+            errors = await while_responding(self.remotes[step.host], settling)
+        if errors is None:
+            return _SILENT
+        error = errors.get(step.host)
+        return error.message.removeprefix(f"{step.host}: ") if error else None
 
     async def _run(self, step: Step, phase: Phase) -> str | None:
+        if step.host not in self.remotes:
+            return _NOT_REACHABLE
+        work = self.runner.run(step, phase=phase.model_copy(update={"barrier": None}))
         try:
-            (result,) = await self.runner.run(step, phase=phase.model_copy(update={"barrier": None}))
+            results = await while_responding(self.remotes[step.host], work)
         except LockedError as error:  # only the masters decide whether another attempt has taken over
             return error.message.removeprefix(f"{step.host}: ")
+        if results is None:
+            return _SILENT
+        (result,) = results
         if result.action_failed:
             self._failed.append(result)
         return None if result.ok else result.reason
-
-    async def _while_responding(self, host: str, work: _Work) -> str | None:
-        """Await the work, but give up if the host falls silent. The connection's own limits would take minutes."""
-        task = asyncio.ensure_future(work)
-        watch = asyncio.ensure_future(self._wait_until_silent(host))
-        try:
-            await asyncio.wait((task, watch), return_when=asyncio.FIRST_COMPLETED)
-            return task.result() if task.done() else watch.result()
-        finally:
-            task.cancel()
-            watch.cancel()
-
-    async def _wait_until_silent(self, host: str) -> str | None:
-        with suppress(TimeoutError):
-            responds = True
-            while responds:
-                await self.clock.sleep(BRIEFLY_SILENT_S)
-                output = await asyncio.wait_for(self.remotes[host].query(Command(("true",))), SILENT_S)
-                responds = not output.failure
-        return "does not respond"
 
 
 def _start(tasks: _Tasks, steps: Iterable[Step], work: Callable[[Step], _Work]) -> None:
@@ -197,20 +197,22 @@ def _start(tasks: _Tasks, steps: Iterable[Step], work: Callable[[Step], _Work]) 
             tasks[step.host] = asyncio.ensure_future(work(step))
 
 
-async def read_replaced_pods(plan: Plan, remotes: Mapping[str, Remote]) -> Mapping[str, Sequence[str]]:
+async def read_replaced_pods(
+    plan: Plan, remotes: Mapping[str, Remote], uplink: Uplink | None
+) -> Mapping[str, Sequence[str]]:
     """Return the UIDs of the pods that were replaced after the plan, by host. If that is unknown, name every host."""
     if plan.parking is None:
         return {}
     hosts = [plan.inventory.host(step.host) for step in plan.steps_named(StepName.DOWN_REPLACED)]
-    reads = [_read(remotes[host.name], record_path(host, plan.run)) for host in hosts if host.name in remotes]
+    reads = [_read(remotes[host.name], record_path(host, plan.run), uplink) for host in hosts if host.name in remotes]
     by_node = replaced_pods(plan.parking, await asyncio.gather(*reads))
     if by_node is None:
         return dict.fromkeys((host.name for host in plan.inventory.hosts), ())
     return {host.name: by_node[host.node] for host in plan.inventory.hosts if host.node in by_node}
 
 
-async def _read(remote: Remote, path: str) -> bytes:
+async def _read(remote: Remote, path: str, uplink: Uplink | None) -> bytes:
     with suppress(HostReadError, TimeoutError):
-        async with asyncio.timeout(SILENT_S):
+        async with time_limit(uplink, remote.name, SILENT_S):
             return b"".join([chunk async for chunk in remote.read(path)])
     return b""

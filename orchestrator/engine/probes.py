@@ -8,11 +8,11 @@ from dataclasses import dataclass, field, replace
 
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.outcome import Output, ProbeAnswer, ProbeVerdict
-from orchestrator.core.model.plan import Plan, Probe, Query
+from orchestrator.core.model.plan import Judge, Plan, Probe, Query
 from orchestrator.core.proof.agreement import read_agreement_output
 from orchestrator.core.proof.exits import ExitWatch, as_final
 from orchestrator.core.proof.judges import judge_probe, needs_snapshots
-from orchestrator.core.timeouts import MAX_QUERY_SKEW_S
+from orchestrator.core.timeouts import MAX_QUERY_SKEW_S, POLL_PER_WORKER_S
 from orchestrator.engine.stop import StopState
 from orchestrator.ports import Clock, Remote, SnapshotHasher
 
@@ -37,9 +37,12 @@ class Prober:
     hasher: SnapshotHasher | None = None
     prefetched: dict[str, tuple[Query, Output, float]] = field(default_factory=dict)
     started_earlier: set[str] = field(default_factory=set)
+    node_turn: asyncio.Lock = field(default_factory=asyncio.Lock)
 
     async def run_once(self, probe: Probe) -> ProbeVerdict:
         """Run all queries of the probe concurrently, and return the judge's verdict."""
+        if probe.judge is Judge.NODE:
+            return await self._check_node(probe)
         outputs = await asyncio.gather(*(self._run_query(query) for query in probe.looks))
         if needs_snapshots(probe, outputs):
             pairs = zip(probe.looks, outputs, strict=True)
@@ -48,6 +51,18 @@ class Prober:
         if outputs and all(output.is_final for output in outputs):
             return replace(verdict, is_final=True)
         return await self._hash_one_by_one(probe) if probe.in_turn and verdict.answer is ProbeAnswer.YES else verdict
+
+    async def _check_node(self, probe: Probe) -> ProbeVerdict:
+        """Ask the masters for a Node only once its worker has restarted, and at a rate that no batch size raises."""
+        on_worker, *on_masters = probe.looks
+        worker_output = await self._run_query(on_worker)
+        if worker_output.exit_code != 0:
+            verdict = judge_probe(probe.model_copy(update={"looks": (on_worker,)}), [worker_output])
+            return replace(verdict, is_final=worker_output.is_final)
+        async with self.node_turn:
+            await self.clock.sleep(POLL_PER_WORKER_S)
+        outputs = await asyncio.gather(*map(self._run_query, on_masters))
+        return judge_probe(probe, [worker_output, *outputs])
 
     async def _hash_one_by_one(self, probe: Probe) -> ProbeVerdict:
         """Hash the etcd members one at a time, all at the first member's latest revision.

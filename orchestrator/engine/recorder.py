@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection, Sequence
+
 from orchestrator.core.model.outcome import ProbeVerdict
 from orchestrator.core.model.plan import Phase
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.runs.phases import waits_for_operator
-from orchestrator.core.runs.result import RunResult
+from orchestrator.core.runs.result import RunResult, StepResult
 from orchestrator.ports import Clock
 
 
@@ -58,6 +60,13 @@ class ResultRecorder:
         """
         if phase.name in (PhaseName.START, PhaseName.API) and not self._was_up:
             self._result.up_at_s = self._clock.monotonic()
+
+    def workers_ended(self, restarted: Collection[str], failed: Sequence[StepResult]) -> None:
+        """Record the failed workers. A restart ends a hold, so a worker that is Ready again is not unreleased."""
+        result = self._result
+        result.failed_workers = tuple(failure.step.host for failure in failed)
+        result.restarted_hosts = frozenset(restarted)
+        result.unreleased_hosts = tuple(host for host in result.unreleased_hosts if host not in restarted)
 
     def controllers_lead(self) -> None:
         """Record the end of the full outage, unless the controllers may have led since an earlier attempt."""

@@ -15,7 +15,7 @@ from orchestrator.core.model.outcome import (
     ProbeAnswer,
     ProbeVerdict,
 )
-from orchestrator.core.model.plan import Phase, Reboot, Step
+from orchestrator.core.model.plan import Phase, Plan, Reboot, Step
 from orchestrator.core.runs.markers import attempt_number
 from orchestrator.core.runs.progress import (
     PriorResult,
@@ -30,7 +30,7 @@ from orchestrator.core.runs.progress import (
     trailing_query,
 )
 from orchestrator.core.runs.result import RunResult, StepResult
-from orchestrator.core.text import truncate_list
+from orchestrator.core.text import MAX_LISTED, truncate_list
 from orchestrator.engine.actions import ActionRunner
 from orchestrator.engine.fence import Fence
 from orchestrator.engine.probes import Prober
@@ -62,6 +62,7 @@ class StepRunner:
     log: Callable[..., None]
     must_recheck: bool = False
     progress: dict[str, list[ActionRecord]] = field(default_factory=dict)
+    steps_with_output: set[str] = field(default_factory=set)
 
     async def run_in_order(self, steps: Sequence[Step], phase: Phase) -> list[StepResult]:
         """Run steps in order, stopping after the first failure of a step that is not optional."""
@@ -92,18 +93,22 @@ class StepRunner:
             return [await self._check_outcome(first, await self.actions.hooks.confirm(first))]
         return await self._run_batch(steps, phase)
 
-    async def await_pods(self, step: Step) -> None:
-        """Wait for the pods of a restarted worker, and say so if they do not come back in time."""
+    def for_plan(self, plan: Plan) -> StepRunner:
+        """Return a runner that shares this one's records, for steps that were planned again."""
+        return replace(self, actions=replace(self.actions, plan=plan), prober=replace(self.prober, plan=plan))
+
+    async def await_pods(self, step: Step) -> str | None:
+        """Wait for the pods of a restarted worker. Return the reason if they do not come back in time."""
         if step.awaits is None:
-            return
+            return None
         verdict = await self.prober.run_once(step.awaits)
         if verdict.answer is ProbeAnswer.NO:  # a host that cannot tell would cost the whole limit for nothing
             self.actions.reporter.step(step.host, step.id, "acting", "wait until its pods are ready")
             verdict = await self.prober.poll(step.awaits, lambda interim: self._report_waiting(step, interim))
             self.actions.reporter.step(step.host, step.id, "done", "")
-        if verdict.answer is not ProbeAnswer.YES and not self.prober.stop.requested:
-            reason = verdict.reasons[step.host]
-            self.actions.reporter.note(f"warning: {step.host}: {reason}; the next batch starts anyway")
+        if verdict.answer is ProbeAnswer.YES or self.prober.stop.requested:
+            return None
+        return verdict.reasons[step.host]
 
     async def _run_batch(self, steps: Sequence[Step], phase: Phase) -> list[StepResult]:
         """Send the steps in one call, and report each when the host reaches it."""
@@ -181,8 +186,7 @@ class StepRunner:
     def _report_output(self, step: Step, outcome: ActionOutcome) -> None:
         """Name the pods that were killed. Write a hook's output to the journal, and show its end if the hook failed."""
         if stops_pods(step) and outcome.result is ActionResult.DONE:
-            for line in truncate_list(outcome.log.strip().splitlines()):
-                self.actions.reporter.note(f"{step.host}: {line}")
+            self._report_stopped_pods(step, outcome.log.strip().splitlines())
         if isinstance(step.act, Hook | LocalHook):
             self.log(
                 "hook", step=step.id, attempt=self.actions.attempt, exit_code=outcome.exit_code, output=outcome.log
@@ -192,6 +196,17 @@ class StepRunner:
                     self.actions.reporter.note(
                         f"hook on {step.host if isinstance(step.act, Hook) else 'this laptop'}: {line}"
                     )
+
+    def _report_stopped_pods(self, step: Step, lines: Sequence[str]) -> None:
+        if not lines:
+            return
+        self.log("step-output", step=step.id, attempt=self.actions.attempt, output="\n".join(lines))
+        self.steps_with_output.add(step.id)
+        if len(self.steps_with_output) <= MAX_LISTED:
+            for line in truncate_list(lines):
+                self.actions.reporter.note(f"{step.host}: {line}")
+        elif len(self.steps_with_output) == MAX_LISTED + 1:
+            self.actions.reporter.note("more hosts report on their pods: the run's journal has those lines")
 
     def _record_progress(self, step: Step, state: ActionState, exit_code: int | None = None) -> None:
         record = ActionRecord(step.name, attempt_number(self.actions.attempt), state, exit_code)

@@ -146,11 +146,8 @@ class Stragglers:
         return frozenset(name for name, responded in zip(names, responses, strict=True) if not responded)
 
     async def _responds(self, host: str) -> bool:
-        try:
-            async with asyncio.timeout(LATE_S):
-                return (await self.remotes[host].query(Command(("true",), timeout_s=LATE_S))).exit_code == 0
-        except TimeoutError:
-            return False
+        output = await self.remotes[host].query(Command(("true",), timeout_s=LATE_S, give_up_s=LATE_S))
+        return output.exit_code == 0
 
     def _try_skip(self, masters: frozenset[str], reason: str) -> bool:
         """Skip these masters if the policy allows it, or else tell the operator how to skip them.

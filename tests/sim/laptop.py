@@ -20,6 +20,7 @@ from orchestrator.app.runs.listing import parked_in_run
 from orchestrator.app.runs.outage import down_in_run, record_down_components
 from orchestrator.app.runs.resumable import prepare_resume
 from orchestrator.app.runs.takeover import find_predecessor, refuse_open_run, take_over_from
+from orchestrator.app.runs.workers import RunWorkers
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.cli.choices import render_remedy
 from orchestrator.core.model.call import Script
@@ -173,16 +174,19 @@ class _Laptop:
     async def begin(self, plan: Plan) -> RunResult:
         return await self.run_attempt(plan, 1)
 
-    async def run_attempt(self, plan: Plan, attempt: int, stored: Plan | None = None) -> RunResult:
+    async def run_attempt(
+        self, plan: Plan, attempt: int, stored: Plan | None = None, cluster: Cluster | None = None
+    ) -> RunResult:
         """Run one attempt, as the product's ``run_plan`` does."""
         self.plan = plan
         self.link.allow_plan(plan)
         self.world.checker.allows_late |= bool(self.world.late)
         name = f"{attempt}-{self.world.laptops:06x}"
+        cluster = cluster or self.cluster()
         coordinator = Coordinator(
             plan=plan,
             attempt=name,
-            remotes=self.remotes,
+            remotes=cluster.remotes,
             clock=VirtualClock(),
             journal=_MemoryJournal(),
             reporter=_SilentReporter(self.link),
@@ -190,18 +194,19 @@ class _Laptop:
             open_source=self._open_source,
             confirm_pause=self._confirm_pause,
             hooks=HookRunner(plan, name, self.remotes, VirtualClock(), self._run_local_hook, self.answers),
+            workers=RunWorkers(cluster, stored or plan),
             late=self.world.late,
         )
         try:
-            return await run_coordinator(self.cluster(), coordinator)
+            return await run_coordinator(cluster, coordinator)
         finally:
             await self._stop_heartbeats(plan, name)
 
     async def resume(self, run: str) -> RunResult:
         """Resume a run as the product does: the hosts record what is done and which attempt is next."""
-        loaded, plan = await prepare_resume(self.cluster(), run)
+        loaded, plan = await prepare_resume(self.cluster(workers_later=True), run)
         self.world.checker.check_resumed_plan(loaded.plan)
-        return await self.run_attempt(plan, loaded.state.newest_attempt + 1, loaded.plan)
+        return await self.run_attempt(plan, loaded.state.newest_attempt + 1, loaded.plan, loaded.cluster)
 
     async def take_over(self, plan: Plan, run: str) -> RunResult:
         """Plan and run a restore as `restore --take-over` does. ``plan`` is the same restore without that option."""
@@ -219,20 +224,24 @@ class _Laptop:
 
     async def take_back(self, kind: UndoKind, run: str | None, overrides: frozenset[str]) -> RunResult:
         """Plan and run an undo, as `orchestrator abort`, `rollback` and `finish` do after the plan is confirmed."""
-        plan = await fence_and_replan(await plan_undo(self.cluster(), kind, run, overrides))
+        cluster = self.cluster(workers_later=kind == "abort")
+        plan = await fence_and_replan(await plan_undo(cluster, kind, run, overrides))
         self.run = plan.run
         self.world.checker.register_plan(plan)
         self.world.checker.register_undo(plan, plan.undoes)
-        return await self.run_attempt(plan, 1)
+        return await self.run_attempt(plan, 1, cluster=cluster)
 
-    def cluster(self) -> Cluster:
+    def cluster(self, *, workers_later: bool = False) -> Cluster:
+        async def log_in(names: Sequence[str], are_needed: bool) -> Connections:
+            return Connections({name: self.remotes[name] for name in names})
+
+        absent = {*self.world.lost, *(host.name for host in self.world.workers if workers_later)}
         return Cluster(
             inventory=self.world.inventory.leave_out(self.world.lost),
             distro=OBSERVED,
             scripts=builders.scripts(),
-            connections=Connections(
-                {name: remote for name, remote in self.remotes.items() if name not in self.world.lost}
-            ),
+            connections=Connections({name: remote for name, remote in self.remotes.items() if name not in absent}),
+            log_in=log_in,
             clock=cast(SystemClock, VirtualClock()),
             reporter=_SilentReporter(self.link),
             late=self.world.late,
@@ -308,6 +317,8 @@ class _SilentReporter:
     def step(self, host: str, step: str, state: str, detail: str = "") -> None: ...
 
     def transfer_progress(self, host: str, done_bytes: int, total_bytes: int) -> None: ...
+
+    def restart_progress(self, done: int, total: int, left_s: float | None) -> None: ...
 
     def waiting(self, phase: str, reasons: dict[str, str]) -> None: ...
 

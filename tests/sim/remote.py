@@ -54,7 +54,11 @@ class SimRemote:
 
     async def query(self, command: Command) -> Output:
         self._link.count_round_trip(self.name)
-        return await self._probe(command)
+        try:
+            async with asyncio.timeout(command.give_up_s or None):
+                return await self._probe(command)
+        except TimeoutError:
+            return Output(None, failure=Failure.UNREACHABLE, detail=f"{self.name} does not respond")
 
     async def _probe(self, command: Command) -> Output:
         if _crashes_laptop(await self._start_call("look", command.argv[0])):

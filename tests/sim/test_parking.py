@@ -73,6 +73,12 @@ def test_no_worker_is_asked_in_the_outage() -> None:
     assert "api.kubelet" not in [call.name for call in calls(PARKS)]
 
 
+def test_resume_asks_no_worker_before_the_api_is_back() -> None:
+    resumed = run({first_call("down.replaced"): Fault(FaultKind.DONE)}).sessions[-1].link.calls
+    api_back = [call.name for call in resumed].index("api/parked.sh")
+    assert [call for call in resumed[:api_back] if call.host.startswith("worker")] == []
+
+
 def test_a_pod_that_was_replaced_after_the_plan_stops_on_its_worker_alone() -> None:
     assert run({}, REPLACES).violations == []
     assert workers_asked_in_outage(REPLACES) == {"worker-1"}

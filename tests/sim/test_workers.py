@@ -7,7 +7,7 @@ from functools import cache
 import pytest
 
 from orchestrator.core.inventory.declared import Restart
-from orchestrator.engine import coordinator
+from orchestrator.engine import rolling
 from tests.sim.conftest import Sampler
 from tests.sim.faults import Fault, FaultKind
 from tests.sim.scenario import run_scenario
@@ -37,6 +37,6 @@ def test_fault_in_a_batch_does_not_widen_the_outage(kind: FaultKind, sample: Sam
 
 @pytest.mark.parametrize("restart", [Restart.REBOOT, Restart.SERVICES])
 def test_oversized_batch_is_a_violation(restart: Restart, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(coordinator, "batches", lambda steps, size: [steps])
+    monkeypatch.setattr(rolling, "islice", lambda hosts, size: hosts)
     scenario = run_scenario(inventory=builders.inventory(3, 3, restart=restart, batch=2))
     assert scenario.violations == ["3 workers restart at once"]

@@ -71,8 +71,8 @@ def inventory(
     )
 
 
-def _host(role: Role, name: str, last_byte: int) -> Host:
-    return Host(name=name, role=role, address=f"10.20.0.{last_byte}", node=name, units=KUBLR_UNITS)
+def _host(role: Role, name: str, number: int) -> Host:
+    return Host(name=name, role=role, address=f"10.20.{number // 256}.{number % 256}", node=name, units=KUBLR_UNITS)
 
 
 PODS = tuple(StaticPod(f"/etc/kubernetes/manifests/{part}.yaml", part) for part in ControlPlaneComponent)

@@ -73,6 +73,7 @@ class ScriptedHost:
     action_s: float = 1
     on_action: Callable[[], None] = lambda: None
     started_at_s: dict[str, float] = field(default_factory=dict)
+    commands: list[tuple[str, ...]] = field(default_factory=list)
 
     def add_marker(self, step: str, exit_code: int = 0) -> None:
         """Record that an earlier attempt has run the step."""
@@ -94,6 +95,7 @@ class ScriptedHost:
         return self.answers.pop(0) if len(self.answers) > 1 else self.answers[0]
 
     async def run_action(self, name, attempt, command):
+        self.commands.append(command.argv)
         self.started_at_s[name] = VirtualClock().monotonic()
         await asyncio.sleep(self.action_s)
         self.on_action()
@@ -116,6 +118,8 @@ class ScriptedCluster:
         self.journal = Mock()
         self.reporter = Mock()
         self.before_outage = None
+        self.prove_api = None
+        self.workers = AsyncMock(**{"examine.return_value": None})
         self.result = RunResult()
         self.confirms_pause = True
 
@@ -132,6 +136,8 @@ class ScriptedCluster:
             open_source=AsyncMock(),
             confirm_pause=AsyncMock(return_value=self.confirms_pause),
             hooks=Mock(confirmation_flags=frozenset()),
+            workers=self.workers,
+            prove_api=self.prove_api,
             stop=self.stop,
             result=self.result,
         )

@@ -6,10 +6,11 @@ A plan consists of phases. In each phase the hosts run steps, and then a final c
 from __future__ import annotations
 
 import logging
+import math
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
-from orchestrator.core.text import format_duration, format_size, printable
+from orchestrator.core.text import MAX_LISTED, format_duration, format_size, printable
 from orchestrator.ports import Clock
 
 ACTING, WAITING, ALREADY_DONE, FAILED = "acting", "waiting", "already", "failed"
@@ -97,6 +98,8 @@ class ProgressBoard:
         since_s: When the current phase started, on the monotonic clock.
         lines: The status line of each host, by host name.
         barrier_reasons: The reason why each host has not yet passed the phase's barrier, by host name.
+        restarts: The progress of a rolling restart, such as `120 of 500, about 6m left`. It is empty in other phases.
+        failures: How many steps have failed in this phase.
     """
 
     clock: Clock
@@ -106,6 +109,8 @@ class ProgressBoard:
     since_s: float = 0.0
     lines: dict[str, HostStatusLine] = field(default_factory=dict)
     barrier_reasons: dict[str, str] = field(default_factory=dict)
+    restarts: str = ""
+    failures: int = 0
 
     @property
     def heading(self) -> str:
@@ -122,6 +127,8 @@ class ProgressBoard:
     @property
     def activity(self) -> str:
         """The phase's title. Once all steps have ended, it is a note that the hosts are being checked."""
+        if self.restarts:
+            return f"{self.title}: {self.restarts}"
         lines = tuple(self.lines.values())
         all_finished = lines and all(line.took_s is not None for line in lines)
         return "all steps have ended; checking every host" if all_finished else self.title
@@ -131,6 +138,8 @@ class ProgressBoard:
         now_s = self.clock.monotonic()
         self.phase_name, self.title, self.since_s, self.barrier_reasons = name, printable(title), now_s, {}
         self.lines = {host: HostStatusLine(host, now_s) for host in hosts}
+        self.restarts = ""
+        self.failures = 0
 
     def record_step(self, host: str, step: str, state: str, detail: str) -> HostStatusLine:
         """Record the state of a step on the host's line, and return the line.
@@ -145,6 +154,8 @@ class ProgressBoard:
         if state == ACTING:
             line.title = line.detail
             line.took_s = None
+        if state == FAILED:
+            self.failures += 1
         if state != WAITING:
             logging.getLogger(__name__).debug("%s: step %s %s", host, name, state)
         if not line.in_progress:
@@ -167,6 +178,20 @@ class ProgressBoard:
         if line.state == ACTING and not line.step and done_bytes >= total_bytes:
             line.state, line.took_s, line.transfer = COPIED, now_s - line.since_s, None
         return transfer
+
+    def describe_failure(self, line: HostStatusLine) -> str | None:
+        """Return the line for a step that has just failed, unless so many have that the screen would fill."""
+        if self.failures <= MAX_LISTED:
+            return line.describe_end(names_step=False)
+        if self.failures == MAX_LISTED + 1:
+            return "more steps have failed: the report lists them all"
+        return None
+
+    def record_restarts(self, done: int, total: int, left_s: float | None) -> None:
+        self.restarts = f"{done:,} of {total:,}"
+        if left_s is not None:
+            rounded_s = round(left_s / 60) * 60 if left_s >= 60 else math.ceil(left_s / 10) * 10
+            self.restarts += f", about {format_duration(rounded_s)} left"
 
     def record_barrier_reasons(self, reasons: dict[str, str]) -> None:
         """Record why the phase's barrier is still waiting for each host."""

@@ -81,9 +81,15 @@ class LiveReporter:
         With ``verbose``, print a permanent line for every finished step.
         """
         line = self._board.record_step(host, step, state, detail)
-        if state == FAILED or (self._verbose and not line.in_progress):
+        if self._verbose and not line.in_progress:
             style = _STYLES[FAILED] if state == FAILED else "dim"
-            self._print(Text(line.describe_end(names_step=bool(self._verbose)), style=style))
+            self._print(Text(line.describe_end(names_step=True), style=style))
+        elif state == FAILED and (failure := self._board.describe_failure(line)):
+            self._print(Text(failure, style=_STYLES[FAILED]))
+
+    def restart_progress(self, done: int, total: int, left_s: float | None) -> None:
+        """Show the count in the heading."""
+        self._board.record_restarts(done, total, left_s)
 
     def transfer_progress(self, host: str, done_bytes: int, total_bytes: int) -> None:
         """Show how much of a file the host has received."""
@@ -108,6 +114,10 @@ class LiveReporter:
         board, now_s = self._board, self._clock.monotonic()
         lines = tuple(board.lines.values())
         shown = lines if len(lines) <= MAX_HOSTS_IN_FULL_VIEW else _most_relevant(lines)[:SHORT_VIEW_LINES]
+        summary = _hidden_hosts_summary(lines, shown)
+        if board.restarts and not self._verbose:  # the heading has the count, and this host holds up the batch
+            shown = _most_relevant([line for line in lines if line.in_progress])[:1]
+            summary = ()
         table = Table.grid(padding=(0, 2), expand=True)
         table.width = self._console.width - len("^C")  # an echoed ^C after a full line would shift the display
         table.add_column(no_wrap=True, max_width=24, overflow="ellipsis")
@@ -121,7 +131,7 @@ class LiveReporter:
             table.add_row(line.host, Text.assemble(step, _status_text(line, reason, now_s)), elapsed)
         for host, reason in list(barrier_reasons.items())[:SHORT_VIEW_LINES]:
             table.add_row(host, Text(f"waiting: {reason}", style=_STYLES[WAITING]), "")
-        return Group(self._heading(now_s), table, *_hidden_hosts_summary(lines, shown))
+        return Group(self._heading(now_s), table, *summary)
 
     def _heading(self, now_s: float) -> Text:
         total = format_duration(now_s - self._started_at_s)

@@ -81,15 +81,23 @@ class PlainReporter:
     def step(self, host: str, step: str, state: str, detail: str = "") -> None:
         """Print the new state of a step on a host."""
         line = self._board.record_step(host, step, state, detail)
-        if not self._verbose and state != FAILED:
-            return
-        if state == WAITING:
+        if not self._verbose:
+            if state == FAILED and (failure := self._board.describe_failure(line)):
+                self._print(failure)
+        elif state == WAITING:
             self._print_reason(host, line.step, line.detail)
         elif state == ACTING:
             self._printed_progress.pop(host, None)
             self._print(_with_detail(f"{host} {line.step} {state}", line.detail))
         else:
-            self._print(line.describe_end(names_step=bool(self._verbose)))
+            self._print(line.describe_end(names_step=True))
+
+    def restart_progress(self, done: int, total: int, left_s: float | None) -> None:
+        """Keep the count for the heartbeat line, and print the last one."""
+        previous = self._board.restarts
+        self._board.record_restarts(done, total, left_s)
+        if done == total and self._board.restarts != previous:
+            self._print(f"{self._board.heading}: {self._board.restarts}")
 
     def transfer_progress(self, host: str, done_bytes: int, total_bytes: int) -> None:
         """Print the progress of a transfer, if enough has changed since the last progress line."""
@@ -117,7 +125,11 @@ class PlainReporter:
             return
         lines = [line for line in tuple(self._board.lines.values()) if line.in_progress]
         lines.sort(key=lambda line: line.since_s)
-        for text in truncate_list([f"{self._subject(line)} {_heartbeat_text(line, now_s)}" for line in lines]):
+        texts = [f"{self._subject(line)} {_heartbeat_text(line, now_s)}" for line in lines]
+        if self._board.restarts:  # the oldest step holds up the batch
+            self._print("; ".join((f"{self._board.heading}: {self._board.restarts}", *texts[:1])))
+            return
+        for text in truncate_list(texts):
             self._print(text)
         if self._board.phase_name and not lines:
             reasons = "; ".join(f"{host}: {reason}" for host, reason in self._board.barrier_reasons.items())

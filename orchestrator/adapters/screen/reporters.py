@@ -71,6 +71,9 @@ class QuietReporter:
     def transfer_progress(self, host: str, done_bytes: int, total_bytes: int) -> None:
         """Ignore the progress of a transfer."""
 
+    def restart_progress(self, done: int, total: int, left_s: float | None) -> None:
+        """Ignore the progress of the rolling restart."""
+
     def waiting(self, phase: str, reasons: dict[str, str]) -> None:
         """Ignore the reasons why a phase is waiting."""
 

@@ -31,7 +31,7 @@ from orchestrator.adapters.uplink import Priority
 from orchestrator.core.inventory.inventory import Host, Inventory, Role
 from orchestrator.core.model.outcome import Command, Failure, Output
 from orchestrator.core.transfer.relay import Relay
-from orchestrator.ports import Connections
+from orchestrator.ports import Connections, Uplink
 
 MAX_CONCURRENT_LOOKUPS = 8
 """The limit on concurrent `ssh -G` processes. Each uses about 10 ms of CPU, but may wait for DNS or a `Match exec`."""
@@ -65,6 +65,8 @@ class ConnectionPool:
         self._cleanup = contextlib.AsyncExitStack()
         self._scope = current_scope(self._cleanup)
         self._resolver = SshConfigResolver()
+        self._lookups = ThreadPoolExecutor(MAX_CONCURRENT_LOOKUPS, "ssh-config")
+        self._cleanup.callback(self._lookups.shutdown, wait=False, cancel_futures=True)
         self._timeouts = timeouts or Timeouts()
         self._connections_by_endpoint: dict[Endpoint, Connection] = {}
         self._connections_by_host: dict[str, Connection] = {}
@@ -106,6 +108,10 @@ class ConnectionPool:
         return opened
 
     @property
+    def uplink(self) -> Uplink:
+        return self._scope.uplink
+
+    @property
     def unanswered(self) -> list[str]:
         """The hosts whose login has neither succeeded nor failed."""
         return [name for name, login in self._logins.items() if not login.task.done()]
@@ -113,16 +119,15 @@ class ConnectionPool:
     async def _resolve_routes(self, names: Sequence[str]) -> None:
         """Look up the address and bastions of each host that uses an ssh_config, in threads. Raises UsageError."""
         hosts = [host for host in map(self._inventory.host, names) if host.config != "none"]
-        loop, threads = asyncio.get_running_loop(), ThreadPoolExecutor(MAX_CONCURRENT_LOOKUPS, "ssh-config")
-        try:
-            routes = (
-                loop.run_in_executor(threads, resolve_host_endpoint, host, self._inventory, self._resolver)
-                for host in hosts
+        for host, endpoint in zip(hosts, await asyncio.gather(*map(self._resolve_route, hosts)), strict=True):
+            self._connections_by_host.setdefault(host.name, self._endpoint_connection(endpoint))
+
+    async def _resolve_route(self, host: Host) -> Endpoint:
+        loop = asyncio.get_running_loop()
+        with self._scope.uplink.waiting(host.name):
+            return await loop.run_in_executor(
+                self._lookups, resolve_host_endpoint, host, self._inventory, self._resolver
             )
-            for host, endpoint in zip(hosts, await asyncio.gather(*routes), strict=True):
-                self._connections_by_host.setdefault(host.name, self._endpoint_connection(endpoint))
-        finally:
-            threads.shutdown(wait=False, cancel_futures=True)
 
     def fingerprint(self, name: str) -> str:
         """Return the fingerprint of the key that the host presented.

@@ -40,7 +40,7 @@ from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.pods import PodCensus, host_volume_words
 from orchestrator.core.model.finding import Finding, apply_overrides
 from orchestrator.core.model.plan import Phase, Plan, PlanKind
-from orchestrator.core.model.step_name import PhaseName
+from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.leave_out import drop_waits_without_quorum
 from orchestrator.core.plans.reconcile import credible_records
 from orchestrator.core.plans.undo import abort, finish, rollback
@@ -55,9 +55,12 @@ from orchestrator.core.report.result import CompletedRun
 from orchestrator.core.runs.choices import with_choices_of, with_overrides_of
 from orchestrator.core.runs.markers import has_phase_started
 from orchestrator.core.runs.past import PastRun, RunHistory, describe_kept_runs, runs_finished_with
+from orchestrator.core.runs.pod_steps import due_steps
 from orchestrator.core.runs.status import is_released
+from orchestrator.core.runs.workers import may_have_restarted_workers
 from orchestrator.core.text import pluralize
 from orchestrator.core.timeouts import SETTLE_WAIT_S
+from orchestrator.engine.patience import while_responding
 from orchestrator.engine.pod_steps import read_replaced_pods
 from orchestrator.errors import (
     LockedError,
@@ -230,7 +233,7 @@ async def _pods_since_restore(loaded: LoadedRun, facts_by_host: Mapping[str, Hos
     cluster = loaded.cluster
     restore = loaded.plan
     pods = await read_host_pods(cluster, restore.volumes)
-    replaced = await read_replaced_pods(restore, cluster.remotes)
+    replaced = await read_replaced_pods(restore, cluster.remotes, cluster.patience.uplink)
     return rollback_census(restore, cluster.inventory, facts_by_host, pods, has_replaced_pods=bool(replaced))
 
 
@@ -387,7 +390,7 @@ async def _build_plan(
 async def _fence(undo: PlannedUndo) -> None:
     """Wait until no step of the target run is executing on any reachable host, and keep further steps from starting.
 
-    Unreachable workers are ignored. The masters lock out the laptop that executes the run, so that laptop stops and
+    Silent workers are ignored. The masters lock out the laptop that executes the run, so that laptop stops and
     sends nothing more to the workers either.
     """
     if undo.kind is PlanKind.FINISH:
@@ -396,10 +399,11 @@ async def _fence(undo: PlannedUndo) -> None:
     run = undo.target.plan.run
     cluster.reporter.note(f"waiting until no step of run {run} is running")
     attempt = new_attempt_name(undo.target.state.newest_attempt + 1)
-    results = await asyncio.gather(*(remote.settle(run, attempt, SETTLE_WAIT_S) for remote in cluster.remotes.values()))
-    masters = {host.name for host in cluster.inventory.hosts_to_stop}
-    for name, result in zip(cluster.remotes, results, strict=True):
-        if name not in masters or result.ok:
+    masters = [host.name for host in cluster.inventory.hosts_to_stop if host.name in cluster.remotes]
+    settles = asyncio.gather(*(cluster.remotes[name].settle(run, attempt, SETTLE_WAIT_S) for name in masters))
+    results, _ = await asyncio.gather(settles, _fence_workers(undo.target, attempt))
+    for name, result in zip(masters, results, strict=True):
+        if result.ok:
             continue
         if result.fenced_by:
             raise LockedError(
@@ -408,3 +412,19 @@ async def _fence(undo: PlannedUndo) -> None:
             )
         reason = f"{result.busy_with} is still running" if result.busy_with else f"{result.failure}: {result.detail}"
         raise UnreachableError(f"{name}: {reason}", _suggest_again(undo))
+
+
+async def _fence_workers(target: LoadedRun, attempt: str) -> None:
+    """Fence the workers on which the target run may have started a step."""
+    cluster = target.cluster
+    plan = target.plan
+    hosts = {host.name for host in cluster.inventory.workers}
+    if not may_have_restarted_workers(plan, target.state.records):
+        has_stopped = has_phase_started(target.state.records, PhaseName.DOWN)
+        replaced = await read_replaced_pods(plan, cluster.remotes, cluster.patience.uplink) if has_stopped else {}
+        hosts &= {step.host for step in due_steps(plan, StepName.API_KUBELET, replaced)}
+    await cluster.connect(sorted(hosts))
+    remotes = [remote for name, remote in cluster.remotes.items() if name in hosts]
+    await asyncio.gather(
+        *(while_responding(remote, remote.settle(plan.run, attempt, SETTLE_WAIT_S)) for remote in remotes)
+    )

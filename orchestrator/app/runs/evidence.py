@@ -32,9 +32,9 @@ async def collect_evidence(cluster: Cluster, plan: Plan, proof: Proof | None) ->
 
     This never fails: the evidence's ``missing`` field lists what could not be read.
     """
-    if plan.kind is not PlanKind.RESTORE or plan.snapshot is None or plan.restored is None:
+    evidence = _empty_evidence(plan)
+    if evidence is None:
         return None
-    evidence = Evidence(revision=plan.restored.revision, snapshot_keys=plan.snapshot.live_keys)
     cluster.reporter.note("reading the restored cluster")
     try:
         facts_by_host = await _observe_masters(cluster, plan)
@@ -48,6 +48,25 @@ async def collect_evidence(cluster: Cluster, plan: Plan, proof: Proof | None) ->
     ]
     evidence = evidence.model_copy(update={"members": tuple(members)})
     return await _with_object_counts(cluster, evidence, facts_by_host, plan.cost or Cost())
+
+
+def _empty_evidence(plan: Plan) -> Evidence | None:
+    if plan.kind is not PlanKind.RESTORE or plan.snapshot is None or plan.restored is None:
+        return None
+    return Evidence(revision=plan.restored.revision, snapshot_keys=plan.snapshot.live_keys)
+
+
+async def count_objects(cluster: Cluster, plan: Plan) -> Evidence | None:
+    """Return evidence with nothing but the object counts. So soon after a restore, stale leases mean nothing."""
+    evidence = _empty_evidence(plan)
+    if evidence is None:
+        return None
+    try:
+        facts_by_host = await _observe_masters(cluster, plan)
+    except OrchestratorError as error:
+        return evidence.model_copy(update={"missing": (error.message,)})
+    counted = await _with_object_counts(cluster, evidence, facts_by_host, plan.cost or Cost())
+    return counted.model_copy(update={"stale": ()})
 
 
 async def recount_objects(cluster: Cluster, plan: Plan, evidence: Evidence) -> Evidence:

@@ -21,7 +21,7 @@ from orchestrator.adapters.runs.journal import JOURNAL_FORMAT, FileJournal, read
 from orchestrator.adapters.runs.local_command import run_local_command
 from orchestrator.app.runs.attempt_report import write_attempt_report
 from orchestrator.app.runs.evidence import collect_evidence
-from orchestrator.app.runs.history import connect_for_run
+from orchestrator.app.runs.history import connect_for_run, lookup_run
 from orchestrator.app.runs.leaders import wait_for_leaders
 from orchestrator.app.runs.newcomer import with_settings_proof
 from orchestrator.app.runs.notify import notify
@@ -29,13 +29,14 @@ from orchestrator.app.runs.outage import down_before_run
 from orchestrator.app.runs.push_sources import PushSources
 from orchestrator.app.runs.resumable import ended_before_replacement, prepare_resume
 from orchestrator.app.runs.served import (
+    ControlPlaneCheck,
     api_error,
     judge_with_recounts,
     old_pods_error,
     query_api_servers,
     query_old_pods,
 )
-from orchestrator.app.runs.workers import find_run_awaiting_workers, plan_workers, with_restart_policy
+from orchestrator.app.runs.workers import RunWorkers, find_run_awaiting_workers, plan_workers, with_restart_policy
 from orchestrator.app.session.checking import verify_presumed_lost
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.confirm import confirm_destroyed, confirm_plan
@@ -51,6 +52,7 @@ from orchestrator.core.model.hooks import PLAN_PATH_ENV, WHOLE_PLAN_FILE, LocalH
 from orchestrator.core.model.outcome import ActionOutcome
 from orchestrator.core.model.plan import Pause, Plan, PlanKind, read_back_fault
 from orchestrator.core.plans.workers import disrupts_more
+from orchestrator.core.proof.api_check import ApiCheckResult
 from orchestrator.core.report.health import unhealthy_error
 from orchestrator.core.report.result import CompletedRun
 from orchestrator.core.runs.down import still_down
@@ -94,6 +96,7 @@ class Attempt:
         snapshot: A local copy of the snapshot.
         past: The events of earlier attempts, as the hosts report them.
         stored: The plan as it is stored on the hosts, if this attempt executes an amended plan.
+        needs_proven_api: Whether the workers restart only if the API servers pass their check.
     """
 
     options: RunOptions = RunOptions()
@@ -102,6 +105,7 @@ class Attempt:
     past: Sequence[Event] = ()
     stored: Plan | None = None
     before_outage: Callable[[], None] | None = None
+    needs_proven_api: bool = True
 
 
 class _ImmediateExitError(InterruptedRunError):
@@ -145,7 +149,7 @@ def _refuse_unreadable(plan: Plan) -> None:
 
 
 async def _with_applications(cluster: Cluster, completed: CompletedRun, options: RunOptions) -> CompletedRun:
-    if not completed.plan.kind.replaces_data:
+    if not completed.plan.kind.replaces_data or completed.result.are_restarts_withheld:
         return completed
     from orchestrator.app.runs.applications import check_applications
 
@@ -164,6 +168,8 @@ async def _run_attempt(cluster: Cluster, plan: Plan, attempt: Attempt) -> Comple
     journal = _start_journal(cluster, stored, attempt_name)
     sources = PushSources(cluster, plan, attempt.snapshot, attempt.number == 1, attempt.options.identity)
     transfers = _create_transfers(cluster, plan, attempt_name, bytes_per_s)
+    workers = RunWorkers(cluster, stored)
+    check = ControlPlaneCheck(cluster, plan)
     coordinator = Coordinator(
         plan=plan,
         attempt=attempt_name,
@@ -183,9 +189,12 @@ async def _run_attempt(cluster: Cluster, plan: Plan, attempt: Attempt) -> Comple
             local_hook_runner(journal.directory, attempt_name, cluster.clock),
             answers,
         ),
+        workers=workers,
+        patience=cluster.patience,
         transfers=transfers,
         hasher=MemberHasher(cluster, plan.restored),
         wait_for_leaders=lambda proof: wait_for_leaders(cluster, plan, proof),
+        prove_api=check.run if attempt.needs_proven_api else None,
         before_outage=attempt.before_outage,
         late=cluster.late,
         stop=cluster.stop,
@@ -194,8 +203,18 @@ async def _run_attempt(cluster: Cluster, plan: Plan, attempt: Attempt) -> Comple
     _count_earlier_outage(coordinator, events)
     began_s = cluster.clock.time() - (cluster.clock.monotonic() - cluster.started_s)
     coordinator.result.earlier_s = seconds_before(attempt_name, began_s, events)
+    was_up = coordinator.result.up_at_s is not None
     try:
-        return await _execute_and_verify(cluster, coordinator, journal)
+        error = await _execute(cluster, coordinator, journal)
+        if coordinator.may_have_restarted_workers and not was_up:
+            await _recount_outage(cluster, coordinator, journal, began_s)
+        if workers.replanned:  # it has the Node names that the workers have reported
+            plan = plan.model_copy(update={"inventory": workers.replanned.inventory}).with_stored_bytes(plan.text)
+        completed = CompletedRun(plan, coordinator.result, 0.0, served=check.result, error=error)
+        if not coordinator.result.are_restarts_withheld:
+            completed = await _with_evidence(cluster, completed)
+        _record_api_failures(journal, completed.served)
+        return replace(completed, total_s=cluster.clock.monotonic() - cluster.started_s)
     finally:
         if transfers:
             await transfers.close()
@@ -211,6 +230,17 @@ def _count_earlier_outage(coordinator: Coordinator, events: Sequence[Event]) -> 
         result.stopped_at_s = earlier.began_s - clock_offset_s
         result.paused_s = earlier.paused_s
         result.up_at_s = None if earlier.ended_s is None else earlier.ended_s - clock_offset_s
+
+
+async def _recount_outage(cluster: Cluster, coordinator: Coordinator, journal: FileJournal, began_s: float) -> None:
+    """Move the outage's end to before this attempt, if a worker's markers show that another laptop had ended it."""
+    with contextlib.suppress(OrchestratorError):
+        state = await lookup_run(cluster, coordinator.plan.run)
+        events = merge_events(read_journal(journal.directory), state.events if state else ())
+        outage = find_outage(coordinator.plan, events)
+        if outage and outage.ended_s and outage.ended_s < began_s:
+            _count_earlier_outage(coordinator, events)
+            coordinator.result.leading_at_s = None
 
 
 def _create_transfers(cluster: Cluster, plan: Plan, attempt: str, bytes_per_s: float) -> TransferManager | None:
@@ -245,10 +275,10 @@ def _write_private(path: Path, content: bytes) -> None:
     path.write_bytes(content)
 
 
-async def _execute_and_verify(cluster: Cluster, coordinator: Coordinator, journal: FileJournal) -> CompletedRun:
-    """Execute the plan, record the end of the attempt, and then check what the cluster serves.
+async def _execute(cluster: Cluster, coordinator: Coordinator, journal: FileJournal) -> OrchestratorError | None:
+    """Execute the plan, and record the end of the attempt.
 
-    If etcd has passed its verification and only workers or parked pods are left, the error is part of the result.
+    If etcd has passed its verification and only workers or parked pods are left, the error is returned, not raised.
     """
     try:
         result = await run_coordinator(cluster, coordinator)
@@ -258,10 +288,10 @@ async def _execute_and_verify(cluster: Cluster, coordinator: Coordinator, journa
         await _stop_heartbeats(cluster, coordinator.plan, coordinator.attempt)
         _end_journal(journal, error=error.message, exit_code=error.exit_code)
         if coordinator.result.has_only_leftovers:
-            return await _with_evidence(cluster, coordinator, journal, error)
+            return error
         raise
     _end_journal(journal, exit_code=0, proof=result.proof.as_texts() if result.proof else {}, outage_s=result.outage_s)
-    return await _with_evidence(cluster, coordinator, journal)
+    return None
 
 
 async def run_coordinator(cluster: Cluster, coordinator: Coordinator) -> RunResult:
@@ -288,19 +318,19 @@ async def run_coordinator(cluster: Cluster, coordinator: Coordinator) -> RunResu
     return coordinator.result
 
 
-async def _with_evidence(
-    cluster: Cluster, coordinator: Coordinator, journal: FileJournal, error: OrchestratorError | None = None
-) -> CompletedRun:
-    """Build the completed run, with evidence of what etcd contains and what the API servers serve.
+async def _with_evidence(cluster: Cluster, completed: CompletedRun) -> CompletedRun:
+    """Add evidence of what etcd contains, and complete the check of what the API servers serve.
 
     The end of the attempt is already in the journal, and no finding here changes that entry.
     """
-    plan = coordinator.plan
-    proof = coordinator.result.proof
+    plan = completed.plan
+    proof = completed.result.proof
+    if plan.kind.replaces_data:  # a resumed run may not have needed the workers so far
+        await cluster.connect_workers()
     # The error already names the failed workers. Skip their Nodes, so that the check reports only other problems.
-    unready = [host.name for host in plan.inventory.workers if host.name in coordinator.result.failed_workers]
+    unready = {host.name for host in plan.inventory.workers}.intersection(completed.result.failed_workers)
     verified_plan = plan.model_copy(update={"inventory": plan.inventory.leave_out(unready)})
-    responses = await query_api_servers(cluster, verified_plan, proof, SERVED_WAIT_S)
+    responses = await query_api_servers(cluster, verified_plan, proof, SERVED_WAIT_S, completed.served)
     # Count etcd's objects after querying the API servers, so that the count includes objects written in the meantime.
     evidence, (old_pods, unresponsive) = await asyncio.gather(
         collect_evidence(cluster, plan, proof), query_old_pods(cluster, plan)
@@ -311,14 +341,15 @@ async def _with_evidence(
     if served and unresponsive:
         reason = f"pods with old watches on {join_names(unresponsive)}: no response"
         served = served.model_copy(update={"unchecked": (*served.unchecked, reason)})
+    completed.result.old_pods = old_pods
+    error = completed.error or api_error(served) or old_pods_error(old_pods)
+    return replace(completed, evidence=evidence, served=served, error=error)
+
+
+def _record_api_failures(journal: FileJournal, served: ApiCheckResult | None) -> None:
     if served and served.failures:
         with contextlib.suppress(OSError):
             journal.write("api-unproven", failures=[str(failure) for failure in served.failures])
-    coordinator.result.old_pods = old_pods
-    error = error or api_error(served) or old_pods_error(old_pods)
-    return CompletedRun(
-        plan, coordinator.result, cluster.clock.monotonic() - cluster.started_s, evidence, served, error
-    )
 
 
 def _end_journal(journal: FileJournal, **fields: object) -> None:
@@ -390,7 +421,7 @@ async def restart_workers(policy: str, session: Session) -> CompletedRun:
     unfinished = await find_run_awaiting_workers(cluster, policy)
     cluster = with_restart_policy(cluster, policy)
     if unfinished:
-        return await _resume(session, cluster, unfinished.run, Attempt())
+        return await _resume(session, cluster, unfinished.run, Attempt(needs_proven_api=False))
     plan = await plan_workers(cluster)
     await confirm_plan(session, plan)
     return await run_plan(cluster, plan)

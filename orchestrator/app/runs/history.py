@@ -276,7 +276,7 @@ async def require_run(cluster: Cluster, run: str | None) -> RunState:
 
 async def lookup_run(cluster: Cluster, run: str | None) -> RunState | None:
     """Return the state of a run as ``require_run`` does, but return None if the reachable masters know no such run."""
-    facts = await query_run_facts(cluster, run or "")
+    facts = await query_run_facts(cluster, run or "", () if run else cluster.inventory.masters)
     masters = {host.name: facts[host.name] for host in cluster.inventory.masters if host.name in facts}
     run_by_master = {name: parse_run(fact["run"]) for name, fact in masters.items() if "run" in fact}
     if run:
@@ -323,7 +323,9 @@ async def query_run_facts(cluster: Cluster, run: str, hosts: Sequence[Host] = ()
     connected = [host for host in hosts if host.name in cluster.remotes]
     outputs = await asyncio.gather(
         *(
-            cluster.query(host.name, Script(file="observe/run.sh", values={"state": host.paths.state, "run": run}))
+            cluster.query_briefly(
+                host.name, Script(file="observe/run.sh", values={"state": host.paths.state, "run": run})
+            )
             for host in connected
         )
     )

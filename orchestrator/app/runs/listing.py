@@ -31,12 +31,12 @@ from orchestrator.core.plans.reconcile import credible_records
 from orchestrator.core.report.run_status import RunStatus, summarize_status, with_exits
 from orchestrator.core.report.runs import RunList
 from orchestrator.core.runs import past
-from orchestrator.core.runs.late import next_phase
 from orchestrator.core.runs.markers import has_phase_started
 from orchestrator.core.runs.past import ObservedRun, RunHistory
 from orchestrator.core.runs.result import StillParked
 from orchestrator.core.runs.status import is_released
 from orchestrator.core.runs.timeline import find_outage, merge_events
+from orchestrator.core.runs.workers import may_have_restarted_workers
 from orchestrator.errors import HaltedError
 
 RECENT_RUN_COUNT = 5
@@ -101,15 +101,13 @@ async def list_runs(limit: int | None, session: Session) -> RunList:
 async def find_run_and_plan(cluster: Cluster, run: str | None) -> tuple[RunState, Plan] | None:
     """Return the state and the plan of ``run``. Without ``run``, use the open run, or return None if there is none.
 
-    There may be hundreds of workers, so they are queried only if the phase that restarts them may have started. The
-    masters have no record of that phase, so the workers are queried once the preceding phase has started.
+    There may be hundreds of workers, so they are queried only if the phase that restarts them may have started.
     """
     state = await (require_run(cluster, run) if run else lookup_run(cluster, None))
     if state is None:
         return None
     plan = await state.read_likely_plan(cluster)
-    names = [phase.name for phase in plan.phases]
-    if PhaseName.WORKERS in names[: next_phase(plan, state.records) + 2]:
+    if may_have_restarted_workers(plan, state.records):
         await cluster.connect_workers()
         state = await require_run(cluster, state.run)
     return replace(state, records=credible_records(plan, state.records)), plan

@@ -1,21 +1,24 @@
 """Verify that the API servers serve the restored data, and find pods that still have watches from before the restore.
 
 These checks follow the proof, which is the run's verification that every etcd member has the expected data. They change
-nothing on the hosts.
+nothing on the hosts. Whatever needs no worker is checked before the rolling restart. The Nodes and the watches, which
+take a renewal from every kubelet, are checked after it.
 """
 
 from __future__ import annotations
 
 import asyncio
 from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
 
-from orchestrator.app.runs.evidence import recount_objects
+from orchestrator.app.runs.evidence import count_objects, recount_objects
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.proof import Proof
 from orchestrator.core.proof.api_check import (
     ApiCheckResult,
+    ApiFailure,
     judge_api_servers,
     liveness_failures,
     may_be_transient,
@@ -25,38 +28,103 @@ from orchestrator.core.proof.api_queries import (
     ApiServerResponses,
     api_server_queries,
     read_api_responses,
+    without_counts,
     without_watch,
 )
 from orchestrator.core.proof.evidence import Evidence
 from orchestrator.core.proof.old_pods import RESTART_OLD_PODS, OldPods, find_old_pods, pod_age_queries, read_ages
-from orchestrator.core.text import pluralize, truncate_list
-from orchestrator.core.timeouts import SERVED_POLL_S
+from orchestrator.core.runs.progress import suggest_resume
+from orchestrator.core.text import pluralize, truncate_list, with_advice
+from orchestrator.core.timeouts import SERVED_POLL_S, SERVED_WAIT_S
 from orchestrator.errors import HaltedError, UnprovenError
 
 VERIFY_LABEL = "verify"
-"""The label under which progress is shown. It is not a phase of the plan, because the run is already complete."""
+"""The label under which progress is shown. It is not a phase of the plan, because it changes nothing."""
 _MAX_RECOUNTS = 6
 _RECOUNT_INTERVAL_S = 5.0
 """How often and at what interval objects are counted again. The total is twice as long as an API server's lease."""
 
 
+@dataclass(slots=True)
+class ControlPlaneCheck:
+    """The check before the rolling restart. It takes a second, because parked pods may be waiting for a restart.
+
+    Attributes:
+        result: None until the check has run, or if the plan has no API server to ask.
+    """
+
+    cluster: Cluster
+    plan: Plan
+    result: ApiCheckResult | None = None
+
+    async def run(self, proof: Proof | None) -> UnprovenError | None:
+        """Say that the control plane is back, or return the error for a run that then restarts no worker."""
+        scripts = {host: without_watch(script) for host, script in _queries(self.cluster, self.plan).items()}
+        if not scripts:
+            return None
+        reporter = self.cluster.reporter
+        reporter.phase(VERIFY_LABEL, "etcd is proven; asking the API servers what they serve", tuple(scripts))
+        self.result = await self._poll(scripts, proof)
+        if error := api_error(self.result):
+            advice = "no worker is restarted until `resume` finds the API working; `restart-workers` does not wait"
+            return UnprovenError(with_advice(error.message, advice), suggest_resume(self.plan.run))
+        if self.result.fully_queried:
+            reporter.note("the control plane is back")
+        elif any(server.is_ready for server in self.result.answers):
+            reporter.note("the control plane is back, as far as /readyz shows")
+        return None
+
+    async def _poll(self, scripts: Mapping[str, Script], proof: Proof | None) -> ApiCheckResult:
+        cluster = self.cluster
+        began_s = cluster.clock.monotonic()
+        while True:
+            responses = [response.without_nodes() for response in await _query_all(cluster, scripts)]
+            served = judge_api_servers(self.plan, responses, proof, None)
+            if may_be_transient(self.plan, served, proof):  # clients may have written since the API came back
+                served = judge_api_servers(self.plan, responses, proof, await count_objects(cluster, self.plan))
+            if not served.failures or cluster.stop.requested or cluster.clock.monotonic() - began_s >= SERVED_WAIT_S:
+                return served
+            _show_failures(cluster, served.failures)
+            await cluster.clock.sleep(SERVED_POLL_S)
+
+
+def _queries(cluster: Cluster, plan: Plan) -> dict[str, Script]:
+    known = cluster.connections.hosts
+    return {host: script for host, script in api_server_queries(plan).items() if host in known}
+
+
+def _show_failures(cluster: Cluster, failures: Sequence[ApiFailure]) -> None:
+    cluster.reporter.waiting(VERIFY_LABEL, {failure.host or "cluster": failure.what for failure in failures})
+
+
 async def query_api_servers(
-    cluster: Cluster, plan: Plan, proof: Proof | None, wait_s: float
+    cluster: Cluster, plan: Plan, proof: Proof | None, wait_s: float, earlier: ApiCheckResult | None = None
 ) -> tuple[ApiServerResponses, ...]:
     """Query all API servers, and retry for up to ``wait_s`` until their responses are as expected.
 
     The result is empty if the plan restores nothing. This never fails: if a query fails, its response holds the reason.
+    The objects are not counted again if an ``earlier`` check has passed.
     """
-    scripts = {host: script for host, script in api_server_queries(plan).items() if host in cluster.connections.hosts}
+    scripts = _queries(cluster, plan)
     if not scripts:
         return ()
-    cluster.reporter.phase(VERIFY_LABEL, "etcd is proven; asking the API servers what they serve", tuple(scripts))
+    cluster.reporter.phase(VERIFY_LABEL, "check the Nodes, and the API servers' watches", tuple(scripts))
+    if earlier is None or earlier.failures:
+        return await _poll_until_live(cluster, plan, scripts, proof, wait_s)
+    scripts = {host: without_counts(script) for host, script in scripts.items()}
+    responses = await _poll_until_live(cluster, plan, scripts, proof, wait_s)
+    return tuple(map(ApiServerResponses.with_counts_from, responses, earlier.answers))
+
+
+async def _poll_until_live(
+    cluster: Cluster, plan: Plan, scripts: Mapping[str, Script], proof: Proof | None, wait_s: float
+) -> tuple[ApiServerResponses, ...]:
     deadline = cluster.clock.monotonic() + wait_s
     responses = await _query_all(cluster, scripts)
     while failures := liveness_failures(plan, responses, proof):
         if cluster.clock.monotonic() >= deadline or cluster.stop.requested:
             break
-        cluster.reporter.waiting(VERIFY_LABEL, {failure.host or "cluster": failure.what for failure in failures})
+        _show_failures(cluster, failures)
         await cluster.clock.sleep(SERVED_POLL_S)
         # If only the controllers' lease renewals are missing, query without the watch, which waits 10 s for kubelets.
         if not server_failures(plan, responses):
@@ -87,7 +155,7 @@ async def judge_with_recounts(
     for _ in range(_MAX_RECOUNTS):
         if cluster.stop.requested or not may_be_transient(plan, served, proof):
             break
-        cluster.reporter.waiting(VERIFY_LABEL, {failure.host or "cluster": failure.what for failure in served.failures})
+        _show_failures(cluster, served.failures)
         await cluster.clock.sleep(_RECOUNT_INTERVAL_S)
         newer = await _query_all(
             cluster, {old.host: without_watch(scripts[old.host]) for old in responses}, show_progress=False
@@ -108,7 +176,8 @@ async def _query_all(
 
 async def _query_with_progress(cluster: Cluster, host: str, script: Script) -> ApiServerResponses:
     step = f"{VERIFY_LABEL}.api/{host}"
-    cluster.reporter.step(host, step, "acting", "count the objects, and watch until every kubelet renews its lease")
+    title = "count the objects" if script.values["seconds"] == "0" else "watch until every kubelet renews its lease"
+    cluster.reporter.step(host, step, "acting", title)
     response = await _query(cluster, host, script)
     cluster.reporter.step(host, step, "done")
     return response
@@ -137,8 +206,9 @@ def api_error(served: ApiCheckResult | None) -> UnprovenError | None:
 
 async def query_old_pods(cluster: Cluster, plan: Plan) -> tuple[OldPods, tuple[str, ...]]:
     """Return the pods that started before the cluster was restored, and the hosts that could not be queried."""
-    scripts = {host: script for host, script in pod_age_queries(plan).items() if host in cluster.connections.hosts}
-    outputs = await asyncio.gather(*(cluster.query(host, script) for host, script in scripts.items()))
+    known = cluster.connections.hosts
+    scripts = {host: script for host, script in pod_age_queries(plan).items() if host in known}
+    outputs = await asyncio.gather(*(cluster.query_briefly(host, script) for host, script in scripts.items()))
     ages = {
         host: read_ages(output.text) for host, output in zip(scripts, outputs, strict=True) if output.exit_code == 0
     }

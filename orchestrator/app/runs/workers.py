@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from dataclasses import replace
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass, field, replace
 
 from orchestrator.app.runs.history import RunState, load_run, refuse_live_holder, require_run
 from orchestrator.app.session import checking, refusals
@@ -15,12 +15,14 @@ from orchestrator.core.cost.live_keys import newest_serving_member
 from orchestrator.core.hosts.completion import complete_from_plan, complete_inventory, is_node_name_known
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.declared import Restart
+from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.plan import Plan, PlanKind
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.plans.restart_time import estimate_restart_s, estimate_workers_s
 from orchestrator.core.plans.summary import CLEAN_UP_S
 from orchestrator.core.plans.workers import merge_workers, plan_worker_restart, replan_workers, workers_differ
+from orchestrator.core.runs.workers import unknown_workers
 from orchestrator.errors import LockedError, UsageError, suggest_command
 from orchestrator.etcd.members import ResponseError
 
@@ -70,26 +72,68 @@ async def _resolve_node_names(cluster: Cluster, facts_by_host: Mapping[str, Host
 
 
 async def with_current_workers(cluster: Cluster, plan: Plan) -> Plan:
-    """Return the plan of a resumed run, with the workers' restart planned again if the workers have changed."""
+    """Return the plan of a resumed run, with the workers' restart planned again if the inventory has changed.
+
+    This asks no worker, because the API may be down. `RunWorkers.examine` does so before the restart.
+    """
     if plan.phase(PhaseName.WORKERS) is None:
         return plan
-    observation = await cluster.observe([host.name for host in cluster.inventory.workers], all_must_answer=False)
-    nodes = dict.fromkeys(plan.snapshot.nodes if plan.snapshot else (), "")
-    current = complete_inventory(
-        complete_from_plan(cluster.inventory, plan.inventory, observation.facts_by_host),
-        observation.facts_by_host,
-        nodes,
-    )
-    merged = merge_workers(plan, current)
+    merged = _merged_inventory(cluster, plan, {})
     if not workers_differ(plan.inventory, merged):
         return plan
     cluster.reporter.note("the workers differ from those of the plan: planning their restart again")
-    master_observation = await cluster.observe(
-        [host.name for host in plan.inventory.hosts_to_stop], all_must_answer=False
-    )
-    return replan_workers(
-        plan, merged, observation.facts_by_host | master_observation.facts_by_host, cluster.distro, cluster.scripts
-    )
+    return await _replan(cluster, plan, merged, {})
+
+
+def _merged_inventory(cluster: Cluster, plan: Plan, facts_by_host: Mapping[str, HostFacts]) -> Inventory:
+    nodes = dict.fromkeys(plan.snapshot.nodes if plan.snapshot else (), "")
+    current = complete_from_plan(cluster.inventory, plan.inventory, facts_by_host)
+    return merge_workers(plan, complete_inventory(current, facts_by_host, nodes))
+
+
+async def _replan(cluster: Cluster, plan: Plan, merged: Inventory, worker_facts: Mapping[str, HostFacts]) -> Plan:
+    masters = await cluster.observe([host.name for host in plan.inventory.hosts_to_stop], all_must_answer=False)
+    return replan_workers(plan, merged, {**worker_facts, **masters.facts_by_host}, cluster.distro, cluster.scripts)
+
+
+@dataclass(slots=True)
+class RunWorkers:
+    """The ``ports.Workers`` of one attempt.
+
+    Attributes:
+        stored: The plan as the hosts have it.
+        replanned: The plan with what the workers have reported since, if that has changed their steps.
+    """
+
+    cluster: Cluster
+    stored: Plan
+    replanned: Plan | None = None
+    _facts: dict[str, HostFacts] = field(default_factory=dict)
+    _names: set[str] = field(init=False)
+
+    def __post_init__(self) -> None:
+        self._names = {host.name for host in self.cluster.inventory.workers}
+
+    async def connect(self, host: str, *, again: bool) -> None:
+        if host not in self._names:
+            return
+        if again:
+            await self.cluster.connect_again([host])
+        else:
+            await self.cluster.connect([host])
+
+    async def examine(self, hosts: Collection[str]) -> Plan | None:
+        workers = [host for host in hosts if host in self._names]
+        await self.cluster.connect_again(workers)
+        observation = await self.cluster.observe(workers, all_must_answer=False)
+        self._facts |= observation.facts_by_host
+        merged = _merged_inventory(self.cluster, self.stored, self._facts)
+        # Even with the right units and Node name, the steps of an unknown worker lack kubelet's login.
+        has_news = not unknown_workers(self.stored).isdisjoint(observation.facts_by_host)
+        if not (has_news or workers_differ(self.stored.inventory, merged)):
+            return None
+        self.replanned = await _replan(self.cluster, self.stored, merged, self._facts)
+        return self.replanned
 
 
 async def find_run_awaiting_workers(cluster: Cluster, policy: str) -> RunState | None:

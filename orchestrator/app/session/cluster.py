@@ -20,10 +20,11 @@ from orchestrator.core.model.call import Script
 from orchestrator.core.model.outcome import Command, Failure, Output
 from orchestrator.core.scripts import Scripts
 from orchestrator.core.text import join_names, pluralize
-from orchestrator.core.timeouts import BRIEFLY_SILENT_S, HOST_TIMEOUT_ENV, QUERY_S, parse_host_timeout
+from orchestrator.core.timeouts import BRIEFLY_SILENT_S, HOST_TIMEOUT_ENV, QUERY_S, WORKERS_S, parse_host_timeout
 from orchestrator.core.transfer.relay import Relay
 from orchestrator.distros import DISTROS
 from orchestrator.engine.observe import KnownFacts, Observation, observe, raise_if_unreachable
+from orchestrator.engine.patience import Patience
 from orchestrator.engine.stop import StopState
 from orchestrator.errors import RefusedError, Render, render_nothing
 from orchestrator.ports import Connections, FileDistributor, Remote, Reporter
@@ -75,18 +76,48 @@ class Cluster:
     inventory_path: str = ""
     render: Render = render_nothing
     archived_keys: tuple[bytes, ...] = field(default=(), repr=False)
+    patience: Patience = field(default_factory=Patience)
     _known: KnownFacts = field(default_factory=KnownFacts)
 
     @property
-    def remotes(self) -> dict[str, Remote]:
-        """The connected hosts, by name."""
-        return dict(self.connections.remotes)
+    def remotes(self) -> Mapping[str, Remote]:
+        """The connected hosts, by name. A later login adds to this mapping."""
+        return self.connections.remotes
 
     async def connect(self, hosts: Iterable[str], *, are_needed: bool = True) -> None:
         """Connect to those of the hosts that are untried or silent. Wait only briefly unless they ``are_needed``."""
-        decided = self.connections.hosts - self.connections.silent
-        if self.log_in and (undecided := [host for host in hosts if host not in decided]):
-            self.connections.update(await self.log_in(undecided, are_needed))
+        await self._log_in([host for host in hosts if not self.connections.is_decided(host)], are_needed)
+
+    async def connect_again(self, workers: Iterable[str]) -> None:
+        """Give the workers that are not connected another chance."""
+        await self._log_in([host for host in workers if host not in self.remotes], are_needed=True)
+
+    async def _log_in(self, hosts: Sequence[str], are_needed: bool) -> None:
+        """Log in to the workers after the other hosts, and under their common limit."""
+        log_in = self.log_in
+        if log_in is None:
+            return
+
+        async def to_others() -> None:
+            if others := [host for host in hosts if not self._is_worker(host)]:
+                self.connections.update(await log_in(others, are_needed))
+
+        async def to_worker(host: str) -> None:
+            opened = await self.patience.wait(host, log_in([host], are_needed))
+            if opened is None:
+                self._give_up(host)
+            else:
+                self.connections.update(opened)
+
+        await asyncio.gather(to_others(), *map(to_worker, filter(self._is_worker, hosts)))
+
+    def _is_worker(self, host: str) -> bool:
+        return self.inventory.host(host).role is Role.WORKER
+
+    def _give_up(self, worker: str) -> Output:
+        failure = self.patience.failure(worker)
+        self.connections.give_up(worker, failure)
+        return failure
 
     async def wait_for_silent(self, hosts: Iterable[str] | None = None) -> None:
         """Give the silent ones among the hosts their full time. The default is every host that is not left out."""
@@ -108,6 +139,12 @@ class Cluster:
         If the script prints the content of files, ``file_bytes`` is the size limit for its output.
         """
         return await self.connections.query(host, replace(self.command(script), file_bytes=file_bytes))
+
+    async def query_briefly(self, host: str, script: Script) -> Output:
+        """Like ``query``, for a script that every host is asked. A worker that misses the limit is not asked again."""
+        if not self._is_worker(host):
+            return await self.query(host, script)
+        return await self.patience.wait(host, self.query(host, script)) or self._give_up(host)
 
     async def observe(
         self,
@@ -135,6 +172,7 @@ class Cluster:
             only=hosts,
             known=None if afresh else self._known,
             with_members=with_members,
+            patience=self.patience,
             wait_for=lambda host: self.connect([host], are_needed=host not in optional),
         )
         if all_must_answer:
@@ -240,24 +278,13 @@ async def open_cluster(
     stop = StopState()
     with stop_on_signals(stop):
         async with ConnectionPool(
-            inventory, templates, SudoPasswords(inventory).password_for, timeouts=timeouts
+            inventory, templates, SudoPasswords(inventory, reporter).password_for, timeouts=timeouts
         ) as pool:
-            reporter.note(f"connecting to {pluralize(len(names), 'host')}")
-            notice = asyncio.get_running_loop().call_later(
-                BRIEFLY_SILENT_S, lambda: _note_unanswered(reporter, pool.unanswered)
-            )
-            try:
-                connections = await pool.open(names, are_needed=False)
-            finally:
-                notice.cancel()
-            if not any(host.name in connections.remotes for host in inventory.masters):  # nothing to work on yet
-                connections.update(await pool.open([name for name in names if name in connections.silent]))
-            connections.failures.update(late_outputs)
-            yield Cluster(
+            cluster = Cluster(
                 inventory=inventory,
                 distro=distro,
                 scripts=Scripts(templates),
-                connections=connections,
+                connections=Connections(uplink=pool.uplink),
                 clock=SystemClock(),
                 reporter=reporter,
                 stop=stop,
@@ -271,4 +298,17 @@ async def open_cluster(
                 started_s=started_s,
                 inventory_path=inventory_path,
                 render=render,
+                patience=Patience(timeouts.factor * WORKERS_S, pool.uplink, is_asking),
             )
+            reporter.note(f"connecting to {pluralize(len(names), 'host')}")
+            notice = asyncio.get_running_loop().call_later(
+                BRIEFLY_SILENT_S, lambda: _note_unanswered(reporter, pool.unanswered)
+            )
+            try:
+                await cluster.connect(names, are_needed=False)
+            finally:
+                notice.cancel()
+            if not any(host.name in cluster.remotes for host in inventory.masters):  # nothing to work on yet
+                await cluster.wait_for_silent(names)
+            cluster.connections.failures.update(late_outputs)
+            yield cluster

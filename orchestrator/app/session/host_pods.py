@@ -20,7 +20,7 @@ async def read_host_pods(
     parser = PodParser()
 
     async def read(host: str) -> tuple[HostPod, ...] | None:
-        output = await cluster.query(host, query)
+        output = await cluster.query_briefly(host, query)
         return None if output.failure else parser.parse(output.text)
 
     connected = cluster.remotes.keys() - without

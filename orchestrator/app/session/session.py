@@ -112,6 +112,8 @@ class Session:
                     render=self.render,
                 )
             )
+        if needs:  # the command may have started without the workers
+            await self.connected.connect({host.name for host in self.inventory.workers}.intersection(needs))
         await self.connected.wait_for_silent(needs)
         return self.connected
 

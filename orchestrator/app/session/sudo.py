@@ -8,6 +8,7 @@ from __future__ import annotations
 import getpass
 import os
 import sys
+from contextlib import nullcontext
 from pathlib import Path
 
 from orchestrator.app.session.passwords import read_password
@@ -15,6 +16,7 @@ from orchestrator.app.session.terminal import ask_secret
 from orchestrator.core.inventory.declared import Sudo
 from orchestrator.core.inventory.inventory import Host, Inventory
 from orchestrator.errors import LoginError
+from orchestrator.ports import Reporter
 
 PASSWORD_FILE_ENV_VAR = "ORCHESTRATOR_SUDO_PASSWORD_FILE"  # noqa: S105 - the name of a variable
 """The environment variable that names a directory with one password file per host, or a single password file.
@@ -30,7 +32,8 @@ class SudoPasswords:
     `sudo: password` and the same user.
     """
 
-    def __init__(self, inventory: Inventory) -> None:
+    def __init__(self, inventory: Inventory, reporter: Reporter | None = None) -> None:
+        self._suspended = reporter.suspended if reporter else nullcontext
         self._inventory = inventory
         self._shared: dict[str, str] = {}  # by user
         self._last = ""
@@ -63,7 +66,8 @@ class SudoPasswords:
                 f"set {PASSWORD_FILE_ENV_VAR} to a file that only you can read"
             )
         hint = " (Enter repeats the last one)" if self._last else ""
-        typed = await ask_secret(f"sudo password for {_login_user(host)} on {host.name}{hint}: ")
+        with self._suspended():  # a run may log in to a worker while it shows its progress
+            typed = await ask_secret(f"sudo password for {_login_user(host)} on {host.name}{hint}: ")
         if typed is None:
             raise LoginError(f"{host.name}: sudo needs a password, but none was typed")
         self._last = typed or self._last

@@ -80,6 +80,14 @@ class ApiServerResponses(Frozen):
         """Return a copy with the lease renewals of ``earlier``. Use this if the latest query ran without a watch."""
         return self.model_copy(update={"renewed": earlier.renewed})
 
+    def with_counts_from(self, earlier: ApiServerResponses) -> ApiServerResponses:
+        """Return a copy with the object counts of ``earlier``. Use this if the latest query counted nothing."""
+        return self.model_copy(update={"counts": earlier.counts, "errors": earlier.errors})
+
+    def without_nodes(self) -> ApiServerResponses:
+        """Return a copy in which no Node can fail a check. Before their restart, the workers prove nothing."""
+        return self.model_copy(update={"nodes": {}})
+
 
 # --- Queries ------------------------------------------------------------------------------------------------
 
@@ -153,6 +161,10 @@ def _api_query(plan: Plan, host: str, ready_check: Script) -> Script:
 def without_watch(query: Script) -> Script:
     """Return a copy of the query that does not wait for lease renewals."""
     return query.model_copy(update={"values": {**query.values, "seconds": "0"}})
+
+
+def without_counts(query: Script) -> Script:
+    return query.model_copy(update={"values": {**query.values, "resources": ()}})
 
 
 def expected_counts(plan: Plan) -> dict[str, int]:

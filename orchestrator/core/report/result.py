@@ -92,7 +92,8 @@ class CompletedRun(Summary, Suggesting):
         if plan.phase(PhaseName.WORKERS):
             lines.append(("workers", _describe_workers(plan, result)))
         lines += _missed_host_lines(result)
-        lines += [("old pods", f"{host}: {', '.join(truncate_list(names))}") for host, names in result.old_pods.items()]
+        old_pods = [f"{host}: {', '.join(truncate_list(names))}" for host, names in result.old_pods.items()]
+        lines += [("old pods", text) for text in truncate_list(old_pods)]
         if result.old_pods:
             lines.append(("", "they started before this run, and miss changes until you restart them"))
         if set_aside := describe_set_aside(plan):
@@ -307,6 +308,8 @@ def _verdict(plan: Plan, result: RunResult) -> str:
         verdict = _UNDO_VERDICTS[plan.kind].format(run=plan.undoes)
         if plan.returns_to_outage:
             verdict += "; the cluster has no quorum, as before that run"
+    if result.are_restarts_withheld:
+        return f"{verdict}; the API is not proven"
     return f"{verdict}; not all workers are restarted" if result.failed_workers else verdict
 
 
@@ -347,6 +350,8 @@ def _describe_outage(plan: Plan, result: RunResult) -> str:
 
 
 def _describe_workers(plan: Plan, result: RunResult) -> str:
+    if result.are_restarts_withheld:
+        return "their restart waits until the API is proven; `restart-workers` does not wait"
     if result.failed_workers:
         return f"failed: {join_names(result.failed_workers)}; the watches of hosts that are not restarted are stale"
     skipped = join_names([host.name for host in plan.inventory.skipped])

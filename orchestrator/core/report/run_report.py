@@ -10,6 +10,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Literal
 
+from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.cost import ChangeKind
 from orchestrator.core.model.finding import Severity
 from orchestrator.core.model.plan import Plan
@@ -162,7 +163,7 @@ def make_report(
         identity=(*subject_lines(plan), *snapshot_lines(plan), *identity_lines(plan)),
         lost=describe_losses(plan),
         overrides=_own_overrides(plan),
-        warnings=_warnings(plan),
+        warnings=_warnings(plan, end.result.restarted_hosts if end else frozenset()),
         hosts=tuple(host.name for host in (*plan.inventory.hosts_to_stop, *plan.inventory.workers)),
         phases=tuple(phase.name.value for phase in plan.phases),
         attempts=attempts,
@@ -198,10 +199,14 @@ def _summary_sentence(
     return strip_controls(f"stopped in {describe_phase(plan, phase)}{f': {error}' if error else ''}")
 
 
-def _warnings(plan: Plan) -> Lines:
-    groups = group_findings(
-        (finding for finding in plan.findings if finding.severity is not Severity.INFO), "plan.json has all"
-    )
+def _warnings(plan: Plan, restarted: frozenset[str]) -> Lines:
+    """Return the plan's warnings, but not that a worker is silent if the run has restarted it since."""
+    warnings = []
+    for finding in plan.findings:
+        is_disproved = finding.name in (Check.WORKER_SILENT, Check.SLOW_HOST) and finding.host in restarted
+        if finding.severity is not Severity.INFO and not is_disproved:
+            warnings.append(finding)
+    groups = group_findings(warnings, "plan.json has all")
     return tuple((f"{finding.name} {hosts}", strip_controls(finding.what)) for hosts, finding in groups)
 
 

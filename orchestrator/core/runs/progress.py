@@ -210,11 +210,6 @@ def starts_outage(step: Step) -> bool:
     return name is not None and name.starts_outage
 
 
-def batches(steps: Sequence[Step], size: int) -> Iterator[Sequence[Step]]:
-    for start in range(0, len(steps), size):
-        yield steps[start : start + size]
-
-
 def step_failure_error(phase: PhaseName, failures: Sequence[StepResult], run: str) -> OrchestratorError:
     """Return the error for failed steps. It lists what each host reported, and its type determines the exit code."""
     text = one_per_line(f"phase {phase}", truncate_list([str(result) for result in failures]))

@@ -92,10 +92,12 @@ class RunResult:
 
     Attributes:
         proof: The hashes that show that the etcd members have the expected data, if the run verified them.
+        restarted_hosts: The hosts that the rolling restart has seen Ready.
         old_pods: The pods that predate the restored cluster and still watch it with old revisions, by host.
         unstopped_hosts: The hosts on which the newer pods could not be stopped before the API servers started.
         unreleased_hosts: The hosts on which kubelet could not be started, in case it was held.
-        next_step: The command to suggest if workers have failed, or pods are still parked.
+        are_restarts_withheld: Whether no worker was restarted, because the API servers failed their check.
+        next_step: The command to suggest if workers are not restarted, or pods are still parked.
         down: The components that are still down, by host.
         stopped_at_s: When the run began to stop the first service.
         up_at_s: When the outage ended (see ``outage_s``).
@@ -109,10 +111,12 @@ class RunResult:
 
     proof: Proof | None = None
     failed_workers: tuple[str, ...] = ()
+    restarted_hosts: frozenset[str] = frozenset()
     old_pods: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     unstopped_hosts: tuple[str, ...] = ()
     unreleased_hosts: tuple[str, ...] = ()
     parked_pods: tuple[StillParked, ...] = ()
+    are_restarts_withheld: bool = False
     next_step: NextStep | None = None
     down: Mapping[str, Sequence[str]] = field(default_factory=dict)
     stopped_at_s: float | None = None
@@ -126,8 +130,8 @@ class RunResult:
 
     @property
     def has_only_leftovers(self) -> bool:
-        """Whether the control plane is proven, and the attempt has failed only for workers or parked pods."""
-        if self.parked_pods and self.next_step:
+        """Whether etcd is proven, and the attempt has left only workers or parked pods."""
+        if self.are_restarts_withheld or (self.parked_pods and self.next_step):
             return True
         return bool(self.failed_workers and self.proof)
 

@@ -1,13 +1,23 @@
 """The coordinator's rules: when a batch, a round or a phase may start, and when it must not."""
 
+import asyncio
 import errno
+from unittest.mock import AsyncMock
 
 import pytest
 
+from orchestrator.core.model.call import Exec
 from orchestrator.core.model.outcome import Failure, SettleResult
 from orchestrator.core.model.plan import Order, Pause
 from orchestrator.core.timeouts import STAGGER_S
-from orchestrator.errors import HaltedError, InterruptedRunError, LockedError, OrchestratorError, UnreachableError
+from orchestrator.errors import (
+    HaltedError,
+    InterruptedRunError,
+    LockedError,
+    OrchestratorError,
+    UnprovenError,
+    UnreachableError,
+)
 from tests.support.scripted_hosts import (
     BROKEN,
     FAILED,
@@ -25,6 +35,8 @@ from tests.support.scripted_hosts import (
 )
 
 RESTART = "workers.restart"
+API_START = "api.start"
+RELEASE_KUBELET = "api.kubelet"
 DOWN = "down.processes"
 SWAP = "commit.swap"
 RELEASE = "release.claim"
@@ -76,13 +88,89 @@ def test_failures_add_up_over_batches_and_leave_the_run_open(cluster, max_failur
 
 
 @pytest.mark.parametrize("settled", [SettleResult(failure=Failure.UNREACHABLE), SettleResult(busy_with=RESTART)])
-def test_unconnected_and_unsettled_workers_count_as_failures(cluster, settled):
-    del cluster.hosts["worker-1"]
+def test_unsettled_worker_counts_as_a_failure_if_an_earlier_attempt_may_have_broken_it(cluster, settled):
+    cluster.mark_masters(API_START)
+    cluster.hosts["worker-1"].settled = settled
+    cluster.hosts["worker-2"].answers = [NO, YES]
     cluster.hosts["worker-3"].settled = settled
     with pytest.raises(HaltedError):
-        cluster.run(rolling(1, max_failures=1))
+        cluster.run(phase(steps(API_START)), rolling(1, max_failures=1))
     assert list(cluster.starts(RESTART)) == ["worker-2"]
     assert cluster.result.failed_workers == ("worker-1", "worker-3")
+
+
+def test_unconnected_worker_stops_the_batches_if_an_earlier_attempt_may_have_broken_it(cluster):
+    cluster.mark_masters(API_START)
+    del cluster.hosts["worker-2"]
+    for name in ("worker-1", "worker-3"):
+        cluster.hosts[name].answers = [NO, YES]
+    with pytest.raises(HaltedError, match="worker-2"):
+        cluster.run(phase(steps(API_START)), rolling(1))
+    assert list(cluster.starts(RESTART)) == ["worker-1"]
+
+
+def test_workers_that_were_dead_before_any_restart_stop_no_batch(cluster):
+    del cluster.hosts["worker-1"]
+    cluster.hosts["worker-3"].settled = SettleResult(failure=Failure.UNREACHABLE)
+    with pytest.raises(HaltedError):
+        cluster.run(rolling(1))
+    assert list(cluster.starts(RESTART)) == ["worker-2", "worker-4", "worker-5"]
+    assert sorted(cluster.result.failed_workers) == ["worker-1", "worker-3"]
+
+
+def test_hung_worker_delays_no_other(cluster):
+    cluster.hosts["worker-1"].settle = lambda *_: asyncio.Event().wait()
+    with pytest.raises(HaltedError, match="worker-1"):
+        cluster.run(rolling(2))
+    assert list(cluster.starts(RESTART).values()) == [2, 2, 3, 3]
+
+
+def test_unknown_worker_comes_last_with_the_step_that_fits_it(cluster):
+    known = dict.fromkeys((*MASTERS, *WORKERS[1:]), "SHA256:key")
+    cluster.plan = cluster.plan.model_copy(update={"host_keys": known})
+    worker = cluster.hosts.pop("worker-1")
+
+    def examine(hosts):
+        cluster.hosts["worker-1"] = worker
+        fitting = steps(RESTART, hosts, act=Exec(argv=("systemctl", "restart", "crio")))
+        return cluster.plan.model_copy(update={"phases": (phase(fitting),)})
+
+    cluster.workers.examine.side_effect = examine
+    cluster.run(rolling(2))
+    assert cluster.starts(RESTART)["worker-1"] == 2
+    assert worker.commands == [("systemctl", "restart", "crio")]
+
+
+def test_restarted_worker_is_not_called_unreleased(cluster):
+    cluster.hosts["worker-1"].outcomes[RELEASE_KUBELET] = LOST
+    cluster.hosts["worker-5"].outcomes = {RELEASE_KUBELET: LOST, RESTART: LOST}
+    start = phase(steps("start.lift"), pod_steps=steps(RELEASE_KUBELET, WORKERS))
+    with pytest.raises(HaltedError):
+        cluster.run(start, rolling(2))
+    assert cluster.result.unreleased_hosts == ("worker-5",)
+
+
+def test_no_worker_restarts_before_the_api_is_proven(cluster):
+    cluster.prove_api = lambda _: asyncio.sleep(7)
+    cluster.run(rolling(5))
+    assert set(cluster.starts(RESTART).values()) == {7}
+
+
+def test_no_worker_restarts_if_the_api_fails_its_proof(cluster):
+    cluster.prove_api = AsyncMock(return_value=UnprovenError("the API is not"))
+    with pytest.raises(UnprovenError):
+        cluster.run(rolling(5), phase(steps(RELEASE)))
+    assert not cluster.starts(RESTART)
+    assert not cluster.starts(RELEASE)
+    assert cluster.result.has_only_leftovers
+
+
+def test_progress_counts_the_workers_and_estimates_the_rest(cluster):
+    cluster.run(rolling(2))
+    reports = [call.args for call in cluster.reporter.restart_progress.call_args_list]
+    assert reports[0] == (0, 5, None)
+    assert (2, 5, 2) in reports
+    assert reports[-1] == (5, 5, None)
 
 
 def test_restarted_worker_is_not_restarted_again(cluster):

@@ -226,3 +226,16 @@ def test_force_color_colours_error_in_pipe(
 
     print_error(stderr_console(), RefusedError("x"))
     assert stream.getvalue().startswith("\x1b[1;31merror: ")
+
+
+def test_rolling_restart_shows_a_count_and_the_slowest_host(reporter: LiveReporter, clock: ManualClock) -> None:
+    hosts = tuple(f"worker-{number}" for number in range(500))
+    with reporter:
+        reporter.phase("workers", "restart", hosts)
+        for host in hosts[120:170]:
+            reporter.step(host, f"workers.restart/{host}", "acting", "reboot")
+            clock.now_s += 1
+        reporter.restart_progress(120, 500, 371)
+        heading, slowest = _screen(reporter)
+    assert heading.endswith("restart: 120 of 500, about 6m left")
+    assert slowest.startswith("worker-120 ")

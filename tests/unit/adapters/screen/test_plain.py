@@ -188,3 +188,19 @@ def test_heartbeat_thread_runs_while_entered(clock: ManualClock, monkeypatch: py
     clock.now_s += 100
     time.sleep(0.1)
     assert screen.lines() == []
+
+
+def test_rolling_restart_prints_a_count_now_and_then_and_the_first_failures(clock: ManualClock) -> None:
+    screen = Screen(clock, phases=("workers",))
+    hosts = tuple(f"worker-{number}" for number in range(500))
+    screen.reporter.phase("workers", "restart", hosts)
+    for done, host in enumerate(hosts[:120], start=1):
+        screen.reporter.step(host, f"workers.restart/{host}", "done")
+        screen.reporter.restart_progress(done, 500, 371)
+    assert screen.tick(30)[1:] == ["03:10:30Z phase 1/1 workers: 120 of 500, about 6m left"]
+
+    for host in hosts[120:]:
+        screen.reporter.step(host, f"workers.restart/{host}", "failed", "why")
+    *named, rest = screen.lines()
+    assert len(named) == 10
+    assert rest.endswith("more steps have failed: the report lists them all")

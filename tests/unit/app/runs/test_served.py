@@ -4,15 +4,16 @@ from __future__ import annotations
 
 import asyncio
 import json
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import cast
+from unittest.mock import Mock
 
 import pytest
 
 from orchestrator.adapters.clock import SystemClock
 from orchestrator.adapters.screen.reporters import QuietReporter
 from orchestrator.app.runs.leaders import wait_for_leaders
-from orchestrator.app.runs.served import query_api_servers
+from orchestrator.app.runs.served import ControlPlaneCheck, query_api_servers
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.core.model.outcome import Command, Failure, Output
 from orchestrator.core.proof.api_queries import ApiServerResponses
@@ -138,3 +139,27 @@ def test_zero_timeout_queries_once() -> None:
     fakes = Fakes(StartingHost(ready_at=1000))
     fakes.poll(0)
     assert fakes.host.query_count == 1
+
+
+def test_control_plane_is_back_at_once_although_a_node_is_not_ready() -> None:
+    fakes = Fakes(StartingHost(ready_at=1000))
+    cluster = replace(fakes.cluster(), reporter=(reporter := Mock()))
+
+    assert asyncio.run(ControlPlaneCheck(cluster, plan()).run(None)) is None
+    reporter.note.assert_called_once_with("the control plane is back")
+    assert fakes.clock.now == 0
+    assert fakes.host.watch_count == 0
+
+
+def test_control_plane_is_not_back_while_a_controller_is_missing() -> None:
+    fakes = Fakes(StartingHost(leads_at=1000))
+    cluster = replace(fakes.cluster(), reporter=(reporter := Mock()))
+
+    error = asyncio.run(ControlPlaneCheck(cluster, plan()).run(None))
+
+    assert error is not None
+    assert error.exit_code == 20
+    assert "kube-scheduler has not renewed its lease" in error.message
+    assert error.next_step is not None
+    assert error.next_step.command == "resume"
+    reporter.note.assert_not_called()

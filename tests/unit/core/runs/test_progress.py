@@ -21,7 +21,6 @@ from orchestrator.core.runs.progress import (
     PriorResult,
     barrier_error,
     batchable_step_count,
-    batches,
     group_by_host,
     judge_past,
     phase_rounds,
@@ -142,14 +141,6 @@ def test_kubelets_start_in_parallel_and_members_staggered() -> None:
     assert list(phase_rounds(phase)) == [(lifts, 0.0), (admits, STAGGER_S)]
     parallel = phase.model_copy(update={"order": Order.PARALLEL})
     assert list(phase_rounds(parallel)) == [((*lifts, *admits), 0.0)]
-
-
-@pytest.mark.parametrize(("size", "sizes"), [(1, [1, 1, 1, 1, 1]), (2, [2, 2, 1]), (5, [5]), (9, [5])])
-def test_batches(size: int, sizes: list[int]) -> None:
-    steps = [step(host=f"worker-{number}") for number in range(5)]
-    assert [len(batch) for batch in batches(steps, size)] == sizes
-    assert [planned for batch in batches(steps, size) for planned in batch] == steps
-    assert list(batches([], size)) == []
 
 
 FAILED = StepResult.from_failed_action(step(), ActionOutcome(ActionResult.FAILED, 3, "the copy differs\n"))

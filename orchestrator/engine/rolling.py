@@ -1,0 +1,177 @@
+"""Restart the workers in batches.
+
+All workers are settled in the background, and a batch takes the first ones that are ready. So a worker that hangs
+delays no other. The workers that the plan or this attempt could not reach come last, and get another chance then.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
+from itertools import islice
+
+from orchestrator.core.model.outcome import ProbeAnswer
+from orchestrator.core.model.plan import Phase, Plan, Step
+from orchestrator.core.runs.result import StepResult
+from orchestrator.core.runs.workers import seconds_left, unknown_workers
+from orchestrator.core.text import group_reasons, truncate_list
+from orchestrator.core.timeouts import BRIEFLY_SILENT_S
+from orchestrator.engine.fence import Fence
+from orchestrator.engine.patience import Patience, while_responding
+from orchestrator.engine.steps import StepRunner
+from orchestrator.errors import LockedError, OrchestratorError, UnreachableError
+from orchestrator.ports import Clock, Remote, Reporter, Workers
+
+
+@dataclass(slots=True)
+class RollingRestart:
+    """One attempt at a phase with `Order.ROLLING`.
+
+    Attributes:
+        is_continued: Whether an earlier attempt may have restarted workers. Its last batch may still be running, and a
+            worker that does not answer may be one that its restart has broken.
+        failed: The results of the hosts that have failed, or were not reached.
+        restarted: The hosts that are restarted and Ready.
+    """
+
+    plan: Plan
+    phase: Phase
+    remotes: Mapping[str, Remote]
+    workers: Workers
+    patience: Patience
+    fence: Fence
+    runner: StepRunner
+    clock: Clock
+    reporter: Reporter
+    raise_if_stop_requested: Callable[[], None]
+    is_continued: bool
+    failed: list[StepResult] = field(default_factory=list)
+    restarted: set[str] = field(default_factory=set)
+    _unknown: frozenset[str] = frozenset()
+    _settles: dict[str, asyncio.Task[OrchestratorError | None]] = field(default_factory=dict)
+    _taken_over: LockedError | None = None
+    _counted_failures: int = 0
+    _last_batch: Sequence[Step] = ()
+    _batches_s: list[float] = field(default_factory=list)
+
+    async def run(self) -> None:
+        """Run the steps, and stop early if more hosts fail than the plan allows. Raises OrchestratorError."""
+        self._unknown = unknown_workers(self.plan)
+        later = [step for step in self.phase.steps if self._comes_last(step.host)]
+        self._report_progress()
+        try:
+            await self._run_batches(step for step in self.phase.steps if not self._comes_last(step.host))
+            if later and self._may_go_on:
+                await self._run_batches(await self._planned_again(later))
+            else:
+                self.failed += [_missed(step, "not reachable") for step in later if step.host not in self.remotes]
+        finally:
+            for settle in self._settles.values():
+                settle.cancel()
+
+    def _comes_last(self, host: str) -> bool:
+        # A worker that an earlier attempt may have broken keeps its place, so that its failure stops the batches.
+        return host in self._unknown or (host not in self.remotes and not self.is_continued)
+
+    @property
+    def _may_go_on(self) -> bool:
+        return self._counted_failures <= self.phase.max_failures
+
+    async def _planned_again(self, steps: Sequence[Step]) -> list[Step]:
+        """Return the steps with the units and Node names that their hosts report."""
+        self.raise_if_stop_requested()
+        plan = await self.workers.examine([step.host for step in steps])
+        if plan is None:
+            return list(steps)
+        self.runner = self.runner.for_plan(plan)
+        by_id = {step.id: step for step in plan.steps_in(self.phase.name)}
+        return [by_id.get(step.id, step) for step in steps]
+
+    async def _run_batches(self, steps: Iterable[Step]) -> None:
+        waiting = {step.host: step for step in steps}
+        self._settles |= {host: asyncio.ensure_future(self._settle(host)) for host in waiting}
+        # Workers that were settled in time keep their order. Nobody waits for the others, unless one may be restarting.
+        skip_at_s = None if self.is_continued else self.clock.monotonic() + BRIEFLY_SILENT_S
+        while waiting and self._may_go_on:
+            began_s = self.clock.monotonic()
+            batch = await self._take_batch(waiting, skip_at_s)
+            if batch and self._may_go_on and await self._run_batch(batch):
+                self._batches_s.append(self.clock.monotonic() - began_s)
+            self._report_progress()
+        for host, step in waiting.items():  # name the dead ones, so that nobody waits for their Nodes
+            if self._settles[host].done():
+                self._record_if_missed(step)
+
+    async def _settle(self, host: str) -> OrchestratorError | None:
+        if host not in self.remotes:
+            return UnreachableError("not reachable")
+        if self.is_continued or self.plan.undoes:  # an older action may hold the host's lock for minutes
+            errors = await while_responding(self.remotes[host], self.fence.settle([host]))
+        else:
+            errors = await self.patience.wait(host, self.fence.settle([host]))
+        if errors is None:
+            return UnreachableError("does not respond")
+        error = errors.get(host)
+        if isinstance(error, LockedError):  # the worker is fine, but another attempt has taken over
+            self._taken_over = error
+        return error
+
+    async def _take_batch(self, waiting: dict[str, Step], skip_at_s: float | None) -> list[Step]:
+        """Remove the next hosts from ``waiting``, and return the steps of those that are settled."""
+        timeout_s = None if skip_at_s is None else max(0.0, skip_at_s - self.clock.monotonic())
+        await asyncio.wait([self._settles[host] for host in islice(waiting, self.phase.batch)], timeout=timeout_s)
+        if not any(self._settles[host].done() for host in waiting):
+            await asyncio.wait([self._settles[host] for host in waiting], return_when=asyncio.FIRST_COMPLETED)
+            await self.clock.sleep(BRIEFLY_SILENT_S)  # on a slow link, let the batch fill
+        if self._taken_over:
+            raise self._taken_over
+        decided = (host for host in waiting if self._settles[host].done())
+        steps = [waiting.pop(host) for host in list(islice(decided, self.phase.batch))]
+        return [step for step in steps if not self._record_if_missed(step)]
+
+    def _record_if_missed(self, step: Step) -> bool:
+        """Return whether the host could not be settled. A worker that was dead before any restart stops no batch."""
+        error = self._settles[step.host].result()
+        if error is None:
+            return False
+        self.failed.append(_missed(step, error.message))
+        was_dead = step.host in self._unknown or not self.is_continued
+        if not (was_dead and isinstance(error, UnreachableError)):
+            self._counted_failures += 1
+        return True
+
+    async def _run_batch(self, batch: Sequence[Step]) -> bool:
+        """Return whether any host had to restart."""
+        await self._await_pods()
+        self.raise_if_stop_requested()
+        results = await asyncio.gather(*map(self._run_step, batch))
+        self._last_batch = [result.step for result in results if result.ok]
+        return any(result.outcome for result in results)
+
+    async def _run_step(self, step: Step) -> StepResult:
+        (result,) = await self.runner.run(step, phase=self.phase)
+        if result.ok:
+            self.restarted.add(step.host)
+        else:
+            self.failed.append(result)
+            self._counted_failures += 1
+        self._report_progress()
+        return result
+
+    async def _await_pods(self) -> None:
+        reasons = await asyncio.gather(*map(self.runner.await_pods, self._last_batch))
+        unready = {step.host: reason for step, reason in zip(self._last_batch, reasons, strict=True) if reason}
+        for text in truncate_list(group_reasons(unready)):
+            self.reporter.note(f"warning: {text}; the next batch starts anyway")
+
+    def _report_progress(self) -> None:
+        total = len(self.phase.steps)
+        left = total - len(self.restarted) - len(self.failed)
+        self.reporter.restart_progress(
+            len(self.restarted), total, seconds_left(left, self.phase.batch, self._batches_s)
+        )
+
+
+def _missed(step: Step, reason: str) -> StepResult:
+    return StepResult(step, ok=False, answer=ProbeAnswer.UNKNOWN, reason=reason)
