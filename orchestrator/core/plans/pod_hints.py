@@ -72,6 +72,8 @@ class PodHints:
 
     def _sidecar_words(self, host: Host) -> set[str]:
         sidecars = self.census.sidecars
+        if not sidecars:
+            return set()
         starts = {start for pod in self.census.by_host.get(host.name, ()) for start in _name_starts(pod)}
         return {f"{start}={sidecars[start]}" for start in starts if start in sidecars}
 

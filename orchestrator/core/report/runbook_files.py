@@ -74,8 +74,11 @@ def install_script(plan: Plan, templates: Mapping[str, str]) -> str:
     lines += [_write_command(name, text) for name, text in texts.items()]
     encoded_plan = base64.encodebytes(gzip.compress(plan.text, mtime=0)).decode()
     lines += [f"base64 -d <<'END' | gzip -d >../plan.json\n{encoded_plan}END", "case $1 in"]
+    files_by_host: dict[str, dict[str, str]] = {}
+    for host, name, text in _host_files(plan):
+        files_by_host.setdefault(host, {})[name] = text
     for host in runbook_hosts(plan):
-        host_files = dict(_host_files(plan, host))
+        host_files = files_by_host.get(host, {})
         lines += [
             f"{host})",
             _mkdir_command(host_files),
@@ -112,20 +115,20 @@ def _write_command(name: str, text: str) -> str:
     return f"cat >{shlex.quote(name)} <<'{delimiter}'\n{text}{delimiter}"
 
 
-# --- The steps and checks of one host -------------------------------------------------------------------
+# --- The steps and checks of the hosts ------------------------------------------------------------------
 
 
-def _host_files(plan: Plan, host: str) -> Iterator[tuple[str, str]]:
-    """Yield the name and the content of each step file and check file of one host."""
+def _host_files(plan: Plan) -> Iterator[tuple[str, str, str]]:
+    """Yield the host, the name and the content of each step file and check file."""
     for phase in plan.phases:
         for step in phase.all_steps:
-            if step.host == host or (isinstance(step.act, LocalHook) and host in plan.masters):
-                yield f"steps/{step.name}", _step_file(plan, step)
+            for host in plan.masters if isinstance(step.act, LocalHook) else (step.host,):
+                yield host, f"steps/{step.name}", _step_file(plan, step)
             if step.done_if and needs_check(step):
-                yield from _check_files(plan, host, step.name, step.done_if)
-        yield from _check_files(plan, host, f"before.{phase.name}", Probe(looks=precondition_queries(phase)))
+                yield from _check_files(plan, step.name, step.done_if)
+        yield from _check_files(plan, f"before.{phase.name}", Probe(looks=precondition_queries(phase)))
         if phase.barrier:
-            yield from _check_files(plan, host, phase.name, phase.barrier)
+            yield from _check_files(plan, phase.name, phase.barrier)
 
 
 def _step_file(plan: Plan, step: Step) -> str:
@@ -152,8 +155,8 @@ def _verify_copy_command(push: Push) -> str:
     return f'{is_intact} && chmod 600 {path} || {{ echo "missing or damaged, copy it again: "{path} && exit 1; }}'
 
 
-def _check_files(plan: Plan, host: str, name: str, probe: Probe) -> Iterator[tuple[str, str]]:
-    """Yield the name and the content of a file for each query that the probe (a read-only check) sends to this host.
+def _check_files(plan: Plan, name: str, probe: Probe) -> Iterator[tuple[str, str, str]]:
+    """Yield the host, the name and the content of a file for each query of the probe (a read-only check).
 
     `check.sh` reads these files. The first line has the timeout, how long to wait for success, and the name of the
     script. If the probe verifies restored members, that line also has the expected HashKV, the expected cluster id, and
@@ -165,9 +168,8 @@ def _check_files(plan: Plan, host: str, name: str, probe: Probe) -> Iterator[tup
         expected = f" {probe.expect['hash_kv']} {probe.expect.get('cluster_id', '-')}{together}"
     queries = probe.looks[:1] if probe.judge is Judge.NODE else probe.looks  # the operator checks the Node with kubectl
     for number, query in enumerate(queries):
-        if query.host == host:
-            header = f"# {math.ceil(query.call.timeout_s)} {math.ceil(probe.wait_s)} "
-            yield f"checks/{name}/{number}", header + _call_text(plan, query.call, expected)
+        header = f"# {math.ceil(query.call.timeout_s)} {math.ceil(probe.wait_s)} "
+        yield query.host, f"checks/{name}/{number}", header + _call_text(plan, query.call, expected)
 
 
 def _call_text(plan: Plan, call: Exec | Script | Hook, expected: str = "") -> str:
