@@ -34,7 +34,6 @@ from orchestrator.core.text import to_int
 from orchestrator.engine.coordinator import Coordinator
 from orchestrator.engine.hooks import HookRunner
 from orchestrator.errors import HaltedError, OrchestratorError, suggest_command
-from orchestrator.frozen import canonical_json
 from orchestrator.ports import Connections, PushSource
 from tests.sim.clock import VirtualClock
 from tests.sim.cluster import OBSERVED, SNAPSHOT_FILE, with_data_entries
@@ -190,7 +189,7 @@ class _Laptop:
             clock=VirtualClock(),
             journal=_MemoryJournal(),
             reporter=_SilentReporter(self.link),
-            plan_source=BytesSource(canonical_json(stored or plan).encode()),
+            plan_source=BytesSource((stored or plan).text),
             open_source=self._open_source,
             confirm_pause=self._confirm_pause,
             hooks=HookRunner(plan, name, self.remotes, VirtualClock(), self._run_local_hook, self.answers),
