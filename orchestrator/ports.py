@@ -232,7 +232,7 @@ class Workers(Protocol):
     """Gives a run the workers that it is not connected to. Those that answer appear among its remotes."""
 
     async def connect(self, host: str, *, again: bool) -> None:
-        """Log in to the host, unless that has been tried. With ``again``, repeat a login that has failed."""
+        """Log in to the host, unless that has been tried. With ``again``, repeat one that got no answer."""
 
     async def examine(self, hosts: Collection[str]) -> Plan | None:
         """Log in again if necessary. Return a plan with new steps for these workers, or None if the old ones fit."""

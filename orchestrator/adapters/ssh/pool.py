@@ -94,7 +94,7 @@ class ConnectionPool:
         The login to a silent host goes on in the background, and a later call takes it up.
         """
         await self._resolve_routes([name for name in hosts if name not in self._connections_by_host])
-        workers = {host.name for host in self._inventory.hosts if host.role is Role.WORKER}
+        workers = {name for name in hosts if self._inventory.host(name).role is Role.WORKER}
         for name in sorted(hosts, key=lambda name: name in workers):
             if name not in self._logins:
                 connection = self._host_connection(name)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 
 from orchestrator.app.runs.history import RunState, load_run, refuse_live_holder, require_run
@@ -17,13 +18,14 @@ from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.declared import Restart
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.check_name import Check
+from orchestrator.core.model.outcome import Failure
 from orchestrator.core.model.plan import Plan, PlanKind
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.plans.restart_time import estimate_restart_s, estimate_workers_s
 from orchestrator.core.plans.summary import CLEAN_UP_S
 from orchestrator.core.plans.workers import merge_workers, plan_worker_restart, replan_workers, workers_differ
 from orchestrator.core.runs.workers import unknown_workers
-from orchestrator.errors import LockedError, UsageError, suggest_command
+from orchestrator.errors import LockedError, OrchestratorError, UsageError, suggest_command
 from orchestrator.etcd.members import ResponseError
 
 
@@ -117,10 +119,12 @@ class RunWorkers:
     async def connect(self, host: str, *, again: bool) -> None:
         if host not in self._names:
             return
-        if again:
-            await self.cluster.connect_again([host])
-        else:
-            await self.cluster.connect([host])
+        failure = self.cluster.connections.failures.get(host)
+        # Repeating a refused login could lock the account.
+        may_repeat = again and failure is not None and failure.failure in (Failure.UNREACHABLE, Failure.TIMEOUT)
+        connect = self.cluster.connect_again if may_repeat else self.cluster.connect
+        with suppress(OrchestratorError):  # a fault in one worker's login settings must not halt the masters
+            await connect([host])
 
     async def examine(self, hosts: Collection[str]) -> Plan | None:
         workers = [host for host in hosts if host in self._names]

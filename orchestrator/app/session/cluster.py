@@ -93,23 +93,26 @@ class Cluster:
         await self._log_in([host for host in workers if host not in self.remotes], are_needed=True)
 
     async def _log_in(self, hosts: Sequence[str], are_needed: bool) -> None:
-        """Log in to the workers after the other hosts, and under their common limit."""
-        log_in = self.log_in
-        if log_in is None:
+        """Log in to all hosts at once. The workers' limit begins when the others, and so their bastions, are done."""
+        if self.log_in is None:
             return
+        workers = filter(self._is_worker, hosts)
+        others = [host for host in hosts if not self._is_worker(host)]
+        logins = {host: asyncio.ensure_future(self.log_in([host], are_needed)) for host in workers}
+        try:
+            if others:
+                self.connections.update(await self.log_in(others, are_needed))
+            await asyncio.gather(*map(self._await_login, logins, logins.values()))
+        finally:
+            for login in logins.values():
+                login.cancel()
 
-        async def to_others() -> None:
-            if others := [host for host in hosts if not self._is_worker(host)]:
-                self.connections.update(await log_in(others, are_needed))
-
-        async def to_worker(host: str) -> None:
-            opened = await self.patience.wait(host, log_in([host], are_needed))
-            if opened is None:
-                self._give_up(host)
-            else:
-                self.connections.update(opened)
-
-        await asyncio.gather(to_others(), *map(to_worker, filter(self._is_worker, hosts)))
+    async def _await_login(self, worker: str, login: Awaitable[Connections]) -> None:
+        opened = await self.patience.wait(worker, login)
+        if opened is None:
+            self._give_up(worker)
+        else:
+            self.connections.update(opened)
 
     def _is_worker(self, host: str) -> bool:
         return self.inventory.host(host).role is Role.WORKER

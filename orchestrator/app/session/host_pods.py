@@ -32,5 +32,5 @@ async def read_host_pods(
 
 async def read_container_ids(cluster: Cluster, host: str) -> frozenset[str] | None:
     """Return the ids of the containers that run on a connected host, or None if it does not answer."""
-    output = await cluster.query(host, Script(file="observe/containers.sh", timeout_s=QUERY_S))
+    output = await cluster.query_briefly(host, Script(file="observe/containers.sh", timeout_s=QUERY_S))
     return None if output.failure else parse_container_ids(output.text)
