@@ -17,11 +17,12 @@ import secrets
 from orchestrator.adapters.ssh.command_text import wrap_streaming_script
 from orchestrator.adapters.ssh.streams import CallOutput, Process
 
-# Unlike other readers, `read` and `dd bs=1` never take more input than they were asked for. A call has ended when all
-# its processes have closed their output, which the two `cat` wait for. Only then does `_call` print the end marks.
+# `read` takes only its line. `head` may take more than it prints, so nothing may follow a request until it is answered.
+# A call has ended when all its processes have closed their output, which the two `cat` wait for. Only then does `_call`
+# print the end marks.
 START_SCRIPT = wrap_streaming_script(r"""
 _load() {
-    _text=$(dd bs=1 count="$1" 2>/dev/null | $_unpack) || exit
+    _text=$(head -c "$1" | $_unpack) || exit
     eval "$_text"
 }
 _run() {
@@ -74,7 +75,10 @@ class Interpreter:
         return request, CallOutput(self.process.stdout, end_mark), CallOutput(self.process.stderr, end_mark)
 
     def hand_over(self, text: bytes) -> bytes:
-        """Return the input that runs the text in the shell itself, with all further input. This is its last call."""
+        """Return the input that runs the text in the shell itself, as its last call.
+
+        Input that is sent after the text's first output goes to the text's commands.
+        """
         return self._request(text, b'eval "$(%b)"; exit')
 
     def _request(self, text: bytes, line: bytes) -> bytes:
