@@ -100,6 +100,7 @@ def worker_forges_markers() -> Iterator[ScenarioResult]:
     """Let a worker forge markers of the masters' steps before another laptop resumes the run."""
 
     def forge_markers(world: World) -> None:
+        world.resumes_with_workers = True
         for name in ("started", "exit"):
             world.hosts["worker-1"].disk.write(f"{STATE}/{RUN}/steps/start.services/1-000001/{name}", "0")
 

@@ -203,7 +203,8 @@ class _Laptop:
 
     async def resume(self, run: str) -> RunResult:
         """Resume a run as the product does: the hosts record what is done and which attempt is next."""
-        loaded, plan = await prepare_resume(self.cluster(workers_later=True), run)
+        cluster = self.cluster(workers_later=not self.world.resumes_with_workers)
+        loaded, plan = await prepare_resume(cluster, run)
         self.world.checker.check_resumed_plan(loaded.plan)
         return await self.run_attempt(plan, loaded.state.newest_attempt + 1, loaded.plan, loaded.cluster)
 

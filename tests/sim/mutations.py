@@ -201,8 +201,8 @@ def mutate_plan(change: Callable[[Phases], None]) -> Callable[[Patch], None]:
     """Return a mutation of the restore planner, in which ``change`` alters, removes or moves phases."""
 
     def make(patch: Patch) -> None:
-        def planned(inventory: Inventory, run: str, *, manual: bool) -> Plan:
-            plan = make_plan(inventory, run, manual=manual)
+        def planned(inventory: Inventory, run: str, *, manual: bool, parks: bool) -> Plan:
+            plan = make_plan(inventory, run, manual=manual, parks=parks)
             phases = {phase.name: phase for phase in plan.phases}
             change(phases)
             return plan.model_copy(update={"phases": tuple(phases.values())})
@@ -255,7 +255,7 @@ def keep_nothing(phases: Phases) -> None:
 
 
 def restart_kubelets_alone(patch: Patch) -> None:
-    def planned(inventory: Inventory, run: str, *, manual: bool) -> Plan:
+    def planned(inventory: Inventory, run: str, *, manual: bool, parks: bool) -> Plan:
         return make_plan(inventory.with_restart(Restart.SERVICES), run, manual=manual)
 
     patch.setattr(scenario, "make_plan", planned)
@@ -465,7 +465,7 @@ def forgery_after_crash(name: str, forgery: Forgery) -> Scenarios:
     hooked = builders.inventory(3, 1, volumes=POLICIES[HookPlace.LAPTOP])
     return lambda: (
         run_scenario({number: Fault(FaultKind.DONE)}, inventory=hooked, between=forge_on(name, forgery), max_laptops=2)
-        for number in (40, 80, 120, 160)
+        for number in (40, 80, 120, 150)
     )
 
 

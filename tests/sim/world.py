@@ -38,6 +38,7 @@ class World:
     sizes: dict[str, int] = field(default_factory=dict)
     byzantine: ByzantineHost | None = None
     late: frozenset[str] = frozenset()
+    resumes_with_workers: bool = False  # as `restart-workers` does, which logs in to them first
     pod_records: PodRecords = field(default_factory=PodRecords)
     _masters: list[SimHost] = field(init=False)
     _returned: list[SimHost] = field(default_factory=list)
