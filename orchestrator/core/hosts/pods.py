@@ -90,7 +90,8 @@ def host_volume_words(volumes: Iterable[Volume]) -> str:
 
 def parse_container_ids(text: str) -> frozenset[str] | None:
     """Parse the output of `observe/containers.sh`. Return None if it is incomplete."""
-    listing = parse_facts(text[:_MAX_ANSWER_CHARACTERS]).get("containers")
+    facts = parse_facts(text[:_MAX_ANSWER_CHARACTERS])
+    listing = facts.get("containers")
     return None if listing is None else frozenset(_CONTAINER_ID.findall(listing))
 
 
