@@ -8,6 +8,7 @@ Deployment that is created at that moment has a node.
     ROUNDS    rounds per variant (3)
     SIZE_MB   size of the backup (20)
     MBIT_S    speed of the link from the laptop (unlimited)
+    MS        round trip between the laptop and each host, in milliseconds (0); not for `dead`
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ import sys
 import tempfile
 import time
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import nullcontext
+from contextlib import ExitStack
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
@@ -30,6 +31,7 @@ from harness.real.cluster import RealCluster
 from harness.real.scene import Scene
 from tools.bench.dead_masters import measure_dead_masters
 from tools.bench.first_pod import FirstPod
+from tools.bench.link import Link, distant_hosts
 from tools.bench.machine import describe_machine, load_average, shaped
 from tools.bench.real import seed
 from tools.bench.real_steps import API, DATA, SNAPSHOT, TOOL, steps, wait_for_peer_script
@@ -113,8 +115,15 @@ def compare_with_script(real: RealCluster) -> None:
         rounds = int(os.environ.get("ROUNDS") or 3)
         load_before = load_average()
         mbit_s = int(os.environ.get("MBIT_S") or 0)
-        with shaped(f"br-{real.machines.name}", mbit_s) if mbit_s else nullcontext():
-            results = run_in_turns((OURS, SCRIPT), partial(run_round, Bench(scene)), rounds)
+        round_trip_ms = float(os.environ.get("MS") or 0)
+        bench = Bench(scene)
+        with ExitStack() as network:
+            if mbit_s:
+                network.enter_context(shaped(f"br-{real.machines.name}", mbit_s))
+            if round_trip_ms:
+                proxies = distant_hosts(Link(round_trip_ms), real.machines.addresses.values(), Path(directory))
+                bench = Bench(scene, str(network.enter_context(proxies)))
+            results = run_in_turns((OURS, SCRIPT), partial(run_round, bench), rounds)
     print(f"{describe_machine(load_before)}\n")
     print("until every API server is ready")
     print_comparison("disaster-vs-script", [(result.variant, result.ready_s) for result in results])

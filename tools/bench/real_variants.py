@@ -16,6 +16,8 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
+import yaml
+
 from harness.commands import LabError, each, run, wait
 from harness.laptop import Laptop
 from harness.real.scene import Scene
@@ -27,12 +29,13 @@ class Bench:
     """The starting point of every variant: a cluster that has changed since its backup."""
 
     scene: Scene
+    ssh_config: str = "none"
 
     @property
     def ssh_options(self) -> tuple[str, ...]:
         directory = self.scene.real.folder
         return (
-            "-F", "none", "-i", str(directory / "id_ed25519"), "-o", "IdentitiesOnly=yes",
+            "-F", self.ssh_config, "-i", str(directory / "id_ed25519"), "-o", "IdentitiesOnly=yes",
             "-o", f"UserKnownHostsFile={directory / 'known_hosts'}",
         )  # fmt: skip
 
@@ -50,7 +53,11 @@ Variant = Callable[[Bench], ReportedResult]
 
 def run_product(bench: Bench) -> ReportedResult:
     """Run `orchestrator restore` as an operator would."""
-    restore = bench.scene.restore_by(bench.scene.with_policies("bench", {}))
+    inventory = bench.scene.with_policies("bench", {})
+    document = yaml.safe_load(inventory.read_text())
+    document["defaults"]["config"] = bench.ssh_config
+    inventory.write_text(yaml.safe_dump(document))
+    restore = bench.scene.restore_by(inventory)
     with (
         tempfile.TemporaryDirectory() as home,
         Laptop(Path(home), None).start(*restore, "--json", logs_steps=False) as process,
