@@ -29,7 +29,9 @@ Soak:
   make real-qemu       one real master on cgroup v2, in an emulated Debian machine
   make fuzz            the parsers: SECONDS=60
 Measure (see docs/benchmarks.md):
-  make bench-real      also bench-disaster, -transfer, -objects, -plan, -replay, -wal
+  make bench-real      the outage of a restore; also bench-transfer, -objects, -plan, -replay, -wal
+  make bench-disaster  recovery from a lost quorum, against a script; MS=100 for a distant laptop
+  make bench-wide      many workers behind a bastion, over a thin and a fast uplink: WORKERS=24 MS=100 MBIT_S=0.5
 Maintain:
   make docs            the site: build/site/index.html; docs-reference and docs-pictures regenerate tracked files
   make release         dist/: wheel, source, pex, manual pages, completions, SHA256SUMS

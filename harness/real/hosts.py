@@ -72,6 +72,7 @@ class Hosts:
     masters: tuple[Host, ...] = (Host("master-1", 11), Host("master-2", 12), Host("master-3", 13))
     servers: tuple[Host, ...] = masters
     workers: tuple[Host, ...] = (Host("worker-1", 21),)
+    bastions: tuple[Host, ...] = ()
 
     @classmethod
     def stacked(cls, count: int) -> Hosts:
@@ -91,7 +92,7 @@ class Hosts:
 
     @property
     def all(self) -> tuple[Host, ...]:
-        return self.control + self.workers
+        return self.control + self.workers + self.bastions
 
 
 @dataclass(frozen=True, slots=True)
