@@ -30,6 +30,8 @@ from harness.real.cluster import RealCluster
 from harness.real.hosts import log_progress
 from harness.real.scene import Scene
 from harness.real.wide import BASTION
+from orchestrator.core.model.plan import parse_plan
+from orchestrator.core.runs.workers import unknown_workers
 from tools.bench.link import Link, distant_hosts
 from tools.bench.machine import describe_machine, load_average
 from tools.bench.wide_applications import NAMES, WideApplications
@@ -39,6 +41,7 @@ BATCH = 12
 _HEADER_BYTES = 52
 """IP, TCP and its timestamps. The bastion adds these, so they do not cross the laptop's uplink."""
 _GIVEN_UP_KEYS = ("failed_workers", "unstopped_hosts", "unreleased_hosts")
+_GIVEN_UP_MESSAGE = re.compile(r"no answer(?! yet)|not respond|not reachable|unreachable")
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,7 +70,6 @@ class Round:
 
     def figures(self) -> dict[str, str]:
         result = json.loads(self.restore.out)
-        given_up = {host for key in _GIVEN_UP_KEYS for host in result[key]}
         return {
             "uplink": f"{self.mbit_s:g} Mbit/s",
             "until the first stop": f"{self.outage.began_s - self.started_s:.1f} s",
@@ -76,12 +78,25 @@ class Round:
             "whole run": f"{self.ended_s - self.started_s:.1f} s",
             **{f"longest gap of {app}": f"{self.gaps_s[app]:.1f} s" for app in NAMES},
             "db's own stop and start": f"{self.database_restart_s:.1f} s",
-            "healthy hosts given up": str(len(given_up)),
+            "healthy hosts given up": str(len(_given_up(self.restore))),
             "sent to a worker, most": f"{max(self.outage.sent_bytes) / 1000:.1f} KB",
             "sent to a worker, median": f"{statistics.median(self.outage.sent_bytes) / 1000:.1f} KB",
             "exit code": str(self.restore.code),
             "load average at the end": self.load,
         }
+
+
+def _given_up(restore: FinishedCommand) -> set[str]:
+    """Return the hosts that the plan lacks, that a message calls silent, or that the result names as missed."""
+    result = json.loads(restore.out)
+    plan = parse_plan(Path(result["report"]).with_name("plan.json").read_bytes())
+    hosts = set(unknown_workers(plan))
+    for key in _GIVEN_UP_KEYS:
+        hosts.update(result[key])
+    for line in restore.err.splitlines():
+        if _GIVEN_UP_MESSAGE.search(line):
+            hosts.update(re.findall(r"(?:master|worker)-\d+", line))
+    return hosts
 
 
 def run_round(real: RealCluster, apps: WideApplications, link: Link, folder: Path) -> Round:

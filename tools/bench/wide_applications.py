@@ -33,7 +33,8 @@ class Work:
 
 def longest_gap_s(work: list[Work], app: str, since_s: float, until_s: float) -> float:
     """Return the longest part of that period in which no pod of the application has logged work."""
-    times_s = sorted(line.at_s for line in work if line.app == app and since_s < line.at_s < until_s)
+    logged_s = [line.at_s for line in work if line.app == app]
+    times_s = sorted(at_s for at_s in logged_s if since_s < at_s < until_s)
     return max(later - earlier for earlier, later in pairwise([since_s, *times_s, until_s]))
 
 
