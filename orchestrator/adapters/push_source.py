@@ -15,8 +15,9 @@ from orchestrator.core.timeouts import HASH_S
 from orchestrator.ports import HostReadError, Remote
 
 CHUNK_BYTES = 1024 * 1024
-MAX_INLINE_BYTES = 512 * 1024
-"""The size limit for content that is sent inside a single SSH call."""
+MAX_INLINE_BYTES = 3 << 20
+"""The size limit for content that is sent inside a single SSH call. A call is compressed and a stream is not, so this
+leaves room for the largest plan that is not packed."""
 
 
 class FileSource:

@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from harness.sshd import Sshd
-from orchestrator.adapters.push_source import FileSource
+from orchestrator.adapters.push_source import BytesSource, FileSource
 from orchestrator.adapters.ssh.connection import Timeouts
 from orchestrator.adapters.ssh.pool import ConnectionPool
 from orchestrator.core.inventory.inventory import Role
@@ -108,6 +108,19 @@ async def test_worker_is_sent_each_script_once(server: Sshd, tmp_path: Path) -> 
         assert (await worker.run_action("workers.restart", ATTEMPT, restart)).result is ActionResult.DONE
         assert link.sent_bytes < 15_000
     assert restart.script in (tmp_path / "w0/run/steps/workers.restart" / ATTEMPT / "run").read_text()
+
+
+async def test_plain_plan_is_sent_compressed(server: Sshd, tmp_path: Path) -> None:
+    link = Link(server)
+    plan = "".join(f'{{"host":"worker-{number}","step":"workers.restart"}},' for number in range(45_000)).encode()
+    path = tmp_path / "state/run/plan.json"
+    async with cluster(link, tmp_path, 0) as pool:
+        master = (await pool.open(["master-1"])).remotes["master-1"]
+        assert (await master.settle("run", ATTEMPT, 5)).ok
+        link.sent_bytes = 0
+        assert (await master.push(BytesSource(plan), str(path), "", ATTEMPT)).result is ActionResult.DONE
+        assert link.sent_bytes < len(plan) / 10
+    assert path.read_bytes() == plan
 
 
 @pytest.mark.full
