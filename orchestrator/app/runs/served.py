@@ -47,7 +47,7 @@ _RECOUNT_INTERVAL_S = 5.0
 
 @dataclass(slots=True)
 class ControlPlaneCheck:
-    """The check before the rolling restart. It takes a second, because parked pods may be waiting for a restart.
+    """The check before the rolling restart. It waits for no kubelet, because parked pods may need a restart.
 
     Attributes:
         result: None until the check has run, or if the plan has no API server to ask.
