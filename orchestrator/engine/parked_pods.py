@@ -172,7 +172,8 @@ class ParkedPods:
 
     def _rivals(self, pod: ParkedPod) -> list[Rival]:
         """Return the rivals that may be left. The operator has confirmed that a left-out master is destroyed."""
-        return [rival for rival in pod.rivals if rival not in self._gone and rival.host not in self._destroyed]
+        not_seen_gone = [rival for rival in pod.rivals if rival not in self._gone]
+        return [rival for rival in not_seen_gone if rival.host not in self._destroyed]
 
     def _describe(self, pod: ParkedPod, unasked: Collection[str]) -> str:
         if self._serving_since_s is None:

@@ -85,7 +85,8 @@ class PodSteps:
     async def _start_stops(self, phase: Phase) -> Mapping[str, Sequence[str]]:
         replaced = await read_replaced_pods(self.plan, self.remotes, self.patience.uplink)
         steps = due_steps(self.plan, StepName.DOWN_WORKLOADS, replaced)
-        if hosts := [step.host for step in steps if step.host in replaced]:
+        hosts = [step.host for step in steps if step.host in replaced]
+        if hosts:
             self.reporter.note(f"pods may have been replaced after the plan: stopping them on {join_names(hosts)}")
         steps = [with_chosen_pods(step, replaced.get(step.host, ())) for step in steps]
         _start(self._stops, steps, lambda step: self._stop(step, phase))

@@ -25,7 +25,11 @@ def planned_pods(plan: Plan) -> tuple[ParkedPod, ...]:
 
 def planned_queries(plan: Plan, file: str) -> list[Query]:
     queries = [query for phase in plan.phases for query in phase.queries]
-    return [query for query in queries if isinstance(query.call, Script) and query.call.file == file]
+    return [query for query in queries if _runs_file(query, file)]
+
+
+def _runs_file(query: Query, file: str) -> bool:
+    return isinstance(query.call, Script) and query.call.file == file
 
 
 def with_pods(query: Query, items: Iterable[str]) -> Script:
@@ -72,7 +76,8 @@ def refusals(pods: Sequence[ParkedPod], lines: Iterable[str]) -> dict[str, str]:
 
 def describe_wait(rivals: Iterable[Rival], silent_hosts: Collection[str] = ()) -> str:
     hosts = sorted({rival.host for rival in rivals})
-    if silent := [host for host in hosts if host in silent_hosts]:
+    silent = [host for host in hosts if host in silent_hosts]
+    if silent:
         return f"its newer pod may still run on {join_names(silent)}, which the run cannot ask"
     if hosts:
         return f"its newer pod may still run, or have its volume mounted, on {join_names(hosts)}"
