@@ -222,9 +222,10 @@ class ParkedPods:
             lines = await self._ask_for_gone(query, rivals)
             if lines is None:
                 self._silent_hosts.add(query.host)
+                gone = set()
             else:
                 self._silent_hosts.discard(query.host)
-            gone = {rival for rival in rivals if rival_item(rival) in (lines or ())}
+                gone = {rival for rival in rivals if rival_item(rival) in lines}
             if gone:
                 rivals -= gone
                 self._gone |= gone

@@ -160,8 +160,9 @@ class Contents(Frozen):
                 nodes.add(name)
             if resource == "persistentvolumes" and value:
                 volumes[name] = read_volume(value)
+        rows = [counts[place] for place in sorted(counts)]
         changed = {
-            "objects": tuple(counts[place] for place in sorted(counts) if counts[place].objects),
+            "objects": tuple(row for row in rows if row.objects),
             "nodes": tuple(sorted(nodes)),
             "volumes": tuple(volumes[name] for name in sorted(volumes)),
         }

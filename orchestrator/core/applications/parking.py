@@ -86,7 +86,12 @@ def unseen_rivals(snapshot: OutlineStore, created: Collection[str], host_pods: I
     if not unseen:
         return []
     exclusive = {name for name, deployment in snapshot.items("Deployment") if _is_exclusive(deployment)}
-    return [name for name in unseen if name.rpartition("-")[2].isdecimal() or belongs_to_any(name, exclusive)]
+    return [name for name in unseen if _has_ordinal(name) or belongs_to_any(name, exclusive)]
+
+
+def _has_ordinal(pod_name: str) -> bool:
+    """Return whether the name ends like that of a StatefulSet's pod."""
+    return pod_name.rpartition("-")[2].isdecimal()
 
 
 def _is_exclusive(deployment: Outline) -> bool:

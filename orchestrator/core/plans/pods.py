@@ -214,7 +214,8 @@ def complete_parking(
             stopping.setdefault(worker.name, ())
     members = [facts_by_host[host.name].member for host in inventory.masters]
     with_quorum = [member for member in members if member.has_quorum]
-    revisions = [member.revision for member in with_quorum or members if member.revision]
+    witnesses = with_quorum or members
+    revisions = [member.revision for member in witnesses if member.revision]
     changes = {
         "stopping": stopping,
         "revision": min(revisions, default=0),
