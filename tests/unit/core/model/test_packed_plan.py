@@ -26,12 +26,6 @@ def packed():
     return wide_plan(MAX_PLAIN_HOSTS, 20)
 
 
-def test_plan_for_2000_workers_and_500_volumes_is_under_2_mb():
-    plan = wide_plan(2000, 500)
-    assert len(plan.text) < 2_000_000
-    assert parse_plan(plan.text) == plan
-
-
 def test_plan_of_a_smaller_cluster_is_plain():
     plan = builders.plan()
     assert plan.text == canonical_json(plan).encode()

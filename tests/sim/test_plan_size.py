@@ -1,0 +1,12 @@
+"""The size of a very large cluster's plan. Building it takes seconds, which is too long for a unit test."""
+
+from __future__ import annotations
+
+from orchestrator.core.model.plan import parse_plan
+from tests.support.wide_plans import wide_plan
+
+
+def test_plan_for_2000_workers_and_500_volumes_is_under_2_mb():
+    plan = wide_plan(2000, 500)
+    assert len(plan.text) < 2_000_000
+    assert parse_plan(plan.text) == plan
