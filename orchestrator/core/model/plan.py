@@ -51,7 +51,7 @@ from orchestrator.frozen import Frozen, canonical_json, canonical_text
 from orchestrator.kubernetes.volumes import Volume
 from orchestrator.parse_limit import estimate_model_memory, longest_text_within
 
-PLAN_FORMAT = 7
+PLAN_FORMAT = 8
 """The format number of the plans that this release writes.
 
 Format 2 adds the host role `skipped` and the steps `commit.disarm`, `api.wait` and `api.controllers`.
@@ -62,6 +62,7 @@ Format 5 adds ``applications``, ``protection`` and ``rebuild``.
 Format 6 adds ``parking``, ``copied_from``, and more kinds of effects and writes. An older release that resumed such a
 run would leave the pods parked.
 Format 7 adds ``host_volumes``, and packs the plan of a large cluster (see `core.model.packed_plan`).
+Format 8 adds to ``rebuild`` how the files are adapted. An older release would derive other files from the archive.
 """
 _FIRST_PACKED_FORMAT = 7
 ALL_HOST_VOLUMES = "*"
