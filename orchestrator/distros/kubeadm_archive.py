@@ -17,6 +17,7 @@ from orchestrator.core.model.move import Move, Successor
 from orchestrator.distros.host_yaml import read_documents, write_document
 from orchestrator.distros.kubeadm_carry import Renamer, carry_pod, is_personal_flag, setting_texts
 from orchestrator.distros.pod import ManifestError
+from orchestrator.distros.serving_pair import with_serving_pair
 from orchestrator.distros.static_pods import read_static_pod
 
 ArchivedFiles = Mapping[str, tuple[HostFile, ...]]
@@ -67,6 +68,7 @@ def adapt_files(archived: ArchivedFiles, move: Move) -> tuple[ArchivedFiles, dic
         own = tuple(_adapt(file, model, successor, move, renamer) for file in archived[model.host])
         if successor.is_issued:
             own = tuple(_without_credentials(own, model))
+            own = with_serving_pair(own, archived[model.host], successor, model.issued_paths)
             issued[successor.host] = model.issued_paths
         files[successor.host] = own
     return files, issued

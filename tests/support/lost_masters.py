@@ -73,3 +73,8 @@ def empty_machines(addresses: Mapping[str, str]) -> list[NewMachine]:
         facts = HostFacts(name, machine=MachineFacts(hostname=name, own_addresses=frozenset({address, "127.0.0.1"})))
         machines.append(NewMachine(host, facts, KubeadmMachine({"kubeadm": 34, "kubelet": 34})))
     return machines
+
+
+def with_texts(files: Iterable[HostFile], texts: Mapping[str, str]) -> tuple[HostFile, ...]:
+    added = (HostFile(path, FileKind.FILE, 0o600, content=text.encode()) for path, text in texts.items())
+    return (*(file for file in files if file.path not in texts), *added)

@@ -8,6 +8,7 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 from itertools import chain
 from typing import Any
 
@@ -38,6 +39,7 @@ from orchestrator.core.plans.rebuild import Outfit
 from orchestrator.core.plans.successors import changes_nothing, choose_successors
 from orchestrator.distros.kubeadm_archive import ArchivedFiles, adapt_files, read_lost_master
 from orchestrator.distros.kubeadm_facts import read_endpoint, read_lost_cluster, read_machine, read_routes
+from orchestrator.distros.serving_pair import choose_serving_pair
 from orchestrator.kubernetes.fields import ENCRYPTED_PREFIX, ObjectError
 from orchestrator.kubernetes.store import ObjectQuery, ObjectStore, StoredObject
 
@@ -71,6 +73,9 @@ async def plan_move(
         asyncio.gather(*(_examine(cluster, machine, lost) for machine in machines)),
     )
     move = choose_successors(lost, machines, inventory)
+    read = partial(read_certificate, now_s=cluster.clock.time())
+    successors = tuple(choose_serving_pair(each, archive.files[each.model], read) for each in move.successors)
+    move = move.model_copy(update={"successors": successors})
     files, issued = adapt_files(archive.files, move)
     findings += tuple(check_successors(lost, move, machines, scan.nodes))
     stranded = sorted(_find_stranded_volumes(move, objects))

@@ -16,10 +16,14 @@ class FileTree:
         self._files = {file.path: file for file in files}
 
     def __contains__(self, path: str) -> bool:
-        return self._resolve(path) in self._files
+        return self.resolve(path) in self._files
+
+    @property
+    def files(self) -> tuple[HostFile, ...]:
+        return tuple(self._files.values())
 
     def content(self, path: str) -> bytes | None:
-        file = self._files.get(self._resolve(path))
+        file = self._files.get(self.resolve(path))
         return file.content if file and file.kind is FileKind.FILE else None
 
     def text(self, path: str) -> str:
@@ -40,7 +44,7 @@ class FileTree:
                 found[path] = text
         return found
 
-    def _resolve(self, path: str) -> str:
+    def resolve(self, path: str) -> str:
         """Follow the symbolic links in a path. kubespray, for one, links the directory `pki` to `ssl`."""
         path = posixpath.normpath(path)
         links = [file for file in self._files.values() if file.kind is FileKind.LINK]

@@ -2,7 +2,16 @@
 
 from __future__ import annotations
 
+from enum import StrEnum
+
 from orchestrator.frozen import Frozen
+
+
+class ServingPair(StrEnum):
+    """What becomes of the certificate and key that kubelet's settings name: they stay, or kubelet makes its own."""
+
+    KEPT = "kept"
+    OWN = "own"
 
 
 class Successor(Frozen):
@@ -14,6 +23,7 @@ class Successor(Frozen):
         kubelet_flags: The flags of kubelet that are the machine's own.
         is_issued: Whether kubeadm issues new certificates and kubeconfigs.
         is_intact: Whether the machine is a master that has survived, and keeps its own files.
+        serving_pair: None unless kubelet's settings name an archived certificate, and ``is_issued``.
     """
 
     host: str
@@ -26,6 +36,7 @@ class Successor(Frozen):
     kubelet_flags: tuple[str, ...] = ()
     is_issued: bool = False
     is_intact: bool = False
+    serving_pair: ServingPair | None = None
 
 
 class Move(Frozen):

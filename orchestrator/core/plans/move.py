@@ -21,7 +21,7 @@ from orchestrator.core import timeouts
 from orchestrator.core.hosts.lost_cluster import KUBELET_CERTIFICATE, SOCKET_ANNOTATION, SUPER_ADMIN, LostCluster
 from orchestrator.core.hosts.network import url_host
 from orchestrator.core.hosts.replacement import KubeadmCluster, https_url
-from orchestrator.core.model.move import Move, Successor
+from orchestrator.core.model.move import Move, ServingPair, Successor
 from orchestrator.core.model.plan import Step
 from orchestrator.core.model.script_header import ScriptValues
 from orchestrator.core.model.step_name import StepName
@@ -32,6 +32,10 @@ from orchestrator.core.text import join_names, printable
 
 _CERTIFICATE_SETTINGS = ("clusterName", "networking", "encryptionAlgorithm", "certificateValidityPeriod")
 """The rest of kubeadm's configuration has flags, which may hold secrets."""
+_SERVING_PAIRS = {
+    ServingPair.KEPT: "kubelet keeps the certificate that tlsCertFile names",
+    ServingPair.OWN: "kubelet makes its own certificate: its tlsCertFile has expired, or is for another machine",
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,6 +65,9 @@ class MovePlanner:
         issued = [successor.host for successor in move.successors if successor.is_issued]
         if issued:
             yield f"kubeadm issues new certificates for {join_names(issued)}, from the old authorities"
+        for pair, sentence in _SERVING_PAIRS.items():
+            if hosts := [successor.host for successor in move.successors if successor.serving_pair is pair]:
+                yield f"on {join_names(hosts)}, {sentence}"
         if move.gone_nodes:
             yield printable(f"these old Nodes are deleted, with their pods and Leases: {', '.join(move.gone_nodes)}")
         if move.heirs:
