@@ -93,6 +93,8 @@ async def _plan_checked(request: PlanRequest, checked: CheckedRestore, session: 
         "cost": costing.cost,
         "applications": forecast.applications,
     }
+    if identity := request.snapshot.identity:
+        fields["identity_path"] = str(identity.absolute())
     if request.protects:
         fields["protection"] = Protection(base_sha256=scan.facts.sha256, writes=forecast.writes, gaps=forecast.gaps)
     writes = (*forecast.writes, *(pods.parking.writes if pods.parking else ()))

@@ -7,6 +7,7 @@ fences its target run, which means that the hosts start no further step of that 
 from __future__ import annotations
 
 import asyncio
+import os
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
@@ -378,13 +379,17 @@ async def _build_plan(
         lost=describe_undo_loss(kind, undone),
         volumes=plan.volumes,
         host_volumes=host_volume_words(plan.volumes),
-        parking=pods.parking,
+        parking=pods.parking if undone.may_stop_pods else None,
     )
-    if kind is PlanKind.ROLLBACK and plan.applications:
+    if not kind.reverts_a_run:
+        return undo
+    if os.path.isfile(plan.identity_path):  # noqa: ASYNC240, PTH113 - another laptop may not have the file
+        undo = undo.model_copy(update={"identity_path": plan.identity_path})
+    if undone.needs_restore_after(kind):
+        return with_choices_of(plan, undo)
+    if kind is PlanKind.ROLLBACK and plan.applications and not undo.leaves_no_quorum:
         undo = undo.model_copy(update={"applications": plan.applications.after_rollback()})
-    if plan.had_quorum or kind is not PlanKind.ABORT:
-        return with_overrides_of(plan, undo) if kind.reverts_a_run else undo
-    return with_choices_of(plan, undo)  # the cluster still needs that restore
+    return with_overrides_of(plan, undo)
 
 
 async def _fence(undo: PlannedUndo) -> None:

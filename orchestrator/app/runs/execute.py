@@ -54,7 +54,7 @@ from orchestrator.core.model.plan import Pause, Plan, PlanKind, read_back_fault
 from orchestrator.core.plans.workers import disrupts_more
 from orchestrator.core.proof.api_check import ApiCheckResult
 from orchestrator.core.report.health import unhealthy_error
-from orchestrator.core.report.result import CompletedRun
+from orchestrator.core.report.result import CompletedRun, next_command
 from orchestrator.core.runs.down import still_down
 from orchestrator.core.runs.result import RunResult
 from orchestrator.core.runs.timeline import Event, find_outage, merge_events, seconds_before
@@ -151,6 +151,11 @@ def _refuse_unreadable(plan: Plan) -> None:
 async def _with_applications(cluster: Cluster, completed: CompletedRun, options: RunOptions) -> CompletedRun:
     if not completed.plan.kind.replaces_data or completed.result.are_restarts_withheld:
         return completed
+    if completed.plan.leaves_no_quorum:
+        unconfirmed = unhealthy_error(None) if options.require_healthy else None
+        if unconfirmed:
+            unconfirmed.next_step = next_command(completed.plan, completed.result)
+        return replace(completed, error=completed.error or unconfirmed)
     from orchestrator.app.runs.applications import check_applications
 
     health = await check_applications(cluster, completed)

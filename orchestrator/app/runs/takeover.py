@@ -89,7 +89,7 @@ def take_over_from(
     masters = build_masters(plan.inventory, facts_by_host, plan.run)
     phases = with_take_over(plan.phases, masters, predecessor.run, predecessor.plan)
     if predecessor.plan:
-        phases = with_kubelet_releases(phases, releases_after(predecessor.plan, plan.inventory, replaces_data=True))
+        phases = with_kubelet_releases(phases, releases_after(predecessor.plan, plan.inventory, stops_pods=True))
     lost = (*plan.lost, f"run {predecessor.run}: it can no longer be resumed or undone; what it set aside stays")
     changes = {
         "undoes": predecessor.run,

@@ -63,6 +63,7 @@ Format 6 adds ``parking``, ``copied_from``, and more kinds of effects and writes
 run would leave the pods parked.
 Format 7 adds ``host_volumes``, and packs the plan of a large cluster (see `core.model.packed_plan`).
 Format 8 adds to ``rebuild`` how the files are adapted. An older release would derive other files from the archive.
+It also adds ``identity_path``.
 """
 _FIRST_PACKED_FORMAT = 7
 ALL_HOST_VOLUMES = "*"
@@ -368,6 +369,7 @@ class Plan(Frozen):
         snapshot: The file that the masters get.
         copied_from: If that file is a copy with writes or a revision bump, the snapshot without them.
         snapshot_path: The stored form of ``snapshot_address``, ``archive_address`` and ``returns_to_outage``.
+        identity_path: The laptop's file that `--identity` named, for the restore that an undo suggests.
         replay: How the snapshot was rolled forward with `--at`, if it was.
         wal_hint: Without `--at`: what `--at end` would save, if the masters' WALs reach past the snapshot.
         settings: How the hosts' settings differ from the snapshot's, and which manifests the restore puts back.
@@ -405,6 +407,7 @@ class Plan(Frozen):
     snapshot: SnapshotFacts | None = None
     copied_from: SnapshotFacts | None = None
     snapshot_path: str = ""
+    identity_path: str = ""
     replay: ReplayFacts | None = None
     wal_hint: str = ""
     settings: PlannedSettings | None = None
@@ -515,7 +518,7 @@ class Plan(Frozen):
 
     @property
     def snapshot_address(self) -> str:
-        """Where the snapshot, or the base of its replay, was read. An abort may have that of the aborted restore."""
+        """Where the snapshot, or the base of its replay, was read. An undo may have that of the undone restore."""
         return "" if self.kind is PlanKind.PUT_BACK else self.snapshot_path
 
     @property
@@ -527,8 +530,20 @@ class Plan(Frozen):
 
     @property
     def returns_to_outage(self) -> bool:
-        """Whether this aborts a run that began without a quorum. Only then does an abort remember the snapshot."""
-        return self.kind is PlanKind.ABORT and bool(self.snapshot_path)
+        """Whether this undoes a restore that the cluster still needs. Only then does an undo remember the snapshot."""
+        return self.kind.reverts_a_run and bool(self.snapshot_path)
+
+    @property
+    def leaves_no_quorum(self) -> bool:
+        """Whether this is an abort or a rollback after which no API server can serve."""
+        if not self.kind.reverts_a_run:
+            return False
+        if self.returns_to_outage or self.inventory.has_too_few_masters:
+            return True
+        # Before format 8, the rollback of a rebuild did not remember the snapshot.
+        if self.kind is PlanKind.ROLLBACK and self.rebuild:
+            return not self.inventory.is_majority(len(set(self.masters) - set(self.rebuild.hosts)))
+        return False
 
     def steps_named(self, *names: str) -> list[Step]:
         """Return the steps with these names from all phases, pod steps included."""

@@ -266,10 +266,10 @@ def kubelet_login(host: Host, facts_by_host: Mapping[str, HostFacts]) -> dict[st
     return {"node": host.node, "kubeconfig": facts.kubelet.kubeconfig if facts else ""}
 
 
-def releases_after(plan: Plan, inventory: Inventory, *, replaces_data: bool) -> list[Step]:
+def releases_after(plan: Plan, inventory: Inventory, *, stops_pods: bool) -> list[Step]:
     """Return the steps that start every kubelet which the run of ``plan`` may have held, whatever today's policy is."""
     names = {step.host for step in plan.steps_named(StepName.API_KUBELET, StepName.WORKERS_RESTART)}
-    limit_s = inventory.policies.pods.grace_limit_s if replaces_data else 0
+    limit_s = inventory.policies.pods.grace_limit_s if stops_pods else 0
     return [
         _step(StepName.API_KUBELET, host.name, "if kubelet is held, start it", {"drop_ins": DROP_INS}, limit_s)
         for host in (*inventory.hosts_to_stop, *inventory.workers, *inventory.skipped)

@@ -29,7 +29,6 @@ from orchestrator.core.model.call import Script
 from orchestrator.core.model.parking import Parking
 from orchestrator.core.model.plan import Action, Judge, Order, Phase, Plan, PlanKind, Probe, Query, Reboot, Step
 from orchestrator.core.model.step_name import PhaseName, StepName
-from orchestrator.core.plans.leave_out import drop_waits_without_quorum
 from orchestrator.core.plans.master import build_masters
 from orchestrator.core.plans.pod_hints import HINT_NAMES, NO_PODS, PodHints
 from orchestrator.core.plans.pods import DROP_INS, kubelet_login, kubelet_units
@@ -346,6 +345,8 @@ def replan_workers(
 
     ``scripts`` has the text of this release's host scripts, by file name.
     """
+    if plan.leaves_no_quorum:
+        return plan.model_copy(update={"inventory": merged})
     inventory = with_rollback_restart(merged) if plan.kind is PlanKind.ROLLBACK else merged
     is_stale = plan.kind is PlanKind.RESTORE and not plan.bump
     restarts = WorkerRestartPlanner(
@@ -369,6 +370,6 @@ def replan_workers(
             pod_steps = tuple(step for step in phase.pod_steps if step.host in touched)
             phases[index] = phase.model_copy(update={"pod_steps": pod_steps})
     files = plan.files | scripts_used_by((restarts,), scripts)
-    fitted = drop_waits_without_quorum(plan.kind, merged, tuple(phases))
     estimate = plan.estimate.model_copy(update={"restart_s": estimate_restart_s(inventory, facts_by_host)})
-    return plan.model_copy(update={"inventory": merged, "phases": fitted, "files": files, "estimate": estimate})
+    changes = {"inventory": merged, "phases": tuple(phases), "files": files, "estimate": estimate}
+    return plan.model_copy(update=changes)

@@ -41,9 +41,10 @@ class ContainerAges:
 def pod_age_queries(plan: Plan) -> dict[str, Script]:
     """Return the query for the container ages, by host.
 
-    The result is empty unless the plan is a restore or a rollback without a revision bump.
+    The result is empty unless the plan is a restore or a rollback without a revision bump, after which the cluster
+    serves.
     """
-    if not plan.kind.replaces_data or plan.bump:
+    if not plan.kind.replaces_data or plan.bump or plan.leaves_no_quorum:
         return {}
     hosts = (*plan.inventory.hosts_to_stop, *plan.inventory.workers)
     return {

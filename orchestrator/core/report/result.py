@@ -33,6 +33,7 @@ from orchestrator.core.report.plan import (
 from orchestrator.core.report.settings import version_lines
 from orchestrator.core.runs.choices import absent_hosts, restore_choices
 from orchestrator.core.runs.result import RunResult
+from orchestrator.core.runs.way_out import KEEP_RUNNING
 from orchestrator.core.text import MAX_LISTED, format_duration, join_names, pluralize, printable, truncate_list
 from orchestrator.errors import NextStep, OrchestratorError, suggest_command, suggest_external
 
@@ -98,9 +99,10 @@ class CompletedRun(Summary, Suggesting):
             lines.append(("", "they started before this run, and miss changes until you restart them"))
         if set_aside := describe_set_aside(plan):
             rollback_hint = "`rollback` puts it back, " if plan.kind is PlanKind.RESTORE and plan.had_quorum else ""
-            lines.append(
-                ("set aside", f"{set_aside}; {rollback_hint}`finish` deletes it{_same_id_warning(plan, result)}")
-            )
+            finish_hint = "`finish` deletes it"
+            if plan.leaves_no_quorum:
+                finish_hint += " once the cluster serves again"
+            lines.append(("set aside", f"{set_aside}; {rollback_hint}{finish_hint}{_same_id_warning(plan, result)}"))
         if hosts := masters_keeping_hosts_entries(plan):
             lines.append(
                 ("hosts file", f"this run's lines stay on {join_names(hosts)}: peers may be unreachable without them")
@@ -113,7 +115,10 @@ class CompletedRun(Summary, Suggesting):
         lines += health_lines(self.health) if self.health else ()
         lines += still_parked_lines(result.parked_pods)
         lines += [("report", self.report)] if self.report else []
-        lines.append(("next", self.render(next_command(plan, result, served, self.health))))
+        if plan.leaves_no_quorum:
+            lines.append(("applications", f"no API server serves; {KEEP_RUNNING}"))
+        command = self.render(next_command(plan, result, served, self.health))
+        lines.append(("next", command or self.render(suggest_command("check"))))  # a pipe cannot be read again
         return tuple((label, printable(text)) for label, text in lines)
 
     def document(self) -> ResultDocument:
@@ -218,7 +223,8 @@ def _describe_late_members(proof: Proof | None) -> str:
 def _describe_left_out(plan: Plan) -> str:
     left_out = [host.name for host in plan.inventory.left_out]
     old_disks = "it on its old disk" if len(left_out) == 1 else "them on their old disks"
-    return f"{join_names(left_out)}: never start {old_disks}; with an empty one: `join {left_out[0]}`"
+    when = " once the cluster serves again" if plan.leaves_no_quorum else ""
+    return f"{join_names(left_out)}: never start {old_disks}; with an empty one: `join {left_out[0]}`{when}"
 
 
 def next_command(
@@ -230,6 +236,8 @@ def next_command(
     """
     if result.failed_workers or result.next_step:
         return result.next_step or suggest_command("resume", plan.run)
+    if plan.leaves_no_quorum:
+        return _next_without_quorum(plan)
     if result.down:  # `unlock` has freed the hosts, but a member that failed is still down
         return suggest_command("join", next(iter(result.down)))
     if served and served.next_step:
@@ -241,16 +249,22 @@ def next_command(
     return _next_after_success(plan)
 
 
+def _next_without_quorum(plan: Plan) -> NextStep:
+    """Return the step back to a serving cluster. The masters' own data may be the best, and `check` compares it."""
+    if not plan.returns_to_outage:
+        return suggest_command("check", without=absent_hosts(plan))
+    command = "restore" if plan.kind is PlanKind.ROLLBACK else "plan"
+    return suggest_command(command, **restore_choices(plan))
+
+
 def _next_after_success(plan: Plan) -> NextStep:
     if plan.kind is PlanKind.SCHEDULE:
         return suggest_command("backup status")
     if plan.kind is PlanKind.PUT_BACK:
         return _next_after_put_back(plan)
-    if plan.returns_to_outage:
-        return suggest_command("plan", **restore_choices(plan))
     if plan.kind.reverts_a_run and plan.steps_named(StepName.COMMIT_OLD_FILES):
         return suggest_command("check")
-    if _lacks_quorum(plan):
+    if plan.kind is PlanKind.UNLOCK:  # the run may have been given up because the cluster is down
         return suggest_command("check", without=absent_hosts(plan))
     if plan.inventory.left_out and plan.kind is PlanKind.RESTORE:
         return suggest_command("join", plan.inventory.left_out[0].name)

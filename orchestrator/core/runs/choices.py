@@ -6,14 +6,21 @@ from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.plan import Plan
 from orchestrator.errors import Change, Exactly
 
+_UNDO_OVERRIDES = frozenset((Check.OLD_QUORUM, Check.SUPERSEDED))
+"""These mean nothing to a restore."""
+
+
+def restore_overrides(plan: Plan) -> set[str]:
+    return set(plan.overrides) - _UNDO_OVERRIDES
+
 
 def restore_choices(plan: Plan) -> dict[str, Change]:
-    """Return the options that plan this restore again. For an abort, they plan the restore that it undid."""
+    """Return the options that plan this restore again. For an undo, they plan the restore that it undid."""
     choices: dict[str, Change] = {
         "snapshot": plan.snapshot_address,
         "salvage": None,
         "from_": None,
-        "override": sorted(plan.overrides),
+        "override": sorted(restore_overrides(plan)),
         "without": absent_hosts(plan),
         "gone": plan.inventory.gone,
         "take_over": None,
@@ -27,6 +34,8 @@ def restore_choices(plan: Plan) -> dict[str, Change]:
     }
     if not plan.is_undo:
         choices["take_over"] = plan.undoes
+    elif plan.identity_path:  # an undo has no --identity that the next command could inherit
+        choices["identity"] = plan.identity_path
     if plan.replay:
         choices["at"] = str(plan.replay.revision)
         choices["wal"] = Exactly(plan.replay.wal_directories)
@@ -38,10 +47,10 @@ def restore_choices(plan: Plan) -> dict[str, Change]:
     return choices
 
 
-def with_choices_of(restore: Plan, abort: Plan) -> Plan:
-    """Return the abort with what `restore_choices` needs to know about the restore that it undoes."""
+def with_choices_of(restore: Plan, undo: Plan) -> Plan:
+    """Return the undo with what `restore_choices` needs to know about the restore that it undoes."""
     fields = ("snapshot_path", "overrides", "replay", "strategy", "tool", "settings", "protection", "rebuild")
-    return abort.model_copy(update={name: getattr(restore, name) for name in fields})
+    return undo.model_copy(update={name: getattr(restore, name) for name in fields})
 
 
 def with_overrides_of(restore: Plan, undo: Plan) -> Plan:

@@ -12,7 +12,7 @@ from orchestrator.core.model.hooks import Hook, LocalHook
 from orchestrator.core.model.outcome import ProbeAnswer, ProbeVerdict
 from orchestrator.core.model.plan import Phase, Plan, PlanKind, Push, Step
 from orchestrator.core.model.step_name import PhaseName
-from orchestrator.core.runs.choices import absent_hosts, restore_choices
+from orchestrator.core.runs.choices import absent_hosts, restore_choices, restore_overrides
 from orchestrator.core.runs.late import may_continue_without
 from orchestrator.core.runs.markers import RecordsByHost
 from orchestrator.core.runs.progress import PriorResult, judge_past, suggest_resume
@@ -26,8 +26,7 @@ _MEANINGS = {
     "restore": "a new restore can take over from this run",
     "unlock": "`unlock` gives the run up, and frees the masters",
 }
-_UNDO_OVERRIDES = frozenset((Check.OLD_QUORUM, Check.SUPERSEDED, Check.REFUSED_VERSION))
-"""These mean nothing to a restore."""
+KEEP_RUNNING = "the workers' applications keep running as long as nobody restarts their pods, kubelets or machines"
 
 
 def way_out_command(plan: Plan, phase: PhaseName, avoid: Collection[str] = ()) -> NextStep:
@@ -66,7 +65,7 @@ def take_over_command(plan: Plan, phase: PhaseName, avoid: Collection[str] = ())
     needs_archive = plan.rebuild and plan.snapshot_address
     if is_staged and not needs_archive:  # the copy is already rolled forward
         choices |= {"snapshot": snapshot, "at": None, "wal": None, "with_secrets": False}
-    overrides = set(plan.overrides) - _UNDO_OVERRIDES
+    overrides = restore_overrides(plan) - {Check.REFUSED_VERSION}  # an undo's override was about other data
     if phase is PhaseName.START:  # the members that did start may be a quorum
         overrides.add(Check.QUORUM_HEALTHY)
     choices["override"] = sorted(overrides)
@@ -81,6 +80,8 @@ def with_way_out(error: OrchestratorError, plan: Plan, phase: PhaseName) -> Orch
     """Return the error with the way out as its suggested command, for a failure that `resume` cannot fix."""
     command = way_out_command(plan, phase)
     advice = f"if you cannot remove the cause and `resume`, {explain_way_out(command)}"
+    if plan.kind.reverts_a_run and phase in (PhaseName.START, PhaseName.API):
+        advice += f"; until then, {KEEP_RUNNING}"
     return type(error)(with_advice(error.message, advice), command)
 
 

@@ -10,7 +10,9 @@ import pytest
 from harness.next_steps import all_commands, assert_next_steps, choices_of, render_after
 from orchestrator.cli.choices import Choices, apply_step, options_of, render, render_remedy
 from orchestrator.core.model.plan import PlanKind, ToolFile
-from orchestrator.core.report.result import next_command
+from orchestrator.core.model.rebuild import Rebuild
+from orchestrator.core.proof.old_pods import pod_age_queries
+from orchestrator.core.report.result import CompletedRun, next_command
 from orchestrator.core.runs.choices import with_choices_of
 from orchestrator.core.runs.result import RunResult
 from orchestrator.errors import (
@@ -77,6 +79,20 @@ def test_abort_suggests_the_plan_with_every_choice_of_its_restore():
         "orchestrator plan -i c.yml --host-timeout 5m --snapshot a.db --override unhashed "
         "--strategy manual --etcdutl /bin/etcdutl"
     )
+
+
+def test_rollback_of_a_rebuild_suggests_the_rebuild_and_no_restart():
+    rebuild = Rebuild(archive="a.tar.age", taken_at_utc="")
+    restore = builders.plan().model_copy(update={"snapshot_path": "a.db", "rebuild": rebuild})
+    undo = {"kind": PlanKind.ROLLBACK, "undoes": restore.run, "identity_path": "/key"}
+    rollback = with_choices_of(restore, builders.plan().model_copy(update=undo))
+    rollback = rollback.model_copy(update={"overrides": ("old-quorum",)})
+    step = next_command(rollback, RunResult(old_pods={"worker-1": ("shop/web",)}))
+    assert render_after("rollback -i c.yml --override old-quorum")(step) == (
+        "orchestrator restore -i c.yml --snapshot a.db --with-secrets --identity /key"
+    )
+    assert "keep running" in dict(CompletedRun(rollback, RunResult(), 1).lines())["applications"]
+    assert pod_age_queries(rollback) == {}
 
 
 @pytest.mark.parametrize(

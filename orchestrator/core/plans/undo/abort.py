@@ -60,7 +60,7 @@ def plan_abort(target: UndoTarget) -> tuple[Phase, ...]:
 
 
 def _with_releases(target: UndoTarget, phases: tuple[Phase, ...]) -> tuple[Phase, ...]:
-    return with_kubelet_releases(phases, releases_after(target.plan, target.inventory, replaces_data=False))
+    return with_kubelet_releases(phases, releases_after(target.plan, target.inventory, stops_pods=False))
 
 
 def _revert_phase(target: UndoTarget) -> Phase:

@@ -59,13 +59,14 @@ def plan_rollback(target: UndoTarget) -> tuple[Phase, ...]:
         _workers_phase(target),
         undo_release_phase(target, target.hosts_with_step(StepName.RELEASE_HOSTS), lambda _: (), held=True),
     )
-    pods = PodStopPlanner(target.inventory, target.facts_by_host, target.distro, target.pods, target.plan.run)
-    if not target.plan.rebuilds_quorum:  # without a control plane, a stopped pod would never start again
+    if target.may_stop_pods:
+        pods = PodStopPlanner(target.inventory, target.facts_by_host, target.distro, target.pods, target.plan.run)
         parking = ParkingPlanner(target.inventory, target.facts_by_host, target.distro, target.run, target.pods.parking)
         phases = parking.add_to(pods.add_to(phases))
     if target.has_phase_started(PhaseName.RELEASE):
         return phases
-    return with_kubelet_releases(phases, releases_after(target.plan, target.inventory, replaces_data=True))
+    releases = releases_after(target.plan, target.inventory, stops_pods=target.may_stop_pods)
+    return with_kubelet_releases(phases, releases)
 
 
 def check_rollback(plan: Plan, superseded_by: Sequence[str]) -> Iterator[Finding]:
@@ -73,7 +74,11 @@ def check_rollback(plan: Plan, superseded_by: Sequence[str]) -> Iterator[Finding
 
     ``superseded_by`` has the run ids of later restores that are still in effect.
     """
-    if not plan.had_quorum:
+    if plan.rebuilds_quorum and not plan.had_quorum:
+        problem = f"run {plan.run} has rebuilt the masters: a rollback leaves no control plane until you restore again"
+        remedy = "to go back to another snapshot, restore that instead; to empty the masters: --override old-quorum"
+        yield block(Check.OLD_QUORUM, "", problem, remedy, can_override=True)
+    elif not plan.had_quorum:
         problem = (
             f"the cluster had no quorum before run {plan.run}: the data from that time will probably not serve, "
             "and etcd would stay down"

@@ -28,6 +28,7 @@ from orchestrator.core.plans.workers import with_rollback_restart
 from orchestrator.core.runs.down import DownComponents
 from orchestrator.core.runs.late import late_masters
 from orchestrator.core.runs.markers import all_records, has_phase_started
+from orchestrator.core.runs.way_out import KEEP_RUNNING
 from orchestrator.core.text import agree, join_names, pluralize
 from orchestrator.core.timeouts import RESTART_S
 from orchestrator.errors import RefusedError, suggest_command
@@ -158,6 +159,23 @@ class UndoTarget:
         records = all_records(self.records)
         return any(record.step == StepName.VOLUMES_PAUSE and record.state is ActionState.ENDED for record in records)
 
+    @property
+    def rollback_has_no_quorum(self) -> bool:
+        """Whether a rollback starts too few masters for a quorum."""
+        return self.plan.rebuilds_quorum or self.inventory.has_too_few_masters
+
+    @property
+    def may_stop_pods(self) -> bool:
+        """Whether a rollback can count on an API server afterwards. Without one, no stopped pod starts again."""
+        return self.plan.had_quorum and not self.rollback_has_no_quorum
+
+    def needs_restore_after(self, kind: PlanKind) -> bool:
+        """Return whether only a new restore brings the cluster back after this abort or rollback."""
+        if kind is PlanKind.ROLLBACK:
+            return self.plan.rebuilds_quorum
+        has_stopped = self.has_phase_started(PhaseName.STOP)
+        return not self.plan.had_quorum or (self.plan.rebuilds_quorum and has_stopped)
+
     def has_phase_started(self, phase: PhaseName) -> bool:
         return has_phase_started(self.records, phase)
 
@@ -277,10 +295,11 @@ def describe_undo_loss(kind: PlanKind, target: UndoTarget) -> tuple[str, ...]:
     since = f": {pluralize(written, 'revision')}" if written > 0 else ""
     texts = [
         f"everything written since the restore of revision {restored.revision}{since}",
-        _revision_warning(target, newest or restored.revision),
+        _describe_effect_on_pods(target, newest or restored.revision),
         "not undone: what controllers have done outside etcd since, such as volumes and load balancers",
     ]
-    if empty := join_names([master.name for master in target.masters_without_data]):
+    empty = join_names([master.name for master in target.masters_without_data])
+    if empty and not target.rollback_has_no_quorum:
         texts.append(
             f"{empty} had no data before the restore, and "
             f"{agree(len(target.masters_without_data), 'gets', 'each gets')} an empty "
@@ -288,6 +307,15 @@ def describe_undo_loss(kind: PlanKind, target: UndoTarget) -> tuple[str, ...]:
         )
     # The old cluster would accept its old members again. The aided strategy has the same risk, so use its warnings.
     return (*texts, *left_out_warnings(target.inventory, "aided"))
+
+
+def _describe_effect_on_pods(target: UndoTarget, newest: int) -> str:
+    if target.rollback_has_no_quorum:
+        return f"the control plane, until you restore again; this run restarts no worker, and {KEEP_RUNNING}"
+    warning = _revision_warning(target, newest)
+    if target.may_stop_pods:
+        return warning
+    return f"{warning}; no worker's pod stops before an API server is ready, so a pod that has moved may run twice"
 
 
 def _revision_warning(target: UndoTarget, newest: int) -> str:
@@ -311,8 +339,11 @@ def estimate_undo(kind: PlanKind, target: UndoTarget) -> Estimate:
     """
     if kind is PlanKind.ROLLBACK and target.plan.snapshot:
         inventory = with_rollback_restart(target.inventory)
+        if target.rollback_has_no_quorum:
+            inventory = inventory.with_restart(Restart.NONE)
+        pods = target.pods if target.may_stop_pods else PodCensus()
         restore = estimate_restore(
-            inventory, target.plan.snapshot, target.facts_by_host, target.plan.strategy, pods=target.pods
+            inventory, target.plan.snapshot, target.facts_by_host, target.plan.strategy, pods=pods
         )
         total_s = restore.total_s - restore.upload_bytes // UPLINK_BYTES_PER_S
         return restore.model_copy(update={"upload_bytes": 0, "kept_bytes": 0, "total_s": total_s})

@@ -77,7 +77,7 @@ def test_pause_names_the_pods_that_still_write() -> None:
 def test_policy_none_touches_only_the_workers_that_an_earlier_run_may_hold() -> None:
     plan = builders.plan(builders.inventory(restart=Restart.NONE), pods=CENSUS)
     assert {step.host for phase in plan.phases for step in phase.all_steps} == set(plan.masters)
-    phases = with_kubelet_releases(plan.phases, releases_after(builders.plan(), plan.inventory, replaces_data=True))
+    phases = with_kubelet_releases(plan.phases, releases_after(builders.plan(), plan.inventory, stops_pods=True))
     releases = pod_steps(plan.model_copy(update={"phases": phases}), StepName.API_KUBELET)
     assert [step.host for step in releases] == ["worker-1", "worker-2"]
 

@@ -84,3 +84,8 @@ def test_undo_takes_the_files_away_and_starts_only_the_others(distro, empty, kin
         verbs = [name.split(".")[1] for name in steps_on(host, phases)]
         assert ("services" in verbs) == (host not in empty)
         assert ("old-files" in verbs[: verbs.index("lift")]) == (host in empty)
+    if len(empty) == len(FACTS):
+        on_workers = [step for phase in phases for step in phase.all_steps if step.host not in FACTS]
+        assert {step.name for step in on_workers} <= {"api.kubelet"}
+        assert not any("limit_s" in step.act.values for step in on_workers), "a released kubelet keeps its pods"
+    assert target.needs_restore_after(kind) == (len(empty) == len(FACTS) or kind is PlanKind.ABORT)
