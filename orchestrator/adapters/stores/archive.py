@@ -12,6 +12,7 @@ import tarfile
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
+from orchestrator.adapters.stores.bounded_archives import walk_tar
 from orchestrator.core.backups.host_files import (
     ARCHIVE_METADATA_FILE,
     ArchiveMetadata,
@@ -32,7 +33,7 @@ _KINDS = {
     tarfile.SYMTYPE: FileKind.LINK,
 }
 _TYPES = {FileKind.FILE: tarfile.REGTYPE, FileKind.DIRECTORY: tarfile.DIRTYPE, FileKind.LINK: tarfile.SYMTYPE}
-_READ_ERRORS = (tarfile.TarError, OSError, EOFError, ValueError, OverflowError)
+_READ_ERRORS = (tarfile.TarError, OSError, EOFError, ValueError, OverflowError, RecursionError)
 
 
 def read_host_archive(content: bytes) -> tuple[HostFile, ...]:
@@ -41,40 +42,44 @@ def read_host_archive(content: bytes) -> tuple[HostFile, ...]:
     Raises ValueError if the archive is damaged, or if it contains anything but files, directories and links.
     """
     try:
-        with tarfile.open(fileobj=io.BytesIO(content), mode="r:") as archive:
-            return tuple(sorted(_extract_files(archive, len(content)), key=lambda file: file.path))
+        return tuple(sorted(_extract_files(content), key=lambda file: file.path))
     except _READ_ERRORS as error:
         raise InvalidValueError(f"damaged archive: {reason_for(error, 'not a complete tar file')}") from error
 
 
-def _extract_files(archive: tarfile.TarFile, archive_bytes: int) -> Iterator[HostFile]:
-    remaining_bytes = 2 * archive_bytes
-    for entry in archive:
+def _extract_files(archive: bytes) -> Iterator[HostFile]:
+    remaining_bytes = 2 * len(archive)
+    earlier: dict[str, HostFile] = {}
+    for entry, content in walk_tar(io.BytesIO(archive)):
         path = f"/{entry.name.lstrip('/')}"
-        if archive.pax_headers:  # tarfile would copy a global header into every entry
-            raise InvalidValueError("it has a global header")
-        if entry.islnk():  # a hard link becomes a copy of its target
-            entry = archive.getmember(entry.linkname)
-        kind = _KINDS.get(entry.type)
-        if kind is None or entry.size > archive_bytes:  # a sparse file can be larger than its archive
+        if entry.islnk() and entry.linkname in earlier:  # a hard link becomes a copy of its target
+            file = replace(earlier[entry.linkname], path=path)
+        elif entry.type in _KINDS and entry.size <= len(archive):  # a sparse file can be larger than its archive
+            file = _host_file(path, entry, content.read() if content else b"")
+        else:
             raise InvalidValueError(f"{path!r} is not a regular file, a directory or a link")
-        remaining_bytes -= entry.size
+        remaining_bytes -= len(file.content)
         if remaining_bytes < 0:
             raise InvalidValueError("its hard links and sparse files expand to more than twice its size")
-        content = archive.extractfile(entry) if kind is FileKind.FILE else None
-        yield HostFile(
-            path=path,
-            kind=kind,
-            mode=entry.mode & 0o7777,
-            uid=entry.uid,
-            gid=entry.gid,
-            user=entry.uname,
-            group=entry.gname,
-            label=entry.pax_headers.get(_SELINUX_HEADER, ""),
-            modified_s=int(entry.mtime),
-            target=entry.linkname if kind is FileKind.LINK else "",
-            content=content.read() if content else b"",
-        )
+        earlier[entry.name] = file
+        yield file
+
+
+def _host_file(path: str, entry: tarfile.TarInfo, content: bytes) -> HostFile:
+    kind = _KINDS[entry.type]
+    return HostFile(
+        path=path,
+        kind=kind,
+        mode=entry.mode & 0o7777,
+        uid=entry.uid,
+        gid=entry.gid,
+        user=entry.uname,
+        group=entry.gname,
+        label=entry.pax_headers.get(_SELINUX_HEADER, ""),
+        modified_s=int(entry.mtime),
+        target=entry.linkname if kind is FileKind.LINK else "",
+        content=content,
+    )
 
 
 def _add_files(archive: tarfile.TarFile, files: Iterable[HostFile], directory: str = "") -> None:

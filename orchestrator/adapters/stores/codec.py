@@ -14,12 +14,12 @@ import tarfile
 import zipfile
 import zlib
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
-from typing import IO, Any, cast
+from typing import IO, Any
 
 from orchestrator.adapters.stores import age
+from orchestrator.adapters.stores.bounded_archives import walk_tar, walk_zip
 from orchestrator.adapters.stores.file_type import (
     BZIP2,
     GZIP,
@@ -51,7 +51,7 @@ _MAX_UNPACKED_BYTES = 64 << 30
 """The size limit for an unpacked snapshot. etcd advises against databases above 8 GiB."""
 _MAX_NESTING = 8
 """The limit for nested archives and compression layers, because a crafted archive can contain itself."""
-_MAX_READ_BYTES = 16 << 20
+_MAX_PADDING_BYTES = 16 << 20
 COMPRESSORS: dict[str, tuple[str, Callable[[IO[bytes]], Any]]] = {
     "zstd": (".zst", lambda file: zstd.ZstdFile(file, "w", options={zstd.CompressionParameter.checksum_flag: 1})),
     "gzip": (".gz", lambda file: gzip.GzipFile(fileobj=file, mode="wb", filename="", compresslevel=6)),
@@ -182,36 +182,6 @@ def _explain(error: Exception, target: Path, context: str) -> OrchestratorError:
     return RefusedError(f"{context}: {reason_for(error, 'its data is incomplete or invalid')}; {SAVE_AGAIN}")
 
 
-class _BoundedReader:
-    """A file wrapper that limits each read, and the sum of the reads for one header.
-
-    tarfile and zipfile trust the sizes in an archive's headers, so a crafted archive could exhaust the memory.
-    tarfile may collect one header from many small reads.
-    """
-
-    def __init__(self, file: IO[bytes]) -> None:
-        self._file = file
-        self._remaining_bytes = _MAX_READ_BYTES
-        self._is_in_header = True
-        self.seek, self.tell, self.seekable = file.seek, file.tell, file.seekable
-
-    @contextmanager
-    def between_headers(self) -> Iterator[None]:
-        self._remaining_bytes = _MAX_READ_BYTES
-        self._is_in_header = False
-        yield
-        self._is_in_header = True
-
-    def read(self, size: int = -1) -> bytes:
-        limit = self._remaining_bytes
-        data = self._file.read(size if 0 <= size <= limit else limit + 1)
-        if len(data) > limit:
-            raise InvalidValueError("a file name or the file list is too long")
-        if self._is_in_header:
-            self._remaining_bytes -= len(data)
-        return data
-
-
 def _find_snapshots(file: IO[bytes], depth: int = 0) -> Iterator[tuple[str, IO[bytes]]]:
     """Yield the name and stream of every snapshot in a file, searching through nested archives and compressed layers.
 
@@ -229,29 +199,17 @@ def _find_snapshots(file: IO[bytes], depth: int = 0) -> Iterator[tuple[str, IO[b
                     has_snapshot = True
                     yield found
                 if has_snapshot:  # tarfile stops before the padding, and the checksum is verified only after that
-                    decompressed.read(_MAX_READ_BYTES)
+                    decompressed.read(_MAX_PADDING_BYTES)
             return
     if head.startswith(ZIP):
-        yield from _find_in_zip(_BoundedReader(file), depth)
+        for name, member in walk_zip(file):
+            yield from _find_in_member(name, member, depth)
     elif head[TAR_MAGIC_OFFSET:].startswith(TAR):
-        yield from _find_in_tar(_BoundedReader(file), depth)
+        for entry, content in walk_tar(file):
+            if content:
+                yield from _find_in_member(entry.name, content, depth)
     elif any(read_metas(memoryview(head))):
         yield "", file
-
-
-def _find_in_zip(reader: _BoundedReader, depth: int) -> Iterator[tuple[str, IO[bytes]]]:
-    with zipfile.ZipFile(cast(IO[bytes], reader)) as archive:
-        for entry in archive.infolist():
-            with reader.between_headers(), archive.open(entry) as member:
-                yield from _find_in_member(entry.filename, member, depth)
-
-
-def _find_in_tar(reader: _BoundedReader, depth: int) -> Iterator[tuple[str, IO[bytes]]]:
-    with tarfile.open(fileobj=cast(IO[bytes], reader), mode="r:") as archive:
-        for entry in archive:
-            with reader.between_headers():
-                if entry.isfile() and (member := archive.extractfile(entry)):
-                    yield from _find_in_member(entry.name, member, depth)
 
 
 def _find_in_member(name: str, member: IO[bytes], depth: int) -> Iterator[tuple[str, IO[bytes]]]:

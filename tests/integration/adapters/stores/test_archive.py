@@ -96,3 +96,27 @@ def test_file_that_is_larger_than_its_archive_is_refused() -> None:
 def test_truncated_archive_is_refused(cut: int) -> None:
     with pytest.raises(ValueError, match="damaged archive"):
         read_host_archive(write_archive(ABOUT, {"master-1": FILES})[:cut])
+
+
+def header(kind: bytes, size: int = 0, link: str = "") -> bytes:
+    entry = tarfile.TarInfo("etc/x")
+    entry.type = kind
+    entry.size = size
+    entry.linkname = link
+    return entry.tobuf(tarfile.GNU_FORMAT)
+
+
+@pytest.mark.parametrize(
+    ("headers", "reason"),
+    [
+        (single_entry_archive("etc/x", tarfile.REGTYPE, comment="x" * 200_000), "is too long"),
+        (tarfile.TarInfo.create_pax_global_header({"comment": "x" * 2000}), "global header is too long"),
+        (header(tarfile.XHDTYPE) * 3000, "damaged archive"),
+        (header(tarfile.REGTYPE) + header(tarfile.REGTYPE, -512), "damaged archive"),
+        (header(tarfile.LNKTYPE, link="etc/missing"), "not a regular file"),
+    ],
+    ids=["long", "global", "chain", "backwards", "hard link to nothing"],
+)
+def test_crafted_headers_are_refused(headers: bytes, reason: str) -> None:
+    with pytest.raises(ValueError, match=reason):
+        read_host_archive(headers + single_entry_archive("etc/y", tarfile.REGTYPE))

@@ -11,6 +11,7 @@ import random
 import subprocess
 import sys
 import tarfile
+import tracemalloc
 import zipfile
 from collections.abc import Callable
 from contextlib import suppress
@@ -121,11 +122,22 @@ def test_extraction_error_gives_reason(content: bytes, reason: str, tmp_path: Pa
 def test_header_in_many_small_parts_is_refused(kind, tmp_path):
     part = tarfile.TarInfo("././@LongLink")
     part.type = kind
-    part.size = 1 << 20
+    part.size = 8 << 10
     header = (part.tobuf() + bytes(part.size)) * 17
     (tmp_path / "backup").write_bytes(tarfile.TarInfo("first").tobuf() + header + make_tar("w", a=SNAPSHOT))
     with pytest.raises(RefusedError, match="is too long"):
         unpack(tmp_path / "backup", tmp_path / "part", "x")
+
+
+def test_memory_does_not_grow_with_the_number_of_entries(tmp_path: Path) -> None:
+    (tmp_path / "backup").write_bytes(tarfile.TarInfo("empty").tobuf() * 3000)
+    tracemalloc.start()
+    try:
+        with pytest.raises(RefusedError, match="contains no etcd snapshot"):
+            unpack(tmp_path / "backup", tmp_path / "part", "x")
+        assert tracemalloc.get_traced_memory()[1] < 300 << 10
+    finally:
+        tracemalloc.stop()
 
 
 @pytest.mark.parametrize("kind", ["tar", "zip"])
