@@ -146,6 +146,17 @@ class Container:
 
 
 @dataclass(frozen=True, slots=True)
+class HostPath:
+    """A hostPath volume as one container mounts it."""
+
+    path: str
+    type: str
+    mount_path: str
+    sub_path: str
+    is_read_only: bool
+
+
+@dataclass(frozen=True, slots=True)
 class Pod:
     """One static pod.
 
@@ -161,6 +172,12 @@ class Pod:
     volumes: Mapping[str, str]
     required: tuple[str, ...]
     aliases: Mapping[str, str]
+    init_containers: tuple[Container, ...] = ()
+    host_paths: tuple[HostPath, ...] = ()
+
+    @property
+    def all_containers(self) -> tuple[Container, ...]:
+        return (*self.containers, *self.init_containers)
 
     @property
     def component(self) -> ControlPlaneComponent | None:
@@ -209,7 +226,25 @@ def parse_pod(text: str, path: str) -> Pod:
             for entry in _mappings(spec.get("hostAliases"))
             for name in _list(entry.get("hostnames"))
         },
+        init_containers=tuple(
+            _container(entry, spec, volumes, expansions) for entry in _mappings(spec.get("initContainers"))
+        ),
+        host_paths=tuple(_host_paths(spec)),
     )
+
+
+def _host_paths(spec: dict[str, Any]) -> Iterator[HostPath]:
+    sources = {_text(each.get("name")): _mapping(each.get("hostPath")) for each in _mappings(spec.get("volumes"))}
+    for container in (*_mappings(spec.get("containers")), *_mappings(spec.get("initContainers"))):
+        for mount in _mappings(container.get("volumeMounts")):
+            if source := sources.get(_text(mount.get("name"))):
+                yield HostPath(
+                    path=_text(source.get("path")),
+                    type=_text(source.get("type")),
+                    mount_path=_text(mount.get("mountPath")),
+                    sub_path=_text(mount.get("subPath")),
+                    is_read_only=mount.get("readOnly") is True,
+                )
 
 
 def _container(

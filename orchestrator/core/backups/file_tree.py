@@ -14,6 +14,7 @@ _MAX_LINKS = 40
 class FileTree:
     def __init__(self, files: Iterable[HostFile]) -> None:
         self._files = {file.path: file for file in files}
+        self._links = [file for file in self._files.values() if file.kind is FileKind.LINK]
 
     def __contains__(self, path: str) -> bool:
         return self.resolve(path) in self._files
@@ -21,6 +22,11 @@ class FileTree:
     @property
     def files(self) -> tuple[HostFile, ...]:
         return tuple(self._files.values())
+
+    def has(self, path: str) -> bool:
+        """Like `in`, but also true of a directory that only the paths below it imply."""
+        prefix = f"{self.resolve(path).rstrip('/')}/"
+        return any(f"{other}/".startswith(prefix) for other in self._files)
 
     def content(self, path: str) -> bytes | None:
         file = self._files.get(self.resolve(path))
@@ -37,19 +43,18 @@ class FileTree:
         """Return the matching files of one directory, by path. As in a shell, `*` matches no leading dot."""
         directory, wanted = posixpath.split(pattern)
         found = {}
-        for path, text in self.texts().items():
+        for path in sorted(self._files):
             parent, name = posixpath.split(path)
             is_hidden = name.startswith(".") and not wanted.startswith(".")
-            if parent == directory and fnmatchcase(name, wanted) and not is_hidden:
-                found[path] = text
+            if parent == directory and fnmatchcase(name, wanted) and not is_hidden and self.content(path) is not None:
+                found[path] = self.text(path)
         return found
 
     def resolve(self, path: str) -> str:
         """Follow the symbolic links in a path. kubespray, for one, links the directory `pki` to `ssl`."""
         path = posixpath.normpath(path)
-        links = [file for file in self._files.values() if file.kind is FileKind.LINK]
         for _ in range(_MAX_LINKS):
-            link = next((link for link in links if f"{path}/".startswith(f"{link.path}/")), None)
+            link = next((link for link in self._links if f"{path}/".startswith(f"{link.path}/")), None)
             if link is None:
                 break
             path = link_target(link) + path.removeprefix(link.path)

@@ -1,0 +1,61 @@
+"""The paths that kubelet and the static pods will open on a rebuilt host."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from enum import StrEnum
+
+
+class PathKind(StrEnum):
+    FILE = "file"
+    DIRECTORY = "directory"
+    SOCKET = "socket"
+    ANY = "any"
+
+
+@dataclass(frozen=True, slots=True)
+class OpenedPath:
+    """A path without which a program does not work. What kubelet creates by itself is none.
+
+    Attributes:
+        user: kubelet, or the name of a static pod.
+        is_configuration: Whether an archive should have it. Otherwise it comes with the machine.
+    """
+
+    path: str
+    user: str
+    kind: PathKind
+    is_configuration: bool
+
+    def __str__(self) -> str:
+        return f"{self.path} ({self.user})"
+
+
+@dataclass(frozen=True, slots=True)
+class HostNeeds:
+    """What one host's archived files need in order to run.
+
+    Attributes:
+        lacking: Those of ``opened`` that are neither in the archive nor issued by the run.
+        left_out: The data, logs and system files that the ``other_pods`` mount.
+        images: The images of all static pods.
+        other_pods: The static pods that are no part of the control plane, each as NAMESPACE/NAME.
+        balancer_units: Those of haproxy and keepalived whose files are in the archive, though no static pod has them.
+    """
+
+    opened: tuple[OpenedPath, ...] = ()
+    lacking: tuple[OpenedPath, ...] = ()
+    left_out: tuple[str, ...] = ()
+    images: tuple[str, ...] = ()
+    other_pods: tuple[str, ...] = ()
+    balancer_units: tuple[str, ...] = ()
+
+    @property
+    def missing_configuration(self) -> tuple[OpenedPath, ...]:
+        """What the archive should have, and does not."""
+        return tuple(each for each in self.lacking if each.is_configuration)
+
+    @property
+    def from_machine(self) -> tuple[OpenedPath, ...]:
+        """What no archive has, such as sockets, programs and directories for logs."""
+        return tuple(each for each in self.lacking if not each.is_configuration)

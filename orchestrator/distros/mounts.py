@@ -1,0 +1,49 @@
+"""What a static pod mounts from its host, and which of that is configuration."""
+
+from __future__ import annotations
+
+import posixpath
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from orchestrator.core.backups.path_rules import is_named_like_configuration, is_never_saved
+from orchestrator.distros.pod import HostPath, Pod
+
+_SPECIAL_TYPES = ("Socket", "CharDevice", "BlockDevice")
+_DATA_PLACES = ("/var/", "/mnt/", "/data/")
+
+
+@dataclass(frozen=True, slots=True)
+class Mount:
+    """``type`` is that of the hostPath volume, and is empty for a `subPath` within it."""
+
+    path: str
+    type: str
+    is_configuration: bool
+
+
+def host_mounts(pod: Pod) -> Iterator[Mount]:
+    """Yield the volumes that a container uses. kubelet ignores the others (pkg/kubelet/volumemanager/populator)."""
+    for volume in pod.host_paths:
+        if not volume.path.startswith("/"):
+            continue
+        path = posixpath.normpath(volume.path)
+        if volume.sub_path:
+            yield Mount(path, volume.type, False)
+            part = posixpath.normpath(f"{path}/{volume.sub_path}")
+            yield Mount(part, "", _is_configuration(part, volume, pod))
+        else:
+            yield Mount(path, volume.type, _is_configuration(path, volume, pod))
+
+
+def _is_configuration(path: str, volume: HostPath, pod: Pod) -> bool:
+    if is_never_saved(path) or volume.type in _SPECIAL_TYPES:
+        return False
+    if volume.type.startswith("File"):
+        return True
+    if pod.component:  # its flags tell which files it reads, and the rest may be etcd's data
+        return False
+    if is_named_like_configuration(path) or is_named_like_configuration(volume.mount_path):
+        return True
+    # A pod that backs up data mounts it read-only too.
+    return volume.is_read_only and not f"{path}/".startswith(_DATA_PLACES)
