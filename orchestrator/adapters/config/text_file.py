@@ -1,12 +1,17 @@
 """Read hand-written text files in the encodings that editors and shells produce."""
 
-import codecs
 import os
 import re
 from pathlib import Path
 
 from orchestrator.adapters.listing import suggest_listing
-from orchestrator.adapters.user_file import MAX_FILE_BYTES, MAX_GENERATED_BYTES, FileTooLargeError, read_file
+from orchestrator.adapters.user_file import (
+    MAX_FILE_BYTES,
+    MAX_GENERATED_BYTES,
+    FileTooLargeError,
+    detect_encoding,
+    read_file,
+)
 from orchestrator.core.inventory.document import Fault, Mark, faults_error
 from orchestrator.errors import UsageError, suggest_external
 
@@ -36,17 +41,20 @@ def _plain_if_syntax(match: re.Match[str]) -> str:
     return match[0]
 
 
-def detect_encoding(content: bytes) -> str:
-    """Return the codec's name: UTF-16 if the content has a UTF-16 byte order mark (from PowerShell), or else UTF-8."""
-    return "utf-16" if content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)) else "utf-8-sig"
-
-
-def decode_text(content: bytes) -> str:
-    """Decode the content, replacing invalid bytes and removing all byte order marks.
+def decode_text(content: bytes, errors: str = "replace") -> str:
+    """Decode the content, and remove all byte order marks. By default, invalid bytes become U+FFFD.
 
     A file that was concatenated from several others can contain more than one byte order mark.
     """
-    return content.decode(detect_encoding(content), "replace").replace("\ufeff", "")
+    return content.decode(detect_encoding(content), errors).replace("\ufeff", "")
+
+
+def as_plain_utf8(content: bytes) -> bytes:
+    """Undo what an editor or a shell has done to a text, for a parser that takes bytes. Binary content is kept."""
+    try:
+        return decode_text(content, "strict").replace("\r\n", "\n").encode()
+    except UnicodeDecodeError:
+        return content
 
 
 def read_lines(path: Path) -> list[str]:
@@ -75,10 +83,10 @@ def read_text(path: Path, description: str = "inventory") -> str:
             ) from error
         raise UsageError(f"cannot read the {description} {path}: {error.strerror}", suggest_listing(path)) from error
     try:
-        return normalize_whitespace(content.decode(detect_encoding(content)))
+        return normalize_whitespace(decode_text(content, "strict"))
     except UnicodeDecodeError as error:
-        valid_prefix = content[: error.start]
-        mark = Mark(valid_prefix.count(b"\n") + 1, error.start - valid_prefix.rfind(b"\n"))
+        valid_prefix = decode_text(error.object[: error.start])
+        mark = Mark(valid_prefix.count("\n") + 1, len(valid_prefix) - valid_prefix.rfind("\n"))
         raise faults_error(str(path), [Fault(mark, "", "not UTF-8: save the file as UTF-8")]) from error
 
 

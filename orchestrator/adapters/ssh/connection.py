@@ -31,13 +31,13 @@ from orchestrator.adapters.ssh.control_master import ControlMaster
 from orchestrator.adapters.ssh.dialogue import LoginDialogue
 from orchestrator.adapters.ssh.dns import NameLookup, ResolvedHost, is_dns_name
 from orchestrator.adapters.ssh.errors import SshError, is_worth_retrying
-from orchestrator.adapters.ssh.identities import offered_keys
+from orchestrator.adapters.ssh.identities import offered_keys, read_key_file
 from orchestrator.adapters.ssh.known_hosts import HostKeyCheck, fingerprint, is_revoked
 from orchestrator.adapters.ssh.proxy import ProxyProcess
 from orchestrator.adapters.ssh.route import Endpoint
 from orchestrator.adapters.ssh.scope import LoginScope
 from orchestrator.adapters.uplink import Priority
-from orchestrator.adapters.user_file import FileTooLargeError, read_file
+from orchestrator.adapters.user_file import FileTooLargeError
 from orchestrator.core.model.outcome import Failure
 from orchestrator.core.timeouts import (
     ACTION_POLL_S,
@@ -277,7 +277,7 @@ class Connection:
                     raise
                 # Another try would ask the operator again for each host behind a bastion, or lock the account.
                 self._refusal = error.detail
-                if check.are_keys_refused:
+                if check.state.are_keys_refused:
                     self._refusal += _key_problem_hint(self.endpoint)
                 raise SshError(Failure.LOGIN, self._refusal, is_final=True) from error
             except (asyncssh.Error, OSError, ValueError) as error:
@@ -295,7 +295,7 @@ class Connection:
                 raise SshError(failure, self.last_error) from error
             on_failure.pop_all()
         self._proxy = proxy
-        self._key_sufficed = not check.was_asked
+        self._key_sufficed = not check.state.was_asked
         self.login = connection.get_extra_info("username", "")
         key = connection.get_server_host_key()
         self.host_key = fingerprint(key) if key else ""
@@ -423,7 +423,7 @@ def _key_problem_hint(endpoint: Endpoint) -> str:
                 return f"; {file} is a public key, and no ssh-agent is set to sign for it"
             continue
         try:
-            asyncssh.import_private_key(read_file(file))
+            asyncssh.import_private_key(read_key_file(file))
         except asyncssh.KeyImportError as error:
             if str(error).startswith("Passphrase"):
                 return f"; {file} has a passphrase: run `ssh-add {file}`"

@@ -19,6 +19,7 @@ from pathlib import Path
 import asyncssh
 from asyncssh import SSHCertificate, SSHKey, SSHKeyPair
 
+from orchestrator.adapters.config.text_file import as_plain_utf8
 from orchestrator.adapters.ssh.route import Endpoint
 from orchestrator.adapters.user_file import read_file
 
@@ -119,7 +120,7 @@ def _read_key_files(endpoint: Endpoint) -> tuple[list[_Identity], list[SSHCertif
     files = endpoint.keys or tuple(str(Path("~/.ssh", name).expanduser()) for name in _DEFAULT_FILES)
     identities = []
     for file in files:
-        content = read_file(Path(file)) if file == endpoint.required_key else _read_or_empty(file)
+        content = read_key_file(Path(file)) if file == endpoint.required_key else _read_or_empty(file)
         if identity := _parse_identity(content, _read_or_empty(f"{file}.pub")):
             identities.append(identity)
     adjacent_certificates = (f"{file.removesuffix('.pub')}-cert.pub" for file in files)
@@ -134,9 +135,14 @@ def _read_key_files(endpoint: Endpoint) -> tuple[list[_Identity], list[SSHCertif
     return identities, certificates
 
 
+def read_key_file(path: Path) -> bytes:
+    """Return a key or a certificate in the encoding that asyncssh expects. Raises OSError."""
+    return as_plain_utf8(read_file(path))
+
+
 def _read_or_empty(file: str) -> bytes:
     try:
-        return read_file(Path(file))
+        return read_key_file(Path(file))
     except OSError:
         return b""
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
+from orchestrator.adapters.config.text_file import as_plain_utf8
 from orchestrator.adapters.listing import suggest_listing
 from orchestrator.adapters.user_file import MAX_GENERATED_BYTES, read_file
 from orchestrator.app.restore.settings import ManifestTexts
@@ -132,7 +133,7 @@ def write_private(path: Path, text: str, description: str) -> None:
 def read_plan(path: Path) -> Plan:
     """Read a saved plan. Raises UsageError."""
     try:
-        return parse_plan(read_file(path, MAX_GENERATED_BYTES))
+        return parse_plan(as_plain_utf8(read_file(path, MAX_GENERATED_BYTES)))
     except OSError as error:
         raise UsageError(f"cannot read the plan {path}: {error.strerror}", suggest_listing(path)) from error
     except NewerFormatError as error:

@@ -8,11 +8,13 @@ from __future__ import annotations
 import asyncio
 import os
 import sys
+from collections import Counter
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from orchestrator.adapters.user_file import read_file
+from orchestrator.adapters.user_file import read_first_line
 from orchestrator.app.session.terminal import ask_secret, show_on_terminal
+from orchestrator.core.model.login import may_hold_code
 from orchestrator.core.text import printable
 from orchestrator.errors import LoginError, suggest_external
 from orchestrator.ports import Reporter
@@ -27,17 +29,22 @@ A single file applies to the cluster's hosts, and never to a bastion or a store.
 """
 
 _OR_SESSION = ", or if it is a bastion, first open an ssh session on it with ControlMaster"
-_MAX_LINE_BYTES = 4096
+_MAX_PASSWORD_CHARACTERS = 4096
 _MAX_QUESTION_CHARACTERS = 2000
 _PROMPT_S = 120  # the default of sshd's LoginGraceTime
 
 
 class LoginPrompts:
-    """The ``Operator`` of a command's SSH logins. Typed passwords are shared by the rules of ``SudoPasswords``."""
+    """The ``Operator`` of a command's SSH logins. Typed passwords are shared by the rules of ``SudoPasswords``.
+
+    A host may ask for a one-time code with the words `Password:`. So an answer that may hold a code is used for one
+    login only, until the operator gives it a second time.
+    """
 
     def __init__(self, reporter: Reporter) -> None:
         self._reporter = reporter
         self._typed: dict[object, str] = {}
+        self._times_given: Counter[str] = Counter()
         self._last = ""
         self._always_asked: set[Endpoint] = set()
         self._declined: set[Endpoint | None] = set()  # None stands for all hosts of the cluster
@@ -54,12 +61,19 @@ class LoginPrompts:
         if is_second_factor or endpoint in self._always_asked:
             return await self._ask_password(endpoint, remedy, last="")
         account = _account(endpoint)
-        if account not in self._typed:
-            last = self._last
-            self._last = ""  # if this answer is dropped, Enter must not repeat the answer before it
-            self._last = await self._ask_password(endpoint, remedy, last)
-            self._typed[account] = self._last
-        return self._typed[account]
+        earlier = self._typed.get(account)
+        if earlier and self._is_reusable(earlier):
+            return earlier
+        last = earlier or self._last
+        self._last = ""  # if this answer is dropped, Enter must not repeat the answer before it
+        password = await self._ask_password(endpoint, remedy, last)
+        self._last = password
+        self._typed[account] = password
+        self._times_given[password] += 1
+        return password
+
+    def _is_reusable(self, password: str) -> bool:
+        return self._times_given[password] > 1 or not may_hold_code(password)
 
     def forget_password(self, endpoint: Endpoint) -> bool:
         if endpoint in self._always_asked or _account(endpoint) not in self._typed:
@@ -153,17 +167,18 @@ def _attributed_lines(endpoint: Endpoint, text: str) -> list[str]:
 def read_password(path: Path, purpose: str) -> str:
     """Read a password from a file that only its owner can access.
 
-    Only the first line is used, without a BOM, because sudo would count each further line as a failed login.
+    Only the first line is used, because sudo would count each further line as a failed login.
     """
+    context = f"cannot read the {purpose} password from {path}"
     try:
         mode = path.stat().st_mode
-        password = read_file(path, _MAX_LINE_BYTES, first_line=True).decode("utf-8-sig").rstrip("\n").partition("\r")[0]
-    except (OSError, UnicodeDecodeError) as error:
-        reason = error.strerror if isinstance(error, OSError) else "it is not text"
-        raise LoginError(f"cannot read the {purpose} password from {path}: {reason}") from error
+        password = read_first_line(path, _MAX_PASSWORD_CHARACTERS)
+    except OSError as error:
+        raise LoginError(f"{context}: {error.strerror}") from error
+    if "\0" in password or "\ufffd" in password:
+        raise LoginError(f"{context}: it is not text in UTF-8, or in UTF-16 with a byte order mark; save it as UTF-8")
     if mode & 0o077:
         raise LoginError(f"{path} is readable by other users", suggest_external("chmod", "600", str(path)))
-    if not password or "\0" in password:
-        reason = "it is not text" if password else "its first line is empty"
-        raise LoginError(f"cannot read the {purpose} password from {path}: {reason}")
+    if not password:
+        raise LoginError(f"{context}: its first line is empty")
     return password

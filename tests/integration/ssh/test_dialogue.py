@@ -234,8 +234,8 @@ async def test_typed_password_serves_reconnections(laptop: Laptop, sudo: Sudo, p
 
 
 @pytest.mark.full
-@pytest.mark.parametrize(("methods", "resent"), [(KEY_AND_CODE, []), ("keyboard-interactive", ["code-1"])])
-async def test_host_that_calls_its_code_a_password(laptop: Laptop, sshd: Sshd, methods: str, resent: list[str]) -> None:
+@pytest.mark.parametrize("methods", [KEY_AND_CODE, "keyboard-interactive", "password"])
+async def test_host_that_calls_its_code_a_password(laptop: Laptop, sshd: Sshd, methods: str) -> None:
     server = laptop.serve("m1", methods)
     laptop.add("m2 m3", sshd)
     laptop.answers = ["code-1", "code-2", "code-3"]
@@ -243,7 +243,15 @@ async def test_host_that_calls_its_code_a_password(laptop: Laptop, sshd: Sshd, m
         for _ in range(2):
             server.kill_sessions()
             assert await query_all(connections) == {None}
-    assert server.received == ["code-1", *resent, "code-2", "code-3"]
+    assert server.received == ["code-1", "code-2", "code-3"]
+
+
+@pytest.mark.e2e
+async def test_hosts_that_share_a_prompt_do_not_share_a_code(laptop: Laptop) -> None:
+    server = laptop.serve("m?", "keyboard-interactive")
+    laptop.answers = ["code-1", "code-2", "code-3"]
+    assert await failures(sudo=Sudo.PASSWORD) == ""
+    assert server.received == ["code-1", "code-2", "code-3"]
 
 
 @pytest.mark.full

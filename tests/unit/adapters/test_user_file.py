@@ -1,13 +1,16 @@
-"""Every file of the operator is read with a limit."""
+"""Every file of the operator is read with a limit, and in the encodings that editors and shells produce."""
 
+import gzip
 import os
 from pathlib import Path
 
+import asyncssh
 import pytest
 
 from orchestrator.adapters.config.text_file import read_lines, read_text
+from orchestrator.adapters.ssh.identities import read_key_file
 from orchestrator.adapters.stores.age import read_public_keys
-from orchestrator.adapters.user_file import read_file, refuse_oversized
+from orchestrator.adapters.user_file import read_file, read_first_line, refuse_oversized
 from orchestrator.app.restore.checks import describe_tool
 from orchestrator.app.restore.saved_plan import read_plan
 from orchestrator.app.session.encryption_keys import read_local_keys
@@ -54,3 +57,26 @@ def test_pipe_is_read_once():
     with os.fdopen(reader):
         refuse_oversized(Path(f"/dev/fd/{reader}"))
         assert read_file(Path(f"/dev/fd/{reader}"), 7) == b"content"
+
+
+@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
+def test_plan_and_ssh_key_survive_powershell(tmp_path: Path, encoding: str) -> None:
+    file = tmp_path / "file"
+    plan = gzip.decompress((Path(__file__).parents[2] / "releases/0.6.0/plan.json.gz").read_bytes())
+    file.write_text(f"{plan.decode()}\n", encoding, newline="\r\n")
+    assert read_plan(file).text == plan.strip()
+
+    key = asyncssh.generate_private_key("ssh-ed25519")
+    file.write_text(key.export_private_key().decode(), encoding, newline="\r\n")
+    assert asyncssh.import_private_key(read_key_file(file)) == key
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-16"])
+def test_first_line_is_read_from_a_pipe_that_stays_open(encoding: str) -> None:
+    reader, writer = os.pipe()
+    try:
+        os.write(writer, "secret\r\n".encode(encoding))
+        assert read_first_line(Path(f"/dev/fd/{reader}"), 100) == "secret"
+    finally:
+        os.close(reader)
+        os.close(writer)

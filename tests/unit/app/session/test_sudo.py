@@ -165,7 +165,7 @@ async def test_directory_gives_each_host_its_own_password(monkeypatch: pytest.Mo
 
 
 async def test_binary_password_file_is_refused(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    (tmp_path / "key").write_bytes(b"\xff\xfe")
+    (tmp_path / "key").write_bytes(b"\xff\xd8\xff\xe0")
     with pytest.raises(LoginError, match="not text"):
         await read(monkeypatch, tmp_path / "key")
 
@@ -173,6 +173,17 @@ async def test_binary_password_file_is_refused(monkeypatch: pytest.MonkeyPatch, 
 @pytest.mark.parametrize("text", ["\ufeffs\u00e9cret ", "s\u00e9cret \r\n", "\ufeffs\u00e9cret \n\n# a note\n"])
 async def test_only_first_line_without_bom_is_used(monkeypatch: pytest.MonkeyPatch, tmp_path: Path, text: str) -> None:
     assert await read(monkeypatch, private(tmp_path / "password", text)) == "s\u00e9cret "
+
+
+@pytest.mark.parametrize("encoding", ["utf-16-le", "utf-16-be", "utf-32-le"])
+@pytest.mark.parametrize("rest", ["", "\r\n", "\r\na note\r\n"])
+async def test_password_file_from_powershell(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path, encoding: str, rest: str
+) -> None:
+    password = "s\u4e0acret"  # one of its bytes is that of LF
+    file = private(tmp_path / "password", "")
+    file.write_bytes(f"\ufeff{password}{rest}".encode(encoding))
+    assert await read(monkeypatch, file) == password
 
 
 async def test_empty_password_is_not_sent(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
