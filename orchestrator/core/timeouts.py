@@ -282,3 +282,7 @@ def parse_host_timeout(text: str) -> float:
         f"the host timeout must be a period from 1m to 11d, or a whole number of seconds, at least {QUERY_S:g}, "
         f"not {text!r}"
     )
+
+
+STATIC_PODS_WAIT_S = 45
+"""How long a rebuild waits at its end for a static pod. One that has exited three times restarts within 40 s."""

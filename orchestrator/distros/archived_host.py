@@ -34,6 +34,7 @@ class ArchivedHost:
     Attributes:
         issued: Further paths, which the run creates.
         has_agent: Whether a vendor's agent manages etcd and its volume.
+        missing_images: The images that the host lacks, besides those of the control plane.
     """
 
     host: Host
@@ -41,6 +42,7 @@ class ArchivedHost:
     certificate_at: Callable[[str], Certificate | None]
     issued: tuple[str, ...] = ()
     has_agent: bool = False
+    missing_images: tuple[str, ...] = ()
 
     def unit(self, name: str, loaded: str = "", hostname: str = "") -> UnitSettings:
         return read_unit(self.tree, f"{self.host.paths.units}/{service_name(name)}", loaded, hostname)
@@ -120,6 +122,7 @@ class ArchivedHost:
             needs,
             certificates=self._certificates(credentials, needs.certificates),
             missing_files=self._lacking(needs.missing_files),
+            missing_images=tuple(dict.fromkeys((*needs.missing_images, *self.missing_images))),
             servers=tuple((path, url) for path, url in servers if url),
             logins=logins,
             hashes=hashes | self._hashes(hashes),

@@ -15,7 +15,7 @@ from orchestrator.core.backups.host_files import FileKind, HostFile
 from orchestrator.core.hosts.distro import service_name
 from orchestrator.core.hosts.flags import extract_flags
 from orchestrator.core.inventory.inventory import Host
-from orchestrator.distros.host_yaml import read_documents
+from orchestrator.distros.host_yaml import read_mapping
 from orchestrator.distros.unit import parse_service
 from orchestrator.distros.unit_file import environment_texts, format_properties, read_unit
 
@@ -69,6 +69,10 @@ class ArchivedKubelet:
         return posixpath.normpath(posixpath.join(base, value))
 
     @property
+    def runtime_endpoint(self) -> str:
+        return self.setting("container-runtime-endpoint", "containerRuntimeEndpoint")
+
+    @property
     def serving_pair(self) -> tuple[str, str]:
         return self.path("tls-cert-file", "tlsCertFile"), self.path("tls-private-key-file", "tlsPrivateKeyFile")
 
@@ -95,12 +99,3 @@ def read_kubelet(tree: FileTree, unit_path: str = DEFAULT_UNIT_PATH) -> Archived
         flag_files=(unit_path, *tree.glob(f"{unit_path}.d/*.conf"), *service.files),
         documents={path: read_mapping(tree.text(path)) for path in paths if path in tree},
     )
-
-
-def read_mapping(text: str) -> dict[str, Any]:
-    """Return the first document of a YAML text. It is empty unless that is a mapping."""
-    try:
-        document = next(read_documents(text), None)
-    except ValueError:
-        return {}
-    return document if isinstance(document, dict) else {}

@@ -3,11 +3,15 @@
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
+from dataclasses import replace
 from typing import Any
 
+from orchestrator.core.backups.host_files import HostFile
 from orchestrator.core.hosts.encryption import IDENTITY, EncryptionRule
-from orchestrator.distros.host_yaml import read_documents
+from orchestrator.distros.host_yaml import read_documents, read_mapping
+
+_KINDS = ("EncryptionConfiguration", "EncryptionConfig")  # the second up to Kubernetes 1.12
 
 
 def read_encryption_rules(text: str) -> tuple[EncryptionRule, ...] | None:
@@ -20,6 +24,23 @@ def read_encryption_rules(text: str) -> tuple[EncryptionRule, ...] | None:
         )
     except (StopIteration, ValueError, LookupError, TypeError, AttributeError):
         return None
+
+
+def has_encryption_keys(file: HostFile) -> bool:
+    """Return whether the file is an encryption configuration. A manifest or a script may merely have the word."""
+    if b"EncryptionConfig" not in file.content:
+        return False
+    return read_mapping(file.content.decode(errors="replace")).get("kind") in _KINDS
+
+
+def with_equal_encryption(files_by_host: Mapping[str, tuple[HostFile, ...]]) -> dict[str, tuple[HostFile, ...]]:
+    """Give every host the first host's encryption keys. The others may not have saved theirs since a rotation."""
+    first = next(iter(files_by_host.values()), ())
+    keys = {file.path: file.content for file in first if has_encryption_keys(file)}
+    return {
+        host: tuple(replace(file, content=keys.get(file.path, file.content)) for file in files)
+        for host, files in files_by_host.items()
+    }
 
 
 def _keys(providers: Any) -> Iterator[tuple[str, str]]:

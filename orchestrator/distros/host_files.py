@@ -60,14 +60,12 @@ def with_cluster_directories(paths: Iterable[str], facts: HostFacts) -> tuple[st
     A parent directory is added if its path mentions etcd or kube and it holds no data of etcd or kubelet. Adding the
     whole directory picks up the CA's key, which no flag names.
     """
-    normalized = sorted(
-        {
-            posixpath.normpath(included)
-            for path in paths
-            if path[:1] == "/"
-            for included in _with_cluster_directory(path, facts)
-        }
-    )
+    return outermost_paths(included for path in paths for included in _with_cluster_directory(path, facts))
+
+
+def outermost_paths(paths: Iterable[str]) -> tuple[str, ...]:
+    """Return the absolute paths that lie inside no other."""
+    normalized = sorted({posixpath.normpath(path) for path in paths if path.startswith("/")})
     return tuple(path for path in normalized if not any(path.startswith(f"{other}/") for other in normalized))
 
 

@@ -14,9 +14,11 @@ from orchestrator.core.backups.file_tree import FileTree
 from orchestrator.core.backups.host_files import HostFile
 from orchestrator.core.backups.path_rules import BALANCERS, FILE_KEYS, is_never_saved
 from orchestrator.core.hosts.flags import input_files, names_input_file
-from orchestrator.core.hosts.opened_paths import HostNeeds, OpenedPath, PathKind
+from orchestrator.core.hosts.kubelet import runtimes_in
+from orchestrator.core.hosts.opened_paths import HostNeeds, KubeletNeeds, OpenedPath, PathKind
 from orchestrator.core.inventory.inventory import Host
-from orchestrator.distros.archived_kubelet import ArchivedKubelet, kubelet_unit_path, read_kubelet, read_mapping
+from orchestrator.distros.archived_kubelet import ArchivedKubelet, kubelet_unit_path, read_kubelet
+from orchestrator.distros.host_yaml import read_mapping
 from orchestrator.distros.mounts import Mount, host_mounts
 from orchestrator.distros.pod import Container, ManifestError, Pod, parse_pod
 
@@ -45,7 +47,8 @@ def find_needs(host: Host, files: Iterable[HostFile], issued: Collection[str] = 
     """Return what the host will open, and what of it is neither among ``files`` nor ``issued`` by the run."""
     tree = FileTree(files)
     pods = read_archived_pods(tree, host.paths.manifests)
-    found = list(_kubelet_paths(read_kubelet(tree, kubelet_unit_path(host)), tree))
+    kubelet = read_kubelet(tree, kubelet_unit_path(host))
+    found = list(_kubelet_paths(kubelet, tree))
     for pod in pods:
         found += pod_paths(pod, tree)
     units = _balancer_units(tree, found)
@@ -64,7 +67,8 @@ def find_needs(host: Host, files: Iterable[HostFile], issued: Collection[str] = 
         lacking=tuple(lacking),
         left_out=tuple(sorted(path for path in unsaved if path not in tree)),
         images=tuple(dict.fromkeys(each.image for pod in pods for each in pod.all_containers if each.image)),
-        other_pods=tuple(f"{pod.namespace}/{pod.name}" for pod in others),
+        other_pods={f"{pod.namespace}/{pod.name}": len(pod.containers) for pod in others if pod.keeps_running},
+        kubelet=_kubelet_needs(kubelet),
         balancer_units=tuple(units),
     )
 
@@ -75,6 +79,18 @@ def read_archived_pods(tree: FileTree, manifests: str) -> list[Pod]:
         with suppress(ManifestError):  # kubelet skips it too
             pods.append(parse_pod(text, path))
     return pods
+
+
+def _kubelet_needs(kubelet: ArchivedKubelet) -> KubeletNeeds | None:
+    if posixpath.basename(kubelet.program) != _KUBELET:  # a wrapper may add any flag
+        return None
+    return KubeletNeeds(
+        program=kubelet.program,
+        cgroup_driver=kubelet.setting("cgroup-driver", "cgroupDriver") or "cgroupfs",
+        allows_swap=kubelet.setting("fail-swap-on", "failSwapOn").lower() in ("false", "f", "0"),
+        runtime=next(iter(runtimes_in(kubelet.runtime_endpoint)), ""),
+        sandbox_image=kubelet.setting("pod-infra-container-image"),
+    )
 
 
 def _kubelet_paths(kubelet: ArchivedKubelet, tree: FileTree) -> Iterator[OpenedPath]:
@@ -92,7 +108,7 @@ def _kubelet_paths(kubelet: ArchivedKubelet, tree: FileTree) -> Iterator[OpenedP
     yield from _with_references(named, _KUBELET, tree, posixpath.normpath)
     if drop_ins := kubelet.path("config-dir"):
         yield OpenedPath(drop_ins, _KUBELET, PathKind.DIRECTORY, True)
-    endpoint = kubelet.setting("container-runtime-endpoint", "containerRuntimeEndpoint").removeprefix("unix://")
+    endpoint = kubelet.runtime_endpoint.removeprefix("unix://")
     # Up to 1.23, kubelet itself serves dockershim's socket.
     if endpoint.startswith("/") and "dockershim" not in endpoint:
         yield OpenedPath(endpoint, _KUBELET, PathKind.SOCKET, False)

@@ -29,6 +29,15 @@ def read_documents(text: str) -> Iterator[Any]:
         raise InvalidValueError(_describe_fault(error)) from error
 
 
+def read_mapping(text: str) -> dict[str, Any]:
+    """Return the first document of a YAML text. It is empty unless that is a mapping."""
+    try:
+        document = next(read_documents(text), None)
+    except ValueError:
+        return {}
+    return document if isinstance(document, dict) else {}
+
+
 def _describe_fault(error: Exception) -> str:
     if isinstance(error, yaml.MarkedYAMLError) and (mark := error.problem_mark):
         return f"line {mark.line + 1}, column {mark.column + 1}: {error.problem}"[:200]

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import posixpath
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
-from orchestrator.core.backups.path_rules import is_named_like_configuration, is_never_saved
-from orchestrator.distros.pod import HostPath, Pod
+from orchestrator.core.backups.path_rules import BALANCER_DIRECTORIES, is_named_like_configuration, is_never_saved
+from orchestrator.core.hosts.kubelet import StaticPod
+from orchestrator.distros.pod import HostPath, Pod, parse_pod
 
 _SPECIAL_TYPES = ("Socket", "CharDevice", "BlockDevice")
 _DATA_PLACES = ("/var/", "/mnt/", "/data/")
@@ -34,6 +35,14 @@ def host_mounts(pod: Pod) -> Iterator[Mount]:
             yield Mount(part, "", _is_configuration(part, volume, pod))
         else:
             yield Mount(path, volume.type, _is_configuration(path, volume, pod))
+
+
+def judge_mounts(pods: Iterable[StaticPod]) -> dict[str, bool]:
+    """Return whether each path that the pods mount is configuration for one of them. A balancer's always is."""
+    mounts = [mount for pod in pods if pod.text for mount in host_mounts(parse_pod(pod.text, pod.path))]
+    configuration = {mount.path for mount in mounts if mount.is_configuration}
+    judged = {path: path in configuration for path in sorted(mount.path for mount in mounts)}
+    return judged | dict.fromkeys(BALANCER_DIRECTORIES, True)
 
 
 def _is_configuration(path: str, volume: HostPath, pod: Pod) -> bool:

@@ -174,6 +174,7 @@ class Pod:
     aliases: Mapping[str, str]
     init_containers: tuple[Container, ...] = ()
     host_paths: tuple[HostPath, ...] = ()
+    keeps_running: bool = True
 
     @property
     def all_containers(self) -> tuple[Container, ...]:
@@ -230,6 +231,7 @@ def parse_pod(text: str, path: str) -> Pod:
             _container(entry, spec, volumes, expansions) for entry in _mappings(spec.get("initContainers"))
         ),
         host_paths=tuple(_host_paths(spec)),
+        keeps_running=spec.get("restartPolicy") not in ("Never", "OnFailure"),
     )
 
 

@@ -172,7 +172,7 @@ def raise_if_unreachable(failures: Mapping[str, Output], remedy: str | None = No
 
 
 def unreachable_reason(output: Output) -> str:
-    return output.detail or str(output.failure)
+    return output.detail or str(output.failure or f"exit {output.exit_code}")
 
 
 async def _gather_facts(

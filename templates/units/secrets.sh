@@ -4,12 +4,15 @@
 #   NAME.HOST.secrets.tar.age   an archive, as adapters/stores/archive.py reads it
 #   .secrets.last.SAVER         the time and result of the latest attempt, with the reason
 #   .secrets.good.SAVER         the time of the latest good attempt, and the archive that had the files then
+#   .secrets.lacks.SAVER        the paths that a rebuild would need and that archive lacks, each with the reason
 # format: {{ format }}
 saver='{{ archiver }}'
 lock=.secrets.lock.$saver last=.secrets.last.$saver
 {% include "units/begin.sh" %}
 {% include "host/lib/data/config_files.sh" %}
+{% include "host/lib/data/further_files.sh" %}
 {% include "units/named_files.sh" %}
+{% include "units/opened_files.sh" %}
 {% include "units/checksums.sh" %}
 {{ secrets_values }}
 memory=$state/secrets-$cluster.saved # What was saved last: the names of the files, and one checksum of them all.
@@ -24,6 +27,7 @@ fail() { # REASON
     exit 1
 }
 succeed() { # ARCHIVE
+    write_status ".secrets.lacks.$saver" "$(sed -n 's/^left out: //p' "$memory/omitted" | sort -u | head -n 20)" || exit
     write_status ".secrets.good.$saver" "$began $1" && write_status "$last" "$began good"
     exit
 }
@@ -48,7 +52,7 @@ lost_files() { # Prints what an emptied or half-restored host lacks.
 }
 is_below_roots() ( # PATH
     path=$1
-    until printf '%s\n' "$roots" | grep -qxF -- "$path"; do
+    until is_listed "$path" "$roots"; do
         path=${path%/*}
         [ -n "$path" ] || exit 1
     done
@@ -84,6 +88,10 @@ named=$(list_files 2>/dev/null | named_files)
 roots=$({ printf '%s\n' "$roots" && echo "$named" | with_cluster_directories; } | sort -u)
 lost=$(lost_files | head -n 1)
 [ -z "$lost" ] || fail "because $lost is missing or empty; if that is intended, delete $memory and repeat \`backup schedule\`"
+add_opened_files 2>"$memory/omitted"
+for file in $named; do
+    if [ -f "$file" ]; then find "$file" -size +2048k -printf 'left out: %p is larger than 2 MiB\n'; fi
+done >>"$memory/omitted"
 files=$(list_files) || fail "to list the files"
 reason=$(unsafe_files | head -n 1)
 [ -z "$reason" ] || fail "because $reason"

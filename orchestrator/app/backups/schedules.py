@@ -48,6 +48,7 @@ from orchestrator.core.text import (
 )
 from orchestrator.core.times import parse_period
 from orchestrator.distros.host_files import config_paths
+from orchestrator.distros.mounts import judge_mounts
 from orchestrator.errors import (
     OrchestratorError,
     RefusedError,
@@ -143,8 +144,9 @@ async def plan_schedule(cluster: Cluster, terms: ScheduleSettings | None) -> Sch
             raise UsageError(f"--on {terms.master_count}: the inventory has {pluralize(len(masters), 'master')}")
         hosts = cluster.inventory.hosts_to_stop
         paths = {host.name: config_paths(cluster.distro, host, facts_by_host[host.name]) for host in hosts}
+        mounts = {host.name: judge_mounts(facts_by_host[host.name].pods) for host in hosts}
         desired = render_schedule_files(
-            cluster.inventory, facts_by_host, cluster.distro, cluster.scripts, templates, terms, paths
+            cluster.inventory, facts_by_host, cluster.distro, cluster.scripts, templates, terms, paths, mounts
         )
     _require_systemd(installed, desired)
     if terms:

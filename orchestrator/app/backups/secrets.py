@@ -6,7 +6,8 @@ The archive is encrypted in the laptop's memory, so its plaintext never reaches 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
 from typing import Any
 
 from orchestrator.adapters.stores.archive import read_host_archive, write_archive
@@ -22,19 +23,35 @@ from orchestrator.core.backups.host_files import (
     describe_archive,
     find_unsafe_paths,
 )
+from orchestrator.core.backups.path_rules import BALANCER_DIRECTORIES, NEVER_SAVED
 from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.hosts.opened_paths import HostNeeds
 from orchestrator.core.model.outcome import Failure, Output
 from orchestrator.core.plans.steps import query_script
 from orchestrator.core.text import (
     format_size,
     group_reasons,
+    printable,
     strip_controls,
     truncate_list,
 )
-from orchestrator.distros.host_files import config_paths
+from orchestrator.distros.host_files import config_paths, outermost_paths
+from orchestrator.distros.host_needs import find_needs
 from orchestrator.engine.observe import unreachable_reason
 from orchestrator.errors import UnprovenError, suggest_command
 from orchestrator.ports import BackupStore
+
+_MAX_ROUNDS = 5
+"""An admission configuration names a file, which names a kubeconfig, which names a key. Each takes a round."""
+
+
+@dataclass(frozen=True, slots=True)
+class _SavedHost:
+    """A host's files, which all lie below ``roots``. ``notes`` name what the host has left out."""
+
+    roots: tuple[str, ...]
+    files: tuple[HostFile, ...]
+    notes: tuple[str, ...]
 
 
 async def store_secrets_archive(
@@ -60,7 +77,8 @@ async def store_secrets_archive(
         for host in hosts
         if host.name in facts_by_host
     }
-    files, failed = await _read_hosts(cluster, directories)
+    saved, failed = await _read_hosts(cluster, directories)
+    files = {host: each.files for host, each in saved.items()}
     failed |= {host.name: "no response" for host in hosts if host.name not in directories}
     if not files:
         reasons = "; ".join(group_reasons(failed))
@@ -71,7 +89,7 @@ async def store_secrets_archive(
     file_name = f"{name}{SECRETS_SUFFIX}"
     try:
         description = describe_archive(
-            cluster.inventory.cluster, at_utc, facts_by_host.values(), {host: directories[host] for host in files}
+            cluster.inventory.cluster, at_utc, facts_by_host.values(), {host: saved[host].roots for host in files}
         )
         file_facts = write_encrypted(
             write_archive(description, files, specifications), spool.part_path(file_name), recipients
@@ -94,8 +112,7 @@ async def _read_specification(cluster: Cluster, host: str) -> HostFile | None:
         return None
     output = await cluster.query(host, script)
     if output.exit_code != 0:
-        fallback = unreachable_reason(output) if output.failure else f"exit {output.exit_code}"
-        reason = (_stderr_lines(output) or [fallback])[-1]
+        reason = (_stderr_lines(output) or [unreachable_reason(output)])[-1]
         cluster.reporter.note(f"{host}: the agent's cluster specification is not archived: {reason}")
         return None
     return HostFile(f"/{host}.specification.yml", FileKind.FILE, 0o600, content=output.stdout)
@@ -103,9 +120,10 @@ async def _read_specification(cluster: Cluster, host: str) -> HostFile | None:
 
 async def _read_hosts(
     cluster: Cluster, directories: Mapping[str, tuple[str, ...]]
-) -> tuple[dict[str, tuple[HostFile, ...]], dict[str, str]]:
+) -> tuple[dict[str, _SavedHost], dict[str, str]]:
     """Read each host's directories. Return the files by host, and for each host that failed the reason."""
-    files, failed = dict[str, tuple[HostFile, ...]](), dict[str, str]()
+    files: dict[str, _SavedHost] = {}
+    failed: dict[str, str] = {}
     results = await asyncio.gather(*(_read_host(cluster, host, paths) for host, paths in directories.items()))
     for host, result in zip(directories, results, strict=True):
         if isinstance(result, str):
@@ -115,7 +133,42 @@ async def _read_hosts(
     return files, failed
 
 
-async def _read_host(cluster: Cluster, host: str, directories: tuple[str, ...]) -> tuple[HostFile, ...] | str:
+async def _read_host(cluster: Cluster, host: str, directories: tuple[str, ...]) -> _SavedHost | str:
+    """Read the directories, and then the configuration that their files name, until nothing more is named."""
+    asked: set[str] = set()
+    notes: list[str] = []
+    saved = await _read_files(cluster, host, directories)
+    for _ in range(_MAX_ROUNDS):
+        if isinstance(saved, str):
+            break
+        needs = find_needs(cluster.inventory.host(host), saved.files)
+        wanted = {*BALANCER_DIRECTORIES, *(each.path for each in needs.missing_configuration)} - asked
+        asked |= wanted
+        if not wanted:
+            break
+        script = query_script("backup/further.sh", {"never": NEVER_SAVED, "paths": tuple(sorted(wanted))})
+        output = await cluster.query(host, script)
+        if output.exit_code != 0:
+            return unreachable_reason(output)
+        notes += _stderr_lines(output)
+        roots = outermost_paths((*saved.roots, *output.text.splitlines()))
+        if roots != saved.roots:
+            saved = await _read_files(cluster, host, roots)
+    if not isinstance(saved, str):
+        needs = find_needs(cluster.inventory.host(host), saved.files)
+        for line in (*truncate_list((*saved.notes, *notes)), *_describe_omissions(needs)):
+            cluster.reporter.note(f"{host}: {printable(line)}")
+    return saved
+
+
+def _describe_omissions(needs: HostNeeds) -> Iterator[str]:
+    if paths := sorted({*needs.left_out, *(each.path for each in needs.from_machine)}):
+        yield f"left out as data, logs or system files: {', '.join(truncate_list(paths))}"
+    if lacking := [str(each) for each in needs.missing_configuration]:
+        yield f"warning: a rebuild needs what the archive lacks: {', '.join(truncate_list(lacking))}"
+
+
+async def _read_files(cluster: Cluster, host: str, directories: tuple[str, ...]) -> _SavedHost | str:
     """Return the files in a master's directories, or the reason why they cannot be read."""
     output = await cluster.query(host, query_script("backup/files.sh", {"paths": directories}), MAX_HOST_FILES_BYTES)
     if output.failure is Failure.TOO_LONG:
@@ -123,13 +176,11 @@ async def _read_host(cluster: Cluster, host: str, directories: tuple[str, ...]) 
     stderr_lines = _stderr_lines(output)
     if output.exit_code != 0:
         return stderr_lines[-1] if stderr_lines else unreachable_reason(output)
-    for line in truncate_list(stderr_lines):
-        cluster.reporter.note(f"{host}: {line}")
     try:
         files = read_host_archive(output.stdout)
     except ValueError as error:
         return str(error)
-    return next(find_unsafe_paths(files, directories), files)
+    return next(find_unsafe_paths(files, directories), _SavedHost(directories, files, tuple(stderr_lines)))
 
 
 def _stderr_lines(output: Output) -> list[str]:

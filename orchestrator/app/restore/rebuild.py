@@ -10,6 +10,7 @@ from itertools import chain
 from pathlib import Path
 
 from orchestrator.adapters.certificates import read_certificate
+from orchestrator.app.restore.bare_machine import examine_machine
 from orchestrator.app.restore.host_files import compare_hosts, refuse_all, require_own_archive
 from orchestrator.app.restore.saved_plan import stale_plan_error
 from orchestrator.app.runs.archived_files import planned_outfit
@@ -20,16 +21,20 @@ from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.snapshot_scan import SnapshotScan, scan_snapshot
 from orchestrator.app.sources.archives import Archive, find_archive, open_archive
 from orchestrator.core.backups.file_tree import FileTree
+from orchestrator.core.checks.bare_machine import check_balancer_units, check_bare_machine
 from orchestrator.core.checks.rebuild import (
     check_archived_endpoint,
     check_same_machine,
     has_lost_files,
     needs_rebuilding,
 )
+from orchestrator.core.hosts.bare_machine import BareMachine
 from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.lost_cluster import EndpointView
+from orchestrator.core.hosts.opened_paths import HostNeeds
 from orchestrator.core.model.call import Script
+from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, apply_overrides, sort_findings
 from orchestrator.core.model.plan import Phase, Plan
 from orchestrator.core.model.rebuild import Rebuild
@@ -38,6 +43,8 @@ from orchestrator.core.plans.rebuild import Outfit, RebuildPlanner
 from orchestrator.core.plans.restore import RestorePlanner
 from orchestrator.core.text import join_names
 from orchestrator.distros.archived_host import ArchivedHost, archived_endpoint
+from orchestrator.distros.encryption_file import has_encryption_keys
+from orchestrator.distros.host_needs import find_needs
 from orchestrator.distros.kubeadm_facts import read_endpoint
 from orchestrator.errors import RefusedError
 
@@ -52,6 +59,8 @@ class PreparedRebuild:
     changes: Mapping[str, HostFileSet]
     assumed: Mapping[str, ArchivedHost]
     encrypted: EncryptedValues
+    needs: Mapping[str, HostNeeds]
+    machines: Mapping[str, BareMachine]
 
     def add_findings(self, preflight: PreflightResult, cluster: Cluster, overrides: frozenset[str]) -> PreflightResult:
         own = self._check(cluster, preflight.observation.facts_by_host)
@@ -64,11 +73,16 @@ class PreparedRebuild:
         for name, archived in self.assumed.items():
             facts = facts_by_host[name]
             yield from check_same_machine(archived.host, facts, cluster.distro.other_machines_instructions)
+            if name in self.machines:
+                yield from check_bare_machine(facts, self.needs[name], self.machines[name])
+            yield from check_balancer_units(name, self.needs[name])
             if configuration := archived.tree.content(facts.api.encryption):
                 yield from self.encrypted.check_keys(name, configuration, facts.api.encryption)
 
     def plan(self, restore: RestorePlanner) -> tuple[tuple[Phase, ...], Rebuild]:
-        planner = RebuildPlanner(replace(restore, move=self.outfit.move), self.outfit, self.present, self.changes)
+        planner = RebuildPlanner(
+            replace(restore, move=self.outfit.move), self.outfit, self.present, self.changes, self.needs
+        )
         record = Rebuild(
             archive=self.archive.address,
             taken_at_utc=self.archive.about.taken_at_utc,
@@ -88,7 +102,7 @@ async def prepare_rebuild(
     scan = await scan_snapshot(cluster, source.path, overrides, encrypted)
     present = await _observe(cluster)
     outfit = await choose_outfit(cluster, archive, scan, present)
-    return scan, await _prepare(cluster, archive, outfit, present, encrypted)
+    return scan, await _prepare(cluster, archive, outfit, present, encrypted, overrides)
 
 
 async def choose_outfit(
@@ -126,7 +140,7 @@ async def planned_files(cluster: Cluster, plan: Plan, identity: Path | None) -> 
     archive = await open_archive(plan.rebuild.archive, identity, cluster)
     _adopt(cluster, archive)
     present = await _observe(cluster)
-    prepared = await _prepare(cluster, archive, planned_outfit(plan, archive), present, EncryptedValues())
+    prepared = await _prepare(cluster, archive, planned_outfit(plan, archive), present, EncryptedValues(), frozenset())
     today = {name: (change.archive.sha256, change.paths) for name, change in prepared.changes.items()}
     planned = {name: (host.sha256, host.paths) for name, host in plan.rebuilt_hosts.items()}
     # A plan that has already run is refused later, with a message that says so.
@@ -143,7 +157,7 @@ async def planned_files(cluster: Cluster, plan: Plan, identity: Path | None) -> 
 def _adopt(cluster: Cluster, archive: Archive) -> None:
     """Let the archive's encryption keys stand in for those that the masters have lost."""
     require_own_archive(cluster, archive)
-    contents = (file.content for file in chain(*archive.files.values()) if file.has_encryption_keys)
+    contents = (file.content for file in chain(*archive.files.values()) if has_encryption_keys(file))
     cluster.archived_keys = tuple(dict.fromkeys(contents))
 
 
@@ -157,12 +171,24 @@ async def _observe(cluster: Cluster) -> dict[str, HostFacts]:
 
 
 async def _prepare(
-    cluster: Cluster, archive: Archive, outfit: Outfit, present: Mapping[str, HostFacts], encrypted: EncryptedValues
+    cluster: Cluster,
+    archive: Archive,
+    outfit: Outfit,
+    present: Mapping[str, HostFacts],
+    encrypted: EncryptedValues,
+    overrides: frozenset[str],
 ) -> PreparedRebuild:
     rebuilt = await compare_hosts(cluster, archive, outfit.files)
     if not outfit.move:  # a move changes the files of every master
         rebuilt = [each for each in rebuilt if needs_rebuilding(each.host, present[each.host.name], each.states)]
     refuse_all(reason for each in rebuilt for reason in each.obstacles())
+    needs = {
+        each.host.name: find_needs(each.host, each.files, outfit.issued.get(each.host.name, ())) for each in rebuilt
+    }
+    # An agent installs kubelet, and writes its settings and the files of its pods when it starts.
+    asked = [] if cluster.distro.etcd.aided else list(needs)
+    answers = await asyncio.gather(*(examine_machine(cluster, present[name], needs[name]) for name in asked))
+    machines = dict(zip(asked, answers, strict=True))
     changes = {}
     assumed = {}
     for each in rebuilt:
@@ -171,5 +197,7 @@ async def _prepare(
         tree = FileTree(each.files)
         read = partial(read_certificate, tree, now_s=cluster.clock.time())
         changes[name] = each.change(issued)
-        assumed[name] = ArchivedHost(each.host, tree, read, issued, cluster.distro.etcd.aided)
-    return PreparedRebuild(archive, outfit, present, changes, assumed, encrypted)
+        # With the override, an image that is gone for good does not keep the control plane down.
+        images = () if Check.MISSING_IMAGE in overrides else machines.get(name, BareMachine()).missing_images
+        assumed[name] = ArchivedHost(each.host, tree, read, issued, cluster.distro.etcd.aided, images)
+    return PreparedRebuild(archive, outfit, present, changes, assumed, encrypted, needs, machines)

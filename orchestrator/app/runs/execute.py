@@ -58,12 +58,20 @@ from orchestrator.core.report.result import CompletedRun, next_command
 from orchestrator.core.runs.down import still_down
 from orchestrator.core.runs.result import RunResult
 from orchestrator.core.runs.timeline import Event, find_outage, merge_events, seconds_before
-from orchestrator.core.text import join_names, parse_rate, printable
+from orchestrator.core.text import group_reasons, join_names, parse_rate, printable
 from orchestrator.core.timeouts import END_HEARTBEAT_S, SERVED_WAIT_S
 from orchestrator.engine.coordinator import Coordinator
 from orchestrator.engine.hooks import HookRunner, RunLocalHook
 from orchestrator.engine.transfer import TransferManager
-from orchestrator.errors import InterruptedRunError, LockedError, OrchestratorError, RefusedError, suggest_command
+from orchestrator.errors import (
+    HaltedError,
+    InterruptedRunError,
+    LockedError,
+    OrchestratorError,
+    RefusedError,
+    UnprovenError,
+    suggest_command,
+)
 from orchestrator.ports import Clock
 
 
@@ -125,6 +133,10 @@ async def run_plan(cluster: Cluster, plan: Plan, attempt: Attempt | None = None)
         completed = await _run_attempt(cluster, plan, attempt)
         if plan.newcomer:
             completed = await with_settings_proof(cluster, plan.newcomer, completed)
+        if plan.rebuild and plan.kind is PlanKind.RESTORE:
+            from orchestrator.app.runs.static_pods import with_static_pods
+
+            completed = await with_static_pods(cluster, plan.rebuild, completed)
         completed = await _with_applications(cluster, completed, attempt.options)
     except _ImmediateExitError:  # exit without waiting for notifications
         write_attempt_report(plan, cluster.clock)
@@ -294,6 +306,13 @@ async def _execute(cluster: Cluster, coordinator: Coordinator, journal: FileJour
         _end_journal(journal, error=error.message, exit_code=error.exit_code)
         if coordinator.result.has_only_leftovers:
             return error
+        rebuild = coordinator.plan.rebuild
+        if rebuild and coordinator.result.etcd_up_at_s and isinstance(error, HaltedError | UnprovenError):
+            from orchestrator.app.runs.static_pods import find_stopped_pods
+
+            # A step that waits in vain for a Node cannot tell that the balancer before the API servers is down.
+            faults = await find_stopped_pods(cluster, rebuild, 0)
+            error.message = "\n  ".join((error.message, *group_reasons(faults)))
         raise
     _end_journal(journal, exit_code=0, proof=result.proof.as_texts() if result.proof else {}, outage_s=result.outage_s)
     return None

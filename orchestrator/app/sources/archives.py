@@ -33,7 +33,6 @@ from orchestrator.core.backups.host_files import (
     ArchiveMetadata,
     HostFile,
     ScheduledArchiveMetadata,
-    with_equal_encryption,
 )
 from orchestrator.core.backups.locations import (
     HostLocation,
@@ -46,6 +45,7 @@ from orchestrator.core.backups.locations import (
     parse_snapshot,
 )
 from orchestrator.core.text import format_utc, join_names
+from orchestrator.distros.encryption_file import with_equal_encryption
 from orchestrator.errors import OrchestratorError, RefusedError, UsageError
 from orchestrator.formats import NewerFormatError
 from orchestrator.reasons import reason_for

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import posixpath
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from enum import StrEnum
 
 from orchestrator.core.hosts.host_facts import HostFacts
@@ -45,10 +45,6 @@ class HostFile:
     modified_s: int = 0
     target: str = ""
     content: bytes = field(default=b"", repr=False)
-
-    @property
-    def has_encryption_keys(self) -> bool:
-        return b"EncryptionConfig" in self.content
 
 
 class ArchiveMetadata(Frozen):
@@ -101,16 +97,6 @@ def describe_archive(
     """Build the metadata for an archive of these hosts. ``requested`` lists the paths to archive, by host."""
     shared = {path: digest for facts in hosts for path, digest in facts.member.trust.files.items()}
     return ArchiveMetadata(cluster=cluster, taken_at_utc=at_utc, folders=dict(requested), shared_files=shared)
-
-
-def with_equal_encryption(files_by_host: Mapping[str, tuple[HostFile, ...]]) -> dict[str, tuple[HostFile, ...]]:
-    """Give every host the first host's encryption keys. The others may not have saved theirs since a rotation."""
-    first = next(iter(files_by_host.values()), ())
-    keys = {file.path: file.content for file in first if file.has_encryption_keys}
-    return {
-        host: tuple(replace(file, content=keys.get(file.path, file.content)) for file in files)
-        for host, files in files_by_host.items()
-    }
 
 
 def find_unsafe_paths(files: Sequence[HostFile], roots: Sequence[str]) -> Iterator[str]:

@@ -43,6 +43,9 @@ OUTPUT_PATTERNS = (
 )
 """What programs write: logs, sockets and databases."""
 
+NEVER_SAVED = " ".join((*SYSTEM_PATTERNS, *OUTPUT_PATTERNS))
+"""The value `never` of `lib/data/further_files.sh`."""
+
 CONFIGURATION_PATTERNS = (
     *("*/etc/*", "*/conf", "*/config", "*/conf.d", "*/pki", "*/certs", "*/ssl", "*/tls"),
     *("*.conf", "*.cfg", "*.yaml", "*.yml", "*.json", "*.toml", "*.ini", "*.sh", "*.pem", "*.crt", "*.key"),

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING
 
-from orchestrator.core.text import format_duration, group_reasons, printable, to_int
+from orchestrator.core.text import format_duration, group_reasons, printable, to_int, truncate_list
 from orchestrator.core.timeouts import MAX_CLOCK_AHEAD_S
 from orchestrator.core.times import HOUR_S
 from orchestrator.frozen import Frozen
@@ -13,6 +14,7 @@ from orchestrator.frozen import Frozen
 if TYPE_CHECKING:
     from orchestrator.core.backups.schedule_status import MasterSchedule
 
+_MAX_LACKS = 20
 _OVERDUE_S = HOUR_S
 """Long enough for a restore or a reboot, during which the job does not run."""
 
@@ -24,11 +26,14 @@ class SecretsStatus(Frozen):
         archive: The name of its newest archive, or an empty string if there is none.
         is_uploaded: Whether the upload command has succeeded for that archive.
         failure: Why changes are not being saved, or an empty string if the job works.
+        lacks: The files that a rebuild would need and that archive lacks, each with the reason. It is None if the job
+            does not look for them: an older release has installed it.
     """
 
     archive: str
     is_uploaded: bool
     failure: str
+    lacks: tuple[str, ...] | None = None
 
 
 class RebuildStatus(Frozen):
@@ -72,7 +77,11 @@ def read_secrets_status(facts: Mapping[str, str]) -> SecretsStatus | None:
     elif idle_s < -MAX_CLOCK_AHEAD_S:
         failure = "the last check of the files is dated in the future"
     archive = printable(values.get("archive", ""))
-    return SecretsStatus(archive=archive, is_uploaded=archive in facts.get("uploaded", "").split(), failure=failure)
+    is_uploaded = archive in facts.get("uploaded", "").split()
+    lacks = None
+    if "examined" in values:
+        lacks = tuple(printable(text[:300]) for text in re.findall(r"(?m)^lacks (.+)", facts["saver"])[:_MAX_LACKS])
+    return SecretsStatus(archive=archive, is_uploaded=is_uploaded, failure=failure, lacks=lacks)
 
 
 def judge_rebuild(schedules: Mapping[str, MasterSchedule], unreachable: Mapping[str, str]) -> RebuildStatus:
@@ -98,6 +107,10 @@ def _lack(schedule: MasterSchedule) -> str | None:
         return "certificates and keys are not saved (see --with-secrets)"
     if not schedule.secrets.archive:
         return "no secrets archive yet"
+    if schedule.secrets.lacks is None:
+        return "the schedule does not save what static pods mount (repeat `backup schedule`)"
+    if schedule.secrets.lacks:
+        return f"not in the secrets archive: {'; '.join(truncate_list(schedule.secrets.lacks))}"
     if schedule.upload and not schedule.secrets.is_uploaded:
         return "the newest secrets archive is not uploaded yet"
     return None

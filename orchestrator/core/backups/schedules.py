@@ -14,6 +14,7 @@ from dataclasses import dataclass
 
 from jinja2 import DictLoader, Environment, StrictUndefined
 
+from orchestrator.core.backups.path_rules import CONFIGURATION_PATTERNS, FILE_KEYS, NEVER_SAVED
 from orchestrator.core.backups.wal_archive import ARCHIVE_PERIOD_S
 from orchestrator.core.hosts.distro import Distro
 from orchestrator.core.hosts.etcd_tools import ToolLocation, best_tool
@@ -209,11 +210,12 @@ def render_schedule_files(
     templates: Mapping[str, str],
     settings: ScheduleSettings,
     config_paths: Mapping[str, tuple[str, ...]] | None = None,
+    mounts: Mapping[str, Mapping[str, bool]] | None = None,
 ) -> dict[str, dict[str, str]]:
     """Render the schedule's files, and return their content by host and path.
 
     ``config_paths`` has what each host saves for `--with-secrets`. Without that option, a host that takes no backups
-    gets no files.
+    gets no files. ``mounts`` tells whether each path that a host's pods and balancers use is configuration.
     """
     cluster = inventory.cluster
     offsets_s = backup_offsets(inventory, settings)
@@ -237,7 +239,8 @@ def render_schedule_files(
             values |= _wal_values(facts_by_host[host.name], archive_offset_s)
         if "secrets" in jobs:
             assert config_paths is not None
-            values |= _secrets_values(inventory, facts_by_host[host.name], config_paths[host.name])
+            own_mounts = (mounts or {}).get(host.name, {})
+            values |= _secrets_values(inventory, facts_by_host[host.name], config_paths[host.name], own_mounts)
         paths = schedule_file_paths(host, cluster).items()
         files = {path: name for name, path in paths if name.partition(".")[0] in jobs}
         files_by_host[host.name] = {path: _render(templates, name, values) for path, name in files.items()}
@@ -271,20 +274,29 @@ def _backup_values(
     }
 
 
-def _secrets_values(inventory: Inventory, facts: HostFacts, paths: tuple[str, ...]) -> dict[str, str]:
+def _secrets_values(
+    inventory: Inventory, facts: HostFacts, paths: tuple[str, ...], mounts: Mapping[str, bool]
+) -> dict[str, str]:
     """Return the values for ``templates/units/secrets.sh``. A host that lacks an ``essential`` file saves nothing."""
     metadata = {"format": 2, "cluster": inventory.cluster, "hosts": [host.name for host in inventory.hosts_to_stop]}
     essential = [facts.api.client_ca, *(pod.path for pod in facts.pods if pod.component)]
     if facts.member.config:
         essential.append(facts.member.config.peer_tls.key)
+    further = [path for path, is_configuration in mounts.items() if is_configuration]
     values = {
         "host": facts.host,
         "known": json.dumps(metadata)[1:-1],
         "roots": "\n".join(paths),
         "essential": "\n".join(essential),
+        "manifests": inventory.host(facts.host).paths.manifests.rstrip("/"),
+        "further": "\n".join(further),
+        "unsaved": "\n".join(path for path in mounts if path not in further),
+        "never": NEVER_SAVED,
+        "configuration": " ".join(CONFIGURATION_PATTERNS),
     }
     return {
         "secrets_values": shell_assignments(values).rstrip("\n"),
+        "file_keys": "|".join(FILE_KEYS),
         "input_flags": "|".join(INPUT_FILE_FLAG_SUFFIXES),
         "shared": shlex.join(_shared_file_arguments(facts)),
     }

@@ -65,9 +65,9 @@ class Kubelet:
 def parse_kubelet(facts: Mapping[str, str]) -> Kubelet:
     subject = re.search(r"system:node:([^\s,/]+)", facts.get("kubelet_subject", ""))
     return Kubelet(
-        running_on=_runtimes_in(facts.get("pods_run_on", "")),
-        configured_for=next(iter(_runtimes_in(facts.get("kubelet_endpoint", ""))), ""),
-        ran_on=_runtimes_in(facts.get("pods_ran_on", "")),
+        running_on=runtimes_in(facts.get("pods_run_on", "")),
+        configured_for=next(iter(runtimes_in(facts.get("kubelet_endpoint", ""))), ""),
+        ran_on=runtimes_in(facts.get("pods_ran_on", "")),
         certified_name=node_name(subject[1]) if subject else "",
         configured_name=node_name(facts.get("kubelet_name", "")),
         certificate=next(iter(parse_certificates(facts.get("kubelet_certificate", ""), 1)), None),
@@ -91,7 +91,7 @@ def node_name(text: str) -> str:
     return name if _NODE_NAME.fullmatch(name) else ""
 
 
-def _runtimes_in(text: str) -> tuple[str, ...]:
+def runtimes_in(text: str) -> tuple[str, ...]:
     """Return the runtimes that a text names. The sockets of dockershim and cri-dockerd count as Docker."""
     return tuple(runtime for runtime in _RUNTIMES if runtime in text)
 

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from collections.abc import Mapping
+from dataclasses import dataclass, field
 from enum import StrEnum
 
 
@@ -32,14 +33,33 @@ class OpenedPath:
 
 
 @dataclass(frozen=True, slots=True)
+class KubeletNeeds:
+    """What kubelet's settings assume of the machine.
+
+    Attributes:
+        program: What its unit starts.
+        runtime: The container runtime that its endpoint names; empty if there is none.
+        sandbox_image: The value of `--pod-infra-container-image`, which only counts with Docker.
+    """
+
+    program: str
+    cgroup_driver: str
+    allows_swap: bool
+    runtime: str = ""
+    sandbox_image: str = ""
+
+
+@dataclass(frozen=True, slots=True)
 class HostNeeds:
     """What one host's archived files need in order to run.
 
     Attributes:
         lacking: Those of ``opened`` that are neither in the archive nor issued by the run.
-        left_out: The data, logs and system files that the ``other_pods`` mount.
+        left_out: The data, logs and system files that static pods outside the control plane mount.
         images: The images of all static pods.
-        other_pods: The static pods that are no part of the control plane, each as NAMESPACE/NAME.
+        other_pods: The static pods that are no part of the control plane and are meant to keep running: the
+            number of containers, by NAMESPACE/NAME.
+        kubelet: None if the archive configures no kubelet.
         balancer_units: Those of haproxy and keepalived whose files are in the archive, though no static pod has them.
     """
 
@@ -47,7 +67,8 @@ class HostNeeds:
     lacking: tuple[OpenedPath, ...] = ()
     left_out: tuple[str, ...] = ()
     images: tuple[str, ...] = ()
-    other_pods: tuple[str, ...] = ()
+    other_pods: Mapping[str, int] = field(default_factory=dict)
+    kubelet: KubeletNeeds | None = None
     balancer_units: tuple[str, ...] = ()
 
     @property

@@ -18,6 +18,7 @@ class RebuiltHost(Frozen):
         manifests: The names of the manifests that wait outside kubelet's directory.
         wal_dir: etcd's separate WAL directory, if it has one.
         keeps_beside: Whether old data is set aside next to the data directory, and not within it.
+        other_pods: The static pods besides the control plane: the number of containers, by NAMESPACE/NAME.
     """
 
     sha256: str
@@ -26,6 +27,7 @@ class RebuiltHost(Frozen):
     manifests: tuple[str, ...] = ()
     wal_dir: str = ""
     keeps_beside: bool = False
+    other_pods: dict[str, int] = Field(default_factory=dict)
 
 
 class Rebuild(Frozen):

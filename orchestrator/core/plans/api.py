@@ -86,11 +86,13 @@ class ApiStartPlanner:
         """Return a single query for the API server and the controllers, so that it fits into the steps' SSH call."""
         controllers = self.distro.control.controllers(machine.host, machine.facts)
         names = {"controller_pods": " ".join(controllers.pods), "controller_units": " ".join(controllers.units)}
+        if self.distro.control.start_api(machine.host, machine.facts, self.run):
+            names["kubelet"] = self.distro.control.pod_supervisor_unit(machine.host)
         values: ScriptValues = {
             "starts": self.start_step_dir(machine),
             **api_values(machine.host, machine.facts, self.run),
             **{key: words for key, words in names.items() if words},
         }
         question = "the API server on this host reports that it is ready"
-        question += ", and controller-manager and scheduler run" if any(names.values()) else ""
+        question += ", and controller-manager and scheduler run" if controllers.pods or controllers.units else ""
         return Query(host=machine.name, call=query_script(API_READY_SCRIPT, values, question))

@@ -13,6 +13,7 @@ from orchestrator.core import timeouts
 from orchestrator.core.backups.host_files import HostFile
 from orchestrator.core.hosts.distro import manifests_aside, service_name
 from orchestrator.core.hosts.host_facts import HostFacts, restored_data_owner
+from orchestrator.core.hosts.opened_paths import HostNeeds
 from orchestrator.core.hosts.start_requirements import qualified_image_name
 from orchestrator.core.model.finding import Finding
 from orchestrator.core.model.move import Move
@@ -52,12 +53,14 @@ class RebuildPlanner:
         restore: The planner of the restore, with the facts that the hosts will have.
         present: The facts that they have today.
         changes: The files to write on each host that is rebuilt.
+        needs: What those files need in order to run.
     """
 
     restore: RestorePlanner
     outfit: Outfit
     present: Mapping[str, HostFacts]
     changes: Mapping[str, HostFileSet]
+    needs: Mapping[str, HostNeeds] = field(default_factory=dict)
 
     @property
     def machines(self) -> tuple[Machine, ...]:
@@ -76,6 +79,7 @@ class RebuildPlanner:
                 manifests=self._waiting_manifests(machine),
                 wal_dir=machine.etcd.wal_dir if isinstance(machine, Master) else "",
                 keeps_beside=machine.facts.volume.keeps_beside,
+                other_pods=dict(self.needs.get(machine.name, HostNeeds()).other_pods),
             )
             for machine in self.machines
         }

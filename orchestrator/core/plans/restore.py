@@ -314,6 +314,8 @@ class RestorePlanner:
             "starts": step_dir(master, self.run, StepName.START_ADMIT if is_pod else StepName.START_SERVICES),
             "client_url": client_url,
         }
+        if is_pod:
+            member_values["kubelet"] = self.distro.control.pod_supervisor_unit(master.host)
         return query_script(
             "start/is_restored.sh", values | member_values | ({"wal": etcd.wal_dir} if etcd.wal_dir else {})
         )

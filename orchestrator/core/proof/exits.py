@@ -22,6 +22,9 @@ _MAX_POD_EXITS = 3
 _POD_EXIT = re.compile(r"([a-z-]{1,40}) keeps exiting \(restart ([0-9]+)\)")
 _POD_REMEDY = "waiting will not help: read its log in /var/log/pods, and check the limits and flags in its manifest"
 
+_KUBELET_EXIT = re.compile(r"kubelet exits at every start \(([0-9]+) times\)")
+_KUBELET_REMEDY = "waiting will not help: correct that on the host, and systemd starts kubelet again"
+
 _PASSING = re.compile(r"resolve |lookup |: timeout|i/o timeout|deadline exceeded|no space left|cannot allocate|locked")
 _RESTART = "then restart kubelet there, or etcd's unit"
 """While its own API server is down, kubelet can be slow to act on a corrected manifest."""
@@ -47,6 +50,8 @@ _REMEDIES = (
 
 def explain_lasting_exit(fatal_log_line: str) -> str | None:
     """Return etcd's complaint and what it means, or None if waiting may help."""
+    if _KUBELET_EXIT.match(fatal_log_line):
+        return f"{explain_no_response(fatal_log_line)}; {_KUBELET_REMEDY}"
     message = log_message(fatal_log_line)
     if _PASSING.search(message):
         return None
@@ -59,6 +64,10 @@ def explain_lasting_exit(fatal_log_line: str) -> str | None:
 def as_final(verdict: ProbeVerdict, hosts: Collection[str]) -> ProbeVerdict:
     """Return the verdict with which a wait for ``hosts`` ends. If members cannot start, it names only those."""
     dying = {host: f"{reason}; {_POD_REMEDY}" for host, reason in verdict.reasons.items() if _POD_EXIT.search(reason)}
+    if not verdict.exits:  # the wait for the API servers
+        dying |= {
+            host: f"{text}; {_KUBELET_REMEDY}" for host, text in verdict.reasons.items() if _KUBELET_EXIT.search(text)
+        }
     if dying and verdict.answer is ProbeAnswer.NO:
         # While one host serves, repairing the others is better than undoing the run.
         answer = ProbeAnswer.WRONG if verdict.reasons.keys() >= set(hosts) else ProbeAnswer.NO
@@ -89,6 +98,8 @@ class ExitWatch:
         for host, reason in verdict.reasons.items():
             for component, restart in _POD_EXIT.findall(reason):
                 self._pod_exits.setdefault((host, component), set()).add(restart)
+            for count in _KUBELET_EXIT.findall(reason):
+                self._pod_exits.setdefault((host, "kubelet"), set()).add(count)
         if any(len(restarts) >= _MAX_POD_EXITS for restarts in self._pod_exits.values()):
             return True
         if self._old_lines is None:

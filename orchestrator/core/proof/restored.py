@@ -277,5 +277,7 @@ def explain_no_response(fatal_log_line: str) -> str:
 
     ``fatal_log_line`` is the newest fatal line in the member's log. It is empty if there is none.
     """
+    if fatal_log_line.startswith("kubelet exits"):  # see `lib/kubernetes/kubelet_exits.sh`
+        return " ".join(fatal_log_line.split())
     message = " ".join(log_message(fatal_log_line).split())
     return f"etcd has exited: {message[:MAX_REASON_CHARS]}" if message else "no response on the peer port yet"

@@ -113,6 +113,7 @@ class ResultDocument(Document):
         hosts_file_kept: The masters whose hosts file still contains the lines that the run added.
         report: The path of the run's HTML report on this laptop.
         peer_settings: After the `join` of an empty machine, how its settings compare with another master's, in words.
+        static_pods: After a rebuild, the hosts on which a static pod does not run, each with a sentence that names it.
         healthy: Whether the applications meet `--require-healthy`, or null if they were not checked.
         applications: Which workloads are back after a restore or a rollback, and which webhooks refuse writes.
         to_check: The plan's effects that need a look after the run, such as a Job that it has interrupted.
@@ -144,6 +145,7 @@ class ResultDocument(Document):
     hosts_file_kept: tuple[str, ...]
     report: str
     peer_settings: str | None = None
+    static_pods: dict[str, str] = Field(default_factory=dict)
     healthy: bool | None = None
     applications: ApplicationHealth | None = None
     to_check: tuple[Effect, ...] = ()

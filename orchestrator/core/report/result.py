@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from collections.abc import Mapping
+from dataclasses import dataclass, field
 
 from orchestrator.core.backups.host_changes import archive_directory
 from orchestrator.core.health.result import ApplicationHealth
@@ -34,7 +35,15 @@ from orchestrator.core.report.settings import version_lines
 from orchestrator.core.runs.choices import absent_hosts, restore_choices
 from orchestrator.core.runs.result import RunResult
 from orchestrator.core.runs.way_out import KEEP_RUNNING
-from orchestrator.core.text import MAX_LISTED, format_duration, join_names, pluralize, printable, truncate_list
+from orchestrator.core.text import (
+    MAX_LISTED,
+    format_duration,
+    group_reasons,
+    join_names,
+    pluralize,
+    printable,
+    truncate_list,
+)
 from orchestrator.errors import NextStep, OrchestratorError, suggest_command, suggest_external
 
 
@@ -51,6 +60,7 @@ class CompletedRun(Summary, Suggesting):
         report: The path of the HTML report.
         peer_settings: How the settings of a machine that has joined compare with its sponsor's.
         health: Whether the applications run after a restore or a rollback.
+        static_pods: After a rebuild, which static pods do not run, as a sentence for each such host.
     """
 
     plan: Plan
@@ -62,12 +72,15 @@ class CompletedRun(Summary, Suggesting):
     report: str = ""
     peer_settings: str | None = None
     health: ApplicationHealth | None = None
+    static_pods: Mapping[str, str] = field(default_factory=dict)
 
     @property
     def verdict(self) -> str:
         verdict = _verdict(self.plan, self.result)
         if count := len(self.result.parked_pods):
             verdict += f"; {pluralize(count, 'pod is', 'pods are')} still parked"
+        if self.static_pods:
+            verdict += f"; not every static pod runs on {join_names(sorted(self.static_pods))}"
         if self.health and (problems := describe_problems(self.health)):
             return f"{verdict}; but {problems}"
         return verdict
@@ -110,6 +123,7 @@ class CompletedRun(Summary, Suggesting):
         if plan.inventory.left_out and plan.kind.replaces_data:
             lines.append(("left out", _describe_left_out(plan)))
         lines += [(DOWN_LABEL, line) for line in down_lines(result.down)]
+        lines += [("static pods", line) for line in group_reasons(self.static_pods)]
         lines += _held_back_lines(plan)
         lines += check_lines(plan)
         lines += health_lines(self.health) if self.health else ()
@@ -149,6 +163,7 @@ class CompletedRun(Summary, Suggesting):
             report=self.report,
             peer_settings=self.peer_settings,
             down=down_json(result.down),
+            static_pods=dict(self.static_pods),
             healthy=self.health.is_healthy if self.health else None,
             applications=self.health,
             to_check=effects_to_check(plan),

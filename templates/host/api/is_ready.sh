@@ -1,11 +1,13 @@
 # Exits 0 if the API server on this host reports that it is ready, and the controllers are running.
-# values: port starts [private] [kubeconfig] [controller_pods] [controller_units] addresses...
+# values: port starts [kubelet] [private] [kubeconfig] [controller_pods] [controller_units] addresses...
 #   starts            the directory of the step that starts the API server; it exists once that step has begun
+#   kubelet           its unit, if the run starts the API server as a pod
 #   private           a directory that holds the client's key while this script runs
 #   controller_pods   the controllers that run as static pods, separated by spaces
 #   controller_units  the controllers that run as units
 {% include "host/lib/kubernetes/api_ready.sh" %}
 {% include "host/lib/kubernetes/await_controllers.sh" %}
+{% include "host/lib/kubernetes/kubelet_exits.sh" %}
 # Once the server has been started, wait here: over a slow connection, calling this script again costs a round trip.
 seconds=0
 if [ -e "$starts" ]; then seconds=3; fi
@@ -21,4 +23,5 @@ if [ -z "$reason" ]; then
 fi
 echo "the API server on port $port is not ready: $reason"
 keeps_exiting kube-apiserver "$starts"
+kubelet_exits "$kubelet" "$starts"
 exit 1

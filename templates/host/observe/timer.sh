@@ -35,6 +35,11 @@ describe_saver() ( # SCRIPT
     read -r good_s newest <".secrets.good.$saver" || exit 0
     echo "good $good_s"
     if [ -s "$newest" ]; then echo "archive $newest"; fi
+    # An older script keeps no such record, and may have replaced the one that did.
+    if grep -qF .secrets.lacks "$1" && [ -e ".secrets.lacks.$saver" ]; then
+        echo "examined yes"
+        sed '/^$/d; s/^/lacks /' ".secrets.lacks.$saver"
+    fi
 )
 units_in_state active "$@" | fact active
 units_in_state failed "$@" | fact failed

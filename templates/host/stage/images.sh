@@ -1,4 +1,4 @@
-# Pulls the control plane's images, which a new machine lacks.
+# Pulls the images of the static pods and of their sandboxes, which a new machine lacks.
 # values: runtime images...
 pull() { # IMAGE
     case $runtime in

@@ -1,14 +1,16 @@
 # Reports one member's state from its peer port, and the files on its disk. Changes nothing.
-# values: state run data member [wal] revision starts
+# values: state run data member [wal] revision starts [kubelet]
 # values: [client_url] [client_address] peer_url peer_address peer_ca peer_cert peer_key client_ca client_cert client_key
 #   wal          the separate WAL directory, if any
 #   starts       the directory of the step that starts the member
+#   kubelet      its unit, if the run starts the member as a pod
 #   client_url   empty to skip the health check, because the first members to start have no quorum yet
 {% include "host/lib/facts/facts.sh" %}
 {% include "host/lib/etcd/hashkv.sh" %}
 {% include "host/lib/etcd/query_client.sh" %}
 {% include "host/lib/data/member_files.sh" %}
 {% include "host/lib/kubernetes/fatal_log_line.sh" %}
+{% include "host/lib/kubernetes/kubelet_exits.sh" %}
 # Once the member has been started, wait here for its first response: repeated logins would cost the host more.
 deadline=0
 if [ -e "$starts" ]; then deadline=$(($(date +%s) + 5)); fi
@@ -36,7 +38,7 @@ if [ -n "$response" ]; then
     fi
     query_peer /members | fact members
 elif [ "$deadline" != 0 ]; then
-    fatal_log_line etcd "$starts" | fact last_words
+    { kubelet_exits "$kubelet" "$starts" || fatal_log_line etcd "$starts"; } | fact last_words
 fi
 {
     stat_files '%d %i %W %s %n' "$member"

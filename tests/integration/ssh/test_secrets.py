@@ -16,6 +16,7 @@ from orchestrator.adapters.clock import SystemClock
 from orchestrator.adapters.screen.reporters import QuietReporter
 from orchestrator.adapters.ssh.pool import ConnectionPool
 from orchestrator.adapters.stores.age import decrypt, read_recipients
+from orchestrator.adapters.stores.archive import read_archive
 from orchestrator.adapters.templates import read_templates
 from orchestrator.app.backups.secrets import store_secrets_archive
 from orchestrator.app.restore import undo
@@ -38,6 +39,7 @@ from tests.integration.ssh.conftest import host, inventory
 from tests.integration.templates.host import tree
 from tests.support import builders
 from tests.support.age_keys import make_age_key
+from tests.support.static_pods import manifest, mount
 
 NAME, AT_UTC = "contract-20261123t030007z", "2026-11-23T03:00:07Z"
 INVENTORY = Path("contract.yml")
@@ -48,6 +50,7 @@ MASTERS = ("master-1", "master-2")
 def declared(sshd: Sshd, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Inventory:
     """Two masters behind one sshd, each with its own Kubernetes directory."""
     monkeypatch.setenv("TMPDIR", str(tmp_path))
+    monkeypatch.setattr("orchestrator.app.backups.secrets.BALANCER_DIRECTORIES", ())  # this machine may have its own
     # An inventory allows no blanks in paths on hosts, and the path of this checkout may have some.
     agent = shutil.copy(Path(__file__).parents[3] / "harness/standins/kublr", tmp_path)
     hosts = []
@@ -97,6 +100,22 @@ async def test_archive_can_be_extracted_with_tar(declared: Inventory, tmp_path: 
         assert tree(new / str(old).lstrip("/")) == tree(old)
         specification = ["tar", "-xOf", str(tmp_path / "clear.tar"), f"{name}.specification.yml"]
         assert b"etcd_storage" in subprocess.run(specification, capture_output=True, check=True).stdout
+
+
+async def test_configuration_that_a_pod_mounts_is_saved(declared: Inventory, tmp_path: Path) -> None:
+    other = tmp_path / "opt"
+    (other / "data").mkdir(parents=True)
+    (other / "lb.cfg").write_text("bind :443 ssl crt /data/site.pem")
+    for name in ("site.pem", "rows"):
+        (other / "data" / name).write_text(name)
+    text = manifest("lb", mount(f"{other}/lb.cfg", "FileOrCreate"), mount(f"{other}/data", at="/data"))
+    (tmp_path / "master-1/etc/kubernetes/manifests/lb.yaml").write_text(text)
+    key, recipient = make_age_key(tmp_path / "key.txt")
+    archived = await save_archive(declared, tmp_path / "backups", recipient)
+    decrypt(Path(archived.path), tmp_path / "clear.tar", key, "x")
+    _, files = read_archive((tmp_path / "clear.tar").read_bytes())
+    further = {file.path for file in files["master-1"] if file.path.startswith(str(other))}
+    assert further == {f"{other}/lb.cfg", f"{other}/data/site.pem"}
 
 
 async def test_master_with_symlink_outside_archive_is_skipped(declared: Inventory, tmp_path: Path) -> None:

@@ -29,6 +29,7 @@ from tests.integration.templates.host import WITHOUT_APPLETS, FakeHost
 from tests.integration.templates.scheduled import AGE, run, write_backup
 from tests.support import builders
 from tests.support.age_keys import make_age_key
+from tests.support.static_pods import manifest, mount
 
 pytestmark = WITHOUT_APPLETS
 MASTERS = ("master-1", "master-2", "master-3")
@@ -60,7 +61,11 @@ class Masters:
         for master in self.cluster.inventory.masters:
             home = self.host.root / master.name
             home.mkdir()
-            hosts.append(master.model_copy(update={"paths": Paths(state=str(home), units=str(home))}))
+            hosts.append(
+                master.model_copy(
+                    update={"paths": Paths(state=str(home), units=str(home), manifests=f"{self.etc}/manifests")}
+                )
+            )
             own = facts[master.name]
             config = replace(own.member.config, peer_tls=replace(own.member.config.peer_tls, key=""))
             api = type(own.api)(client_ca=f"{self.etc}/ca.crt", encryption=f"{self.etc}/keys.yaml")
@@ -169,6 +174,38 @@ def test_files_of_flags_that_were_added_later_are_saved(masters: Masters) -> Non
     assert {path.name for path in paths if path.parent == other} == {"policy", "oidc", "mounted"}
 
 
+def test_what_a_later_pod_mounts_is_saved_or_reported(masters: Masters) -> None:
+    other = masters.host.root / "opt"
+    texts = {
+        "lb.cfg": "bind :443 ssl crt /in/pod/site.pem",
+        "private/site.pem": "",
+        "state/rows": "",
+        "conf/rules": "",
+        "conf/access.log": "",
+        "linked.pem": "",
+        "kubelet.crt": "",
+    }
+    for name, text in texts.items():
+        (other / name).parent.mkdir(parents=True, exist_ok=True)
+        (other / name).write_text(text)
+    (other / "conf/link").symlink_to("../linked.pem")
+    (other / "conf/zone").symlink_to("/etc/localtime")
+    mounts = [mount(f"{other}/{name}") for name in ("lb.cfg", "state", "conf")]
+    (masters.etc / "manifests").mkdir()
+    text = manifest("lb", *mounts, mount(f"{other}/private", at="/in/pod"), mount("/etc/hosts"))
+    (masters.etc / "manifests/lb.yaml").write_text(text)
+    (masters.etc / "kubelet.yaml").write_text(f"tlsCertFile: {other}/kubelet.crt")
+
+    assert masters.run("secrets", "master-3") == 0
+    paths = [Path(file.path) for file in masters.open(masters.archives()[0]).files["master-3"]]
+    saved = {str(path.relative_to(other)) for path in paths if not path.is_relative_to(masters.etc)}
+    assert saved == {"lb.cfg", "private/site.pem", "conf/rules", "conf/link", "linked.pem", "kubelet.crt"}
+    status = masters.status()
+    lacking = {text.split()[0] for text in status.secrets["master-3"].lacks}
+    assert lacking == {f"{other}/{name}" for name in ("conf/zone", "private", "state")}
+    assert f"master-3: not in the secrets archive: {other}/conf/zone is a link" in status.summary
+
+
 def test_damaged_master_keeps_its_good_archive(masters: Masters) -> None:
     masters.run("secrets", "master-3")
     good = masters.archives()
@@ -197,3 +234,13 @@ def test_rotated_key_that_only_one_master_has_saved_goes_to_all(masters: Masters
     (masters.etc / "keys.yaml").write_text("kind: EncryptionConfiguration")
     masters.run("secrets", "master-2")
     assert masters.keys_for(masters.back_up()) == {b"kind: EncryptionConfiguration"}
+
+
+def test_file_that_only_names_the_keys_stays_each_masters_own(masters: Masters) -> None:
+    texts = {name: f"kind: Pod\nflags: [{name}, /etc/EncryptionConfiguration.yaml]" for name in MASTERS}
+    for name, text in texts.items():
+        (masters.etc / "api.yaml").write_text(text)
+        masters.run("secrets", name)
+    archive = masters.open(", ".join(map(str, masters.archives())))
+    for name, files in archive.files.items():
+        assert [file.content.decode() for file in files if file.path.endswith("api.yaml")] == [texts[name]]

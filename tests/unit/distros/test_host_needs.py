@@ -91,5 +91,5 @@ def test_a_balancer_is_a_pod_or_a_unit():
     needs = needs_of({POD: HAPROXY, "/etc/haproxy/haproxy.cfg": "x", "/etc/keepalived/keepalived.conf": "x"})
     assert not needs.lacking
     assert needs.images == ("haproxy:1",)
-    assert needs.other_pods == ("kube-system/haproxy",)
+    assert needs.other_pods == {"kube-system/haproxy": 1}
     assert needs.balancer_units == ("keepalived",)
