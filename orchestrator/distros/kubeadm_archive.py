@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
@@ -14,6 +15,7 @@ from orchestrator.core.hosts.lost_cluster import KUBELET_CERTIFICATE, KUBELET_PK
 from orchestrator.core.hosts.network import is_loopback, url_host, url_port
 from orchestrator.core.hosts.replacement import https_url
 from orchestrator.core.model.move import Move, Successor
+from orchestrator.distros.balancers import BalancerEditor, read_balancer
 from orchestrator.distros.host_yaml import read_documents, write_document
 from orchestrator.distros.kubeadm_carry import Renamer, carry_pod, is_personal_flag, setting_texts
 from orchestrator.distros.pod import ManifestError
@@ -23,11 +25,13 @@ from orchestrator.distros.static_pods import read_static_pod
 ArchivedFiles = Mapping[str, tuple[HostFile, ...]]
 
 _MANIFEST = re.compile(r"/etc/kubernetes/manifests/[^./][^/]*")
+_KUBECONFIG = re.compile(r"/etc/kubernetes/(admin|super-admin|kubelet|controller-manager|scheduler)\.conf")
 _KUBEADM_FLAGS = "/var/lib/kubelet/kubeadm-flags.env"
 _KUBELET_SETTINGS = re.compile(
     r"/var/lib/kubelet/[^/]+|/etc/(default|sysconfig)/kubelet|/etc/kubernetes/kubelet[^/]*\.(env|yaml)"
     r"|.*/kubelet\.service(\.d/.+)?"
 )
+_PROVIDER_ID = re.compile(r"""(?m)(?:^|[{,])\s*"?providerID"?\s*:[ \t]*["']?([^\s"',}]+)""")
 _QUOTING = r"""["'\\]"""
 _FLAG = re.compile(r"""--([\w-]+)(?:=| +(?![-$]))(?:(\\?["'])[^\s"'\\]*\2|[^\s"'\\]*)""")
 
@@ -50,7 +54,13 @@ def read_lost_master(host: str, files: Sequence[HostFile]) -> LostMaster | None:
     has_api = {"advertise-address", "secure-port", "client-ca-file"} <= master.api_flags.keys()
     if not (has_etcd and has_api and master.api_flags["secure-port"].isdecimal()):
         return None
-    return replace(master, node=node_name(dict(flags).get("hostname-override") or master.etcd_flags["name"]))
+    configured_id = _PROVIDER_ID.search("\n".join(_text(file) for file in files if _configures_kubelet(file)))
+    return replace(
+        master,
+        node=node_name(dict(flags).get("hostname-override") or master.etcd_flags["name"]),
+        provider_id=dict(flags).get("provider-id") or (configured_id[1] if configured_id else ""),
+        balancer=read_balancer(texts, pods),
+    )
 
 
 def adapt_files(archived: ArchivedFiles, move: Move) -> tuple[ArchivedFiles, dict[str, tuple[str, ...]]]:
@@ -96,12 +106,19 @@ def _without_credentials(files: Iterable[HostFile], model: LostMaster) -> Iterat
 
 def _adapt(file: HostFile, model: LostMaster, successor: Successor, move: Move, renamer: Renamer) -> HostFile:
     pod = next((pod for pod in model.pods if pod.path == file.path), None)
+    is_other_machine = bool(successor.renames) or successor.is_new_instance
     if pod:
         text = _adapt_manifest(pod, successor, move, renamer)
-    elif successor.renames and _KUBELET_SETTINGS.fullmatch(file.path):
+    elif move.old_masters and file.path in model.balancer.paths:
+        text = BalancerEditor(move, successor, model.port).adapt(_text(file))
+    elif move.old_masters and _KUBECONFIG.fullmatch(file.path):
+        text = _adapt_kubeconfig(_text(file), move)
+    elif is_other_machine and _KUBELET_SETTINGS.fullmatch(file.path):
         text = _adapt_kubelet(file, successor)
     else:
-        return file
+        text = _text(file)
+    if successor.is_new_instance and _configures_kubelet(file):
+        text = _without_provider_id(text)
     return replace(file, content=text.encode(errors="surrogateescape"))
 
 
@@ -110,7 +127,8 @@ def _adapt_manifest(pod: StaticPod, successor: Successor, move: Move, renamer: R
         return pod.text
     flags = {}
     if pod.component is None:  # its settings were not compared between the masters, so only addresses are certain
-        renamer = Renamer(successor.renames, frozenset())
+        renames = {old: new for old, new in successor.renames.items() if old not in move.virtual_addresses}
+        renamer = Renamer(renames, frozenset())
     elif pod.component is ControlPlaneComponent.ETCD:
         flags = _etcd_flags(pod, successor, move, renamer)
     elif pod.component is ControlPlaneComponent.API_SERVER:
@@ -141,6 +159,31 @@ def _etcd_servers(pod: StaticPod, move: Move) -> dict[str, str]:
     servers = [url for url in urls if is_loopback(url_host(url))]
     servers += (https_url(url_host(each.peer_url), url_port(urls[-1])) for each in move.successors)
     return {"etcd-servers": ",".join(servers)}
+
+
+def _adapt_kubeconfig(text: str, move: Move) -> str:
+    """Do what `commit/kubeconfigs.sh` does on a master that keeps its own files."""
+    for old, new in move.url_heirs.items():
+        text = re.sub(rf"""(server: ["']?https://){re.escape(old)}:""", rf"\g<1>{new}:", text)
+    return text
+
+
+def _configures_kubelet(file: HostFile) -> bool:
+    """Return whether the file is kubelet's configuration, a drop-in, or a patch for `kubeadm upgrade`."""
+    if _KUBELET_SETTINGS.fullmatch(file.path) or "/kubeletconfiguration" in file.path:
+        return True
+    return bool(re.search(rb'kind"?: *"?KubeletConfiguration', file.content))
+
+
+def _without_provider_id(text: str) -> str:
+    try:
+        document = json.loads(text)
+    except (ValueError, RecursionError):
+        return re.sub(r"(?m)^providerID:.*\n?", "", text)
+    if not isinstance(document, dict) or "providerID" not in document:
+        return text
+    del document["providerID"]
+    return json.dumps(document, indent=2)
 
 
 def _adapt_kubelet(file: HostFile, successor: Successor) -> str:

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import json
 import re
+from collections import Counter
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
+from dataclasses import replace
 from typing import Any
 
 from orchestrator.core.hosts.flags import MAX_FLAGS, FlagPairs, extract_flags
@@ -59,6 +61,7 @@ def read_lost_cluster(
     masters: Mapping[str, LostMaster], objects: Sequence[Mapping[str, Any]], versions: Sequence[str] = ()
 ) -> LostCluster:
     """``objects`` are a snapshot's Nodes, CSINodes and kubeadm-config, and ``versions`` those of its API servers."""
+    masters = _with_shared_addresses(masters)
     first = masters[min(masters)]
     minor = _minor(f"{first.api_server.image} v{''.join(versions[-1:])}")
     endpoint = first.server
@@ -83,6 +86,17 @@ def read_lost_cluster(
     return LostCluster(masters, nodes, minor, endpoint, configuration, frozenset(topology_keys))
 
 
+def _with_shared_addresses(masters: Mapping[str, LostMaster]) -> dict[str, LostMaster]:
+    # An address that several API servers advertise is a balancer's, or belongs to the master whose etcd has it.
+    counts = Counter(master.advertised for master in masters.values())
+    shared = {address for address, count in counts.items() if count > 1}
+    virtual = {address for master in masters.values() for address in master.balancer.interfaces}
+    return {
+        host: replace(master, foreign=frozenset(virtual | (shared - {url_host(master.peer_url)})))
+        for host, master in masters.items()
+    }
+
+
 def _master_node(node: Mapping[str, Any]) -> MasterNode:
     metadata = node["metadata"]
     addresses = _lookup(node, "status", "addresses") or ()
@@ -93,6 +107,7 @@ def _master_node(node: Mapping[str, Any]) -> MasterNode:
         address=internal_address,
         marks=NodeMarks(metadata.get("labels") or {}, tuple(map(_taint, taints))),
         socket=_lookup(metadata, "annotations", SOCKET_ANNOTATION) or "",
+        provider_id=_lookup(node, "spec", "providerID") or "",
     )
 
 
@@ -118,6 +133,7 @@ def read_machine(facts: Mapping[str, str]) -> KubeadmMachine:
         objections={name: text for name, text in errors if not name.startswith(_PRESENCE_CHECKS)},
         was_checked="Running pre-flight checks" in facts.get("preflight", ""),
         has_kubectl=bool(facts.get("kubectl", "").strip()),
+        interfaces=frozenset(facts.get("interfaces", "").split()),
         has_swap=bool(facts.get("swaps", "").strip()),
         kubelet_flags=_extra_flags(facts.get("kubelet_extra_args", "")),
         data_disk=parse_disk(facts.get("data_disk", "")),

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Mapping
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -18,11 +20,37 @@ from tests.support.builders import inventory
 
 ROLE = "node-role.kubernetes.io/control-plane"
 PKI = "/etc/kubernetes/pki"
+KUBE_VIP = "/etc/kubernetes/manifests/kube-vip.yaml"
 _ETCD = (Path(__file__).parents[1] / "unit/distros/kubeadm_etcd.yaml").read_text()
 
 
-def archive(numbers: Iterable[int] = (1, 2, 3), endpoint: str = "cp.example") -> ArchivedFiles:
-    return {f"old-{number}": _files(f"old-{number}", f"10.0.0.{number}", endpoint) for number in numbers}
+def archive(
+    numbers: Iterable[int] = (1, 2, 3), endpoint: str = "cp.example", *, has_provider_id: bool = False
+) -> ArchivedFiles:
+    archived = {f"old-{number}": _files(f"old-{number}", f"10.0.0.{number}", endpoint) for number in numbers}
+    if has_provider_id:
+        return archived
+    setting = re.compile(rb" --provider-id=\S+|providerID: .*\n")
+    return {
+        host: tuple(replace(file, content=setting.sub(b"", file.content)) for file in files)
+        for host, files in archived.items()
+    }
+
+
+def static_pod(name: str, mount: str, **variables: str) -> str:
+    container = {"name": name, "image": f"{name}:1", "volumeMounts": [{"name": "files", "mountPath": mount}]}
+    container["env"] = [{"name": key, "value": value} for key, value in variables.items()]
+    spec = {"containers": [container], "volumes": [{"name": "files", "hostPath": {"path": mount}}]}
+    return yaml.safe_dump({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name}, "spec": spec})
+
+
+def with_kube_vip(archived: ArchivedFiles, address: str) -> ArchivedFiles:
+    extended = {}
+    for host, files in archived.items():
+        variables = {"address": address, "vip_interface": "eth0", "bgp_routerid": f"10.0.0.{host[-1]}"}
+        pod = static_pod("kube-vip", "/etc/kubernetes/admin.conf", **variables)
+        extended[host] = with_texts(files, {KUBE_VIP: pod})
+    return extended
 
 
 def _files(name: str, address: str, endpoint: str) -> tuple[HostFile, ...]:

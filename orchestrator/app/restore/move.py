@@ -6,23 +6,27 @@ import asyncio
 import json
 import re
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from itertools import chain
-from typing import Any
 
 from orchestrator.adapters.certificates import read_certificate
-from orchestrator.adapters.objects.kubernetes_schema import read_schema
 from orchestrator.app.restore.replacement import query_facts
+from orchestrator.app.restore.snapshot_objects import decode_objects, read_objects
 from orchestrator.app.session.cluster import Cluster
-from orchestrator.app.session.encryption_keys import collect_master_keys
 from orchestrator.app.session.refusals import refuse_blocked
 from orchestrator.app.session.snapshot_scan import SnapshotScan
 from orchestrator.app.sources.archives import Archive
 from orchestrator.core.backups.file_tree import FileTree
 from orchestrator.core.checks.bindings import check_bindings, issued_subjects
-from orchestrator.core.checks.move import check_endpoint, check_leftovers, check_old_cluster_gone, check_successors
+from orchestrator.core.checks.move import (
+    check_balancer,
+    check_configuration,
+    check_endpoint,
+    check_leftovers,
+    check_old_cluster_gone,
+    check_successors,
+)
 from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.lost_cluster import EndpointView, LostCluster, LostMaster, NewMachine
@@ -32,16 +36,16 @@ from orchestrator.core.hosts.start_requirements import KUBELET_KUBECONFIG
 from orchestrator.core.inventory.inventory import Host, Role
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.finding import Finding
-from orchestrator.core.model.move import Move
+from orchestrator.core.model.move import Move, Successor
 from orchestrator.core.model.script_header import ScriptValues
 from orchestrator.core.plans.move import MovePlanner
 from orchestrator.core.plans.rebuild import Outfit
 from orchestrator.core.plans.successors import changes_nothing, choose_successors
+from orchestrator.distros.balancers import find_lost_addresses
 from orchestrator.distros.kubeadm_archive import ArchivedFiles, adapt_files, read_lost_master
 from orchestrator.distros.kubeadm_facts import read_endpoint, read_lost_cluster, read_machine, read_routes
 from orchestrator.distros.serving_pair import choose_serving_pair
-from orchestrator.kubernetes.fields import ENCRYPTED_PREFIX, ObjectError
-from orchestrator.kubernetes.store import ObjectQuery, ObjectStore, StoredObject
+from orchestrator.kubernetes.store import ObjectQuery, StoredObject
 
 _KUBEADM_CONFIG = ObjectQuery("configmaps", "kube-system", "kubeadm-config")
 _NODES = ("nodes", "csinodes")
@@ -59,9 +63,9 @@ async def plan_move(
     masters = {master.host: master for master in _read_masters(archive, cluster.clock.time())}
     if not masters or inventory.api_hosts or cluster.distro.etcd.aided:
         return None
-    objects = await _read_objects(cluster, scan)
+    objects = await read_objects(cluster, scan, ("persistentvolumes", *_NODES, *_WITH_ADDRESSES))
     described = list(filter(_describes_cluster, objects))
-    lost = read_lost_cluster(masters, list(_decode(described)), scan.settings.kubernetes_versions)
+    lost = read_lost_cluster(masters, list(decode_objects(described)), scan.settings.kubernetes_versions)
     machines = [NewMachine(host, present[host.name]) for host in inventory.masters]
     move = choose_successors(lost, machines, inventory)
     if changes_nothing(move):
@@ -79,7 +83,9 @@ async def plan_move(
     files, issued = adapt_files(archive.files, move)
     findings += tuple(check_successors(lost, move, machines, scan.nodes))
     stranded = sorted(_find_stranded_volumes(move, objects))
-    findings += tuple(check_leftovers(_find_old_addresses(move, files, objects), stranded))
+    findings += tuple(check_leftovers(_find_old_addresses(lost, move, files, objects), stranded))
+    findings += tuple(_check_balancers(lost, move, files, archive))
+    findings += await _validate_configurations(cluster, MovePlanner(lost, move), machines)
     for machine in machines:
         if machine.host.name in issued:
             subjects = issued_subjects(machine.kubeadm.kubeadm_version)
@@ -110,29 +116,37 @@ def _read_masters(archive: Archive, now_s: float) -> Iterator[LostMaster]:
         yield replace(master, node=node, alt_names=alt_names, has_expired=has_expired)
 
 
-async def _read_objects(cluster: Cluster, scan: SnapshotScan) -> list[StoredObject]:
-    queries = map(ObjectQuery, ("persistentvolumes", *_NODES, *_WITH_ADDRESSES))
-    objects = list(ObjectStore(scan.parsed.keys).find(*queries))
-    if not any(each.value.startswith(ENCRYPTED_PREFIX) for each in objects):
-        return objects
-    keys = await collect_master_keys(cluster)
-    return [each._replace(value=keys.decrypt(each.value, each.etcd_key)) for each in objects]
+def _check_balancers(lost: LostCluster, move: Move, files: ArchivedFiles, archive: Archive) -> Iterator[Finding]:
+    for successor in move.successors:
+        # A survivor keeps its own files, which the archive shows as they were.
+        own = files.get(successor.host) or archive.files.get(successor.host, ())
+        places = find_lost_addresses(own, lost.masters[successor.model].balancer, move)
+        yield from check_balancer(successor, move, places)
 
 
-def _decode(objects: Sequence[StoredObject]) -> Iterator[dict[str, Any]]:
-    schema = read_schema()
-    for each in objects:
-        # An object that a KMS plugin has encrypted cannot be decoded. A check reports unreadable Nodes.
-        with suppress(ObjectError):
-            yield schema.decode(each.value).value
+async def _validate_configurations(
+    cluster: Cluster, planner: MovePlanner, machines: Sequence[NewMachine]
+) -> tuple[Finding, ...]:
+    async def validate(successor: Successor) -> Iterator[Finding]:
+        values = {"configuration": planner.configuration(successor)}
+        facts = await query_facts(cluster, successor.host, Script(file="observe/kubeadm_accepts.sh", values=values))
+        return check_configuration(successor.host, facts.get("objection", "").strip())
+
+    # Another check reports a kubeadm that is missing, or of another version.
+    able = {machine.host.name for machine in machines if machine.kubeadm.minors.get("kubeadm") == planner.lost.minor}
+    issued = [each for each in planner.move.successors if each.is_issued and each.host in able]
+    return tuple(chain(*await asyncio.gather(*map(validate, issued))))
 
 
-def _find_old_addresses(move: Move, files: ArchivedFiles, objects: Sequence[StoredObject]) -> list[str]:
+def _find_old_addresses(
+    lost: LostCluster, move: Move, files: ArchivedFiles, objects: Sequence[StoredObject]
+) -> list[str]:
     addresses = [re.escape(name) for name in move.heirs if is_address(name)]
     if not addresses:
         return []
     pattern = re.compile(rf"(?<![\d.])({'|'.join(addresses)})(?!\d)".encode())
     places = {file.path for file in chain(*files.values()) if pattern.search(file.content)}
+    places.difference_update(*(master.balancer.paths for master in lost.masters.values()))  # they have their own check
     for key, value, *_ in objects:
         remaining = _REWRITTEN_LINE.sub(b"", value) if key.full_name in _REWRITTEN else value
         if key.resource in _WITH_ADDRESSES and pattern.search(remaining):
@@ -142,7 +156,7 @@ def _find_old_addresses(move: Move, files: ArchivedFiles, objects: Sequence[Stor
 
 def _find_stranded_volumes(move: Move, objects: Sequence[StoredObject]) -> Iterator[str]:
     volumes = [each for each in objects if each.key.resource == "persistentvolumes"]
-    for volume in _decode(volumes):
+    for volume in decode_objects(volumes):
         affinity = json.dumps(volume.get("spec", {}).get("nodeAffinity"))
         if any(f'"{node}"' in affinity for node in move.gone_nodes):
             yield volume["metadata"]["name"]

@@ -6,15 +6,16 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 
 from orchestrator.core.checks.replacement import OLDEST_MINOR, check_programs
 from orchestrator.core.hosts.lost_cluster import KUBELET_PKI, EndpointView, LostCluster, LostMaster, NewMachine
-from orchestrator.core.hosts.network import is_loopback, url_host
+from orchestrator.core.hosts.network import is_loopback, url_host, url_port
 from orchestrator.core.hosts.replacement import SHARED_FILES, is_empty
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, block, on_hosts, unchecked, warn
 from orchestrator.core.model.move import Move, Successor
-from orchestrator.core.text import join_names, printable, shell_line
+from orchestrator.core.text import join_names, one_line, printable, shell_line
 from orchestrator.etcd.snapshot import SnapshotFacts
 
 _OLD_PLACES = "give the machines the old names and addresses"
+_WHEN_WRITTEN = "once the commit phase has written the files; if the run has halted by then, `resume` it"
 
 
 def check_successors(
@@ -33,6 +34,8 @@ def check_successors(
         taken.add(successor.node)
         if successor.renames:
             yield from _check_address(machine, successor, model)
+        if not successor.is_intact:
+            yield from _check_interfaces(machine, model)
         if successor.is_issued:
             yield from _check_can_issue(successor, model, lost.minor)
             yield from check_programs(successor.host, machine.kubeadm, lost.minor)
@@ -52,6 +55,23 @@ def _check_address(machine: NewMachine, successor: Successor, model: LostMaster)
     elif unrouted := [address for address in model.addresses if address not in successor.renames]:
         what = f"it shows no route to {join_names(unrouted)}, which the settings of {model.host} name"
         yield block(Check.PEERS, name, what, "give it an address in that network, and install iproute2")
+
+
+def _check_interfaces(machine: NewMachine, model: LostMaster) -> Iterator[Finding]:
+    present = machine.kubeadm.interfaces
+    for address, interface in model.balancer.interfaces.items():
+        if present and interface and interface not in present:
+            what = printable(f"it has no interface {interface}, on which {model.host} announced {address}")
+            files = join_names(sorted(model.balancer.paths))
+            remedy = printable(f"give its interface that name, or override and correct it in {files} {_WHEN_WRITTEN}")
+            yield block(Check.API_ENDPOINT, machine.host.name, what, remedy, can_override=True)
+
+
+def check_configuration(host: str, objection: str) -> Iterator[Finding]:
+    """``objection`` is what kubeadm has said against the configuration for the host's certificates."""
+    if objection:
+        what = printable(f"kubeadm rejects the configuration for its certificates: {one_line(objection)[:500]}")
+        yield block(Check.KUBEADM_PREFLIGHT, host, what, f"correct the inventory, or {_OLD_PLACES}")
 
 
 def _check_can_issue(successor: Successor, model: LostMaster, minor: int) -> Iterator[Finding]:
@@ -114,13 +134,13 @@ def check_endpoint(
     reachable = {address for address in own if not is_loopback(address)}
     hosts: dict[Finding, list[str]] = {}
     for host, view in views.items():
-        if finding := _judge_view(view, lost, move, reachable):
+        if finding := _judge_view(host, view, lost, move, reachable):
             hosts.setdefault(finding, []).append(host)
     for finding, names in hosts.items():
         yield on_hosts(finding, names)
 
 
-def _judge_view(view: EndpointView | None, lost: LostCluster, move: Move, own: set[str]) -> Finding | None:
+def _judge_view(host: str, view: EndpointView | None, lost: LostCluster, move: Move, own: set[str]) -> Finding | None:
     targets = ", ".join(successor.address for successor in move.successors)
     if view is None:
         what = "where it looks for the API server: the host did not tell"
@@ -144,9 +164,35 @@ def _judge_view(view: EndpointView | None, lost: LostCluster, move: Move, own: s
     elif view.addresses <= own:
         return None
     else:
-        what = f"whether {view.url} leads to the new masters: it is a balancer or a virtual address"
-        return unchecked(Check.API_ENDPOINT, "", what, f"before you confirm, make it forward to {targets}")
+        return _judge_balancer(host, view, lost, move)
     return block(Check.API_ENDPOINT, "", what, remedy, can_override=True)
+
+
+def _judge_balancer(host: str, view: EndpointView, lost: LostCluster, move: Move) -> Finding | None:
+    # A balancer in a static pod cannot answer yet: the run itself starts it.
+    balancers = {each.host: lost.masters[each.model].balancer for each in move.successors}
+    is_local = all(map(is_loopback, view.addresses))
+    if is_local and host in balancers and url_port(view.url) in balancers[host].ports:
+        return None
+    targets = ", ".join(successor.address for successor in move.successors)
+    if any(each.announces and view.addresses <= each.interfaces.keys() for each in balancers.values()):
+        if not any(successor.renames for successor in move.successors):
+            return None
+        what = f"whether the new masters can take the virtual address of {view.url}: their static pods will announce it"
+        return unchecked(Check.API_ENDPOINT, "", what, f"make sure that {targets} are in its network")
+    what = f"whether {view.url} leads to the new masters: it is a balancer or a virtual address"
+    return unchecked(Check.API_ENDPOINT, "", what, f"before you confirm, make it forward to {targets}")
+
+
+def check_balancer(successor: Successor, move: Move, places: Mapping[str, Sequence[str]]) -> Iterator[Finding]:
+    """``places`` has the `PATH:LINE` of each setting of the machine's balancer that names a lost address."""
+    targets = ", ".join(each.address for each in move.successors)
+    for address, lines in places.items():
+        what = printable(f"its balancer still names {address}, an old master, in {', '.join(lines)}")
+        heir = (move.heirs | successor.renames).get(address, "a new master's address")
+        when = "before you confirm" if successor.is_intact else _WHEN_WRITTEN
+        remedy = f"put {heir} there (the masters are {targets}) and restart the balancer, {when}"
+        yield warn(Check.API_ENDPOINT, successor.host, what, remedy)
 
 
 def check_leftovers(places: Sequence[str], volumes: Sequence[str]) -> Iterator[Finding]:

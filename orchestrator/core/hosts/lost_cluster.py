@@ -22,6 +22,23 @@ SUPER_ADMIN = "/etc/kubernetes/super-admin.conf"
 
 
 @dataclass(frozen=True, slots=True)
+class Balancer:
+    """What a master runs in front of the API servers.
+
+    Attributes:
+        paths: Its manifests and configuration files.
+        interfaces: The network interface of each virtual address; empty if the program chooses it.
+        announces: Whether a static pod announces those addresses.
+        ports: The ports on which a static pod accepts connections to forward.
+    """
+
+    paths: frozenset[str] = frozenset()
+    interfaces: Mapping[str, str] = field(default_factory=dict)
+    announces: bool = False
+    ports: frozenset[int] = frozenset()
+
+
+@dataclass(frozen=True, slots=True)
 class LostMaster:
     """A master in the archive.
 
@@ -30,6 +47,8 @@ class LostMaster:
         server: The URL in its admin.conf.
         alt_names: The names and addresses in each of its certificates, by path.
         has_expired: Whether one of its certificates has expired.
+        provider_id: The id of its cloud instance, if kubelet's settings have one.
+        foreign: The addresses that are not its own, although its settings may name them.
     """
 
     host: str
@@ -41,6 +60,9 @@ class LostMaster:
     allows_swap: bool = False
     alt_names: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     has_expired: bool = False
+    provider_id: str = ""
+    balancer: Balancer = field(default_factory=Balancer)
+    foreign: frozenset[str] = frozenset()
 
     @property
     def api_server(self) -> StaticPod:
@@ -59,8 +81,14 @@ class LostMaster:
         return self.etcd_flags["initial-advertise-peer-urls"].partition(",")[0]
 
     @property
-    def address(self) -> str:
+    def advertised(self) -> str:
         return self.api_flags["advertise-address"]
+
+    @property
+    def address(self) -> str:
+        """Its own address: the API server's, or else etcd's."""
+        candidates = (self.advertised, url_host(self.peer_url), *self.addresses)
+        return next((address for address in candidates if address in self.addresses), self.advertised)
 
     @property
     def port(self) -> int:
@@ -68,8 +96,9 @@ class LostMaster:
 
     @property
     def addresses(self) -> tuple[str, ...]:
-        """Every address that its components listen on or advertise."""
-        return addresses_in_flags(self.pods, self.kubelet_flags)
+        """Every own address that its components listen on or advertise."""
+        named = addresses_in_flags(self.pods, self.kubelet_flags)
+        return tuple(address for address in named if address not in self.foreign)
 
     @property
     def pki(self) -> str:
@@ -98,6 +127,7 @@ class MasterNode:
     address: str
     marks: NodeMarks
     socket: str = ""
+    provider_id: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -122,7 +152,21 @@ class LostCluster:
     def addresses(self) -> dict[str, str]:
         """The address of every master by its Node's name, also of those that the archive lacks."""
         addresses = {name: node.address for name, node in self.nodes.items()}
-        return addresses | {master.node: master.address for master in self.masters.values()}
+        for master in self.masters.values():
+            if master.address not in master.foreign:
+                addresses[master.node] = master.address
+        return addresses
+
+    @property
+    def virtual_addresses(self) -> frozenset[str]:
+        foreign = frozenset(address for master in self.masters.values() for address in master.foreign)
+        return foreign.difference(self.addresses.values())
+
+    def provider_id(self, node: str) -> str:
+        """Return the id of the cloud instance that had this Node; empty if there was none."""
+        if node in self.nodes and self.nodes[node].provider_id:
+            return self.nodes[node].provider_id
+        return next((master.provider_id for master in self.masters.values() if master.node == node), "")
 
 
 @dataclass(frozen=True, slots=True)

@@ -108,6 +108,7 @@ class KubeadmMachine:
     paths: Mapping[str, str] = field(default_factory=dict)
     kubeadm_version: str = ""
     has_kubectl: bool = True
+    interfaces: frozenset[str] = frozenset()
 
 
 @dataclass(frozen=True, slots=True)

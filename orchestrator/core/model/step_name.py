@@ -85,6 +85,7 @@ class StepName(StrEnum):
     COMMIT_UNSCHEDULE = "commit.unschedule"  # undo commit.schedule
     COMMIT_PUTBACK = "commit.putback"  # undo keep.copy; unrelated to the `put-back` command
     COMMIT_FILES = "commit.files"  # install a host's archived files
+    COMMIT_KUBECONFIGS = "commit.kubeconfigs"  # replace the lost masters in a surviving master's kubeconfigs
     COMMIT_ENABLE = "commit.enable"  # make a rebuilt host's units start at boot
     COMMIT_DISABLE = "commit.disable"  # undo commit.enable
     COMMIT_PODS = "commit.pods"  # move a rebuilt host's manifests back, before commit.old-files
@@ -117,6 +118,7 @@ class StepName(StrEnum):
     API_FORGET = "api.forget"  # delete the lost masters' Nodes
     API_REGISTER = "api.register"  # wait for the Node of a rebuilt master, and label it
     API_ADDRESSES = "api.addresses"  # replace the lost masters in kubeadm's ConfigMaps
+    API_WEBHOOKS = "api.webhooks"  # let a new master's network pass the webhooks that it cannot call yet
     WORKERS_PODS = "workers.pods"  # on a master, restart the containers that predate the restore
     WORKERS_RESTART = "workers.restart"  # restart or reboot a worker
     RELEASE_START = "release.start"  # only in plans of earlier releases, instead of api.controllers
@@ -124,6 +126,7 @@ class StepName(StrEnum):
     RELEASE_SEEDER = "release.seeder"  # start a seeder again
     RELEASE_HOSTS = "release.hosts"  # remove the run's lines from the hosts file
     RELEASE_UNSTAGE = "release.unstage"  # delete the files of the stage phase
+    RELEASE_WEBHOOKS = "release.webhooks"  # take back what a dead step has left in a webhook
     RELEASE_UNJOIN = "release.unjoin"  # delete the temporary files of an unfinished `join`
     RELEASE_CREDENTIALS = "release.credentials"  # delete the files of stage.credentials
     RELEASE_REMOVE = "release.remove"  # delete one path that a run has left; the part is a serial number

@@ -18,7 +18,13 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
 from orchestrator.core import timeouts
-from orchestrator.core.hosts.lost_cluster import KUBELET_CERTIFICATE, SOCKET_ANNOTATION, SUPER_ADMIN, LostCluster
+from orchestrator.core.hosts.lost_cluster import (
+    KUBELET_CERTIFICATE,
+    SOCKET_ANNOTATION,
+    SUPER_ADMIN,
+    LostCluster,
+    LostMaster,
+)
 from orchestrator.core.hosts.network import url_host
 from orchestrator.core.hosts.replacement import KubeadmCluster, https_url
 from orchestrator.core.model.move import Move, ServingPair, Successor
@@ -30,8 +36,8 @@ from orchestrator.core.plans.steps import script_step
 from orchestrator.core.plans.successors import marks_of
 from orchestrator.core.text import join_names, printable
 
-_CERTIFICATE_SETTINGS = ("clusterName", "networking", "encryptionAlgorithm", "certificateValidityPeriod")
-"""The rest of kubeadm's configuration has flags, which may hold secrets."""
+_CERTIFICATE_SETTINGS = ("clusterName", "encryptionAlgorithm", "certificateValidityPeriod")
+"""The rest of kubeadm's configuration has flags, which may hold secrets, and subnets that are valid only with those."""
 _SERVING_PAIRS = {
     ServingPair.KEPT: "kubelet keeps the certificate that tlsCertFile names",
     ServingPair.OWN: "kubelet makes its own certificate: its tlsCertFile has expired, or is for another machine",
@@ -50,6 +56,8 @@ class MovePlanner:
             successor = successors[host.name]
             if successor.is_issued:
                 yield self._certificates_step(host, successor)
+            if successor.is_intact and self.move.heirs:
+                yield self._kubeconfigs_step(host)
             if self.move.gone_nodes:
                 yield self._forget_step(host, successor)
             if self._has_new_node(successor):
@@ -62,6 +70,13 @@ class MovePlanner:
         for each in move.successors:
             if each.renames:
                 yield f"{each.host} becomes the Node {each.node} at {each.address}, with the settings of {each.model}"
+        for each in move.successors:
+            has_own_id = any(flag.startswith("--provider-id=") for flag in each.kubelet_flags)
+            if each.is_new_instance and not (each.renames or has_own_id):
+                yield (
+                    f"{each.host} counts as a new cloud instance, and loses the old providerID; if no cloud controller "
+                    "sets one, add --provider-id to KUBELET_EXTRA_ARGS there, and plan again"
+                )
         issued = [successor.host for successor in move.successors if successor.is_issued]
         if issued:
             yield f"kubeadm issues new certificates for {join_names(issued)}, from the old authorities"
@@ -93,7 +108,7 @@ class MovePlanner:
     def _certificates_step(self, host: RunHost, successor: Successor) -> Step:
         values: ScriptValues = {
             "root": host.unpack_dir,
-            "configuration": self._configuration(successor),
+            "configuration": self.configuration(successor),
             "kubelet_certificate": KUBELET_CERTIFICATE,
             "paths": self.lost.masters[successor.model].issued_paths,
         }
@@ -101,7 +116,8 @@ class MovePlanner:
         name = StepName.STAGE_CERTIFICATES
         return script_step(name, host, title, values, timeout_s=timeouts.KUBEADM_S, rerunnable=True)
 
-    def _configuration(self, successor: Successor) -> str:
+    def configuration(self, successor: Successor) -> str:
+        """Return the part of kubeadm's configuration on which certificates and kubeconfigs depend."""
         model = self.lost.masters[successor.model]
         endpoint = self.move.endpoint.removeprefix("https://")
         version = KubeadmCluster(self.lost.minor, endpoint).api_version
@@ -120,16 +136,30 @@ class MovePlanner:
             "certificatesDir": model.pki,
             "apiServer": {"certSANs": [url_host(self.lost.endpoint), *self._alt_names(successor, "apiserver")]},
             "etcd": {"local": etcd},
-            "networking": {"serviceSubnet": model.api_flags.get("service-cluster-ip-range", "")},
+            "networking": self._networking(model),
         }
         shared |= {key: value for key, value in self.lost.configuration.items() if key in _CERTIFICATE_SETTINGS}
         return "\n---\n".join(json.dumps(document, default=str) for document in (own, shared))
+
+    def _networking(self, model: LostMaster) -> dict[str, str]:
+        # The Service `kubernetes` has its address in the first subnet.
+        services = model.api_flags.get("service-cluster-ip-range", "").partition(",")[0]
+        declared = self.lost.configuration.get("networking")
+        domain = declared.get("dnsDomain", "") if isinstance(declared, dict) else ""
+        return {"serviceSubnet": services, "dnsDomain": domain}
 
     def _alt_names(self, successor: Successor, certificate: str) -> list[str]:
         """Take the names from the old certificate, which also has those that kubeadm-config was never told."""
         model = self.lost.masters[successor.model]
         renames = self.move.heirs | successor.renames
         return sorted({renames.get(name, name) for name in model.alt_names.get(f"{model.pki}/{certificate}.crt", ())})
+
+    def _kubeconfigs_step(self, host: RunHost) -> Step:
+        heirs = tuple(f"{old}={new}" for old, new in self.move.url_heirs.items())
+        values: ScriptValues = {"folder": "/etc/kubernetes", "heirs": heirs}
+        title = "replace the lost masters as the server in its kubeconfigs"
+        undo = "put the replaced files back"
+        return script_step(StepName.COMMIT_KUBECONFIGS, host, title, values, rerunnable=True, undo=undo)
 
     def _forget_step(self, host: RunHost, successor: Successor) -> Step:
         # A Node whose name lives on is left to its own host, so that nobody deletes the new Node by mistake.

@@ -10,7 +10,7 @@ from orchestrator.core.hosts.kubelet import node_name
 from orchestrator.core.hosts.lost_cluster import LostCluster, LostMaster, NewMachine
 from orchestrator.core.hosts.network import is_address, needs_resolving, url_host, url_port
 from orchestrator.core.hosts.node_marks import NodeMarks, Taint, inherited_marks
-from orchestrator.core.hosts.replacement import api_server_flags, https_url
+from orchestrator.core.hosts.replacement import api_server_flags, https_url, is_empty
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.move import Move, Successor
 from orchestrator.core.settings.own import is_own_flag
@@ -29,7 +29,9 @@ def choose_successors(lost: LostCluster, machines: Sequence[NewMachine], invento
         staying.add(lost.masters[host.name].node if host.name in lost.masters else host.node)
     for machine, successor in zip(machines, successors, strict=True):
         # On another machine a Node of the same name is made anew, because its providerID cannot change.
-        if not successor.renames or lost.addresses.get(successor.node) in machine.facts.machine.own_addresses:
+        has_address = lost.addresses.get(successor.node) in machine.facts.machine.own_addresses
+        is_in_place = has_address or not successor.renames
+        if is_in_place and not successor.is_new_instance:
             staying.add(successor.node)
     heirs = dict(_heirs(lost, machines, successors, staying))
     endpoint = lost.endpoint
@@ -38,13 +40,20 @@ def choose_successors(lost: LostCluster, machines: Sequence[NewMachine], invento
     else:
         heirs.pop(url_host(endpoint), None)
     gone = {name: node.uid for name, node in sorted(lost.nodes.items()) if name not in staying}
-    return Move(successors=successors, endpoint=endpoint, gone_nodes=gone, heirs=heirs)
+    return Move(
+        successors=successors,
+        endpoint=endpoint,
+        gone_nodes=gone,
+        heirs=heirs,
+        old_masters={node: address for node, address in lost.addresses.items() if address},
+        virtual_addresses=tuple(sorted(lost.virtual_addresses)),
+    )
 
 
 def changes_nothing(move: Move) -> bool:
     """Return whether the archive's files and the snapshot's objects fit the machines as they are."""
     rebuilt = [each for each in move.successors if not each.is_intact]
-    is_adapted = any(each.is_issued or each.model != each.host for each in rebuilt)
+    is_adapted = any(each.is_issued or each.is_new_instance or each.model != each.host for each in rebuilt)
     return not (is_adapted or move.gone_nodes or move.heirs)
 
 
@@ -75,6 +84,7 @@ def _successor(lost: LostCluster, machine: NewMachine, model: LostMaster) -> Suc
     node = _node_name(lost, machine, model)
     if survivor := _as_survivor(machine, model, node):
         return survivor
+    is_new_instance = _is_new_instance(lost, machine, model, node)
     registers_as = dict(model.kubelet_flags).get("hostname-override", machine.facts.machine.hostname)
     if node == model.node == node_name(registers_as) and model.is_at(machine.facts):
         return Successor(
@@ -85,14 +95,11 @@ def _successor(lost: LostCluster, machine: NewMachine, model: LostMaster) -> Suc
             peer_url=model.peer_url,
             model=model.host,
             renames={},
+            kubelet_flags=_kubelet_flags(lost, machine, node, model.address) if is_new_instance else (),
             is_issued=model.has_expired,
+            is_new_instance=is_new_instance,
         )
     address = machine.candidates[0]
-    flags = {name: value for name, value in machine.kubeadm.kubelet_flags if is_own_flag(KUBELET, name)}
-    flags["hostname-override"] = node
-    # kubelet registers the Node with its taints. If they came later, the scheduler could place pods there first.
-    if taints := marks_of(lost, node, address).taints:
-        flags["register-with-taints"] = ",".join(map(str, taints))
     return Successor(
         host=machine.host.name,
         node=node,
@@ -101,9 +108,29 @@ def _successor(lost: LostCluster, machine: NewMachine, model: LostMaster) -> Suc
         peer_url=https_url(address, url_port(model.peer_url)),
         model=model.host,
         renames=_renames(model, machine, node, address),
-        kubelet_flags=tuple(f"--{name}={value}" for name, value in flags.items()),
+        kubelet_flags=_kubelet_flags(lost, machine, node, address),
         is_issued=True,
+        is_new_instance=is_new_instance,
     )
+
+
+def _is_new_instance(lost: LostCluster, machine: NewMachine, model: LostMaster, node: str) -> bool:
+    # A cloud gives a new instance another id, even at the old address, and deletes a Node whose instance is gone.
+    old_id = lost.provider_id(node) or model.provider_id
+    if not old_id:
+        return False
+    if own_id := dict(machine.kubeadm.kubelet_flags).get("provider-id"):
+        return own_id != old_id
+    return is_empty(machine.facts) or not model.is_at(machine.facts)
+
+
+def _kubelet_flags(lost: LostCluster, machine: NewMachine, node: str, address: str) -> tuple[str, ...]:
+    flags = {name: value for name, value in machine.kubeadm.kubelet_flags if is_own_flag(KUBELET, name)}
+    flags["hostname-override"] = node
+    # kubelet registers the Node with its taints. If they came later, the scheduler could place pods there first.
+    if taints := marks_of(lost, node, address).taints:
+        flags["register-with-taints"] = ",".join(map(str, taints))
+    return tuple(f"--{name}={value}" for name, value in flags.items())
 
 
 def _as_survivor(machine: NewMachine, model: LostMaster, node: str) -> Successor | None:
@@ -113,10 +140,13 @@ def _as_survivor(machine: NewMachine, model: LostMaster, node: str) -> Successor
         return None
     if is_address(etcd.address) and etcd.address not in facts.machine.own_addresses:  # an old disk in a new machine
         return None
+    address = api_server_flags(facts).get("advertise-address", machine.candidates[0])
+    if address in model.foreign:
+        address = machine.candidates[0]
     return Successor(
         host=machine.host.name,
         node=facts.kubelet.certified_name or node,
-        address=api_server_flags(facts).get("advertise-address", machine.candidates[0]),
+        address=address,
         member=etcd.member,
         peer_url=etcd.peer_url,
         model=model.host,
@@ -141,7 +171,7 @@ def _renames(model: LostMaster, machine: NewMachine, node: str, address: str) ->
     renames[model.address] = address
     client_url = model.etcd_flags.get("advertise-client-urls", "").partition(",")[0]
     for name in map(url_host, (model.peer_url, client_url)):
-        if name in model.addresses:
+        if name in model.addresses or name in model.foreign:  # etcd cannot wait for a virtual address
             renames[name] = address
         elif name and needs_resolving(name):
             renames.setdefault(name, address)

@@ -5,13 +5,7 @@
 {% include "host/lib/facts/facts.sh" %}
 {% include "host/lib/kubernetes/kubeconfig.sh" %}
 {% include "host/lib/kubernetes/get_anonymously.sh" %}
-split_url() { # URL: sets `name` and `port`.
-    target=${1#https://}
-    target=${target%%/*}
-    case ${target##*]} in *:*) ;; *) target=$target:443 ;; esac
-    name=$(echo "${target%:*}" | tr -d '[]')
-    port=${target##*:}
-}
+{% include "host/lib/kubernetes/split_url.sh" %}
 try_url() { # URL: a balancer without a server sends nothing, or its own page.
     split_url "$1"
     case $(get_anonymously "$port" "$name" /version) in *'"gitVersion"'* | *'"Status"'*) echo "$1" ;; esac

@@ -42,6 +42,7 @@ fact kubelet kubelet --version
 fact kubelet_extra_args grep -hs '^KUBELET_EXTRA_ARGS=' /etc/default/kubelet /etc/sysconfig/kubelet
 fact preflight preflight
 fact swaps tail -n +2 /proc/swaps
+fact interfaces ls /sys/class/net
 fact data_disk parent_disk
 if [ -n "$endpoint" ]; then
     timeout 5 getent ahosts "$endpoint_host" | fact endpoint_addresses

@@ -78,6 +78,25 @@ def test_a_new_certificate_keeps_the_names_that_the_operator_added(host, tmp_pat
     assert Path(root, "etc/kubernetes/kubelet.conf").read_text().count("kubelet-client-current.pem") == 2
 
 
+def test_subnets_that_need_flags_do_not_reach_kubeadm(host, tmp_path):
+    networking = {"podSubnet": "10.233.64.0/18,fd85:ee78:d8a6:8607::1:0000/112", "dnsDomain": "shop.internal"}
+    root = tmp_path / "files"
+    (root / "var/lib/kubelet/pki").mkdir(parents=True)
+    run_twice(host, "stage.certificates", replace(LOST, configuration={"networking": networking}), root=root)
+    text = subprocess.check_output(["openssl", "x509", "-text", "-in", f"{root}{PKI}/apiserver.crt"], text=True)
+    assert "DNS:kubernetes.default.svc.shop.internal" in text
+
+
+@pytest.mark.parametrize(("configuration", "objection"), [({}, ""), ({"encryptionAlgorithm": "ROT13"}, "ROT13")])
+def test_kubeadm_judges_the_configuration_before_the_run(host, configuration, objection):
+    lost = replace(LOST, configuration=configuration)
+    move = choose_successors(lost, empty_machines({"a": "10.1.0.1"}), inventory())
+    text = MovePlanner(lost, move).configuration(move.successors[0])
+    said = host.facts("observe/kubeadm_accepts.sh", configuration=text).get("objection", "")
+    assert objection in said
+    assert bool(said) == bool(objection)
+
+
 def test_only_the_snapshots_nodes_are_deleted(plane, host):
     plane.kubectl("create", "--filename=-", stdin=json.dumps(node(1)))
     uid = plane.kubectl("create", "--filename=-", "--output=jsonpath={.metadata.uid}", stdin=json.dumps(node(2)))

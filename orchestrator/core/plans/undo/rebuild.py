@@ -61,13 +61,16 @@ def _planned_config(planned: MasterFacts, wal_dir: str) -> EtcdConfig:
 def with_files_undone(kind: PlanKind, target: UndoTarget, phases: tuple[Phase, ...]) -> tuple[Phase, ...]:
     """Return the phases of an undo, adapted to the hosts that its target has rebuilt."""
     machines = [machine for machine in target.machines if machine.name in target.plan.rebuilt_hosts]
-    if not machines:
+    corrected = target.hosts_with_step(StepName.COMMIT_KUBECONFIGS)
+    survivors = [machine for machine in target.machines if machine.name in corrected]
+    if not machines and not survivors:
         return phases
-    if kind.reverts_a_run:
+    if kind.reverts_a_run and machines:
         phases = tuple(_without_starting_them(target, phase) for phase in phases)
     adapted = []
     for phase in phases:
-        first = (step for machine in machines for step in _steps(kind, target, phase.name, machine))
+        first = [step for machine in machines for step in _steps(kind, target, phase.name, machine)]
+        first += (step for machine in survivors for step in _kubeconfig_steps(kind, target, phase.name, machine))
         adapted.append(phase.model_copy(update={"steps": (*first, *phase.steps)}))
     return tuple(adapted)
 
@@ -92,6 +95,14 @@ def _without_starting_them(target: UndoTarget, phase: Phase) -> Phase:
         changes["title"] = "lift the hold, and start only the masters that have their own files"
     phase = phase.model_copy(update=changes)
     return without_quorum_wait(phase) if target.plan.rebuilds_quorum else phase
+
+
+def _kubeconfig_steps(kind: PlanKind, target: UndoTarget, phase: PhaseName, machine: Machine) -> Iterator[Step]:
+    if phase is PhaseName.COMMIT:
+        # If the run has ended before it stopped kubelet, it has changed no kubeconfig either.
+        yield old_files_step(machine, target.plan.run, units=())
+    elif phase is PhaseName.RELEASE and kind is PlanKind.FINISH:
+        yield delete_old_files_step(machine, target.plan.run)
 
 
 def _steps(kind: PlanKind, target: UndoTarget, phase: PhaseName, machine: Machine) -> Iterator[Step]:

@@ -15,7 +15,16 @@ from orchestrator.core.plans.successors import changes_nothing, choose_successor
 from orchestrator.distros.kubeadm_archive import adapt_files, read_lost_master
 from orchestrator.frozen import canonical_json
 from tests.support.builders import inventory
-from tests.support.lost_masters import PKI, ROLE, archive, empty_machines, lost_cluster
+from tests.support.lost_masters import (
+    KUBE_VIP,
+    PKI,
+    ROLE,
+    archive,
+    empty_machines,
+    lost_cluster,
+    with_kube_vip,
+    with_texts,
+)
 
 INVENTORY = inventory()
 LOST = lost_cluster(archive())
@@ -27,7 +36,8 @@ ENDPOINT = "https://cp.example:6443"
 @pytest.mark.parametrize("seed", range(20))
 def test_any_machines_get_files_that_name_only_them(seed):
     dice = random.Random(seed)
-    archived = archive(dice.sample((1, 2, 3), dice.randint(1, 3)))
+    has_ids = dice.random() < 0.5
+    archived = archive(dice.sample((1, 2, 3), dice.randint(1, 3)), has_provider_id=has_ids)
     names = dice.sample(("old-1", "old-2", "old-3", "old-11", "etcd", "b"), dice.randint(1, 5))
     addresses = dice.sample([f"10.0.0.{number}" for number in (1, 2, 3, 11, 21, 100)], len(names))
     places = dict(zip(names, addresses, strict=True))
@@ -35,7 +45,8 @@ def test_any_machines_get_files_that_name_only_them(seed):
     move = choose_successors(lost, empty_machines(places), INVENTORY)
     files, issued = adapt_files(archived, move)
     assert (files, issued) == adapt_files(archived, Move.model_validate_json(canonical_json(move)))
-    assert move.gone_nodes.keys() == {name for name, old in lost.addresses.items() if places.get(name) != old}
+    moved = {name for name, old in lost.addresses.items() if places.get(name) != old}
+    assert move.gone_nodes.keys() == (lost.nodes.keys() if has_ids else moved)
     assert move.heirs.keys().isdisjoint(move.heirs.values()), "several masters replace them, one after another"
     for name, address in places.items():
         admin = [file for file in min(archived.items())[1] if file.path.endswith("admin.conf")]
@@ -113,6 +124,74 @@ def test_an_endpoint_that_was_a_masters_address_moves_with_it():
     notice, blocker = check_endpoint(lost, choose_successors(lost, OTHERS, INVENTORY), OTHERS, views)
     assert "it becomes https://10.1.0.1:6443" in notice.what
     assert "server: https://10.1.0.1:6443" in blocker.remedy
+
+
+def edited(archived, old, new):
+    return {
+        host: tuple(replace(file, content=re.sub(old, new, file.content)) for file in files)
+        for host, files in archived.items()
+    }
+
+
+def texts_of(files):
+    return {file.path: file.content.decode() for file in files}
+
+
+@pytest.mark.parametrize(("numbers", "has_kube_vip"), [((1, 2, 3), True), ((1, 2, 3), False), ((1,), True)])
+def test_a_virtual_address_is_no_masters_own(numbers, has_kube_vip):
+    archived = edited(archive(numbers, "10.0.0.100"), rb"--advertise-address=[\d.]+", b"--advertise-address=10.0.0.100")
+    if has_kube_vip:
+        archived = with_kube_vip(archived, "10.0.0.100")
+    lost = lost_cluster(archived, numbers)
+    move = choose_successors(lost, OTHERS, INVENTORY)
+    assert move.endpoint == "https://10.0.0.100:6443"
+    assert move.heirs["10.0.0.1"] == "10.1.0.1"
+    assert not list(check_successors(lost, move, OTHERS, ()))
+    texts = texts_of(adapt_files(archived, move)[0]["a"])
+    assert "--advertise-address=10.0.0.100" in texts["/etc/kubernetes/manifests/kube-apiserver.yaml"]
+    assert "--listen-peer-urls=https://10.1.0.1:2380" in texts["/etc/kubernetes/manifests/etcd.yaml"]
+    (finding,) = check_endpoint(lost, move, OTHERS, {"a": EndpointView(move.endpoint, frozenset({"10.0.0.100"}))})
+    assert ("will announce it" in finding.what) is has_kube_vip
+    if has_kube_vip:
+        assert re.findall(r"10\.[\d.]+", texts[KUBE_VIP]) == ["10.0.0.100", "10.1.0.1"]
+
+
+def test_a_machine_needs_the_interface_of_the_virtual_address():
+    lost = lost_cluster(with_kube_vip(archive(), "10.0.0.100"))
+    machines = [replace(OTHERS[0], kubeadm=replace(OTHERS[0].kubeadm, interfaces=frozenset({"lo", "ens3"})))]
+    (finding,) = check_successors(lost, choose_successors(lost, machines, INVENTORY), machines, ())
+    assert "no interface eth0" in finding.what
+
+
+def test_a_master_that_keeps_its_certificates_loses_the_dead_endpoint():
+    archived = archive(endpoint="10.0.0.1")
+    machines = empty_machines({"a": "10.1.0.1", "old-2": "10.0.0.2"})
+    move = choose_successors(lost_cluster(archived), machines, INVENTORY)
+    admin = "/etc/kubernetes/admin.conf"
+    assert texts_of(adapt_files(archived, move)[0]["old-2"])[admin] == "server: https://10.1.0.1:6443\n"
+    as_in_format_7 = move.model_copy(update={"old_masters": {}})
+    assert texts_of(adapt_files(archived, as_in_format_7)[0]["old-2"])[admin] == texts_of(archived["old-2"])[admin]
+
+
+@pytest.mark.parametrize(("own_id", "expected"), [("", []), ("vm://new", ["vm://new"])])
+def test_a_new_instance_in_the_old_place_loses_the_provider_id(own_id, expected):
+    drop_in = {"/etc/kubernetes/kubelet.d/1.conf": '{"kind": "KubeletConfiguration", "providerID": "vm://old-1"}'}
+    archived = {"old-1": with_texts(archive(has_provider_id=True)["old-1"], drop_in)}
+    flags = (("provider-id", own_id),) if own_id else ()
+    machines = [replace(SAME[0], kubeadm=replace(SAME[0].kubeadm, kubelet_flags=flags))]
+    move = choose_successors(lost_cluster(archived, [1]), machines, INVENTORY)
+    files, issued = adapt_files(archived, move)
+    assert not changes_nothing(move)
+    assert not issued
+    assert list(move.gone_nodes) == ["old-1"]
+    assert re.findall(r"vm://[\w-]+", " ".join(texts_of(files["old-1"]).values())) == expected
+
+
+def test_only_an_instance_that_shows_the_old_id_keeps_the_node():
+    lost = replace(LOST, nodes={**LOST.nodes, "old-1": replace(LOST.nodes["old-1"], provider_id="vm://1")})
+    assert list(choose_successors(lost, SAME, INVENTORY).gone_nodes) == ["old-1"]
+    proven = replace(SAME[0], kubeadm=replace(SAME[0].kubeadm, kubelet_flags=(("provider-id", "vm://1"),)))
+    assert changes_nothing(choose_successors(lost, [proven, *SAME[1:]], INVENTORY))
 
 
 @pytest.mark.parametrize(("url", "can_override"), [(ENDPOINT, False), ("https://10.0.0.2:6443", True)])
