@@ -121,6 +121,10 @@ the container runtime and kubelet, and a restore of up to 8 GiB inside the pod."
 
 FIRST_WRITE_WAIT_S = 180
 """How long a rebuilt master waits for its API server, which has just been started, to accept a write."""
+NODE_NETWORK_WAIT_S = 300
+"""How long webhooks stay open for a new master's kube-proxy and network plugin, whose images it may have to pull."""
+NODE_NETWORK_SETTLE_S = 30
+"""How long after those pods are ready a webhook that does not answer counts as dead. Routes come a little later."""
 KUBEADM_S = 900
 """How long `kubeadm join` may take, and how long its token is valid."""
 

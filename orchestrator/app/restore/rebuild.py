@@ -96,13 +96,16 @@ async def prepare_rebuild(
     cluster: Cluster, source: ReadableSnapshot, identity: Path | None, overrides: frozenset[str]
 ) -> tuple[SnapshotScan, PreparedRebuild]:
     """Open the snapshot's archive, and read the snapshot with its keys. Raises OrchestratorError."""
+    from orchestrator.app.restore.rebuild_webhooks import pass_webhooks  # a plain restore needs no ciphers
+
     archive = await find_archive(source, identity, cluster)
     _adopt(cluster, archive)
     encrypted = EncryptedValues()
     scan = await scan_snapshot(cluster, source.path, overrides, encrypted)
     present = await _observe(cluster)
     outfit = await choose_outfit(cluster, archive, scan, present)
-    return scan, await _prepare(cluster, archive, outfit, present, encrypted, overrides)
+    prepared = await _prepare(cluster, archive, outfit, present, encrypted, overrides)
+    return scan, replace(prepared, outfit=await pass_webhooks(cluster, scan, outfit, prepared.changes))
 
 
 async def choose_outfit(

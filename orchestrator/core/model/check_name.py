@@ -136,4 +136,5 @@ class Check(StrEnum):
     WAL_ARCHIVE = "wal-archive"
     WAL_DIR = "wal-dir"
     WAL_GAP = "wal-gap"
+    WEBHOOKS = "webhooks"
     WORKER_SILENT = "worker-silent"

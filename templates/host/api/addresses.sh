@@ -1,10 +1,12 @@
 # Replaces the lost masters in kubeadm's ConfigMaps. Flags stay as they are: tokens may name an old address as issuer.
 # values: kubeconfig server seconds old_endpoint new_endpoint heirs...
+# values: [webhooks] [opening] [identity]
 #   old_endpoint, new_endpoint   the host of the cluster's endpoint
 #   heirs                        OLD=NEW, for the lists of certificate names and the servers in kubeconfigs
 {% include "host/lib/kubernetes/kubectl.sh" %}
 {% include "host/lib/kubernetes/keep_trying.sh" %}
-literal() { printf %s "$1" | sed 's/[].[\#*&^$]/\\&/g'; }
+{% include "host/lib/kubernetes/past_webhooks.sh" %}
+{% include "host/lib/kubernetes/literal.sh" %}
 edit() { # NAMESPACE NAME SED_SCRIPT: the script sees JSON, where a line of the data ends with `\n`.
     before=$(own_kubectl get configmap --namespace "$1" "$2" --ignore-not-found --output json) || return 1
     after=$(printf '%s\n' "$before" | sed "$3") || return 1
@@ -15,6 +17,12 @@ restart_proxy() { # It reads its kubeconfig once. Every master sends the same pa
     name=$(own_kubectl get daemonset kube-proxy --ignore-not-found --output name) || return 1
     [ -n "$name" ] || return 0
     own_kubectl patch "$name" --patch "spec: {template: {metadata: {annotations: {orchestrator/run: \"$RUN\"}}}}"
+}
+edit_all() {
+    keep_trying edit kube-system kubeadm-config "$script" || return 1
+    keep_trying edit kube-public cluster-info "$servers" || return 1
+    edited=$(keep_trying edit kube-system kube-proxy "$servers") || { echo "$edited"; return 1; }
+    if [ -n "$edited" ] || [ "$old" != "$new" ]; then keep_trying restart_proxy; fi
 }
 
 old=$(literal "$old_endpoint")
@@ -27,7 +35,4 @@ for heir; do
     script="$script; s#- $from\\\\n#- $to\\\\n#g"
     servers="$servers; s#server: https://$from:#server: https://$to:#g"
 done
-keep_trying edit kube-system kubeadm-config "$script" || exit 1
-keep_trying edit kube-public cluster-info "$servers" || exit 1
-edited=$(keep_trying edit kube-system kube-proxy "$servers") || { echo "$edited"; exit 1; }
-if [ -n "$edited" ] || [ "$old" != "$new" ]; then keep_trying restart_proxy; fi
+past_webhooks edit_all

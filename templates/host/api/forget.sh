@@ -1,7 +1,9 @@
 # Deletes the NODES of lost masters, each NAME=UID, with their pods and Leases. NODE is this machine's own name.
 # values: kubeconfig server seconds node nodes...
+# values: [webhooks] [opening] [identity]
 {% include "host/lib/kubernetes/kubectl.sh" %}
 {% include "host/lib/kubernetes/keep_trying.sh" %}
+{% include "host/lib/kubernetes/past_webhooks.sh" %}
 delete() { own_kubectl delete --ignore-not-found --wait=false "$@"; }
 forget() { # NODES...
     listed=$(own_kubectl get nodes --output 'jsonpath={range .items[*]} {.metadata.name}={.metadata.uid}{end}') || return 1
@@ -26,4 +28,4 @@ forget() { # NODES...
     [ -n "$hostnames" ] || return 0
     delete leases --selector "apiserver.kubernetes.io/identity,kubernetes.io/hostname in ($hostnames)"
 }
-keep_trying forget "$@"
+past_webhooks keep_trying forget "$@"
