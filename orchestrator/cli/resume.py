@@ -70,6 +70,7 @@ def restart_workers(
             autocompletion=complete.one_of("reboot", "pods", "services"),
         ),
     ] = "",
+    override: options.Override = None,
     confirm: options.Confirm = None,
     without: options.Without = None,
     destroyed: options.Destroyed = None,
@@ -81,6 +82,7 @@ def restart_workers(
     """Restart the workers in batches.
 
     If a restore still has workers to restart, only those are restarted.
+    A worker restarts only if its kubelet reaches a ready API server.
     `--restart pods` also affects the masters: there it stops every container that predates the last restore.
 
     Example: orchestrator restart-workers -i cluster.yml
@@ -99,7 +101,8 @@ def restart_workers(
         without=without,
         destroyed=destroyed,
     )
-    show(run_command(execute.restart_workers, restart, session), session, as_json, print_result)
+    request = execute.RestartRequest(restart, frozenset(override or ()))
+    show(run_command(execute.restart_workers, request, session), session, as_json, print_result)
 
 
 @commands.command()

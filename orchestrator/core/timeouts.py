@@ -74,6 +74,9 @@ STOP_PODS_S = 120.0
 STOPPING_NOTICE_S = 2.0
 """How long the run waits for pods before it says on which hosts."""
 
+REACH_API_S = 60.0
+"""How long a batch waits for its workers to reach an API server. A load balancer notices late that one is back."""
+
 HELD_KUBELET_S = 30.0
 """How long held kubelets wait for the slowest master to start. The controllers on the other masters declare a silent
 Node unready 40 s after they have started (Kubernetes, `--node-monitor-grace-period`)."""

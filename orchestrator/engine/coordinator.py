@@ -21,6 +21,7 @@ from orchestrator.core.model.outcome import ActionResult, ProbeAnswer, ProbeVerd
 from orchestrator.core.model.plan import Order, Pause, Phase, Plan, Probe, Push, Step
 from orchestrator.core.model.proof import Proof
 from orchestrator.core.model.step_name import PhaseName, step_phase
+from orchestrator.core.runs.api_access import no_access_error
 from orchestrator.core.runs.late import (
     can_wait,
     missed_phases,
@@ -77,6 +78,7 @@ class Coordinator:
         prove_api: Checks the API servers before any worker restarts, and returns an error if none should.
         before_outage: Is called before the first service stops.
         late: The masters that the operator has chosen to skip in this attempt. A later attempt restores them.
+        overrides: The checks before a worker's restart that the operator has overridden for this attempt.
         stop: A request to start no more steps, set by a signal or a full disk.
         result: The timings and the hashes that verify the members. They are filled in as the run proceeds.
         may_have_restarted_workers: Whether an earlier attempt may have reached the rolling restart.
@@ -100,6 +102,7 @@ class Coordinator:
     prove_api: Callable[[Proof | None], Awaitable[OrchestratorError | None]] | None = None
     before_outage: Callable[[], None] | None = None
     late: frozenset[str] = frozenset()
+    overrides: frozenset[str] = frozenset()
     stop: StopState = field(default_factory=StopState)
     result: RunResult = field(default_factory=RunResult)
     render: Render = render_nothing
@@ -354,14 +357,22 @@ class Coordinator:
             reporter=self.reporter,
             raise_if_stop_requested=self._raise_if_stop_requested,
             is_continued=self.may_have_restarted_workers,
+            overrides=self.overrides,
         )
         await restart.run()
         failed = restart.failed
         self._recorder.workers_ended(restart.restarted, failed)
-        if failed:
+        if not failed:
+            return
+        if len(restart.no_access) == len(failed):
+            is_local = await restart.do_others_reach_api()
+            error = no_access_error(
+                restart.no_access, self.plan, do_others_reach_api=is_local, is_resumed=self._is_resumed
+            )
+        else:
             error = worker_failure_error(failed, self.plan, is_resumed=self._is_resumed)
-            self.result.next_step = error.next_step
-            raise error
+        self.result.next_step = error.next_step
+        raise error
 
     async def _release_claims(self, failed_phase: Phase, hosts: Sequence[str]) -> None:
         """If the claim phase failed on some masters, release ``hosts``, the masters that this attempt did claim."""

@@ -43,7 +43,7 @@ class Prober:
         """Run all queries of the probe concurrently, and return the judge's verdict."""
         if probe.judge is Judge.NODE:
             return await self._check_node(probe)
-        outputs = await asyncio.gather(*(self._run_query(query) for query in probe.looks))
+        outputs = await asyncio.gather(*(self.run_query(query) for query in probe.looks))
         if needs_snapshots(probe, outputs):
             pairs = zip(probe.looks, outputs, strict=True)
             outputs = await asyncio.gather(*(self._with_hashes(query, output) for query, output in pairs))
@@ -55,13 +55,13 @@ class Prober:
     async def _check_node(self, probe: Probe) -> ProbeVerdict:
         """Ask the masters for a Node only once its worker has restarted, and at a rate that no batch size raises."""
         on_worker, *on_masters = probe.looks
-        worker_output = await self._run_query(on_worker)
+        worker_output = await self.run_query(on_worker)
         if worker_output.exit_code != 0:
             verdict = judge_probe(probe.model_copy(update={"looks": (on_worker,)}), [worker_output])
             return replace(verdict, is_final=worker_output.is_final)
         async with self.node_turn:
             await self.clock.sleep(POLL_PER_WORKER_S)
-        outputs = await asyncio.gather(*map(self._run_query, on_masters))
+        outputs = await asyncio.gather(*map(self.run_query, on_masters))
         return judge_probe(probe, [worker_output, *outputs])
 
     async def _hash_one_by_one(self, probe: Probe) -> ProbeVerdict:
@@ -100,7 +100,7 @@ class Prober:
         if query and output:
             self.prefetched[query.host] = query, output, self.clock.monotonic()
 
-    async def _run_query(self, query: Query) -> Output:
+    async def run_query(self, query: Query) -> Output:
         match self.prefetched.pop(query.host, None):
             case (cached, output, at_s) if cached == query and self.clock.monotonic() - at_s < MAX_QUERY_SKEW_S:
                 return output

@@ -2,17 +2,19 @@
 
 All workers are settled in the background, and a batch takes the first ones that are ready. So a worker that hangs
 delays no other. The workers that the plan or this attempt could not reach come last, and get another chance then.
+A host whose kubelet reaches no API server is left untouched, and counts as failed.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import islice
 
-from orchestrator.core.model.outcome import ProbeAnswer
+from orchestrator.core.model.outcome import Output, ProbeAnswer
 from orchestrator.core.model.plan import Phase, Plan, Step
+from orchestrator.core.runs.api_access import NoAccess, is_overridden, judge_access
 from orchestrator.core.runs.result import StepResult
 from orchestrator.core.runs.workers import seconds_left, unknown_workers
 from orchestrator.core.text import group_reasons, truncate_list
@@ -23,6 +25,9 @@ from orchestrator.engine.steps import StepRunner
 from orchestrator.errors import LockedError, OrchestratorError, UnreachableError
 from orchestrator.ports import Clock, Remote, Reporter, Workers
 
+_ACCESS_POLL_S = 3.0
+_WITNESSES = 3
+
 
 @dataclass(slots=True)
 class RollingRestart:
@@ -31,6 +36,8 @@ class RollingRestart:
     Attributes:
         is_continued: Whether an earlier attempt may have restarted workers. Its last batch may still be running, and a
             worker that does not answer may be one that its restart has broken.
+        overrides: The checks that the operator has overridden for this attempt.
+        no_access: The failed hosts that were left untouched, because they may reach no API server.
         failed: The results of the hosts that have failed, or were not reached.
         restarted: The hosts that are restarted and Ready.
     """
@@ -46,6 +53,8 @@ class RollingRestart:
     reporter: Reporter
     raise_if_stop_requested: Callable[[], None]
     is_continued: bool
+    overrides: Collection[str] = ()
+    no_access: dict[str, NoAccess] = field(default_factory=dict)
     failed: list[StepResult] = field(default_factory=list)
     restarted: set[str] = field(default_factory=set)
     _unknown: frozenset[str] = frozenset()
@@ -145,17 +154,68 @@ class RollingRestart:
         """Return whether any host had to restart."""
         await self._await_pods()
         self.raise_if_stop_requested()
-        results = await asyncio.gather(*map(self._run_step, batch))
+        cleared = await self._await_api_access(batch)
+        if not self._may_go_on:
+            return False
+        results = await asyncio.gather(*map(self._run_step, cleared))
         self._last_batch = [result.step for result in results if result.ok]
         return any(result.outcome for result in results)
 
+    async def _await_api_access(self, batch: Sequence[Step]) -> list[Step]:
+        """Return the steps that may run, and record the others. Each poll asks all hosts, so that no answer is old."""
+        guarded = [step for step in batch if step.requires]
+        deadline_s = self.clock.monotonic() + max((step.requires.wait_s for step in batch if step.requires), default=0)
+        while True:
+            outputs = await asyncio.gather(*map(self._ask_for_access, guarded))
+            self.raise_if_stop_requested()
+            answered = []
+            for step, output in zip(guarded, outputs, strict=True):
+                if output.failure:
+                    self._record_failure(_missed(step, f"{output.failure}: {output.detail}"))
+                else:
+                    answered.append((step, self._access_fault(step.host, output)))
+            guarded = [step for step, _ in answered]
+            faults = [(step, fault) for step, fault in answered if fault]
+            may_recover = self._may_go_on and any(fault.is_certain for _, fault in faults)
+            if not may_recover or self.clock.monotonic() >= deadline_s:
+                break
+            self.reporter.waiting(self.phase.name, {step.host: fault.reason for step, fault in faults})
+            await self.clock.sleep(_ACCESS_POLL_S)
+        for step, fault in faults:
+            self.no_access[step.host] = fault
+            self._record_failure(StepResult(step, ok=False, answer=ProbeAnswer.NO, reason=fault.reason))
+        failed = {result.step.host for result in self.failed}
+        return [step for step in batch if step.host not in failed]
+
+    async def _ask_for_access(self, step: Step) -> Output:
+        assert step.requires is not None
+        return await self.runner.prober.run_query(step.requires.looks[0])
+
+    def _access_fault(self, host: str, output: Output) -> NoAccess | None:
+        fault = judge_access(output)
+        if fault and is_overridden(self.plan, self.overrides, host, fault):
+            return None
+        return fault
+
+    async def do_others_reach_api(self) -> bool:
+        """Return whether the fault lies with the untouched hosts, and not with the control plane."""
+        failed = {result.step.host for result in self.failed}
+        others = (step for step in self.phase.steps if step.requires and step.host not in failed)
+        witnesses = islice((step for step in others if step.host in self.fence.records), _WITNESSES)
+        outputs = await asyncio.gather(*map(self._ask_for_access, witnesses))
+        return any(output.exit_code == 0 for output in outputs)
+
+    def _record_failure(self, result: StepResult) -> None:
+        self.failed.append(result)
+        self._counted_failures += 1
+
     async def _run_step(self, step: Step) -> StepResult:
-        (result,) = await self.runner.run(step, phase=self.phase)
+        # The batch has checked the precondition, and knows what the operator has overridden.
+        (result,) = await self.runner.run(step.model_copy(update={"requires": None}), phase=self.phase)
         if result.ok:
             self.restarted.add(step.host)
         else:
-            self.failed.append(result)
-            self._counted_failures += 1
+            self._record_failure(result)
         self._report_progress()
         return result
 

@@ -76,6 +76,8 @@ OUTSIDE_THE_PLAN = (
     "observe/head.sh",
     "observe/host.sh",
     "observe/host_pods.sh",
+    "observe/nodes.sh",
+    "workers/is_api_reachable.sh",  # `restart-workers` also asks before it has a plan
     "observe/is_finished.sh",
     "observe/last_words.sh",
     "observe/leftovers.sh",

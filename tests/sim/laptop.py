@@ -20,7 +20,7 @@ from orchestrator.app.runs.listing import parked_in_run
 from orchestrator.app.runs.outage import down_in_run, record_down_components
 from orchestrator.app.runs.resumable import prepare_resume
 from orchestrator.app.runs.takeover import find_predecessor, refuse_open_run, take_over_from
-from orchestrator.app.runs.workers import RunWorkers
+from orchestrator.app.runs.workers import RunWorkers, plan_workers
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.cli.choices import render_remedy
 from orchestrator.core.model.call import Script
@@ -95,6 +95,11 @@ async def undo_run(
     return await _run_on_new_laptop(
         world, f"{kind} {run or ''}", faults or {}, lambda laptop: laptop.take_back(kind, run, overrides)
     )
+
+
+async def restart_workers(world: World, overrides: frozenset[str] = frozenset()) -> LaptopSession:
+    """Plan and run `restart-workers`, while no run is open."""
+    return await _run_on_new_laptop(world, "restart-workers", {}, lambda laptop: laptop.restart_workers(overrides))
 
 
 async def take_over(world: World, plan: Plan, run: str) -> LaptopSession:
@@ -207,6 +212,12 @@ class _Laptop:
         loaded, plan = await prepare_resume(cluster, run)
         self.world.checker.check_resumed_plan(loaded.plan)
         return await self.run_attempt(plan, loaded.state.newest_attempt + 1, loaded.plan, loaded.cluster)
+
+    async def restart_workers(self, overrides: frozenset[str]) -> RunResult:
+        plan = await plan_workers(self.cluster(), overrides)
+        self.run = plan.run
+        self.world.checker.register_plan(plan)
+        return await self.run_attempt(plan, 1)
 
     async def take_over(self, plan: Plan, run: str) -> RunResult:
         """Plan and run a restore as `restore --take-over` does. ``plan`` is the same restore without that option."""

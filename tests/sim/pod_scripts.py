@@ -53,7 +53,10 @@ async def stop_newer_pods(world: World, host: SimHost, call: ScriptCall) -> int:
 async def release_kubelet(world: World, host: SimHost, call: ScriptCall) -> int:
     if not host.disk.is_file(KUBELET_HOLD):
         return 0
-    if call["limit_s"]:
+    deadline_s = now_s() + 30
+    while call["limit_s"] and not world.reaches_api(host) and now_s() < deadline_s:
+        await asyncio.sleep(1)
+    if call["limit_s"] and world.reaches_api(host):
         await stop_pods(host, call, host.pods.running & set(host.disk.text(f"{call.run_dir}/newer").split()))
     call.starts_services = True
     host.units.start(host.disk.text(KUBELET_HOLD).split()[0], now_s())
@@ -78,7 +81,20 @@ async def _await_newer_pods(world: World, host: SimHost, call: ScriptCall) -> No
         await asyncio.sleep(1)
 
 
+def _check_way_back(world: World, host: SimHost) -> None:
+    if not world.reaches_api(host):
+        world.checker.report_violation(f"{host.name} restarts although it reaches no API server")
+
+
+async def is_api_reachable(world: World, host: SimHost, call: ScriptCall) -> int:
+    if world.reaches_api(host):
+        return 0
+    call.print_line("no connection")
+    return 1
+
+
 async def restart_worker(world: World, host: SimHost, call: ScriptCall) -> int:
+    _check_way_back(world, host)
     if call["patience_s"]:
         await _await_newer_pods(world, host, call)
     await _stop_all_pods(world, host, call)
@@ -88,6 +104,7 @@ async def restart_worker(world: World, host: SimHost, call: ScriptCall) -> int:
 
 
 async def reboot_worker(world: World, host: SimHost, call: ScriptCall) -> int:
+    _check_way_back(world, host)
     await _stop_all_pods(world, host, call)
     host.disk.remove(KUBELET_HOLD)
     return await systemctl(world, host, replace(call, args=("reboot",)))
@@ -153,5 +170,7 @@ POD_PROBES: dict[str, SimScript] = {
     "api/gone_pods.sh": await_gone_pods,
     "api/parked.sh": list_or_release_parked,
     "observe/host_pods.sh": true,
+    "observe/nodes.sh": true,
     "workers/are_pods_ready.sh": are_pods_ready,
+    "workers/is_api_reachable.sh": is_api_reachable,
 }

@@ -35,6 +35,7 @@ class World:
     during_pause: Callable[[World], None] | None = None
     lost: set[str] = field(default_factory=set)
     gone_workers: set[str] = field(default_factory=set)
+    cut_off_workers: set[str] = field(default_factory=set)  # their endpoint leads to no API server
     sizes: dict[str, int] = field(default_factory=dict)
     byzantine: ByzantineHost | None = None
     late: frozenset[str] = frozenset()
@@ -82,6 +83,9 @@ class World:
         policy = self.inventory.policies.workers
         if count > policy.batch_size(len(self.workers)) + policy.max_failures:
             self.checker.report_violation(f"{count} workers restart at once")
+
+    def reaches_api(self, host: SimHost) -> bool:
+        return host.name not in self.cut_off_workers and any(map(self.api_ready, self.masters))
 
     # --- etcd -------------------------------------------------------------------------------------------
 

@@ -105,6 +105,7 @@ class Attempt:
         past: The events of earlier attempts, as the hosts report them.
         stored: The plan as it is stored on the hosts, if this attempt executes an amended plan.
         needs_proven_api: Whether the workers restart only if the API servers pass their check.
+        overrides: The checks before a worker's restart that the operator has overridden.
     """
 
     options: RunOptions = RunOptions()
@@ -114,6 +115,7 @@ class Attempt:
     stored: Plan | None = None
     before_outage: Callable[[], None] | None = None
     needs_proven_api: bool = True
+    overrides: frozenset[str] = frozenset()
 
 
 class _ImmediateExitError(InterruptedRunError):
@@ -214,6 +216,7 @@ async def _run_attempt(cluster: Cluster, plan: Plan, attempt: Attempt) -> Comple
         prove_api=check.run if attempt.needs_proven_api else None,
         before_outage=attempt.before_outage,
         late=cluster.late,
+        overrides=attempt.overrides,
         stop=cluster.stop,
     )
     events = merge_events(read_journal(journal.directory), attempt.past)
@@ -435,18 +438,25 @@ async def _resume(session: Session, cluster: Cluster, run: str | None, attempt: 
     return await run_plan(loaded.cluster, plan, attempt)
 
 
-async def restart_workers(policy: str, session: Session) -> CompletedRun:
-    """Resume the run that still has workers to restart, or else restart all workers.
+@dataclass(frozen=True, slots=True)
+class RestartRequest:
+    """``policy`` replaces the restart policy of the inventory, unless it is empty."""
 
-    ``policy`` overrides the restart policy of the inventory, unless it is empty.
-    """
+    policy: str = ""
+    overrides: frozenset[str] = frozenset()
+
+
+async def restart_workers(request: RestartRequest, session: Session) -> CompletedRun:
+    """Resume the run that still has workers to restart, or else restart all workers."""
     cluster = await session.cluster()
     await confirm_destroyed(session, cluster.inventory.left_out)
-    unfinished = await find_run_awaiting_workers(cluster, policy)
-    cluster = with_restart_policy(cluster, policy)
+    unfinished = await find_run_awaiting_workers(cluster, request.policy)
+    cluster = with_restart_policy(cluster, request.policy)
     if unfinished:
-        return await _resume(session, cluster, unfinished.run, Attempt(needs_proven_api=False))
-    plan = await plan_workers(cluster)
+        return await _resume(
+            session, cluster, unfinished.run, Attempt(needs_proven_api=False, overrides=request.overrides)
+        )
+    plan = await plan_workers(cluster, request.overrides)
     await confirm_plan(session, plan)
     return await run_plan(cluster, plan)
 

@@ -66,7 +66,7 @@ class ControlPlaneCheck:
         reporter.phase(VERIFY_LABEL, "etcd is proven; asking the API servers what they serve", tuple(scripts))
         self.result = await self._poll(scripts, proof)
         if error := api_error(self.result):
-            advice = "no worker is restarted until `resume` finds the API working; `restart-workers` does not wait"
+            advice = "no worker is restarted until `resume` finds the API working; `restart-workers` needs only /readyz"
             return UnprovenError(with_advice(error.message, advice), suggest_resume(self.plan.run))
         if self.result.fully_queried:
             reporter.note("the control plane is back")

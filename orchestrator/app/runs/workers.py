@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+import asyncio
+from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 
@@ -17,15 +18,20 @@ from orchestrator.core.hosts.completion import complete_from_plan, complete_inve
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.declared import Restart
 from orchestrator.core.inventory.inventory import Inventory
+from orchestrator.core.model.call import Script
 from orchestrator.core.model.check_name import Check
+from orchestrator.core.model.finding import Finding, apply_overrides, sort_findings
 from orchestrator.core.model.outcome import Failure
-from orchestrator.core.model.plan import Plan, PlanKind
-from orchestrator.core.model.step_name import PhaseName
+from orchestrator.core.model.plan import Phase, Plan, PlanKind, Query
+from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.restart_time import estimate_restart_s, estimate_workers_s
 from orchestrator.core.plans.summary import CLEAN_UP_S
 from orchestrator.core.plans.workers import merge_workers, plan_worker_restart, replan_workers, workers_differ
+from orchestrator.core.runs.api_access import access_finding, judge_access
+from orchestrator.core.runs.way_out import KEEP_RUNNING
 from orchestrator.core.runs.workers import unknown_workers
-from orchestrator.errors import LockedError, OrchestratorError, UsageError, suggest_command
+from orchestrator.core.text import with_advice
+from orchestrator.errors import LockedError, OrchestratorError, RefusedError, UsageError, suggest_command
 from orchestrator.etcd.members import ResponseError
 
 
@@ -39,9 +45,9 @@ def with_restart_policy(cluster: Cluster, policy: str) -> Cluster:
     return replace(cluster, inventory=cluster.inventory.with_restart(Restart(policy)))
 
 
-async def plan_workers(cluster: Cluster) -> Plan:
-    """Build a plan that only restarts the workers."""
-    overrides = frozenset((Check.QUORUM_HEALTHY, Check.VOLUMES_POLICY, Check.STATE_IN_MEMORY))  # no master stops
+async def plan_workers(cluster: Cluster, overrides: frozenset[str] = frozenset()) -> Plan:
+    """Build a plan that only restarts the workers. Raises RefusedError if their pods might not start again."""
+    overrides |= {Check.QUORUM_HEALTHY, Check.VOLUMES_POLICY, Check.STATE_IN_MEMORY}  # no master stops
     preflight = await checking.run_preflight(cluster, None, overrides, checking.method_without_tool(cluster))
     refusals.refuse_claimed(preflight.observation)
     refusals.refuse_blocked(preflight.findings)
@@ -49,9 +55,29 @@ async def plan_workers(cluster: Cluster) -> Plan:
     facts_by_host = preflight.observation.facts_by_host
     await _resolve_node_names(cluster, facts_by_host)
     phases = plan_worker_restart(cluster.inventory, facts_by_host, cluster.distro, run, laptop_name())
+    access = [apply_overrides(finding, overrides) for finding in await _check_api_access(cluster, phases)]
+    try:
+        refusals.refuse_blocked(access)
+    except RefusedError as error:
+        raise RefusedError(with_advice(error.message, KEEP_RUNNING), suggest_command("check")) from None
+    findings = sort_findings((*preflight.findings, *access))
     estimate = no_outage_estimate(CLEAN_UP_S + estimate_workers_s(cluster.inventory, facts_by_host))
     estimate = estimate.model_copy(update={"restart_s": estimate_restart_s(cluster.inventory, facts_by_host)})
-    return assemble_plan(cluster, PlanKind.WORKERS, run, facts_by_host, phases, estimate, findings=preflight.findings)
+    return assemble_plan(cluster, PlanKind.WORKERS, run, facts_by_host, phases, estimate, findings=findings)
+
+
+async def _check_api_access(cluster: Cluster, phases: Sequence[Phase]) -> list[Finding]:
+    """Ask every host that would restart. A silent one has its own finding, and is asked before its batch."""
+
+    async def check(query: Query) -> Finding | None:
+        assert isinstance(query.call, Script)
+        output = await cluster.query_briefly(query.host, query.call)
+        fault = None if output.failure else judge_access(output)
+        return access_finding(query.host, fault) if fault else None
+
+    (restart,) = (phase for phase in phases if phase.name is PhaseName.WORKERS)
+    queries = [step.requires.looks[0] for step in restart.steps if step.requires and step.host in cluster.remotes]
+    return list(filter(None, await asyncio.gather(*map(check, queries))))
 
 
 async def _resolve_node_names(cluster: Cluster, facts_by_host: Mapping[str, HostFacts]) -> None:
@@ -134,7 +160,9 @@ class RunWorkers:
         merged = _merged_inventory(self.cluster, self.stored, self._facts)
         # Even with the right units and Node name, the steps of an unknown worker lack kubelet's login.
         has_news = not unknown_workers(self.stored).isdisjoint(observation.facts_by_host)
-        if not (has_news or workers_differ(self.stored.inventory, merged)):
+        # An earlier release has planned restarts that do not wait for an API server.
+        is_unguarded = any(step.requires is None for step in self.stored.steps_named(StepName.WORKERS_RESTART))
+        if not (has_news or is_unguarded or workers_differ(self.stored.inventory, merged)):
             return None
         self.replanned = await _replan(self.cluster, self.stored, merged, self._facts)
         return self.replanned

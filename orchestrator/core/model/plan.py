@@ -228,7 +228,8 @@ class Step(Frozen):
         title: What the step does, in words for the operator.
         act: The action.
         requires: A precondition that an earlier barrier has established. It is checked again only if it may have
-            changed since then, as in a resumed run or after a wait for the operator.
+            changed since then, as in a resumed run or after a wait for the operator. With `Order.ROLLING`, it is always
+            checked, just before the step's batch.
         done_if: The probe that checks whether the step is done.
         awaits: With `Order.ROLLING`, what the next batch waits for. It starts anyway when the probe's time is up.
         rerunnable: Whether a later attempt may repeat the action if it failed or was interrupted. Such an action is

@@ -1,5 +1,7 @@
 """The workers phase, which restarts the workers in batches. A batch waits for the last one's Nodes and pods.
 
+No host restarts unless its kubelet reaches a ready API server (see `core.runs.api_access`).
+
 A restore takes etcd's revision back, unless it bumps the revision past the old one. Without a bump, every client that
 watches the cluster must restart, not only the kubelets. Such a client remembers a newer revision than the cluster has,
 gets no error, and misses changes (see `core.checks.bump`). So this phase also restarts those containers on the masters
@@ -41,6 +43,7 @@ from orchestrator.core.scripts import scripts_used_by
 RESTART_STEP = StepName.WORKERS_RESTART
 """The name of the step that restarts or reboots one worker."""
 REBOOT_TITLE = "reboot the workers, without a drain"
+_API_SCRIPT = "workers/is_api_reachable.sh"
 
 
 @dataclass(frozen=True, slots=True)
@@ -127,6 +130,7 @@ class WorkerRestartPlanner:
                     values={"limit_s": str(self._grace_s), **self._sidecars(host)},
                     timeout_s=self._grace_s + timeouts.STOP_PODS_S,
                 ),
+                requires=self._api_probe(host),
                 done_if=Probe(looks=(Query(host=host.name, call=renewed),), wait_s=timeouts.SMALL_WRITE_S),
                 rerunnable=True,
             )
@@ -153,6 +157,7 @@ class WorkerRestartPlanner:
             host=worker.name,
             title=title,
             act=action,
+            requires=self._api_probe(worker),
             done_if=Probe(
                 looks=(Query(host=worker.name, call=restarted), *self._node_queries(worker)),
                 judge=Judge.NODE,
@@ -162,6 +167,16 @@ class WorkerRestartPlanner:
             awaits=self._pods_probe(worker, poll_s),
             rerunnable=True,
         )
+
+    def with_api_probe(self, step: Step) -> Step:
+        """Return the step with its precondition, which the plan of an earlier release lacks."""
+        probe = step.requires or self._api_probe(self.inventory.host(step.host))
+        return step.model_copy(update={"requires": probe})
+
+    def _api_probe(self, host: Host) -> Probe:
+        values = {"kubelet": f"{host.units.kubelet}.service", **kubelet_login(host, self.facts_by_host)}
+        call = query_script(_API_SCRIPT, values, "its kubelet reaches a ready API server")
+        return Probe(looks=(Query(host=host.name, call=call),), wait_s=timeouts.REACH_API_S)
 
     def _pods_probe(self, worker: Host, poll_s: float) -> Probe:
         values = {
@@ -349,7 +364,7 @@ def replan_workers(
         return plan.model_copy(update={"inventory": merged})
     inventory = with_rollback_restart(merged) if plan.kind is PlanKind.ROLLBACK else merged
     is_stale = plan.kind is PlanKind.RESTORE and not plan.bump
-    restarts = WorkerRestartPlanner(
+    planner = WorkerRestartPlanner(
         inventory,
         facts_by_host,
         distro,
@@ -359,17 +374,19 @@ def replan_workers(
         is_bumped=plan.kind is PlanKind.RESTORE and not is_stale,
         hints=_planned_hints(plan),
         parking=plan.parking,
-    ).phase()
+    )
+    restarts = planner.phase()
     phases = list(plan.phases)
     for index, phase in enumerate(phases):
         if phase.name is PhaseName.WORKERS:
-            on_masters = tuple(step for step in phase.steps if step.name == StepName.WORKERS_PODS)
+            on_masters = [planner.with_api_probe(step) for step in phase.steps if step.name == StepName.WORKERS_PODS]
             phases[index] = restarts.model_copy(update={"steps": (*on_masters, *restarts.steps)})
         elif phase.name is PhaseName.DOWN:  # a worker that is no longer restarted is only released
             touched = {step.host for step in (*phase.steps, *restarts.steps)}
             pod_steps = tuple(step for step in phase.pod_steps if step.host in touched)
             phases[index] = phase.model_copy(update={"pod_steps": pod_steps})
-    files = plan.files | scripts_used_by((restarts,), scripts)
+    # The masters' steps keep their own scripts, which fit their values.
+    files = plan.files | scripts_used_by((restarts,), scripts) | {_API_SCRIPT: scripts[_API_SCRIPT]}
     estimate = plan.estimate.model_copy(update={"restart_s": estimate_restart_s(inventory, facts_by_host)})
     changes = {"inventory": merged, "phases": tuple(phases), "files": files, "estimate": estimate}
     return plan.model_copy(update=changes)

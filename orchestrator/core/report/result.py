@@ -380,7 +380,7 @@ def _describe_outage(plan: Plan, result: RunResult) -> str:
 
 def _describe_workers(plan: Plan, result: RunResult) -> str:
     if result.are_restarts_withheld:
-        return "their restart waits until the API is proven; `restart-workers` does not wait"
+        return "their restart waits until the API is proven; `restart-workers` needs only /readyz"
     if result.failed_workers:
         return f"failed: {join_names(result.failed_workers)}; the watches of hosts that are not restarted are stale"
     skipped = join_names([host.name for host in plan.inventory.skipped])

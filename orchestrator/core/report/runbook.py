@@ -139,7 +139,7 @@ _ORDER_INSTRUCTIONS = {
     Order.SEQUENCE: "One host after the other, in this order.",
     Order.STAGGERED: "One host right after the other: do not wait for etcd.",
     Order.ROLLING: "{batch} at a time. Continue when `kubectl get nodes` shows the restarted nodes as `Ready`, "
-    "and their pods are ready too.",
+    "and their pods are ready too. A host that reaches no API server says NO, and must not restart.",
 }
 
 
@@ -173,7 +173,8 @@ def _merge_blocks(blocks: Iterable[CommandBlock]) -> Iterator[CommandBlock]:
 
 def _phase_blocks(plan: Plan, phase: Phase, copies: Mapping[str, str]) -> Iterator[CommandBlock]:
     """Yield the command blocks of a phase, in the order in which they are typed."""
-    if queries := precondition_queries(phase):
+    queries = precondition_queries(phase)
+    if queries and phase.order is not Order.ROLLING:
         yield _check_block(f"before.{phase.name}", [query.host for query in queries])
     for steps in _rounds(phase):
         yield from (commands for step in steps for commands in _local_blocks(plan, step, copies))
@@ -218,11 +219,14 @@ def _step_block(phase: Phase, host: str, steps: Sequence[Step]) -> CommandBlock:
     instruction = _ORDER_INSTRUCTIONS[phase.order].format(batch=pluralize(phase.batch, "host"))
     if questions := [step.act.question for step in steps if isinstance(step.act, Pause)]:
         instruction = escape_markdown(questions[0])
+    guard = ""
+    if phase.order is Order.ROLLING and steps[0].requires:  # the API may fail between two hosts
+        guard = f"./check before.{phase.name} && "
     if isinstance(steps[-1].act, Reboot):
-        return CommandBlock((host,), (f"./step {steps[-1].name} # reboots the host",), instruction=instruction)
+        return CommandBlock((host,), (f"{guard}./step {steps[-1].name} # reboots the host",), instruction=instruction)
     names, last = " ".join(step.name for step in steps), steps[-1].name
     if phase.order is Order.ROLLING and needs_check(steps[-1]):
-        return CommandBlock((host,), (f"./step {names} && ./check {last}",), f"{last}: yes", instruction)
+        return CommandBlock((host,), (f"{guard}./step {names} && ./check {last}",), f"{last}: yes", instruction)
     return CommandBlock((host,), (f"./step {names}",), f"{last}: done", instruction)
 
 

@@ -32,6 +32,8 @@ def condition_lines(plan: Plan, phase: Phase) -> Lines:
         lines.append(("needs", describe_probe(plan, phase.requires)))
     if order := _describe_order(phase):
         lines.append(("order", order))
+    if phase.order is Order.ROLLING and any(step.requires for step in phase.steps):
+        lines.append(("first", "each host's kubelet must reach a ready API server"))
     step_probes = (step.done_if for step in phase.steps if step.done_if)
     if node_probe := next((probe for probe in step_probes if probe.judge is Judge.NODE), None):
         lines.append(("each", describe_probe(plan, node_probe)))
@@ -152,7 +154,11 @@ def command_rows(plan: Plan, phase: Phase) -> tuple[tuple[str, str, str], ...]:
 
     The verb is `run` for an action and `look` for a query.
     """
-    probes = (phase.requires, *(probe for step in phase.steps for probe in (step.done_if, step.awaits)), phase.barrier)
+    probes = [phase.requires]
+    if phase.order is Order.ROLLING:
+        probes += [step.requires for step in phase.steps]
+    probes += [probe for step in phase.steps for probe in (step.done_if, step.awaits)]
+    probes.append(phase.barrier)
     calls = [("run", describe_action(plan, step), _step_host(step)) for step in phase.all_steps]
     calls += [
         ("look", shell_line(plan.command(query.call).words), query.host)

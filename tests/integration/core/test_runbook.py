@@ -118,7 +118,11 @@ def test_every_code_block_is_valid_shell(name: str) -> None:
 def test_every_step_and_check_on_the_page_has_a_file(name: str, tmp_path: Path) -> None:
     plan = with_state_under(PLANS[name], tmp_path)
     directories = {host: prepare_host(plan, host) for host in runbook_hosts(plan)}
-    commands = re.findall(r"Type this on ([^\n]*):\n\n```sh\n\./(step|check) ([^&\n]*)", render_runbook(plan))
+    commands = [
+        (host_names, *command)
+        for host_names, line in re.findall(r"Type this on ([^\n]*):\n\n```sh\n(\./.*)", render_runbook(plan))
+        for command in re.findall(r"\./(step|check) ([^&]*)", line)
+    ]
     steps = {
         (host, step)
         for host_names, kind, names in commands

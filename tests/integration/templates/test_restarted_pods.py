@@ -230,7 +230,7 @@ def test_container_that_kubelet_is_stopping_gets_no_second_signal(pods: Pods) ->
     asked = pods.host.root / "asked"
     pods.host.program("journalctl", f"touch {asked}; echo 'StopContainer for {1:064x} with timeout 30'")
     pods.run(1, "web", f"until [ -e {asked} ]; do sleep 0.1; done; sleep 1")
-    pods.restart()
+    pods.restart(newer="00000001")
     assert pods.started[0].poll() == 0
 
 
@@ -341,7 +341,7 @@ def test_rollback_uses_the_plan_where_the_restore_has_recorded_nothing(pods: Pod
     assert pods.alive == [True, False]
 
 
-@pytest.mark.parametrize(("newer", "alive"), [("00000002", [True, False]), ("-", [True, True]), ("", [False, False])])
+@pytest.mark.parametrize(("newer", "alive"), [("00000002", [True, False]), ("-", [True, True]), ("", [True, True])])
 def test_restart_uses_the_plan_if_nothing_else_names_the_newer_pods(pods: Pods, newer: str, alive: list[bool]) -> None:
     pods.run(1, "known")
     pods.run(2, "newer")

@@ -18,11 +18,9 @@ newer_among() (
     fi
     exit 0
 )
-newer_pods() ( # [PLANNED]: prints the running pods that are newer, or may be.
-    running=$(running_pods)
-    if ! newer_among "$running" "${1:-}"; then
-        echo "kubelet's login cannot list its pods: stopping all of them, because any may be unknown to the cluster" >&2
-        echo "$running"
+newer_pods() ( # [PLANNED]: prints the running pods that are known to be newer.
+    if ! newer_among "$(running_pods)" "${1:-}"; then
+        echo "kubelet's login cannot list its pods, so none is stopped; kubelet gives any that the cluster lacks 2 s" >&2
     fi
 )
 renew_node_lease() {
