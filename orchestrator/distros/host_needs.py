@@ -65,6 +65,7 @@ def find_needs(host: Host, files: Iterable[HostFile], issued: Collection[str] = 
     return HostNeeds(
         opened=tuple(opened.values()),
         lacking=tuple(lacking),
+        optional=tuple(path for path in _environment_files(kubelet, tree, "-") if path not in tree),
         left_out=tuple(sorted(path for path in unsaved if path not in tree)),
         images=tuple(dict.fromkeys(each.image for pod in pods for each in pod.all_containers if each.image)),
         other_pods={f"{pod.namespace}/{pod.name}": len(pod.containers) for pod in others if pod.keeps_running},
@@ -95,7 +96,7 @@ def _kubelet_needs(kubelet: ArchivedKubelet) -> KubeletNeeds | None:
 
 def _kubelet_paths(kubelet: ArchivedKubelet, tree: FileTree) -> Iterator[OpenedPath]:
     paths = [kubelet.path(*setting) for setting in _KUBELET_FILE_SETTINGS]
-    paths.append(kubelet.path("config"))
+    paths += (kubelet.path("config"), *_environment_files(kubelet, tree, ""))
     # These are not followed: a flag or a drop-in may replace what the configuration file names.
     for path in paths:
         if path not in ("", "/dev/null"):
@@ -113,6 +114,12 @@ def _kubelet_paths(kubelet: ArchivedKubelet, tree: FileTree) -> Iterator[OpenedP
     if endpoint.startswith("/") and "dockershim" not in endpoint:
         yield OpenedPath(endpoint, _KUBELET, PathKind.SOCKET, False)
     yield from _credential_providers(kubelet, tree)
+
+
+def _environment_files(kubelet: ArchivedKubelet, tree: FileTree, prefix: str) -> list[str]:
+    """Return those that the archived unit names with this prefix. With `-`, systemd accepts a missing file."""
+    texts = "\n".join(map(tree.text, kubelet.flag_files))
+    return re.findall(rf"(?m)^EnvironmentFile *= *{prefix}(/{_VALUE}) *$", texts)
 
 
 def _credential_providers(kubelet: ArchivedKubelet, tree: FileTree) -> Iterator[OpenedPath]:

@@ -2,7 +2,7 @@
 #   further    what the laptop took for configuration when it installed this script
 #   unsaved    the mounts that it took for something else
 #   manifests  kubelet's directory
-setting_keys='{{ file_keys }}|--config-dir|--resolv-conf'
+setting_keys='{{ file_keys }}|--config-dir|--resolv-conf|EnvironmentFile'
 without_comments() { sed -E 's/(^|[[:space:]])#.*//' "$1"; }
 host_paths() { # MANIFEST: prints the path of each hostPath volume, in YAML or JSON.
     without_comments "$1" | grep -oE "hostPath|\bpath\"?: *[\"']?/[^\"',}]*" |
@@ -38,7 +38,7 @@ setting_values() ( # FILE: prints the paths that its settings name.
     keys=$setting_keys
     if grep -q AdmissionConfiguration "$1"; then keys="$keys|path"; fi
     without_comments "$1" | grep -aoE -e "(^|[^A-Za-z-])($keys)[\"']?[[:blank:]:=]+[\"']?[A-Za-z0-9_.@+/-]+" |
-        sed "s/.*[[:blank:]:=\"']//"
+        sed "s/.*[[:blank:]:=\"']//; s,^-/,/,"
 )
 named_in_settings() { # Reads the paths of saved files. A pod's file may name a path as the pod sees it.
     xargs -r -d '\n' grep -IlsE -e "$setting_keys|AdmissionConfiguration" | while read -r file; do
@@ -71,7 +71,8 @@ add_opened_files() { # Extends `roots`, and names omitted files on standard erro
     roots=$({ printf '%s\n' "$further" && mounted_configuration; } | with_further_paths)
     for _ in 1 2 3; do # An admission configuration names a file, which names a kubeconfig, which names a key.
         before=$roots
-        roots=$(list_files 2>/dev/null | named_in_settings | with_further_paths)
+        listed=$(list_files 2>/dev/null)
+        roots=$({ echo "$listed" | named_files && echo "$listed" | named_in_settings; } | with_further_paths)
         [ "$roots" != "$before" ] || break
     done
 }

@@ -142,7 +142,7 @@ async def _read_host(cluster: Cluster, host: str, directories: tuple[str, ...]) 
         if isinstance(saved, str):
             break
         needs = find_needs(cluster.inventory.host(host), saved.files)
-        wanted = {*BALANCER_DIRECTORIES, *(each.path for each in needs.missing_configuration)} - asked
+        wanted = {*BALANCER_DIRECTORIES, *needs.optional, *(each.path for each in needs.missing_configuration)} - asked
         asked |= wanted
         if not wanted:
             break

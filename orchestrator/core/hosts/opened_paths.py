@@ -55,6 +55,7 @@ class HostNeeds:
 
     Attributes:
         lacking: Those of ``opened`` that are neither in the archive nor issued by the run.
+        optional: The files that kubelet's unit reads if they exist, and that the archive lacks.
         left_out: The data, logs and system files that static pods outside the control plane mount.
         images: The images of all static pods.
         other_pods: The static pods that are no part of the control plane and are meant to keep running: the
@@ -65,6 +66,7 @@ class HostNeeds:
 
     opened: tuple[OpenedPath, ...] = ()
     lacking: tuple[OpenedPath, ...] = ()
+    optional: tuple[str, ...] = ()
     left_out: tuple[str, ...] = ()
     images: tuple[str, ...] = ()
     other_pods: Mapping[str, int] = field(default_factory=dict)

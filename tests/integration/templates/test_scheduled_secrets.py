@@ -184,6 +184,8 @@ def test_what_a_later_pod_mounts_is_saved_or_reported(masters: Masters) -> None:
         "conf/access.log": "",
         "linked.pem": "",
         "kubelet.crt": "",
+        "kubelet.env": f"ARGS=--cloud-config={other}/cloud",
+        "cloud": "",
     }
     for name, text in texts.items():
         (other / name).parent.mkdir(parents=True, exist_ok=True)
@@ -195,11 +197,12 @@ def test_what_a_later_pod_mounts_is_saved_or_reported(masters: Masters) -> None:
     text = manifest("lb", *mounts, mount(f"{other}/private", at="/in/pod"), mount("/etc/hosts"))
     (masters.etc / "manifests/lb.yaml").write_text(text)
     (masters.etc / "kubelet.yaml").write_text(f"tlsCertFile: {other}/kubelet.crt")
+    (masters.etc / "unit.conf").write_text(f"EnvironmentFile=-{other}/kubelet.env")
 
     assert masters.run("secrets", "master-3") == 0
     paths = [Path(file.path) for file in masters.open(masters.archives()[0]).files["master-3"]]
     saved = {str(path.relative_to(other)) for path in paths if not path.is_relative_to(masters.etc)}
-    assert saved == {"lb.cfg", "private/site.pem", "conf/rules", "conf/link", "linked.pem", "kubelet.crt"}
+    assert saved == {*texts, "conf/link"} - {"state/rows", "conf/access.log"}
     status = masters.status()
     lacking = {text.split()[0] for text in status.secrets["master-3"].lacks}
     assert lacking == {f"{other}/{name}" for name in ("conf/zone", "private", "state")}

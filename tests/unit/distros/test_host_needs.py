@@ -87,6 +87,12 @@ def test_kubelets_files():
     )
 
 
+def test_environment_files_of_kubelets_unit():
+    texts = {f"{HOST.paths.units}/{HOST.units.kubelet}.service.d/20.conf": "EnvironmentFile=/a\nEnvironmentFile=-/b\n"}
+    assert lacking(texts) == ({"/a"}, set())
+    assert needs_of(texts).optional == ("/b",)
+
+
 def test_a_balancer_is_a_pod_or_a_unit():
     needs = needs_of({POD: HAPROXY, "/etc/haproxy/haproxy.cfg": "x", "/etc/keepalived/keepalived.conf": "x"})
     assert not needs.lacking
