@@ -60,15 +60,19 @@ def find_needs(host: Host, files: Iterable[HostFile], issued: Collection[str] = 
             opened.setdefault(each.path, each)
     brought = {tree.resolve(path) for path in issued}
     lacking = (each for each in opened.values() if not (tree.has(each.path) or tree.resolve(each.path) in brought))
+    optional = [path for path in _environment_files(kubelet, tree, "-") if path not in tree]
+    images = [container.image for pod in pods for container in pod.all_containers]
     others = [pod for pod in pods if pod.component is None]
     unsaved = {mount.path for pod in others for mount in host_mounts(pod) if not mount.is_configuration}
+    left_out = sorted(path for path in unsaved if path not in tree)
+    containers = {f"{pod.namespace}/{pod.name}": len(pod.containers) for pod in others if pod.keeps_running}
     return HostNeeds(
         opened=tuple(opened.values()),
         lacking=tuple(lacking),
-        optional=tuple(path for path in _environment_files(kubelet, tree, "-") if path not in tree),
-        left_out=tuple(sorted(path for path in unsaved if path not in tree)),
-        images=tuple(dict.fromkeys(each.image for pod in pods for each in pod.all_containers if each.image)),
-        other_pods={f"{pod.namespace}/{pod.name}": len(pod.containers) for pod in others if pod.keeps_running},
+        optional=tuple(optional),
+        left_out=tuple(left_out),
+        images=tuple(dict.fromkeys(filter(None, images))),
+        other_pods=containers,
         kubelet=_kubelet_needs(kubelet),
         balancer_units=tuple(units),
     )

@@ -48,8 +48,7 @@ def read_lost_master(host: str, files: Sequence[HostFile]) -> LostMaster | None:
     kubelet = re.sub(r"(?m)^\s*#.*", "", kubelet)
     words = " ".join(flag[0] for flag in _FLAG.finditer(kubelet))
     flags = extract_flags(re.sub(_QUOTING, "", words).split())
-    allows_swap = bool(re.search("failSwapOn: false|--fail-swap-on=false", kubelet))
-    master = LostMaster(host, "", pods, flags, frozenset(texts), server[1], allows_swap)
+    master = LostMaster(host, "", pods, flags, frozenset(texts), server[1])
     has_etcd = {"name", "initial-advertise-peer-urls"} <= master.etcd_flags.keys()
     has_api = {"advertise-address", "secure-port", "client-ca-file"} <= master.api_flags.keys()
     if not (has_etcd and has_api and master.api_flags["secure-port"].isdecimal()):

@@ -11,11 +11,13 @@ from dataclasses import replace
 
 from orchestrator.core.backups.file_tree import FileTree
 from orchestrator.core.backups.host_files import HostFile
+from orchestrator.core.hosts.lost_cluster import KUBELET_PKI
 from orchestrator.core.hosts.trust import Certificate
 from orchestrator.core.model.move import ServingPair, Successor
 from orchestrator.distros.archived_kubelet import read_kubelet
 from orchestrator.distros.host_yaml import write_document
 
+_MADE_BY_KUBELET = {f"{KUBELET_PKI}/{name}" for name in ("kubelet.crt", "kubelet.key", "kubelet-server-current.pem")}
 _KEYS = ("tlsCertFile", "tlsPrivateKeyFile")
 _FLAG = re.compile(rb"""(["']?)--tls-(?:cert|private-key)-file(?:=| +)(\\?["']|)[^\s"'\\]*\2\1""")
 
@@ -41,14 +43,16 @@ def with_serving_pair(
     files: Sequence[HostFile], archived: Sequence[HostFile], successor: Successor, issued: Iterable[str]
 ) -> tuple[HostFile, ...]:
     """Complete the successor's ``files``, which lack the credentials among its model's ``archived`` files."""
+    if successor.serving_pair is None:
+        return tuple(files)
+    tree = FileTree(archived)
+    named = set(read_kubelet(tree).serving_pair)
     if successor.serving_pair is ServingPair.OWN:
-        return tuple(_without_pair_settings(files))
-    if successor.serving_pair is ServingPair.KEPT:
-        tree = FileTree(archived)
-        named = read_kubelet(tree).serving_pair
-        dropped = {*named, *map(tree.resolve, named)}.difference(issued, (file.path for file in files))
-        return (*files, *(file for file in archived if file.path in dropped))
-    return tuple(files)
+        files = tuple(_without_pair_settings(files))
+        # Other files stay, because `kubeadm upgrade` names them again if the cluster's kubelet-config does.
+        named -= _MADE_BY_KUBELET
+    dropped = {*named, *map(tree.resolve, named)}.difference(issued, (file.path for file in files))
+    return (*files, *(file for file in archived if file.path in dropped))
 
 
 def _without_pair_settings(files: Sequence[HostFile]) -> Iterator[HostFile]:

@@ -10,7 +10,7 @@ from orchestrator.core.hosts.network import is_loopback, url_host, url_port
 from orchestrator.core.hosts.replacement import SHARED_FILES, is_empty
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, block, on_hosts, unchecked, warn
-from orchestrator.core.model.move import Move, Successor
+from orchestrator.core.model.move import Move, ServingPair, Successor
 from orchestrator.core.text import join_names, one_line, printable, shell_line
 from orchestrator.etcd.snapshot import SnapshotFacts
 
@@ -38,11 +38,11 @@ def check_successors(
             yield from _check_interfaces(machine, model)
         if successor.is_issued:
             yield from _check_can_issue(successor, model, lost.minor)
-            yield from check_programs(successor.host, machine.kubeadm, lost.minor)
+            yield from check_programs(successor.host, machine.kubeadm, lost.minor, "kubeadm")
         if not machine.kubeadm.has_kubectl:
             yield block(Check.TOOLS, successor.host, "kubectl is not installed", "install it")
         if is_empty(machine.facts):
-            yield from _check_machine(machine, model)
+            yield from _check_machine(machine)
 
 
 def _check_address(machine: NewMachine, successor: Successor, model: LostMaster) -> Iterator[Finding]:
@@ -85,6 +85,9 @@ def _check_can_issue(successor: Successor, model: LostMaster, minor: int) -> Ite
     if f"{KUBELET_PKI}/kubelet-server-current.pem" in model.paths:
         what = "its kubelet will request a serving certificate: until then, `kubectl logs` fails for its pods"
         yield warn(Check.OTHER_MACHINES, name, what, "unless a controller does, approve it: kubectl get csr")
+    if successor.serving_pair is ServingPair.OWN and "kubelet-certificate-authority" in model.api_flags:
+        what = "the API server will not trust the certificate that its kubelet makes: `kubectl logs` fails for its pods"
+        yield warn(Check.OTHER_MACHINES, name, what, "after the run, issue one for it, and set tlsCertFile again")
     serving = {model.api_flags.get("tls-cert-file"), *map(model.etcd_flags.get, ("cert-file", "peer-cert-file"))}
     foreign = sorted(path for path in serving if path and path not in model.issued_paths)
     if foreign and successor.renames:
@@ -92,11 +95,8 @@ def _check_can_issue(successor: Successor, model: LostMaster, minor: int) -> Ite
         yield block(Check.MISSING_FILE, name, what, _OLD_PLACES, can_override=True)
 
 
-def _check_machine(machine: NewMachine, model: LostMaster) -> Iterator[Finding]:
+def _check_machine(machine: NewMachine) -> Iterator[Finding]:
     name = machine.host.name
-    if machine.kubeadm.has_swap and not model.allows_swap:
-        remedy = "run `swapoff -a` there, and remove swap from /etc/fstab"
-        yield block(Check.KUBEADM_PREFLIGHT, name, "swap is on, and kubelet would exit", remedy, can_override=True)
     for check, text in machine.kubeadm.objections.items():
         what = printable(f"kubeadm objects ({check}): {text}")
         yield warn(Check.KUBEADM_PREFLIGHT, name, what, "correct that, unless the old masters ran with the same fault")

@@ -149,7 +149,7 @@ def _check_packages(new: Replacement) -> Iterator[Finding]:
         yield block(
             Check.TOOLS, name, f"kubeadm 1.{wanted} is too old to be run by `join`", "run `kubeadm join` yourself"
         )
-    yield from check_programs(name, new.machine, wanted)
+    yield from check_programs(name, new.machine, wanted, "kubeadm", "kubelet")
     if new.machine.minors.get("kubeadm") == wanted and not new.machine.was_checked:
         what = "whether kubeadm accepts the machine: its checks did not start"
         yield unchecked(Check.KUBEADM_PREFLIGHT, name, what, "the run makes them before it changes the cluster")
@@ -164,8 +164,8 @@ def _check_packages(new: Replacement) -> Iterator[Finding]:
             yield block(Check.KUBEADM_PREFLIGHT, name, what, remedy, can_override=True)
 
 
-def check_programs(name: str, machine: KubeadmMachine, wanted: int) -> Iterator[Finding]:
-    for program in ("kubeadm", "kubelet"):
+def check_programs(name: str, machine: KubeadmMachine, wanted: int, *programs: str) -> Iterator[Finding]:
+    for program in programs:
         minor = machine.minors.get(program)
         if minor != wanted:
             what = f"{program} is version 1.{minor}" if minor else f"{program} is not installed"

@@ -57,7 +57,6 @@ class LostMaster:
     kubelet_flags: FlagPairs = field(repr=False)
     paths: frozenset[str]
     server: str
-    allows_swap: bool = False
     alt_names: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     has_expired: bool = False
     provider_id: str = ""

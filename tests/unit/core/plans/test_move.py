@@ -90,7 +90,6 @@ def test_the_plan_names_the_labels_that_are_lost():
     [
         (empty_machines({"worker": "10.1.0.1"}), "", "another machine's"),
         ([replace(OTHERS[0], kubeadm=KubeadmMachine({"kubeadm": 35, "kubelet": 34}))], "", "kubeadm is version 1.35"),
-        ([replace(OTHERS[0], kubeadm=replace(OTHERS[0].kubeadm, has_swap=True))], "", "swap is on"),
         (OTHERS[:1], f"{PKI}/ca.key", "the archive lacks ca.key"),
     ],
 )

@@ -79,3 +79,10 @@ def test_wait_ends_once_it_has_seen_a_pod_die_three_times():
         assert watch.is_hopeless(verdict, 0) == (restart == 9)
     assert as_final(verdict, ["a"]).answer is ProbeAnswer.WRONG
     assert as_final(verdict, ["a", "serving"]).answer is ProbeAnswer.NO
+
+
+def test_kubelet_that_keeps_exiting_ends_the_wait_for_etcd() -> None:
+    line = "kubelet exits at every start (2 times): cannot resolve the node's name"
+    reason = explain_lasting_exit(line)
+    assert reason is not None
+    assert reason.startswith(f"{line}; waiting will not help")
