@@ -2,21 +2,19 @@
 
 from __future__ import annotations
 
-import asyncio
 import re
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 from itertools import chain
 
-from orchestrator.app.restore.replacement import query_facts
 from orchestrator.app.restore.snapshot_objects import decode_objects, read_objects
+from orchestrator.app.restore.webhook_reach import confirm_pass
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.snapshot_scan import SnapshotScan
 from orchestrator.core.hosts.network import peer_address
 from orchestrator.core.hosts.replacement import api_server_flags, https_url
-from orchestrator.core.model.call import Script
 from orchestrator.core.model.check_name import Check
-from orchestrator.core.model.finding import Finding, on_hosts, unchecked, warn
+from orchestrator.core.model.finding import Finding, unchecked, warn
 from orchestrator.core.model.plan import Step
 from orchestrator.core.model.step_name import StepName
 from orchestrator.core.plans.master import Machine
@@ -50,24 +48,11 @@ async def pass_webhooks(cluster: Cluster, scan: SnapshotScan, outfit: Outfit, re
         further = await read_objects(cluster, scan, ("namespaces", "daemonsets", "deployments", "services"))
         objects += decode_objects([each for each in further if _may_matter(each, stored)])
     network = read_node_network(objects)
-    obstacles = list(find_obstacles(objects, network))
-    if not obstacles:
+    proposed = WebhookPass(tuple(find_obstacles(objects, network)), network, _has_conditions(outfit, scan))
+    passing, announced = await confirm_pass(cluster, proposed, nodes)
+    findings += announced
+    if passing is None:
         return replace(outfit, findings=tuple(findings))
-
-    urls = tuple(sorted({each.url for each in obstacles if each.url and not each.has_service}))
-    script = Script(file="observe/webhooks.sh", values={"urls": urls})
-    answers = await asyncio.gather(*(query_facts(cluster, name, script) for name in nodes))
-    # A webhook outside the cluster needs no kube-proxy. It goes on checking every write, if all machines reach it.
-    reached = set(urls).intersection(*(facts.get("answering", "").split() for facts in answers))
-    unreached = tuple(each for each in obstacles if each.has_service or each.url not in reached)
-    passing = WebhookPass(unreached, network, _has_conditions(outfit, scan))
-    if not unreached:
-        return replace(outfit, findings=tuple(findings))
-    if lacking := [name for name, facts in zip(nodes, answers, strict=True) if not facts.get("kubectl", "").strip()]:
-        remedy = "install kubectl there and plan again, so that the run can get past them"
-        findings.append(on_hosts(passing.announce().model_copy(update={"remedy": remedy}), lacking))
-        return replace(outfit, findings=tuple(findings))
-    findings.append(passing.announce())
     return replace(outfit, findings=tuple(findings), steps=lambda machines: _steps(outfit, passing, nodes, machines))
 
 

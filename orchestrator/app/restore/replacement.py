@@ -7,6 +7,7 @@ from collections.abc import Collection, Iterable, Mapping
 
 from orchestrator.app.check.rivals import confirm_rivals, enforce_guard
 from orchestrator.app.restore.relay_links import discover_relay_links
+from orchestrator.app.restore.webhook_reach import confirm_pass
 from orchestrator.app.session import refusals
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.ids import laptop_name, new_run_id
@@ -36,13 +37,14 @@ from orchestrator.core.hosts.roster import Roster
 from orchestrator.core.hosts.start_requirements import format_requirements
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.check_name import Check
-from orchestrator.core.model.finding import Finding, apply_overrides, sort_findings
+from orchestrator.core.model.finding import Finding, apply_overrides, sort_findings, unchecked
 from orchestrator.core.model.plan import Plan, PlanKind
 from orchestrator.core.model.script_header import ScriptValues
 from orchestrator.core.plans.master import build_masters
 from orchestrator.core.plans.newcomer import plan_newcomer
 from orchestrator.core.plans.replacement import ReplacementPlanner, describe_removals
 from orchestrator.core.plans.summary import COPY_BYTES_PER_S
+from orchestrator.core.plans.webhook_pass import FIRST_MINOR_WITH_CONDITIONS, WebhookPass, read_live_pass
 from orchestrator.core.text import printable
 from orchestrator.core.timeouts import RESTART_S
 from orchestrator.distros.kubeadm_carry import carry_settings
@@ -74,9 +76,12 @@ async def plan_replacement(
     carried = carry_settings(newcomer, peers)
     expected = expected_settings(new, carried.pods, carried.kubelet_flags)
     findings = (*split, *check_replacement(new, cluster.inventory, peers), *check_newcomer(new, expected, peers))
-    findings = _refuse_blocked(cluster, new, findings, overrides)
+    passing, announced = await _pass_webhooks(cluster, new)
+    findings = _refuse_blocked(cluster, new, (*findings, *announced), overrides)
     healthy = build_masters(cluster.inventory.leave_out([host]), peers, run)
-    planner = ReplacementPlanner(new, healthy, cluster.distro, laptop_name(), carried.files, ignores_objections)
+    planner = ReplacementPlanner(
+        new, healthy, cluster.distro, laptop_name(), carried.files, ignores_objections, passing
+    )
     facts_by_host = {**peers, host: new.expected_facts}
     return assemble_plan(
         cluster,
@@ -130,6 +135,19 @@ async def _examine(
         _has_images(cluster, facts.host, sponsor),
     )
     return Replacement(host, facts, machine, sponsor, sponsor_machine, kubeadm, gone, has_images, routes)
+
+
+async def _pass_webhooks(cluster: Cluster, new: Replacement) -> tuple[WebhookPass | None, tuple[Finding, ...]]:
+    # An older kubeadm points kubelet at the cluster's endpoint, where the other masters answer.
+    if new.cluster.minor < FIRST_MINOR_WITH_CONDITIONS:
+        return None, ()
+    login = kubectl_values(cluster.inventory.host(new.sponsor.host), new.sponsor)
+    output = await cluster.query(new.sponsor.host, Script(file="observe/live_webhooks.sh", values=login))
+    passing = read_live_pass(parse_facts(output.text), new.node) if output.exit_code == 0 else None
+    if passing is None:
+        what = "whether a webhook keeps the new master out: the webhooks cannot be listed"
+        return None, (unchecked(Check.WEBHOOKS, "", what, "if the run halts, set its failurePolicy to Ignore"),)
+    return await confirm_pass(cluster, passing, [new.host.name])
 
 
 def _suitability(peer: HostFacts) -> tuple[bool, int]:

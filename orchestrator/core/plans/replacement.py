@@ -33,6 +33,7 @@ from orchestrator.core.plans.steps import (
     release_step,
     script_step,
 )
+from orchestrator.core.plans.webhook_pass import WebhookPass
 from orchestrator.core.text import join_names
 
 
@@ -52,6 +53,7 @@ class ReplacementPlanner:
     laptop: str
     settings: bytes = field(repr=False)
     ignores_objections: bool = False
+    passing: WebhookPass | None = None
 
     def phases(self) -> tuple[Phase, ...]:
         masters = (*self.peers, self._joining)
@@ -59,6 +61,12 @@ class ReplacementPlanner:
         agreement = equal_data_probe(masters, {"cluster_id": self.new.live.cluster_id}, serving=True)
         readiness = ApiStartPlanner(self.distro, self._sponsor.run).barrier((self._joining,))
         cleanup = map(delete_credentials_step, (self._sponsor, self._joining))
+        waits = []
+        sweeps = []
+        if self.passing:
+            waits.append(self.passing.wait_step(self._joining, self._new_login, self.new.node))
+            sweeps.append(self.passing.sweep_step(self._sponsor, self._kubectl, [self._joining.name]))
+        title = "prove that its API server and controllers run"
         return (
             claim_phase(masters, self.laptop),
             safeguard_phase(self.peers, self.distro),
@@ -76,8 +84,8 @@ class ReplacementPlanner:
                 title="revoke the token, and prove that all members agree",
                 barrier=agreement,
             ),
-            make_phase(PhaseName.API, (), title="prove that its API server and controllers run", barrier=readiness),
-            make_phase(PhaseName.RELEASE, (*cleanup, *map(release_step, masters))),
+            make_phase(PhaseName.API, tuple(waits), title=title, barrier=readiness),
+            make_phase(PhaseName.RELEASE, (*sweeps, *cleanup, *map(release_step, masters))),
         )
 
     @property
@@ -91,6 +99,10 @@ class ReplacementPlanner:
     @property
     def _kubectl(self) -> dict[str, str]:
         return kubectl_values(self._sponsor.host, self._sponsor.facts)
+
+    @property
+    def _new_login(self) -> dict[str, str]:
+        return {**self._kubectl, "kubeconfig": "/etc/kubernetes/admin.conf"}
 
     @property
     def _token(self) -> dict[str, str]:
@@ -179,7 +191,7 @@ class ReplacementPlanner:
             rerunnable=True,
         )
         yield self._token_step(StepName.COMMIT_INVITE)
-        yield script_step(
+        join = script_step(
             StepName.COMMIT_KUBEADM,
             self._joining,
             "run kubeadm join",
@@ -188,6 +200,7 @@ class ReplacementPlanner:
             done_if=self._has_joined,
             rerunnable=True,
         )
+        yield self.passing.around(join, **self._new_login) if self.passing else join
 
     def _label_steps(self) -> Iterator[Step]:
         """Kubeadm sets the taints. It cannot set labels, and kubelet may not give itself those of a role."""

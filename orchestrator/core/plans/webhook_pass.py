@@ -15,7 +15,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 from orchestrator.core import timeouts
@@ -178,9 +178,26 @@ def _url(client: Object, objects: Sequence[Object]) -> str | None:
 
 @dataclass(frozen=True, slots=True)
 class WebhookPass:
+    """The way past the webhooks.
+
+    Attributes:
+        joining: The Node of a master that joins. The other masters can call the webhooks, and serve every client but
+            that Node's kubelet, which kubeadm points at its own API server (feature gate ControlPlaneKubeletLocalMode).
+    """
+
     obstacles: tuple[Obstacle, ...]
     network: NodeNetwork
     has_conditions: bool
+    joining: str | None = None
+
+    @property
+    def outside_urls(self) -> tuple[str, ...]:
+        return tuple(sorted({each.url for each in self.obstacles if each.url and not each.has_service}))
+
+    def without(self, reached: Collection[str]) -> WebhookPass:
+        """Leave out the webhooks with these URLs. They need no kube-proxy, and go on checking every write."""
+        unreached = tuple(each for each in self.obstacles if each.has_service or each.url not in reached)
+        return replace(self, obstacles=unreached)
 
     @property
     def names(self) -> str:
@@ -188,16 +205,18 @@ class WebhookPass:
 
     def announce(self) -> Finding:
         what = f"these webhooks fail closed, and a new master cannot call them before its network runs: {self.names}"
-        if self.has_conditions:
+        if self.joining:
+            means = "the run exempts the writes of its kubelet"
+        elif self.has_conditions:
             means = "the run exempts its own writes, and those of kubelets, the control plane and the network's pods"
         else:
             means = "the run sets their failurePolicy to Ignore, so that ALL writes which they match go unchecked"
         return warn(Check.WEBHOOKS, "", what, f"until then {means}; afterwards it leaves them as they were")
 
-    def around(self, step: Step) -> Step:
+    def around(self, step: Step, **login: str) -> Step:
         """Return the step with the pass. Its script must use `past_webhooks`."""
         assert isinstance(step.act, Script)
-        act = step.act.model_copy(update={"values": {**step.act.values, **self._values(step.host)}})
+        act = step.act.model_copy(update={"values": {**step.act.values, **login, **self._values(step.host)}})
         return step.model_copy(update={"act": act})
 
     def wait_step(self, host: RunHost, login: Mapping[str, str], node: str) -> Step:
@@ -241,6 +260,8 @@ class WebhookPass:
     def _expression(self) -> str:
         """The condition, in CEL. It is false for the writes that skip the webhook."""
         user = "request.userInfo.username"
+        if self.joining:
+            return f"!({user} == {json.dumps(f'system:node:{self.joining}')} || {user}.startsWith('system:bootstrap:'))"
         creates_pod = "request.resource.resource == 'pods' && request.operation == 'CREATE' && object.kind == 'Pod'"
         is_on_host = "has(object.spec.hostNetwork) && object.spec.hostNetwork"
         in_namespace = f"has(request.namespace) && request.namespace in {list(self.network.namespaces)}"
@@ -250,6 +271,19 @@ class WebhookPass:
             f"{user} in {list(_POD_CREATORS)} && {in_namespace} && (!({creates_pod}) || {is_on_host})",
         )
         return f"!({' || '.join(exempt)})"
+
+
+def read_live_pass(facts: Mapping[str, str], joining: str) -> WebhookPass | None:
+    """Parse the output of `observe/live_webhooks.sh`. Return None if it is incomplete or damaged."""
+    try:
+        objects = json.loads(facts["webhook_configurations"])["items"]
+        objects += json.loads(facts.get("webhook_surroundings", "{}")).get("items", ())
+        objects += (json.loads(line) for line in facts.get("webhook_services", "").splitlines() if line)
+        network = read_node_network(objects)
+        obstacles = tuple(find_obstacles(objects, network))
+    except (ValueError, LookupError, TypeError, AttributeError, RecursionError):
+        return None
+    return WebhookPass(obstacles, network, has_conditions=True, joining=joining)
 
 
 def _condition_name(host: str) -> str:

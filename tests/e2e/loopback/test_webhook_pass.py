@@ -20,11 +20,13 @@ from orchestrator.adapters.stores.snapshot_file import open_snapshot
 from orchestrator.app.restore.rebuild_webhooks import pass_webhooks
 from orchestrator.app.restore.snapshot_objects import decode_objects
 from orchestrator.core.model.outcome import Output
+from orchestrator.core.model.step_name import StepName
 from orchestrator.core.plans.master import Machine, RunHost
 from orchestrator.core.plans.move import MovePlanner
 from orchestrator.core.plans.rebuild import Outfit
+from orchestrator.core.plans.steps import script_step
 from orchestrator.core.plans.successors import choose_successors
-from orchestrator.core.plans.webhook_pass import WebhookPass, find_obstacles, read_node_network
+from orchestrator.core.plans.webhook_pass import WebhookPass, find_obstacles, read_live_pass, read_node_network
 from orchestrator.kubernetes.store import ObjectQuery, ObjectStore
 from tests.integration.templates.host import SHELLS, FakeHost
 from tests.support.builders import RUN, inventory
@@ -53,6 +55,7 @@ spec:
 def plane(tmp_path_factory):
     with ControlPlane(tmp_path_factory.mktemp("plane"), build_kubernetes(Versions.from_environment())) as plane:
         plane.kubectl("create", "--filename=-", stdin=PLUGIN)
+        plane.kubectl("create", "service", "externalname", "policy", "--external-name=localhost")
         yield plane
 
 
@@ -194,6 +197,33 @@ def test_another_master_tidies_up_after_one_that_has_died(plane, host, passing):
     assert webhooks(plane) == before
     plane.kubectl("delete", CONFIGURATION)
     assert act(host, sweep).returncode == 0
+
+
+def test_a_join_exempts_only_the_new_kubelet(plane, host, passing):
+    (port,) = free_ports(1)
+    service = {
+        "name": "a.example.com",
+        "clientConfig": {"url": None, "service": {"namespace": "default", "name": "policy", "port": port}},
+    }
+    plane.kubectl("patch", CONFIGURATION, "--patch", json.dumps({"webhooks": [service]}))
+    before = webhooks(plane)
+    live = read_live_pass(host.facts("observe/live_webhooks.sh", **login(plane)), "new-2")
+    assert live.network == passing.network
+    assert [obstacle.url for obstacle in live.obstacles] == [passing.obstacles[0].url, f"https://localhost:{port}"]
+
+    host.program("systemctl", "true")
+    host.program("kubeadm", f"until [ -e {host.root}/joined ]; do sleep 0.1; done")  # a stand-in
+    join = script_step(StepName.COMMIT_KUBEADM, MASTER, "join", {"kubelet": "kubelet"})
+    with ThreadPoolExecutor() as pool:
+        running = pool.submit(act, host, live.around(join, **login(plane)))
+        try:
+            wait_until(lambda: len(webhooks(plane)[2].get("matchConditions", ())) == 1)
+            wait_until(lambda: may_create(plane, "system:node:new-2", "configmap"))
+            assert not may_create(plane, "system:node:worker", "configmap")
+        finally:
+            (host.root / "joined").touch()
+        assert running.result().returncode == 0, running.result()
+    assert webhooks(plane) == before
 
 
 @dataclass

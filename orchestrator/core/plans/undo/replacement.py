@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 
 from orchestrator.core import timeouts
 from orchestrator.core.hosts.distro import service_name
@@ -39,8 +39,22 @@ def plan_unlock_replacement(target: UndoTarget) -> tuple[Phase, ...]:
     return (
         undo_claim_phase(target, tuple(hosts.values())),
         undo_phase(PhaseName.START, "take the join back", (*revoke, *_emptying_steps(target)), order=Order.SEQUENCE),
-        undo_phase(PhaseName.RELEASE, "release the hosts", (*cleanup, *map(undo_release_step, hosts.values()))),
+        undo_phase(
+            PhaseName.RELEASE,
+            "release the hosts",
+            (*_webhook_steps(target, hosts), *cleanup, *map(undo_release_step, hosts.values())),
+        ),
     )
+
+
+def _webhook_steps(target: UndoTarget, hosts: Mapping[str, RunHost]) -> Iterator[Step]:
+    # The step must not fail: a cluster whose API is down has to be unlocked before it can be restored.
+    title = "unless the API server is down, remove any match condition `orchestrator/…` that is left in the webhooks"
+    for name, call in _calls(target.plan, StepName.RELEASE_WEBHOOKS):
+        if name in hosts:
+            values = {**call.values, "may_fail": "yes"}
+            step = StepName.RELEASE_WEBHOOKS
+            yield script_step(step, hosts[name], title, values, timeout_s=call.timeout_s, rerunnable=True)
 
 
 def _emptying_steps(target: UndoTarget) -> Iterator[Step]:

@@ -33,6 +33,7 @@ END
     "$is_closed"
 }
 close_webhooks() {
+    [ -e "$kubeconfig" ] || return 0 # `kubeadm join` has failed early, so nothing was opened.
     last_try_s=$(($(date +%s) + 30))
     until complaint=$(try_closing 2>&1); do
         if [ "$(date +%s)" -ge "$last_try_s" ]; then

@@ -18,6 +18,7 @@ from orchestrator.core.plans.replacement import ReplacementPlanner
 from orchestrator.core.plans.summary import binding_facts
 from orchestrator.core.plans.undo.replacement import plan_unlock_replacement
 from orchestrator.core.plans.undo.target import UndoTarget
+from orchestrator.core.plans.webhook_pass import NodeNetwork, Obstacle, WebhookPass
 from orchestrator.core.scripts import host_calls
 from orchestrator.distros import KUBEADM
 from orchestrator.distros.kubeadm_facts import read_cluster
@@ -66,9 +67,9 @@ def findings(new):
     return list(check_replacement(new, INVENTORY, {"master-1": new.sponsor}))
 
 
-def phases(new):
+def phases(new, passing=None):
     peers = build_masters(inventory(1), {"master-1": new.sponsor}, RUN)
-    return ReplacementPlanner(new, peers, KUBEADM, LAPTOP, b"settings").phases()
+    return ReplacementPlanner(new, peers, KUBEADM, LAPTOP, b"settings", passing=passing).phases()
 
 
 def step_names(planned):
@@ -122,12 +123,15 @@ def test_the_old_member_is_removed_only_after_kubeadms_checks(listed):
 def test_unlock_revokes_the_token_and_never_stops_a_voter(learners, is_emptied):
     new = replacement({"master-2": URL}, learners=learners)
     facts = {"master-1": new.sponsor, "master-2": new.expected_facts}
-    joined = plan().model_copy(update={"phases": phases(replacement()), "facts": binding_facts(INVENTORY, facts)})
+    webhook = Obstacle("validatingwebhookconfigurations/a", "a.example.com", None, has_service=True, timeout_s=10)
+    planned = phases(replacement(), WebhookPass((webhook,), NodeNetwork(), has_conditions=True, joining="master-2"))
+    assert "api.webhooks" in step_names(planned)
+    joined = plan().model_copy(update={"phases": planned, "facts": binding_facts(INVENTORY, facts)})
     records = {"master-2": [ActionRecord("commit.kubeadm", 1, ActionState.ENDED, 1)]}
     claims = dict.fromkeys(facts, Claim(RUN, "1", LAPTOP, "", None))
     target = UndoTarget(joined, INVENTORY, facts, KUBEADM, "undo", LAPTOP, records, {}, claims)
     names = step_names(plan_unlock_replacement(target))
-    assert {"start.revoke", "release.credentials"} <= set(names)
+    assert {"start.revoke", "release.webhooks", "release.credentials"} <= set(names)
     assert ("start.vacate" in names) is is_emptied
 
 
