@@ -28,6 +28,10 @@ _TARGET = re.compile(
 _USES_LABELS = re.compile(r"(?m)^[^#\n]*\b(use-server|track|srv_is_up)\b")
 _OWN_SETTING = re.compile(r"\s*(bind|listen|source|unicast_src_ip|mcast_src_ip)\s")
 _PEERS = re.compile(r"(?m)^([ \t]*)unicast_peer\s*\{([^}]*)\}")
+_KUBEADM_FILE = re.compile(
+    r"/etc/kubernetes/(pki/.*|manifests/.*|(.*admin|kubelet|controller-manager|scheduler)\.conf)"
+)
+"""kube-vip mounts a kubeconfig, or its whole directory."""
 _COMMENT = re.compile(r"(?m)(^|\s)[#!].*")
 
 
@@ -38,8 +42,7 @@ def _is_balancer_file(path: str, pods: Collection[StaticPod]) -> bool:
         return True
     mounted = (mount.rstrip("/") for pod in _balancer_pods(pods) for mount in _host_paths(pod))
     is_mounted = any(f"{path}/".startswith(f"{mount}/") for mount in mounted)
-    # kube-vip mounts a kubeconfig.
-    return is_mounted and not re.fullmatch(r"/etc/kubernetes/(pki/.*|manifests/.*|(super-)?admin\.conf)", path)
+    return is_mounted and not _KUBEADM_FILE.fullmatch(path)
 
 
 def read_balancer(texts: Mapping[str, str], pods: Collection[StaticPod]) -> Balancer:
@@ -63,8 +66,18 @@ def _balancer_pods(pods: Collection[StaticPod]) -> list[StaticPod]:
     return [pod for pod in pods if pod.component is None and _PROGRAM.search(" ".join((pod.name, *pod.images)))]
 
 
+def _spec(pod: StaticPod) -> object:
+    document = next(read_documents(pod.text), None)
+    return document.get("spec") if isinstance(document, dict) else None
+
+
+def _listed(parent: object, key: str) -> list[object]:
+    items = parent.get(key) if isinstance(parent, dict) else None
+    return items if isinstance(items, list) else []
+
+
 def _host_paths(pod: StaticPod) -> Iterator[str]:
-    for volume in next(read_documents(pod.text))["spec"].get("volumes") or ():
+    for volume in _listed(_spec(pod), "volumes"):
         match volume:
             case {"hostPath": {"path": str(path)}} if path.strip("/") not in ("", "etc"):
                 yield path
@@ -80,8 +93,8 @@ def _keepalived_addresses(settings: str) -> Iterator[tuple[str, str]]:
 
 def _kube_vip_addresses(pod: StaticPod) -> Iterator[tuple[str, str]]:
     variables = {}
-    for container in next(read_documents(pod.text))["spec"]["containers"]:
-        for variable in container.get("env") or ():
+    for container in _listed(_spec(pod), "containers"):
+        for variable in _listed(container, "env"):
             match variable:
                 case {"name": str(name), "value": str(value)}:
                     variables[name] = value

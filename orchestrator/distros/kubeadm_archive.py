@@ -108,12 +108,12 @@ def _adapt(file: HostFile, model: LostMaster, successor: Successor, move: Move, 
     is_other_machine = bool(successor.renames) or successor.is_new_instance
     if pod:
         text = _adapt_manifest(pod, successor, move, renamer)
-    elif move.old_masters and file.path in model.balancer.paths:
-        text = BalancerEditor(move, successor, model.port).adapt(_text(file))
     elif move.old_masters and _KUBECONFIG.fullmatch(file.path):
         text = _adapt_kubeconfig(_text(file), move)
     elif is_other_machine and _KUBELET_SETTINGS.fullmatch(file.path):
         text = _adapt_kubelet(file, successor)
+    elif move.old_masters and file.path in model.balancer.paths and b"\0" not in file.content:
+        text = BalancerEditor(move, successor, model.port).adapt(_text(file))
     else:
         text = _text(file)
     if successor.is_new_instance and _configures_kubelet(file):

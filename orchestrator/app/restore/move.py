@@ -23,10 +23,13 @@ from orchestrator.core.checks.move import (
     check_balancer,
     check_configuration,
     check_endpoint,
+    check_interfaces,
     check_leftovers,
     check_old_cluster_gone,
+    check_provider_id,
     check_successors,
 )
+from orchestrator.core.checks.rebuild import has_lost_files
 from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.lost_cluster import EndpointView, LostCluster, LostMaster, NewMachine
@@ -68,15 +71,18 @@ async def plan_move(
     lost = read_lost_cluster(masters, list(decode_objects(described)), scan.settings.kubernetes_versions)
     machines = [NewMachine(host, present[host.name]) for host in inventory.masters]
     move = choose_successors(lost, machines, inventory)
-    if changes_nothing(move):
+    if not changes_nothing(move):
+        cluster.reporter.note("the archive does not fit these machines as it is: checking what kubeadm needs")
+    elif not any(master.balancer.interfaces for master in masters.values()):
         return Outfit(archive.files, findings=await _check_endpoint(cluster, lost, move, machines))
-
-    cluster.reporter.note("the archive does not fit these machines as it is: checking what kubeadm needs")
     findings, machines = await asyncio.gather(
         _check_endpoint(cluster, lost, move, machines),
         asyncio.gather(*(_examine(cluster, machine, lost) for machine in machines)),
     )
     move = choose_successors(lost, machines, inventory)
+    findings += tuple(check_interfaces(lost, move, machines))
+    if changes_nothing(move):  # a machine may have shown the old providerID as its own
+        return Outfit(archive.files, findings=findings)
     read = partial(read_certificate, now_s=cluster.clock.time())
     successors = tuple(choose_serving_pair(each, archive.files[each.model], read) for each in move.successors)
     move = move.model_copy(update={"successors": successors})
@@ -95,6 +101,22 @@ async def plan_move(
     planner = MovePlanner(lost, move)
     move = move.model_copy(update={"summary": tuple(planner.describe())})
     return Outfit(files, issued, planner.steps, findings, move)
+
+
+async def check_provider_ids(
+    cluster: Cluster, scan: SnapshotScan, present: Mapping[str, HostFacts]
+) -> tuple[Finding, ...]:
+    """Warn of the dead instances' ids in a rebuild for which `plan_move` has no plan."""
+    lost = {
+        host.node: host.name for host in cluster.inventory.hosts_to_stop if has_lost_files(host, present[host.name])
+    }
+    nodes = [each for each in await read_objects(cluster, scan, ["nodes"]) if each.key.name in lost]
+    findings = []
+    for node in decode_objects(nodes):
+        name = node["metadata"]["name"]
+        if provider_id := node.get("spec", {}).get("providerID"):
+            findings.append(check_provider_id(lost[name], name, provider_id))
+    return tuple(findings)
 
 
 def _describes_cluster(stored: StoredObject) -> bool:

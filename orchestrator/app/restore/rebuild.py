@@ -112,7 +112,7 @@ async def choose_outfit(
     cluster: Cluster, archive: Archive, scan: SnapshotScan, present: Mapping[str, HostFacts]
 ) -> Outfit:
     """Return the files for each host. Raises RefusedError if a host needs files, and the archive has none for it."""
-    from orchestrator.app.restore.move import plan_move  # a plain restore needs no ciphers
+    from orchestrator.app.restore.move import check_provider_ids, plan_move  # a plain restore needs no ciphers
 
     if outfit := await plan_move(cluster, archive, scan, present):
         return outfit
@@ -128,7 +128,7 @@ async def choose_outfit(
     asked = [name for name, url in endpoints.items() if url]
     views = await asyncio.gather(*(_look_at_endpoint(cluster, name, endpoints[name]) for name in asked))
     findings = check_archived_endpoint(dict(zip(asked, views, strict=True)), present.values())
-    return Outfit(archive.files, findings=tuple(findings))
+    return Outfit(archive.files, findings=(*findings, *await check_provider_ids(cluster, scan, present)))
 
 
 async def _look_at_endpoint(cluster: Cluster, host: str, url: str) -> EndpointView | None:

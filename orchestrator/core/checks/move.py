@@ -34,8 +34,6 @@ def check_successors(
         taken.add(successor.node)
         if successor.renames:
             yield from _check_address(machine, successor, model)
-        if not successor.is_intact:
-            yield from _check_interfaces(machine, model)
         if successor.is_issued:
             yield from _check_can_issue(successor, model, lost.minor)
             yield from check_programs(successor.host, machine.kubeadm, lost.minor, "kubeadm")
@@ -55,6 +53,13 @@ def _check_address(machine: NewMachine, successor: Successor, model: LostMaster)
     elif unrouted := [address for address in model.addresses if address not in successor.renames]:
         what = f"it shows no route to {join_names(unrouted)}, which the settings of {model.host} name"
         yield block(Check.PEERS, name, what, "give it an address in that network, and install iproute2")
+
+
+def check_interfaces(lost: LostCluster, move: Move, machines: Sequence[NewMachine]) -> Iterator[Finding]:
+    """Check the interfaces that balancers name. Other hardware has other names for them, even at the old address."""
+    for machine, successor in zip(machines, move.successors, strict=True):
+        if not successor.is_intact:
+            yield from _check_interfaces(machine, lost.masters[successor.model])
 
 
 def _check_interfaces(machine: NewMachine, model: LostMaster) -> Iterator[Finding]:
@@ -193,6 +198,16 @@ def check_balancer(successor: Successor, move: Move, places: Mapping[str, Sequen
         when = "before you confirm" if successor.is_intact else _WHEN_WRITTEN
         remedy = f"put {heir} there (the masters are {targets}) and restart the balancer, {when}"
         yield warn(Check.API_ENDPOINT, successor.host, what, remedy)
+
+
+def check_provider_id(host: str, node: str, provider_id: str) -> Finding:
+    """Return the warning for a machine whose files and Node the run cannot adapt."""
+    what = printable(
+        f"its Node keeps the providerID {provider_id}: a cloud deletes the Node of an instance that is gone"
+    )
+    deletion = shell_line(("kubectl", "delete", "node", node))
+    remedy = f"on a new instance, after the run: drop the id from kubelet's settings, `{deletion}`, restart kubelet"
+    return warn(Check.OTHER_MACHINES, host, what, remedy)
 
 
 def check_leftovers(places: Sequence[str], volumes: Sequence[str]) -> Iterator[Finding]:

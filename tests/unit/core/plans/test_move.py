@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from orchestrator.core.checks.move import check_endpoint, check_old_cluster_gone, check_successors
+from orchestrator.core.checks.move import check_endpoint, check_interfaces, check_old_cluster_gone, check_successors
 from orchestrator.core.hosts.lost_cluster import EndpointView
 from orchestrator.core.hosts.replacement import KubeadmMachine
 from orchestrator.core.model.move import Move
@@ -158,7 +158,7 @@ def test_a_virtual_address_is_no_masters_own(numbers, has_kube_vip):
 def test_a_machine_needs_the_interface_of_the_virtual_address():
     lost = lost_cluster(with_kube_vip(archive(), "10.0.0.100"))
     machines = [replace(OTHERS[0], kubeadm=replace(OTHERS[0].kubeadm, interfaces=frozenset({"lo", "ens3"})))]
-    (finding,) = check_successors(lost, choose_successors(lost, machines, INVENTORY), machines, ())
+    (finding,) = check_interfaces(lost, choose_successors(lost, machines, INVENTORY), machines)
     assert "no interface eth0" in finding.what
 
 

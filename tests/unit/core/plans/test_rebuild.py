@@ -17,6 +17,7 @@ from orchestrator.core.plans.master import build_masters
 from orchestrator.core.plans.put_back import HostFileSet
 from orchestrator.core.plans.rebuild import Outfit, RebuildPlanner
 from orchestrator.core.plans.restore import RestorePlanner, make_strategy
+from orchestrator.core.plans.steps import script_step
 from orchestrator.core.plans.undo.abort import plan_abort
 from orchestrator.core.plans.undo.rebuild import with_files_undone, with_planned_facts
 from orchestrator.core.plans.undo.rollback import plan_rollback
@@ -30,6 +31,8 @@ INVENTORY = builders.inventory()
 FACTS = {
     name: builders.altered(facts, tools=parse_tools("image - etcd:3.5")) for name, facts in builders.masters().items()
 }
+CORRECTED = "master-2"
+"""If this master survives, its kubeconfigs name a lost one."""
 FILES = HostFileSet(FileFingerprint(size_bytes=1, sha256="0" * 64), ("/etc/kubernetes/manifests/etcd.yaml",), ())
 
 pytestmark = [
@@ -43,10 +46,15 @@ def today(empty):
 
 
 def plan_rebuild(distro, empty):
+    def steps(machines):
+        values = {"folder": "/etc/kubernetes", "heirs": ("10.0.0.1=10.1.0.1",)}
+        survivors = [each for each in machines if each.name == CORRECTED and each.name not in empty]
+        return [script_step("commit.kubeconfigs", each, "correct its kubeconfigs", values) for each in survivors]
+
     facts = FACTS | {name: replace(FACTS[name], is_rebuilt=True) for name in empty}
     strategy = make_strategy("manual", builders.snapshot_facts(), build_masters(INVENTORY, facts, RUN), distro, RUN)
     restore = RestorePlanner(INVENTORY, facts, distro, strategy, RUN, LAPTOP)
-    planner = RebuildPlanner(restore, Outfit({}), today(empty), dict.fromkeys(empty, FILES))
+    planner = RebuildPlanner(restore, Outfit({}, steps=steps), today(empty), dict.fromkeys(empty, FILES))
     rebuild = Rebuild(archive="archive", taken_at_utc="", hosts=planner.describe_hosts())
     return builders.plan().model_copy(update={"phases": planner.phases(), "rebuild": rebuild, "strategy": "manual"})
 
@@ -83,7 +91,7 @@ def test_undo_takes_the_files_away_and_starts_only_the_others(distro, empty, kin
     for host in FACTS:
         verbs = [name.split(".")[1] for name in steps_on(host, phases)]
         assert ("services" in verbs) == (host not in empty)
-        assert ("old-files" in verbs[: verbs.index("lift")]) == (host in empty)
+        assert ("old-files" in verbs[: verbs.index("lift")]) == (host in (*empty, CORRECTED))
     if len(empty) == len(FACTS):
         on_workers = [step for phase in phases for step in phase.all_steps if step.host not in FACTS]
         assert {step.name for step in on_workers} <= {"api.kubelet"}
