@@ -15,7 +15,7 @@ fi
 
 packages="openssh-server sudo busybox-static python3-venv"
 if [ "${1:-}" = full ]; then
-    packages="$packages age iproute2 tcsh fish groff-base chromium python3-swift"
+    packages="$packages age haproxy iproute2 tcsh fish groff-base chromium python3-swift"
 fi
 missing=
 for package in $packages; do

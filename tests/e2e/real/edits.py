@@ -56,6 +56,25 @@ def encrypt_secrets(real: RealCluster, host: str, key: bytes) -> None:
     real.machines.write(host, path, yaml.safe_dump(pod))
 
 
+def name_kubelet_certificate(real: RealCluster, host: str) -> None:
+    """Name kubelet's serving certificate in its configuration, as hardening guides ask. kubelet then makes none."""
+    path = "/var/lib/kubelet/config.yaml"
+    configuration = yaml.safe_load(real.machines.read(host, path))
+    configuration["tlsCertFile"] = "/var/lib/kubelet/pki/kubelet.crt"
+    configuration["tlsPrivateKeyFile"] = "/var/lib/kubelet/pki/kubelet.key"
+    real.machines.write(host, path, yaml.safe_dump(configuration))
+
+
+def shorten_certificates(real: RealCluster, host: str, validity_s: int) -> None:
+    """Let kubeadm renew the host's certificates for only this long."""
+    configuration = yaml.safe_load(
+        real.objects("configmaps")["kube-system/kubeadm-config"]["data"]["ClusterConfiguration"]
+    )
+    configuration["certificateValidityPeriod"] = f"{validity_s}s"
+    real.machines.write(host, "/root/short.yaml", yaml.safe_dump(configuration))
+    real.machines.exec(host, ["kubeadm", "certs", "renew", "all", "--config", "/root/short.yaml"])
+
+
 def is_encrypting(real: RealCluster, host: str) -> bool:
     return _ENCRYPTION_FLAG in _command_line(real, host, "kube-apiserver")
 

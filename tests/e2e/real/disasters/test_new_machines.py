@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import json
 import os
+import shlex
 import shutil
 import time
 from base64 import b64decode
@@ -14,61 +16,139 @@ import yaml
 from harness.commands import each, run
 from harness.lab.hosts import Host
 from harness.laptop import Laptop
+from harness.real import balancer
 from harness.real.applications import WORKER, Applications, manifests
 from harness.real.applications.logs import Logs
+from harness.real.build import programs
 from harness.real.cluster import RealCluster
 from harness.real.hosts import log_progress
 from harness.real.kubeadm import point_endpoint
 from harness.real.scene import Scene
-from tests.e2e.real.edits import ENCRYPTION, assert_has_edits, edit_node, edit_settings, encrypt_secrets, is_encrypting
+from tests.e2e.real import edits
 from tests.e2e.real.reinstall import assert_all_masters_vote, boot_empty, destroy, reinstall, trust_host_key
 from tests.support.age_keys import make_age_key
 
 NEW_MASTERS = (Host("alder", 31), Host("birch", 32), Host("cedar", 33))
 OFF_SITE = "/srv/off-site"
+SHORT_VALIDITY_S = 120
+"""Long enough for the scheduled jobs to run once."""
+WEBHOOK = {
+    "name": "nodes.policy.example.com",
+    "clientConfig": {"service": {"namespace": "default", "name": "policy"}},
+    "rules": [{"operations": ["CREATE"], "apiGroups": [""], "apiVersions": ["v1"], "resources": ["nodes"]}],
+    "failurePolicy": "Fail",
+    "sideEffects": "None",
+    "admissionReviewVersions": ["v1"],
+}
+"""The lab has no kube-proxy, so no API server ever reaches this Service."""
 
 
 def test_the_uploaded_copy_rebuilds_the_masters_on_other_machines(scene: Scene, laptop: Laptop, tmp_path: Path) -> None:
-    old = scene.real
+    first = scene.real
     identity, recipient = make_age_key(tmp_path / "key.txt")
     copy = tmp_path / "copy"
     source = ("--snapshot", f"{copy}/", "--identity", identity)
     try:
-        edit_masters(old)
-        start_application(old)
-        scene.record_state()
+        edit_masters(first)
+        start_application(first)
+        webhooks = add_webhook(first)
         schedule_and_upload(scene, laptop, recipient, copy)
-        started_s = time.monotonic()
-        laptop.json("restore", *scene.confirmed, *source, "--override", "quorum-healthy")
-        ordinary_s = time.monotonic() - started_s
+        for command in (("backup", "status", "-i", first.inventory), ("rehearse", *source, *etcd_option(first))):
+            foreseen = laptop.json(*command)["rebuild"]
+            assert foreseen["is_possible"], foreseen
+            assert not foreseen["same_addresses_only"]
 
-        new = boot_new_machines(old)
-        scene = replace(scene, real=new)
-        rebuild = ("restore", *scene.confirmed, *source, "--with-secrets")
-        assert_refused(laptop, rebuild, "still answers at https://cp.lab:6443")
-        each(old.hosts.masters, lambda host: destroy(old, host))
-        assert_refused(laptop, rebuild, "make cp.lab resolve to")
-        point_endpoint(new.machines, WORKER, NEW_MASTERS[0].name)
-
-        started_s = time.monotonic()
-        scene.crash_and_resume("commit", tmp_path, *rebuild)
-        log_progress(f"rebuild: {time.monotonic() - started_s:.0f} s, ordinary restore: {ordinary_s:.0f} s")
-
+        scene = rebuild_elsewhere(scene, laptop, source, tmp_path)
         assert_serves_as_before(scene)
-        new.wait(lambda: not mentions_of(old, new), "end of the old masters in all objects", within_s=120)
+        assert_balances(scene.real)
+        assert scene.real.objects("validatingwebhookconfigurations")["/policy"]["webhooks"] == webhooks
+        first.wait(lambda: not mentions_of(first, scene.real), "end of the old masters in all objects", within_s=120)
+
+        roll_back_and_follow_the_advice(scene, laptop)
+        assert_serves_as_before(scene)
+        scene.real.kubectl("delete", "validatingwebhookconfiguration", "policy")
         replace_last_master(scene, laptop)
-        assert_application_never_stopped(new)
+
+        shutil.rmtree(copy)
+        back_up_with_short_certificates(scene, laptop, recipient, copy)
+        scene = rebuild_one_master(scene, laptop, source)
+        assert_serves_as_before(scene)
+        assert_balances(scene.real)
+        assert_application_never_stopped(scene.real)
     finally:
-        old.down()
+        first.down()
+
+
+def rebuild_elsewhere(scene: Scene, laptop: Laptop, source: tuple[str | Path, ...], homes: Path) -> Scene:
+    old = scene.real
+    scene = replace(scene, real=boot_new_machines(old, NEW_MASTERS))
+    rebuild = ("restore", *scene.confirmed, *source, "--with-secrets")
+    assert_refused(laptop, rebuild, f"still answers at https://cp.lab:{balancer.PORT}")
+    each(old.hosts.masters, lambda host: destroy(old, host))
+    assert_refused(laptop, rebuild, "make cp.lab resolve to")
+    point_endpoint(scene.real.machines, WORKER, NEW_MASTERS[0].name)
+    started_s = time.monotonic()
+    scene.crash_and_resume("commit", homes, *rebuild)
+    log_progress(f"rebuild: {time.monotonic() - started_s:.0f} s")
+    return scene
+
+
+def roll_back_and_follow_the_advice(scene: Scene, laptop: Laptop) -> None:
+    """The rollback leaves the cluster without masters, so nothing could start a pod that its advice stopped."""
+    real = scene.real
+    undone = laptop.run("rollback", *scene.confirmed, "--override", "old-quorum")
+    assert undone.code == 0, undone
+    assert not any(real.ready(host.name) for host in real.hosts.servers)
+    assert_refused(laptop, ("restart-workers", *scene.confirmed, "--restart", "pods"), "if the machine is empty")
+    advice = shlex.split((undone.err + undone.out).rpartition("next: ")[2].splitlines()[0])
+    laptop.json(*advice[1:], "--confirm", real.machines.name)
+
+
+def back_up_with_short_certificates(scene: Scene, laptop: Laptop, recipient: str, copy: Path) -> None:
+    """Return once the certificates in the copy have expired, and their masters are gone."""
+    real = scene.real
+    each(real.hosts.masters, lambda host: edits.shorten_certificates(real, host.name, SHORT_VALIDITY_S))
+    expiry_s = time.monotonic() + SHORT_VALIDITY_S
+    schedule_and_upload(scene, laptop, recipient, copy)
+    each(real.hosts.masters, lambda host: destroy(real, host))
+    time.sleep(max(0.0, expiry_s - time.monotonic()))
+
+
+def rebuild_one_master(scene: Scene, laptop: Laptop, source: tuple[str | Path, ...]) -> Scene:
+    """The machine has an old name and address, so only their expiry makes kubeadm issue its certificates."""
+    scene = replace(scene, real=boot_new_machines(scene.real, NEW_MASTERS[:1]))
+    ended = laptop.run("restore", *scene.confirmed, *source, "--with-secrets")
+    assert ended.code == 0, ended
+    assert "kubeadm issues new certificates for alder" in " ".join((ended.err + ended.out).split())
+    assert scene.real.objects("nodes").keys() == {"/alder", f"/{WORKER}"}
+    return scene
+
+
+def etcd_option(real: RealCluster) -> tuple[str, Path]:
+    return "--etcd", programs(real.versions)["etcd"].parent
+
+
+def add_webhook(real: RealCluster) -> object:
+    """Return the webhooks as the API server has stored them."""
+    configuration = {
+        "apiVersion": "admissionregistration.k8s.io/v1",
+        "kind": "ValidatingWebhookConfiguration",
+        "metadata": {"name": "policy"},
+        "webhooks": [WEBHOOK],
+    }
+    created = real.kubectl("create", "--filename=-", "--output=json", stdin=json.dumps(configuration).encode())
+    return json.loads(created)["webhooks"]
 
 
 def edit_masters(real: RealCluster) -> None:
     names = [host.name for host in real.hosts.masters]
     key = os.urandom(32)
-    each(names, lambda name: edit_node(real, name))
-    each(names, lambda name: edit_settings(real, name))
-    each(names, lambda name: encrypt_secrets(real, name, key))
-    real.wait(lambda: all(is_encrypting(real, name) for name in names), "edited API servers")
+    each(names, lambda name: edits.edit_node(real, name))
+    each(names, lambda name: edits.edit_settings(real, name))
+    each(names, lambda name: edits.encrypt_secrets(real, name, key))
+    real.wait(lambda: all(edits.is_encrypting(real, name) for name in names), "edited API servers")
+    each(names, lambda name: edits.name_kubelet_certificate(real, name))
+    balancer.install(real)
     real.wait_healthy()
     real.kubectl("create", "secret", "generic", "vault", "--from-literal=word=sesame")
     (stored,) = real.keys("/registry/secrets/default/vault").values()
@@ -85,6 +165,7 @@ def start_application(real: RealCluster) -> None:
 
 def schedule_and_upload(scene: Scene, laptop: Laptop, recipient: str, copy: Path) -> None:
     """Let the schedule's units run once, and collect what they have uploaded. Only one master takes a backup."""
+    scene.record_state()
     machines = scene.real.machines
     names = [host.name for host in scene.real.hosts.masters]
     age = shutil.which("age")
@@ -100,11 +181,12 @@ def schedule_and_upload(scene: Scene, laptop: Laptop, recipient: str, copy: Path
         run(["docker", "cp", f"{machines.container(name)}:{OFF_SITE}/.", str(copy)])
 
 
-def boot_new_machines(old: RealCluster, masters: tuple[Host, ...] = NEW_MASTERS) -> RealCluster:
+def boot_new_machines(old: RealCluster, masters: tuple[Host, ...]) -> RealCluster:
     """Boot machines that have only the packages, and name them in the inventory."""
     hosts = replace(old.hosts, masters=masters, servers=masters)
     new = replace(old, machines=replace(old.machines, hosts=hosts))
     each(masters, lambda host: boot_empty(new, host))
+    balancer.import_image(new.machines, masters)
     inventory = yaml.safe_load(new.inventory.read_text())
     inventory["masters"]["hosts"] = {host.name: {"address": new.machines.addresses[host.name]} for host in masters}
     new.inventory.write_text(yaml.safe_dump(inventory))
@@ -127,7 +209,14 @@ def assert_serves_as_before(scene: Scene) -> None:
         assert scene.texts(host.name) == scene.known
         assert b64decode(real.objects("secrets", host.name)["default/vault"]["data"]["word"]) == b"sesame"
         assert real.kubectl("logs", "cache", host=host.name) == "serving\n"
-        assert_has_edits(real, host.name)
+        edits.assert_has_edits(real, host.name)
+
+
+def assert_balances(real: RealCluster) -> None:
+    endpoints = {real.api_endpoint(host.name) for host in real.hosts.masters}
+    for host in real.hosts.masters:
+        assert balancer.targets(real.machines, host.name) == endpoints
+        assert balancer.forwards(real.machines, host.name)
 
 
 def mentions_of(old: RealCluster, new: RealCluster) -> list[str]:
@@ -140,10 +229,10 @@ def mentions_of(old: RealCluster, new: RealCluster) -> list[str]:
 def replace_last_master(scene: Scene, laptop: Laptop) -> None:
     real = scene.real
     master = real.hosts.masters[-1]
-    keys = real.machines.read(master.name, ENCRYPTION)
+    keys = real.machines.read(master.name, edits.ENCRYPTION)
     reinstall(real, master)
     trust_host_key(real, master.name)
-    real.machines.write(master.name, ENCRYPTION, keys)  # `join` brings only kubeadm's own files
+    real.machines.write(master.name, edits.ENCRYPTION, keys)  # `join` brings only kubeadm's own files
     laptop.json("join", master.name, *scene.confirmed)
     assert_serves_as_before(scene)
 
