@@ -11,7 +11,7 @@ from dataclasses import replace
 from orchestrator.core.backups.host_files import FileKind, HostFile
 from orchestrator.core.hosts.flags import extract_flags
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent, StaticPod, node_name
-from orchestrator.core.hosts.lost_cluster import KUBELET_CERTIFICATE, KUBELET_PKI, LostMaster
+from orchestrator.core.hosts.lost_cluster import KUBEADM_FLAGS, KUBELET_CERTIFICATE, KUBELET_PKI, LostMaster
 from orchestrator.core.hosts.network import is_loopback, url_host, url_port
 from orchestrator.core.hosts.replacement import https_url
 from orchestrator.core.model.move import Move, Successor
@@ -26,7 +26,6 @@ ArchivedFiles = Mapping[str, tuple[HostFile, ...]]
 
 _MANIFEST = re.compile(r"/etc/kubernetes/manifests/[^./][^/]*")
 _KUBECONFIG = re.compile(r"/etc/kubernetes/(admin|super-admin|kubelet|controller-manager|scheduler)\.conf")
-_KUBEADM_FLAGS = "/var/lib/kubelet/kubeadm-flags.env"
 _KUBELET_SETTINGS = re.compile(
     r"/var/lib/kubelet/[^/]+|/etc/(default|sysconfig)/kubelet|/etc/kubernetes/kubelet[^/]*\.(env|yaml)"
     r"|.*/kubelet\.service(\.d/.+)?"
@@ -40,18 +39,15 @@ def read_lost_master(host: str, files: Sequence[HostFile]) -> LostMaster | None:
     """Return None unless kubeadm has set the master up together with its etcd."""
     texts = {file.path: _text(file) for file in files}
     pods = tuple(_read_pods(files))
-    components = {pod.component for pod in pods}
     server = re.search(r"server: \W?(https://[\w.:\[\]-]+)", texts.get("/etc/kubernetes/admin.conf", ""))
-    if not server or _KUBEADM_FLAGS not in texts or ControlPlaneComponent.API_SERVER not in components:
+    if not server:
         return None
     kubelet = "\n".join(text for path, text in texts.items() if _KUBELET_SETTINGS.fullmatch(path))
     kubelet = re.sub(r"(?m)^\s*#.*", "", kubelet)
     words = " ".join(flag[0] for flag in _FLAG.finditer(kubelet))
     flags = extract_flags(re.sub(_QUOTING, "", words).split())
     master = LostMaster(host, "", pods, flags, frozenset(texts), server[1])
-    has_etcd = {"name", "initial-advertise-peer-urls"} <= master.etcd_flags.keys()
-    has_api = {"advertise-address", "secure-port", "client-ca-file"} <= master.api_flags.keys()
-    if not (has_etcd and has_api and master.api_flags["secure-port"].isdecimal()):
+    if not master.is_kubeadms:
         return None
     configured_id = _PROVIDER_ID.search("\n".join(_text(file) for file in files if _configures_kubelet(file)))
     return replace(
@@ -189,7 +185,7 @@ def _adapt_kubelet(file: HostFile, successor: Successor) -> str:
     text = _FLAG.sub(lambda flag: "" if is_personal_flag(flag[1]) else flag[0], _text(file))
     text = re.sub(r"(?m)^providerID:.*\n", "", text)
     text = Renamer(successor.renames, frozenset()).rename(text)
-    if file.path != _KUBEADM_FLAGS:
+    if file.path != KUBEADM_FLAGS:
         return text
     arguments = " ".join(re.findall(r"(?m)^KUBELET_KUBEADM_ARGS=(.*)", text))
     kept = re.sub(_QUOTING, "", arguments).split()

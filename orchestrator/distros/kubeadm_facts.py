@@ -31,7 +31,7 @@ _PRESENCE_CHECKS = ("FileAvailable-", "DirAvailable-")
 def read_cluster(facts: Mapping[str, str], api_port: int) -> KubeadmCluster:
     """Parse kubeadm's configuration. Raises ValueError if it is not valid."""
     document = next(read_documents(facts.get("configuration", "")), None)
-    minor = _minor(str(_lookup(document, "kubernetesVersion")))
+    minor = kubernetes_minor(str(_lookup(document, "kubernetesVersion")))
     endpoint = str(_lookup(document, "controlPlaneEndpoint") or "")
     if not minor or not re.fullmatch(r"[\w.:\[\]-]*", endpoint):
         raise InvalidValueError("its kubernetesVersion or controlPlaneEndpoint is not valid")
@@ -63,7 +63,7 @@ def read_lost_cluster(
     """``objects`` are a snapshot's Nodes, CSINodes and kubeadm-config, and ``versions`` those of its API servers."""
     masters = _with_shared_addresses(masters)
     first = masters[min(masters)]
-    minor = _minor(f"{first.api_server.image} v{''.join(versions[-1:])}")
+    minor = kubernetes_minor(f"{first.api_server.image} v{''.join(versions[-1:])}")
     endpoint = first.server
     configuration = {}
     nodes = {}
@@ -128,7 +128,7 @@ def read_routes(facts: Mapping[str, str]) -> dict[str, str]:
 def read_machine(facts: Mapping[str, str]) -> KubeadmMachine:
     errors = re.findall(r"\[ERROR ([\w.-]+)\]: (.*)", facts.get("preflight", ""))
     return KubeadmMachine(
-        minors={name: minor for name in ("kubeadm", "kubelet") if (minor := _minor(facts.get(name, "")))},
+        minors={name: minor for name in ("kubeadm", "kubelet") if (minor := kubernetes_minor(facts.get(name, "")))},
         kubeadm_version=printed_version(facts.get("kubeadm", "")),
         objections={name: text for name, text in errors if not name.startswith(_PRESENCE_CHECKS)},
         was_checked="Running pre-flight checks" in facts.get("preflight", ""),
@@ -188,7 +188,7 @@ def _taint(entry: Mapping[str, object]) -> Taint:
     return Taint(*(str(entry.get(key, "")) for key in Taint._fields))
 
 
-def _minor(version: str) -> int:
+def kubernetes_minor(version: str) -> int:
     match = re.search(r"v1\.(\d{1,3})\.", version)
     return int(match[1]) if match else 0
 

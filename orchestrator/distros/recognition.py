@@ -12,6 +12,7 @@ from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent, manifest_names
 from orchestrator.core.hosts.network import url_host
 from orchestrator.core.inventory.ansible_groups import AnsibleInventory
+from orchestrator.distros.control_kublr import AGENT_CONFIG_DIR
 from orchestrator.errors import RefusedError
 
 
@@ -60,6 +61,16 @@ def _no_member_message(facts: HostFacts) -> str:
 
 DEFAULT_DISTRIBUTION = "kubeadm"
 """The distribution that kubespray, kubeone and most other installers build on."""
+
+
+def distribution_of_files(paths: Iterable[str]) -> str:
+    """Return the distribution whose control plane has these configuration files."""
+    for path in paths:
+        if path.startswith(f"{AGENT_CONFIG_DIR}/"):
+            return "kublr"
+        if path.endswith("/kube-apiserver.service"):
+            return "systemd"
+    return DEFAULT_DISTRIBUTION
 
 
 def guess_from_ansible(inventory: AnsibleInventory) -> tuple[str, str]:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
 
@@ -33,6 +33,8 @@ from orchestrator.core.backups.schedules import (
     render_schedule_files,
 )
 from orchestrator.core.backups.uploads import upload_program
+from orchestrator.core.checks.move import ONLY_KUBEADM_MOVES, find_move_obstacle
+from orchestrator.core.hosts.lost_cluster import LostMaster
 from orchestrator.core.model.plan import PlanKind
 from orchestrator.core.plans.schedule import SchedulePlanner
 from orchestrator.core.plans.steps import query_script
@@ -48,6 +50,7 @@ from orchestrator.core.text import (
 )
 from orchestrator.core.times import parse_period
 from orchestrator.distros.host_files import config_paths
+from orchestrator.distros.kubeadm_facts import kubernetes_minor
 from orchestrator.distros.mounts import judge_mounts
 from orchestrator.errors import (
     OrchestratorError,
@@ -91,6 +94,8 @@ async def read_schedule_status(metrics_file: Path | None, session: Session) -> S
     schedules, unreachable = await query_schedules(cluster)
     statuses = backup_statuses(schedules.values())
     rebuild = judge_rebuild(schedules, unreachable)
+    if rebuild.is_possible:
+        rebuild = rebuild.model_copy(update={"same_addresses_only": await _find_move_obstacle(cluster, schedules)})
     if not rebuild.secrets:  # a host with only an API server then has no part in the schedule
         for host in cluster.inventory.api_hosts:
             unreachable.pop(host.name, None)
@@ -98,6 +103,21 @@ async def read_schedule_status(metrics_file: Path | None, session: Session) -> S
         is_up = {host.name: host.name in schedules for host in cluster.inventory.masters}
         write_metrics(metrics_file, prometheus_metrics(cluster.inventory.cluster, statuses, is_up, rebuild))
     return ScheduleStatus(statuses, unreachable, rebuild)
+
+
+async def _find_move_obstacle(cluster: Cluster, schedules: Mapping[str, MasterSchedule]) -> str:
+    if cluster.inventory.api_hosts or cluster.distro.etcd.aided:
+        return ONLY_KUBEADM_MOVES
+    observation = await cluster.observe(schedules, all_must_answer=False, with_members=False)
+    if observation.unreachable:
+        return f"whether other addresses would do is unknown: {'; '.join(group_reasons(observation.reasons))}"
+    masters = []
+    for name, facts in observation.facts_by_host.items():
+        master = LostMaster(name, name, facts.pods, (), schedules[name].saved_paths, "")
+        if not master.is_kubeadms:
+            return ONLY_KUBEADM_MOVES
+        masters.append(master)
+    return find_move_obstacle(masters, kubernetes_minor(masters[0].api_server.image)) or ""
 
 
 @dataclass(frozen=True, slots=True)

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import time
+from dataclasses import replace
 from pathlib import Path
 
 from orchestrator.adapters.config.inventory_file import load_inventory
@@ -16,6 +17,7 @@ from orchestrator.app.check.command import CheckRequest, check_cluster
 from orchestrator.app.fleet.task import ClusterOutcome, ClusterTask, find_newest_backup
 from orchestrator.app.objects.inspection import verify_file
 from orchestrator.app.rehearsal.local import rehearse
+from orchestrator.app.restore.archive_trial import try_archive
 from orchestrator.app.runs import history
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.session import Session
@@ -102,12 +104,15 @@ async def _rehearse(task: ClusterTask, session: Session) -> ClusterOutcome:
     source, backup = await _load_newest_backup(task, session)
     with interruptible():
         rehearsal = rehearse(source, Path(task.etcd) if task.etcd else None, session.reporter)
-    summary = f"{source.address}: {next(rehearsal_lines(rehearsal))[1]}"
-    error = (
-        snapshot_mismatch_error(backup, source.address, rehearsal.snapshot.sha256)
-        if rehearsal.is_good
-        else RefusedError(summary)
-    )
+    if rehearsal.is_served:
+        identity = Path(task.identity) if task.identity else None
+        rehearsal = replace(rehearsal, rebuild=await try_archive(source, identity, session))
+    shown = [text for label, text in rehearsal_lines(rehearsal) if label in ("result", "blocker")]
+    summary = f"{source.address}: {'; '.join(shown[:2])}"
+    if rehearsal.is_good and not rehearsal.fails_rebuild:
+        error = snapshot_mismatch_error(backup, source.address, rehearsal.snapshot.sha256)
+    else:
+        error = RefusedError(summary)
     return ClusterOutcome(error.message if error else summary, backup.taken_at_s, error)
 
 

@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import asyncio
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from orchestrator.app.rehearsal.binaries import RehearsalBinaries
 from orchestrator.app.rehearsal.local import rehearse_with_binaries
 from orchestrator.app.rehearsal.on_host import rehearse_on_host
+from orchestrator.app.restore.archive_trial import try_archive
 from orchestrator.app.runs.reports import write_rehearsal_report
+from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.session import Session
 from orchestrator.app.session.terminal import interruptible
 from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
@@ -27,30 +29,33 @@ class RehearseRequest:
 
 
 async def rehearse_backup(request: RehearseRequest, session: Session) -> RehearsalResult:
-    address, rehearsal = await (
-        _on_host(request.host, request, session) if request.host else _locally(request, session)
-    )
-    report = request.report_directory and write_rehearsal_report(request.report_directory, address, rehearsal)
-    return RehearsalResult(address, rehearsal, str(report or ""))
+    if request.host:
+        source, rehearsal = await _on_host(request.host, request, session)
+    else:
+        source, rehearsal = await _locally(request, session)
+    if rehearsal.is_served:
+        rehearsal = replace(rehearsal, rebuild=await try_archive(source, request.snapshot.identity, session))
+    report = request.report_directory and write_rehearsal_report(request.report_directory, source.address, rehearsal)
+    return RehearsalResult(source.address, rehearsal, str(report or ""))
 
 
-async def _locally(request: RehearseRequest, session: Session) -> tuple[str, Rehearsal]:
+async def _locally(request: RehearseRequest, session: Session) -> tuple[ReadableSnapshot, Rehearsal]:
     keys = None
     if location := request.binaries.encryption:  # it can be wherever a snapshot can
         keys = (await load_snapshot(SnapshotRequest.parse(location, request.snapshot.identity), session)).path
     source = await load_snapshot(request.snapshot, session)
     with interruptible():
-        return source.address, rehearse_with_binaries(source, request.binaries, keys, session.reporter)
+        return source, rehearse_with_binaries(source, request.binaries, keys, session.reporter)
 
 
-async def _on_host(host: str, request: RehearseRequest, session: Session) -> tuple[str, Rehearsal]:
+async def _on_host(host: str, request: RehearseRequest, session: Session) -> tuple[ReadableSnapshot, Rehearsal]:
     request.binaries.require_usable_on(host)
     session.inventory.host(host)  # refuses another name before the first login
     try:
         source = await load_snapshot(request.snapshot, session)
         cluster = await session.cluster(needs=())
         with request.binaries.extract_images(session.reporter) as binaries:
-            return source.address, await rehearse_on_host(cluster, host, source, binaries)
+            return source, await rehearse_on_host(cluster, host, source, binaries)
     except asyncio.CancelledError as error:
         message = f"interrupted; the rehearsal on {host} will end on its own and leave nothing behind"
         raise interruption_error(message) from error

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from itertools import chain
@@ -63,17 +63,14 @@ async def plan_move(
 ) -> Outfit | None:
     """Return None unless kubeadm has set up the archived masters together with their etcd."""
     inventory = cluster.inventory
-    masters = {master.host: master for master in _read_masters(archive, cluster.clock.time())}
-    if not masters or inventory.api_hosts or cluster.distro.etcd.aided:
+    lost, objects = await examine_lost_cluster(cluster, archive, scan)
+    if lost is None:
         return None
-    objects = await read_objects(cluster, scan, ("persistentvolumes", *_NODES, *_WITH_ADDRESSES))
-    described = list(filter(_describes_cluster, objects))
-    lost = read_lost_cluster(masters, list(decode_objects(described)), scan.settings.kubernetes_versions)
     machines = [NewMachine(host, present[host.name]) for host in inventory.masters]
     move = choose_successors(lost, machines, inventory)
     if not changes_nothing(move):
         cluster.reporter.note("the archive does not fit these machines as it is: checking what kubeadm needs")
-    elif not any(master.balancer.interfaces for master in masters.values()):
+    elif not any(master.balancer.interfaces for master in lost.masters.values()):
         return Outfit(archive.files, findings=await _check_endpoint(cluster, lost, move, machines))
     findings, machines = await asyncio.gather(
         _check_endpoint(cluster, lost, move, machines),
@@ -88,7 +85,7 @@ async def plan_move(
     move = move.model_copy(update={"successors": successors})
     files, issued = adapt_files(archive.files, move)
     findings += tuple(check_successors(lost, move, machines, scan.nodes))
-    stranded = sorted(_find_stranded_volumes(move, objects))
+    stranded = sorted(find_stranded_volumes(move.gone_nodes, objects))
     findings += tuple(check_leftovers(_find_old_addresses(lost, move, files, objects), stranded))
     findings += tuple(_check_balancers(lost, move, files, archive))
     findings += await _validate_configurations(cluster, MovePlanner(lost, move), machines)
@@ -117,6 +114,18 @@ async def check_provider_ids(
         if provider_id := node.get("spec", {}).get("providerID"):
             findings.append(check_provider_id(lost[name], name, provider_id))
     return tuple(findings)
+
+
+async def examine_lost_cluster(
+    cluster: Cluster, archive: Archive, scan: SnapshotScan
+) -> tuple[LostCluster | None, list[StoredObject]]:
+    """Return the cluster if kubeadm can move it, and the snapshot's objects that may name its masters."""
+    masters = {master.host: master for master in _read_masters(archive, cluster.clock.time())}
+    if not masters or cluster.inventory.api_hosts or cluster.distro.etcd.aided:
+        return None, []
+    objects = await read_objects(cluster, scan, ("persistentvolumes", *_NODES, *_WITH_ADDRESSES))
+    described = list(decode_objects(filter(_describes_cluster, objects)))
+    return read_lost_cluster(masters, described, scan.settings.kubernetes_versions), objects
 
 
 def _describes_cluster(stored: StoredObject) -> bool:
@@ -176,11 +185,11 @@ def _find_old_addresses(
     return sorted(places)
 
 
-def _find_stranded_volumes(move: Move, objects: Sequence[StoredObject]) -> Iterator[str]:
+def find_stranded_volumes(nodes: Collection[str], objects: Sequence[StoredObject]) -> Iterator[str]:
     volumes = [each for each in objects if each.key.resource == "persistentvolumes"]
     for volume in decode_objects(volumes):
         affinity = json.dumps(volume.get("spec", {}).get("nodeAffinity"))
-        if any(f'"{node}"' in affinity for node in move.gone_nodes):
+        if any(f'"{node}"' in affinity for node in nodes):
             yield volume["metadata"]["name"]
 
 

@@ -99,7 +99,7 @@ async def prepare_rebuild(
     from orchestrator.app.restore.rebuild_webhooks import pass_webhooks  # a plain restore needs no ciphers
 
     archive = await find_archive(source, identity, cluster)
-    _adopt(cluster, archive)
+    adopt_archive(cluster, archive)
     encrypted = EncryptedValues()
     scan = await scan_snapshot(cluster, source.path, overrides, encrypted)
     present = await _observe(cluster)
@@ -141,7 +141,7 @@ async def planned_files(cluster: Cluster, plan: Plan, identity: Path | None) -> 
     if plan.rebuild is None:
         return {}
     archive = await open_archive(plan.rebuild.archive, identity, cluster)
-    _adopt(cluster, archive)
+    adopt_archive(cluster, archive)
     present = await _observe(cluster)
     prepared = await _prepare(cluster, archive, planned_outfit(plan, archive), present, EncryptedValues(), frozenset())
     today = {name: (change.archive.sha256, change.paths) for name, change in prepared.changes.items()}
@@ -157,7 +157,7 @@ async def planned_files(cluster: Cluster, plan: Plan, identity: Path | None) -> 
     return prepared.assumed
 
 
-def _adopt(cluster: Cluster, archive: Archive) -> None:
+def adopt_archive(cluster: Cluster, archive: Archive) -> None:
     """Let the archive's encryption keys stand in for those that the masters have lost."""
     require_own_archive(cluster, archive)
     contents = (file.content for file in chain(*archive.files.values()) if has_encryption_keys(file))

@@ -26,6 +26,7 @@ from orchestrator.core.plans.webhook_pass import (
     read_node_network,
 )
 from orchestrator.core.text import join_names, printable
+from orchestrator.distros.kubeadm_archive import ArchivedFiles
 from orchestrator.kubernetes.store import StoredObject
 
 _CONFIGURATIONS = ("mutatingwebhookconfigurations", "validatingwebhookconfigurations")
@@ -38,9 +39,19 @@ async def pass_webhooks(cluster: Cluster, scan: SnapshotScan, outfit: Outfit, re
     nodes = [name for name in rebuilt if any("/kubelet" in file.path for file in outfit.files[name])]
     if not nodes:
         return outfit
+    proposed, remarks = await propose_pass(cluster, scan, outfit.files)
+    passing, announced = await confirm_pass(cluster, proposed, nodes)
+    findings = (*outfit.findings, *remarks, *announced)
+    if passing is None:
+        return replace(outfit, findings=findings)
+    return replace(outfit, findings=findings, steps=lambda machines: _steps(outfit, passing, nodes, machines))
+
+
+async def propose_pass(cluster: Cluster, scan: SnapshotScan, files: ArchivedFiles) -> tuple[WebhookPass, list[Finding]]:
+    """Return the pass for machines that reach no webhook, and the findings about those that it does not cover."""
     stored = await read_objects(cluster, scan, _CONFIGURATIONS)
     objects = list(decode_objects(stored))
-    findings = [*outfit.findings, *await _check_conversions(cluster, scan)]
+    findings = await _check_conversions(cluster, scan)
     if len(objects) < len(stored):
         what = "whether a webhook keeps the new masters out: not every configuration in the snapshot can be read"
         findings.append(unchecked(Check.WEBHOOKS, "", what, "if the run halts, set its failurePolicy to Ignore"))
@@ -48,12 +59,7 @@ async def pass_webhooks(cluster: Cluster, scan: SnapshotScan, outfit: Outfit, re
         further = await read_objects(cluster, scan, ("namespaces", "daemonsets", "deployments", "services"))
         objects += decode_objects([each for each in further if _may_matter(each, stored)])
     network = read_node_network(objects)
-    proposed = WebhookPass(tuple(find_obstacles(objects, network)), network, _has_conditions(outfit, scan))
-    passing, announced = await confirm_pass(cluster, proposed, nodes)
-    findings += announced
-    if passing is None:
-        return replace(outfit, findings=tuple(findings))
-    return replace(outfit, findings=tuple(findings), steps=lambda machines: _steps(outfit, passing, nodes, machines))
+    return WebhookPass(tuple(find_obstacles(objects, network)), network, _has_conditions(files, scan)), findings
 
 
 def _may_matter(stored: StoredObject, configurations: Sequence[StoredObject]) -> bool:
@@ -72,9 +78,9 @@ async def _check_conversions(cluster: Cluster, scan: SnapshotScan) -> list[Findi
     return [warn(Check.WEBHOOKS, "", what, "that matters only if the network plugin needs them in another version")]
 
 
-def _has_conditions(outfit: Outfit, scan: SnapshotScan) -> bool:
+def _has_conditions(files: ArchivedFiles, scan: SnapshotScan) -> bool:
     """If the version is unknown, assume the way that opens less."""
-    manifests = b"\n".join(file.content for file in chain(*outfit.files.values()) if "apiserver" in file.path)
+    manifests = b"\n".join(file.content for file in chain(*files.values()) if "apiserver" in file.path)
     if b"AdmissionWebhookMatchConditions=false" in manifests:
         return False
     minors = re.findall(r"apiserver[\w-]*:v1\.(\d+)", manifests.decode(errors="replace"))

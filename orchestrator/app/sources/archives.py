@@ -62,11 +62,13 @@ class Archive:
             lists their locations, separated by commas.
         about: The metadata in the archive, which describes the archive and its cluster.
         files: The archived files, by host.
+        hosts: The hosts that the cluster had then, as far as the archive tells. Some may have no ``files``.
     """
 
     address: str
     about: ArchiveMetadata
     files: Mapping[str, tuple[HostFile, ...]]
+    hosts: tuple[str, ...] = ()
 
 
 async def open_archive(address: str, identity: Path | None, cluster: Cluster) -> Archive:
@@ -97,6 +99,21 @@ async def find_archive(source: ReadableSnapshot, identity: Path | None, cluster:
     return await _find(parse_location(source.address), moment, identity, cluster, needs_all=False)
 
 
+async def has_archive(source: ReadableSnapshot, cluster: Cluster) -> bool:
+    """Return whether ``find_archive`` has anything to choose from. Raises RefusedError if that is unknown."""
+    location = parse_location(source.address)
+    files, problems = await _list_files(parent_of(location), cluster)
+    if _own_archive_name(location) in files or parse_archive_names(files, cluster.inventory.cluster):
+        return True
+    if problems:
+        raise RefusedError(f"whether the backup has a secrets archive: {problems[0]}")
+    return False
+
+
+def _own_archive_name(snapshot: Location) -> str:
+    return strip_backup_suffix(posixpath.basename(str(snapshot))) + SECRETS_SUFFIX
+
+
 async def _locate(address: str, cluster: Cluster) -> Location:
     from orchestrator.app.sources.catalog import newest_backup_at, newest_scheduled_backup
 
@@ -120,7 +137,7 @@ async def _find(
     snapshot: Location, moment: SnapshotTime, identity: Path | None, cluster: Cluster, *, needs_all: bool
 ) -> Archive:
     directory = parent_of(snapshot)
-    own = strip_backup_suffix(posixpath.basename(str(snapshot))) + SECRETS_SUFFIX
+    own = _own_archive_name(snapshot)
     locations, problems = await _list_files(directory, cluster)
     if problems and not locations:  # a store may allow reading, but not listing
         locations[own] = directory.child(own)
@@ -222,12 +239,14 @@ def _combine(archives: Sequence[Archive]) -> Archive:
     files = {host: files for archive in archives for host, files in archive.files.items()}
     if len(archives) > 1:
         files = with_equal_encryption(files)
-    return Archive(", ".join(archive.address for archive in archives), about, dict(sorted(files.items())))
+    address = ", ".join(archive.address for archive in archives)
+    return Archive(address, about, dict(sorted(files.items())), archives[0].hosts)
 
 
 async def _read(location: Location, identity: Path | None, cluster: Cluster) -> Archive:
     cluster.reporter.note(f"reading {location}")
-    content, max_bytes = bytearray(), MAX_HOST_FILES_BYTES * len(cluster.inventory.hosts)
+    content = bytearray()
+    max_bytes = MAX_HOST_FILES_BYTES * max(1, len(cluster.inventory.hosts))  # a rehearsal may have no inventory
     async with open_location(location, cluster) as stored:
         async for chunk in stored.chunks():
             content += chunk
@@ -240,7 +259,8 @@ async def _read(location: Location, identity: Path | None, cluster: Cluster) -> 
     except (ValueError, OSError) as error:
         reason = reason_for(error, "its content is damaged")
         raise RefusedError(f"{location} is not an intact archive of `backup --with-secrets`: {reason}") from error
-    return Archive(_absolute_address(location), about, files)
+    hosts = about.hosts if isinstance(about, ScheduledArchiveMetadata) else ()
+    return Archive(_absolute_address(location), about, files, hosts)
 
 
 def _decrypt_if_needed(content: bytes, name: str, identity: Path | None) -> bytes:

@@ -219,6 +219,15 @@ def wal_coverages(backups: Iterable[StoredBackup], archive: WalArchive) -> dict[
     return {file: coverage for file, coverage in coverages.items() if coverage}
 
 
+def cluster_of_backup(file: str, metadata_text: bytes) -> str | None:
+    """Return the cluster's name from a backup's metadata, or else from its file name."""
+    backup = describe_stored_backup(file, 0, metadata_text)
+    if backup.metadata:
+        return backup.metadata.cluster
+    cluster, _, timestamp = backup.name.rpartition("-")
+    return cluster if cluster and parse_timestamp(timestamp) else None
+
+
 def is_backup_of(file: str, cluster: str) -> bool:
     """Return whether the file is named like a backup of this cluster, or of any cluster if ``cluster`` is empty."""
     name = strip_backup_suffix(file)

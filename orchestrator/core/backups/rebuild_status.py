@@ -43,18 +43,24 @@ class RebuildStatus(Frozen):
         missing: What is missing or unknown, in words.
         secrets: The status of each host that saves its files.
         failing: The hosts among them on which saving or uploading has failed, is stopped or is overdue.
+        same_addresses_only: Why new machines need the old names and addresses. It is empty if they do not, or if a
+            rebuild is not assured.
     """
 
     is_possible: bool
     missing: tuple[str, ...]
     secrets: dict[str, SecretsStatus]
     failing: tuple[str, ...]
+    same_addresses_only: str = ""
 
     @property
     def summary(self) -> str:
-        if self.is_possible:
-            return f"possible: a backup and the files of {', '.join(self.secrets)} are uploaded"
-        return f"not assured: {'; '.join(self.missing)}"
+        if not self.is_possible:
+            return f"not assured: {'; '.join(self.missing)}"
+        uploaded = f"a backup and the files of {', '.join(self.secrets)} are uploaded"
+        if self.same_addresses_only:
+            return f"possible on the same addresses only: {uploaded}, but {self.same_addresses_only}"
+        return f"possible: {uploaded}"
 
 
 def read_secrets_status(facts: Mapping[str, str]) -> SecretsStatus | None:

@@ -78,6 +78,7 @@ class MasterSchedule:
         wal: The status of the WAL archive, or None if the master archives no WAL.
         upload: The status of the uploads, or None if the master uploads nothing.
         secrets: The status of its secrets archives, or None if it does not save its files.
+        saved_paths: The files in its newest secrets archive.
     """
 
     host: str
@@ -96,6 +97,7 @@ class MasterSchedule:
     wal: WalStatus | None = None
     upload: UploadStatus | None = None
     secrets: SecretsStatus | None = None
+    saved_paths: frozenset[str] = frozenset()
     has_uploaded_backup: bool = False
 
     @property
@@ -149,6 +151,7 @@ def read_schedule(host: str, output: str) -> MasterSchedule:
         wal=read_wal_status(facts.get("wal_archivers", "")),
         upload=read_upload_status(facts),
         secrets=read_secrets_status(facts),
+        saved_paths=frozenset(facts.get("saved", "").splitlines()),
         has_uploaded_backup=any(file.endswith(".json") for file in facts.get("uploaded", "").split()),
     )
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 
 from orchestrator.core.checks.replacement import OLDEST_MINOR, check_programs
 from orchestrator.core.hosts.lost_cluster import KUBELET_PKI, EndpointView, LostCluster, LostMaster, NewMachine
@@ -14,6 +14,7 @@ from orchestrator.core.model.move import Move, ServingPair, Successor
 from orchestrator.core.text import join_names, one_line, printable, shell_line
 from orchestrator.etcd.snapshot import SnapshotFacts
 
+ONLY_KUBEADM_MOVES = "only masters that kubeadm has set up together with their etcd can move"
 _OLD_PLACES = "give the machines the old names and addresses"
 _WHEN_WRITTEN = "once the commit phase has written the files; if the run has halted by then, `resume` it"
 
@@ -79,25 +80,50 @@ def check_configuration(host: str, objection: str) -> Iterator[Finding]:
         yield block(Check.KUBEADM_PREFLIGHT, host, what, f"correct the inventory, or {_OLD_PLACES}")
 
 
-def _check_can_issue(successor: Successor, model: LostMaster, minor: int) -> Iterator[Finding]:
-    name = successor.host
+def find_move_obstacle(masters: Iterable[LostMaster], minor: int) -> str | None:
+    """Return why machines with other names or addresses could not take the masters' place."""
+    for master in masters:
+        for finding in _check_authorities(master.host, master, minor, is_renamed=True):
+            return f"for {master.host}, {finding.what}"
+    return None
+
+
+def check_lost_cluster(lost: LostCluster, stranded: Sequence[str]) -> Iterator[Finding]:
+    """Report what a rebuild will meet on any machine. ``stranded`` are the volumes on the masters' own disks."""
+    for host, master in lost.masters.items():
+        if master.has_expired:
+            what = "its certificates in the archive have expired, so a rebuild needs new ones from kubeadm"
+            yield warn(Check.CERTIFICATE_EXPIRY, host, what, "renew them on the masters, and take a new backup")
+            yield from _check_authorities(host, master, lost.minor, is_renamed=False)
+    if url_host(lost.endpoint) in lost.addresses.values():
+        what = f"the cluster's endpoint {lost.endpoint} is a master's own address"
+        yield warn(Check.API_ENDPOINT, "", what, "on other addresses, every kubeconfig must change, also the workers'")
+    yield from check_leftovers((), stranded)
+
+
+def _check_authorities(name: str, model: LostMaster, minor: int, *, is_renamed: bool) -> Iterator[Finding]:
     if minor < OLDEST_MINOR:
         yield block(Check.TOOLS, name, f"new certificates need kubeadm 1.{OLDEST_MINOR} or later", _OLD_PLACES)
     if absent := [file for file in SHARED_FILES if f"{model.pki}/{file}" not in model.paths]:
         what = f"kubeadm cannot issue its certificates: the archive lacks {join_names(absent)}"
         remedy = f"with an external CA, {_OLD_PLACES}; after `put-back`, renew any expired certificate"
         yield block(Check.MISSING_FILE, name, what, remedy)
+    serving = {model.api_flags.get("tls-cert-file"), *map(model.etcd_flags.get, ("cert-file", "peer-cert-file"))}
+    foreign = sorted(path for path in serving if path and path not in model.issued_paths)
+    if foreign and is_renamed:
+        what = printable(f"kubeadm does not issue {join_names(foreign)}, which was made for {model.host}")
+        yield block(Check.MISSING_FILE, name, what, _OLD_PLACES, can_override=True)
+
+
+def _check_can_issue(successor: Successor, model: LostMaster, minor: int) -> Iterator[Finding]:
+    name = successor.host
+    yield from _check_authorities(name, model, minor, is_renamed=bool(successor.renames))
     if f"{KUBELET_PKI}/kubelet-server-current.pem" in model.paths:
         what = "its kubelet will request a serving certificate: until then, `kubectl logs` fails for its pods"
         yield warn(Check.OTHER_MACHINES, name, what, "unless a controller does, approve it: kubectl get csr")
     if successor.serving_pair is ServingPair.OWN and "kubelet-certificate-authority" in model.api_flags:
         what = "the API server will not trust the certificate that its kubelet makes: `kubectl logs` fails for its pods"
         yield warn(Check.OTHER_MACHINES, name, what, "after the run, issue one for it, and set tlsCertFile again")
-    serving = {model.api_flags.get("tls-cert-file"), *map(model.etcd_flags.get, ("cert-file", "peer-cert-file"))}
-    foreign = sorted(path for path in serving if path and path not in model.issued_paths)
-    if foreign and successor.renames:
-        what = printable(f"kubeadm does not issue {join_names(foreign)}, which was made for {model.host}")
-        yield block(Check.MISSING_FILE, name, what, _OLD_PLACES, can_override=True)
 
 
 def _check_machine(machine: NewMachine) -> Iterator[Finding]:

@@ -15,6 +15,7 @@ from orchestrator.core.hosts.node_marks import NodeMarks
 from orchestrator.core.hosts.replacement import OWN_CERTIFICATES, KubeadmMachine, addresses_in_flags
 from orchestrator.core.inventory.inventory import Host
 
+KUBEADM_FLAGS = "/var/lib/kubelet/kubeadm-flags.env"
 KUBELET_PKI = "/var/lib/kubelet/pki"
 KUBELET_CERTIFICATE = f"{KUBELET_PKI}/kubelet-client-issued.pem"
 SOCKET_ANNOTATION = "kubeadm.alpha.kubernetes.io/cri-socket"
@@ -62,6 +63,17 @@ class LostMaster:
     provider_id: str = ""
     balancer: Balancer = field(default_factory=Balancer)
     foreign: frozenset[str] = frozenset()
+
+    @property
+    def is_kubeadms(self) -> bool:
+        """Whether kubeadm has set it up together with its etcd. The other properties assume that."""
+        if KUBEADM_FLAGS not in self.paths:
+            return False
+        if not any(pod.component is ControlPlaneComponent.API_SERVER for pod in self.pods):
+            return False
+        has_etcd = {"name", "initial-advertise-peer-urls"} <= self.etcd_flags.keys()
+        has_api = {"advertise-address", "secure-port", "client-ca-file"} <= self.api_flags.keys()
+        return has_etcd and has_api and self.api_flags["secure-port"].isdecimal()
 
     @property
     def api_server(self) -> StaticPod:

@@ -6,6 +6,7 @@ import re
 from dataclasses import dataclass
 
 from orchestrator.core.rehearsal.api import ApiRehearsal
+from orchestrator.core.rehearsal.rebuild import RebuildTrial
 from orchestrator.core.timeouts import RESTART_S
 from orchestrator.etcd.members import HashKv, ResponseError, parse_hash_kv
 from orchestrator.etcd.snapshot import SnapshotFacts
@@ -30,6 +31,7 @@ class Rehearsal:
         start_s: How long etcd then took to respond.
         api: The result of the API server check, or None if no API server was started.
         host: The host on which the rehearsal ran. It is empty for this laptop.
+        rebuild: The checks of the backup's secrets archive, or None if it has none.
     """
 
     snapshot: SnapshotFacts
@@ -39,6 +41,7 @@ class Rehearsal:
     start_s: float
     api: ApiRehearsal | None = None
     host: str = ""
+    rebuild: RebuildTrial | None = None
 
     @property
     def is_served(self) -> bool:
@@ -65,6 +68,10 @@ class Rehearsal:
     @property
     def is_good(self) -> bool:
         return self.is_served and not (self.api and self.api.faults)
+
+    @property
+    def fails_rebuild(self) -> bool:
+        return self.rebuild is not None and self.rebuild.is_possible is False
 
 
 _TIMINGS_LINE = re.compile(

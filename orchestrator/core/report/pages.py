@@ -176,7 +176,7 @@ def render_rehearsal(
     (_, verdict), *lines = rehearsal_lines(rehearsal)
     return _load_template(templates, name).render(
         address=address,
-        is_good=rehearsal.is_good,
+        is_good=rehearsal.is_good and not rehearsal.fails_rebuild,
         verdict=verdict,
         lines=[*lines, ("sha256", rehearsal.snapshot.sha256), *extra_lines.items()],
         bars=_rehearsal_bars(rehearsal),

@@ -6,10 +6,13 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Literal
 
+from orchestrator.core.model.finding import Severity
 from orchestrator.core.rehearsal.api import ApiRehearsal
+from orchestrator.core.rehearsal.rebuild import RebuildTrial
 from orchestrator.core.rehearsal.result import Rehearsal
+from orchestrator.core.report.findings import group_findings
 from orchestrator.core.report.output import Lines, Summary
-from orchestrator.core.text import format_duration, format_size, join_names, pluralize, truncate_list
+from orchestrator.core.text import format_duration, format_size, join_names, pluralize, printable, truncate_list
 from orchestrator.errors import OrchestratorError, RefusedError
 from orchestrator.etcd.snapshot import UNHASHED_NOTE
 from orchestrator.frozen import Document, Frozen, HashNumber
@@ -37,6 +40,7 @@ class RehearsalDocument(Document):
         manual_outage_s: The estimated outage of a real restore with etcd's own tool (the manual strategy).
         aided_outage_s: The estimated outage of a real restore by the distribution's agent (the aided strategy).
         api: The result of the API server check, or null if no API server was started.
+        rebuild: The checks of the backup's secrets archive, or null if it has none.
     """
 
     kind: Literal["rehearsal"] = "rehearsal"
@@ -54,12 +58,15 @@ class RehearsalDocument(Document):
     manual_outage_s: int
     aided_outage_s: int
     api: ApiRehearsal | None
+    rebuild: RebuildTrial | None = None
 
 
 def rehearsal_lines(rehearsal: Rehearsal) -> Iterator[tuple[str, str]]:
     """Yield labelled lines with the verdict first, followed by the measurements."""
     snapshot, served = rehearsal.snapshot, rehearsal.served_hash
-    if rehearsal.is_good:
+    if rehearsal.is_good and rehearsal.fails_rebuild:
+        yield "result", "etcd restored the file and serves exactly its content, but it cannot rebuild the masters"
+    elif rehearsal.is_good:
         yield "result", "good: etcd restored the file and serves exactly its content"
     elif rehearsal.is_served:
         yield "result", "NOT good: etcd serves the file, but the API server cannot read all of it"
@@ -79,6 +86,38 @@ def rehearsal_lines(rehearsal: Rehearsal) -> Iterator[tuple[str, str]]:
         yield from _api_lines(rehearsal.api)
     if rehearsal.is_good and not snapshot.hashed:
         yield "note", UNHASHED_NOTE
+    if rehearsal.rebuild:
+        yield from _rebuild_lines(rehearsal.rebuild)
+    elif rehearsal.is_served:
+        yield "rebuild", "not checked: no secrets archive was found beside this backup"
+
+
+def _rebuild_lines(trial: RebuildTrial) -> Iterator[tuple[str, str]]:
+    """Yield the findings, the worst last, and then the verdict."""
+    labels = {Severity.BLOCK: "blocker", Severity.WARN: "warning", Severity.INFO: "note"}
+    for hosts, finding in reversed(list(group_findings(trial.findings))):
+        text = "; ".join(filter(None, (finding.what, finding.remedy)))
+        yield labels[finding.severity], printable(f"{finding.name} on {hosts}: {text}")
+    yield "rebuild", printable(_rebuild_verdict(trial))
+
+
+def _rebuild_verdict(trial: RebuildTrial) -> str:
+    if trial.is_possible is None:
+        return "not checked"
+    if not trial.is_possible:
+        return "NOT possible from this backup as it is"
+    if trial.same_addresses_only:
+        return f"possible on the same addresses only: {trial.same_addresses_only}"
+    return f"possible, also on other addresses: the files of {join_names(trial.hosts)} pass the checks"
+
+
+def rehearsal_error(address: str, rehearsal: Rehearsal) -> RefusedError | None:
+    if not rehearsal.is_good:
+        reason = "etcd does not serve the snapshot's data; take another backup"
+        return RefusedError(f"{address} failed the rehearsal: {reason}")
+    if rehearsal.fails_rebuild:
+        return RefusedError(f"{address} can be restored on masters that have their files, but cannot rebuild them")
+    return None
 
 
 def _api_lines(api: ApiRehearsal) -> Iterator[tuple[str, str]]:
@@ -108,6 +147,7 @@ def rehearsal_json(path: str, rehearsal: Rehearsal) -> RehearsalDocument:
         manual_outage_s=round(rehearsal.manual_outage_s),
         aided_outage_s=round(rehearsal.aided_outage_s),
         api=rehearsal.api,
+        rebuild=rehearsal.rebuild,
     )
 
 
@@ -121,8 +161,7 @@ class RehearsalResult(Summary):
 
     @property
     def error(self) -> OrchestratorError | None:
-        reason = "etcd does not serve the snapshot's data; take another backup"
-        return None if self.rehearsal.is_good else RefusedError(f"{self.address} failed the rehearsal: {reason}")
+        return rehearsal_error(self.address, self.rehearsal)
 
     def lines(self) -> Lines:
         return (*rehearsal_lines(self.rehearsal), *([("report", self.report)] if self.report else ()))

@@ -41,6 +41,9 @@ describe_saver() ( # SCRIPT
         sed '/^$/d; s/^/lacks /' ".secrets.lacks.$saver"
     fi
 )
+saved_files() { # SCRIPT: prints the paths in the newest secrets archive.
+    cat "$(schedule_setting state "$1")/secrets-$(schedule_setting cluster "$1").saved/files"
+}
 units_in_state active "$@" | fact active
 units_in_state failed "$@" | fact failed
 folder=
@@ -49,7 +52,10 @@ for path; do
     fact "file:$path" <"$path"
     # Read the verification period and the backup directory from the installed scripts.
     case ${path##*/} in
-    secrets-*.sh) describe_saver "$path" 2>/dev/null | fact saver ;;
+    secrets-*.sh)
+        describe_saver "$path" 2>/dev/null | fact saver
+        saved_files "$path" 2>/dev/null | fact saved
+        ;;
     upload-*.sh)
         describe_uploader "$path" | fact uploader
         uploaded_files "$path" | fact uploaded

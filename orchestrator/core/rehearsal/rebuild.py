@@ -1,0 +1,31 @@
+"""What a rehearsal finds out about rebuilding the masters from a backup and its secrets archive."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Self
+
+from orchestrator.core.checks import blockers
+from orchestrator.core.model.finding import Finding, sort_findings
+from orchestrator.frozen import Frozen
+
+
+class RebuildTrial(Frozen):
+    """The checks of `restore --with-secrets` that need no new machine.
+
+    Attributes:
+        archive: The location of the secrets archive. It is empty if none could be opened.
+        hosts: The hosts whose files the archive has.
+        is_possible: Whether no check blocks. It is null if the archive was not checked.
+        same_addresses_only: Why new machines need the old names and addresses. It is empty if they do not.
+    """
+
+    archive: str = ""
+    hosts: tuple[str, ...] = ()
+    is_possible: bool | None = None
+    same_addresses_only: str = ""
+    findings: tuple[Finding, ...] = ()
+
+    def with_findings(self, findings: Iterable[Finding]) -> Self:
+        unique = sort_findings(dict.fromkeys(findings))
+        return self.model_copy(update={"findings": unique, "is_possible": not blockers(unique)})
