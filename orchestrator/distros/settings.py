@@ -143,16 +143,20 @@ def build_api_server_facts(flag_pairs: FlagPairs, on_host: Callable[[str], str] 
     def list_values(flag: str) -> tuple[str, ...]:
         return tuple(part for name, value in flag_pairs if name == flag for part in value.split(",") if part)
 
+    def last_path(flag: str) -> str:
+        return "".join(paths(flag)[-1:])
+
     bind_address = dict(flag_pairs).get("bind-address", "")
     return ApiServerFacts(
         address=bind_address if is_address(bind_address) and bind_address not in _WILDCARD_ADDRESSES else "",
-        client_ca="".join(paths("client-ca-file")[-1:]),
+        client_ca=last_path("client-ca-file"),
         service_account_keys=tuple(
             dict.fromkeys((*paths("service-account-key-file"), *paths("service-account-signing-key-file")))
         ),
-        encryption="".join(paths("encryption-provider-config")[-1:]),
+        encryption=last_path("encryption-provider-config"),
         etcd_prefix="/" + dict(flag_pairs).get("etcd-prefix", "/registry").strip("/"),
         etcd_servers=list_values("etcd-servers"),
+        etcd_tls=Tls(last_path("etcd-cafile"), last_path("etcd-certfile"), last_path("etcd-keyfile")),
         etcd_overrides=list_values("etcd-servers-overrides"),
         api_flags=tuple(
             f"--{name}={value}" for name, value in flag_pairs if name in ("runtime-config", "feature-gates")

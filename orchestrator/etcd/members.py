@@ -132,14 +132,24 @@ class KeyValue(_Response):
     value: Bytes = b""
     create_revision: int = 0
     mod_revision: int = 0
+    lease: int = 0
 
 
 class Range(_Response):
     """The keys of a range. ``count`` is the number of keys in the range; ``kvs`` may hold fewer because of a limit."""
 
     revision: int = Field(validation_alias=AliasPath("header", "revision"))
+    cluster_id: HexId | None = Field(None, validation_alias=AliasPath("header", "cluster_id"))
     count: int = 0
     kvs: BoundedList[KeyValue] = ()
+
+
+class LeaseTime(_Response):
+    """The state of an etcd lease. If etcd does not know the lease, ``granted_s`` is 0."""
+
+    id: int = Field(validation_alias="ID")
+    remaining_s: int = Field(0, validation_alias="TTL")
+    granted_s: int = Field(0, validation_alias="grantedTTL")
 
 
 class _Read(_Response):
@@ -183,6 +193,11 @@ def parse_alarms(body: str) -> tuple[str, ...]:
 def parse_range(body: str) -> Range:
     """Parse the gateway's ``/v3/kv/range``."""
     return _parse(Range, "/v3/kv/range", body)
+
+
+def parse_lease_time(body: str) -> LeaseTime:
+    """Parse the gateway's ``/v3/kv/lease/timetolive``."""
+    return _parse(LeaseTime, "/v3/kv/lease/timetolive", body)
 
 
 def parse_reads(body: str) -> dict[bytes, bytes]:

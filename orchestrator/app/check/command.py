@@ -20,6 +20,7 @@ from orchestrator.core.checks.agreement import check_agreement, check_configured
 from orchestrator.core.checks.backup_metadata import check_wal_archives
 from orchestrator.core.diagnosis.advice import Diagnosis, diagnose
 from orchestrator.core.diagnosis.clues import Clues
+from orchestrator.core.diagnosis.dead_addresses import check_master_leases
 from orchestrator.core.diagnosis.findings import cause_findings
 from orchestrator.core.diagnosis.verdict import FollowUp, is_healthy
 from orchestrator.core.inventory.inventory import Inventory
@@ -72,6 +73,7 @@ async def check_cluster(request: CheckRequest, session: Session) -> CheckResult:
         clues = first_clues(cluster, observation)
     clues = await examine_and_compare(cluster, clues, even_if_large=request.compare_data)
     findings = (*preflight.findings, *(clues.comparison or ()))
+    findings += tuple(check_master_leases(clues))
     findings += await report_full_database(cluster, clues.roster.serving)
     if any(facts.wal_archivers.strip() for facts in clues.facts.values()):
         findings += tuple(check_wal_archives(cluster.inventory, clues.facts))

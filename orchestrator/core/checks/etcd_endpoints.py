@@ -8,6 +8,7 @@ from __future__ import annotations
 import ipaddress
 from collections.abc import Collection, Iterable, Iterator, Mapping
 
+from orchestrator.core.hosts.etcd_urls import answer_at, leads_to
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.network import is_address, is_loopback, url_host, url_ports
 from orchestrator.core.inventory.inventory import Inventory
@@ -32,25 +33,8 @@ def check_etcd_endpoints(inventory: Inventory, facts_by_host: Mapping[str, HostF
             f"the API servers use different --etcd-prefix values, so two clusters share this etcd: {users}",
             "a restore rewinds both clusters; to accept that, keep only one cluster's API servers in the inventory",
         )
-    master_endpoints = _master_names_and_addresses(inventory, facts_by_host)
-    ports = {
-        port for facts in facts_by_host.values() if facts.member.config for port in facts.member.config.client_ports
-    }
-    for name, facts in servers.items():
-        if foreign_urls := [
-            url for url in facts.api.etcd_servers if _points_outside_cluster(url, facts, master_endpoints)
-        ]:
-            yield block(
-                Check.ETCD_SERVERS,
-                name,
-                f"its API server uses {', '.join(foreign_urls)}, which is not a master of the inventory",
-                "list every etcd host under `masters`; if this URL is a load balancer: --override etcd-servers",
-                can_override=True,
-            )
-        elif _uses_other_ports(facts, ports):
-            what = f"its API server uses {', '.join(facts.api.etcd_servers)}, but the members serve other ports"
-            remedy = "find out what listens there; if it is a proxy for the members: --override etcd-servers"
-            yield block(Check.ETCD_SERVERS, name, what, remedy, can_override=True)
+    for facts in servers.values():
+        yield from _check_etcd_servers(facts, inventory, facts_by_host)
     if overrides := sorted({text for facts in servers.values() for text in facts.api.etcd_overrides}):
         yield warn(
             Check.ETCD_OVERRIDES,
@@ -58,6 +42,36 @@ def check_etcd_endpoints(inventory: Inventory, facts_by_host: Mapping[str, HostF
             f"the API servers keep some objects in another etcd, which is not in the snapshot: {', '.join(overrides)}",
             "a restore leaves that etcd alone; if it holds only events, no action is needed",
         )
+
+
+def _check_etcd_servers(
+    facts: HostFacts, inventory: Inventory, facts_by_host: Mapping[str, HostFacts]
+) -> Iterator[Finding]:
+    """Block unless each etcd URL is a master's, or has answered as the masters' cluster, as a balancer does."""
+    masters = [facts_by_host[host.name] for host in inventory.masters if host.name in facts_by_host]
+    urls = facts.api.etcd_servers
+    unproven = [url for url in urls if not any(leads_to(url, facts, master) for master in masters)]
+    master_endpoints = _master_names_and_addresses(inventory, facts_by_host)
+    configs = filter(None, (other.member.config for other in facts_by_host.values()))
+    ports = {port for config in configs for port in config.client_ports}
+    if doubted := [url for url in unproven if _points_outside_cluster(url, facts, master_endpoints)]:
+        what = f"its API server uses {', '.join(doubted)}, which is not a master of the inventory"
+    elif unproven and _uses_other_ports(facts, ports):
+        doubted = unproven
+        what = f"its API server uses {', '.join(doubted)}, but the members serve other ports"
+    else:
+        return
+    answer = next(filter(None, (answer_at(url, facts) for url in doubted)), None)
+    if answer is None:
+        what += "; no etcd has answered there, so it is unknown where that leads"
+        remedy = "if it is a balancer for the masters' etcd: --override etcd-servers; otherwise list that etcd's hosts"
+    elif any(master.member.live for master in masters):
+        what += f"; another etcd cluster answers there, with the id {answer.cluster_id}"
+        remedy = "a restore would not change what this API server serves: list that etcd's hosts"
+    else:
+        what += f"; the etcd cluster {answer.cluster_id} answers there, although no member on the masters does"
+        remedy = "find out where it runs, and list its hosts"
+    yield block(Check.ETCD_SERVERS, facts.host, what, f"{remedy} under `masters`", can_override=True)
 
 
 def _uses_other_ports(facts: HostFacts, member_ports: set[int]) -> bool:

@@ -83,6 +83,16 @@ class Clues:
     def etcd_symptoms(self, host: str) -> Symptoms | None:
         return self.symptoms.get((host, ControlPlaneComponent.ETCD))
 
+    @property
+    def api_servers(self) -> list[HostFacts]:
+        examined = (self.facts[host.name] for host in self.inventory.hosts_to_stop if host.name in self.facts)
+        return [facts for facts in examined if facts.api.is_installed]
+
+    @property
+    def etcd_prefix(self) -> str:
+        """The prefix of the cluster's keys. A member on a host of its own does not know it."""
+        return next((facts.api.etcd_prefix for facts in self.api_servers), "/registry")
+
     def with_vitals(self, vitals: Mapping[str, Vitals]) -> Clues:
         facts = dict(self.facts)
         for name, found in vitals.items():

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from orchestrator.core.checks import blockers
 from orchestrator.core.checks.trust import CLIENT_CA_FLAGS, SERVICE_ACCOUNT_FLAGS, api_server_files
 from orchestrator.core.diagnosis.clues import Clues
+from orchestrator.core.diagnosis.dead_addresses import find_dead_addresses
 from orchestrator.core.diagnosis.state import Cause, Data, Defect, Member, Weight
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, Severity
@@ -99,6 +100,7 @@ def read_defects(findings: Sequence[Finding], clues: Clues, members: Sequence[Me
         if hosts and weight:
             cause = Cause(finding.what, _remedy(finding, hosts[0], clues), _commands(finding, hosts[0], clues))
             yield Defect(finding, hosts, cause, weight, meaning.breaks_etcd, meaning.breaks_kubernetes)
+    yield from find_dead_addresses(clues)
 
 
 def _affected(finding: Finding, hosts: Sequence[str]) -> tuple[str, ...]:

@@ -20,6 +20,7 @@ from orchestrator.core.diagnosis.host_faults import (
 )
 from orchestrator.core.diagnosis.state import Cause, Outlook
 from orchestrator.core.diagnosis.subject import Subject
+from orchestrator.core.hosts.etcd_urls import leads_to
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import CONTROLLERS
 from orchestrator.core.hosts.network import url_host, url_port, url_ports
@@ -173,6 +174,8 @@ def _names_serving_etcd(facts: HostFacts) -> bool:
     for url in facts.api.etcd_servers:
         is_local = any(f"/{host}:" in url for host in own_hosts)
         if is_local and url_ports(url) & own_ports:
+            return True
+        if leads_to(url, facts, facts):
             return True
     return any(url in facts.member.live.client_urls for url in facts.api.etcd_servers)
 

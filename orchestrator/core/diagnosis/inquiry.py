@@ -9,6 +9,7 @@ from orchestrator.core.diagnosis.services import COMPONENTS
 from orchestrator.core.diagnosis.state import ClusterState, Data, Outlook
 from orchestrator.core.hosts.bare import is_bare, stray_data_query
 from orchestrator.core.hosts.earlier_data import earlier_data_query
+from orchestrator.core.hosts.etcdctl import has_etcdctl
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent
 from orchestrator.core.hosts.symptoms import symptoms_query
@@ -21,12 +22,22 @@ ComponentQueries = dict[tuple[str, ControlPlaneComponent], Script]
 def vitals_queries(clues: Clues, *, tests_api: bool) -> dict[str, Script]:
     roster = clues.roster
     is_degraded = 0 < len(roster.serving) < len(roster.keys)
+    # One member is enough for the API servers' keys. The repair of a key needs an etcdctl on the same host.
+    lease_reader = max(roster.serving, key=lambda name: has_etcdctl(roster.serving[name]), default=None)
     queries = {}
     for host in clues.inventory.hosts_to_stop:
         facts = clues.facts.get(host.name)
         if facts and (tests_api or listens(clues, host.name)):
             peers = peers_of(host.name, clues, roster)
-            queries[host.name] = vitals_query(host, facts, peers, finds_etcdctl=is_degraded, tests_api=tests_api)
+            reads_leases = tests_api and host.name == lease_reader
+            queries[host.name] = vitals_query(
+                host,
+                facts,
+                peers,
+                finds_etcdctl=is_degraded or reads_leases,
+                tests_api=tests_api,
+                lease_prefix=clues.etcd_prefix if reads_leases else "",
+            )
     return queries
 
 

@@ -20,6 +20,7 @@ from typing import Protocol
 from orchestrator.core import timeouts
 from orchestrator.core.hosts import parse_host
 from orchestrator.core.hosts.completion import kubeconfig_candidates, runtime_unit
+from orchestrator.core.hosts.etcd_urls import etcd_url_values
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import CRI_RUNTIMES, DOCKER
 from orchestrator.core.hosts.queries import client_values, peer_values
@@ -267,6 +268,8 @@ class Distro:
         unresponsive = (*facts.machine.hung_runtimes, *((runtime,) if is_down else ()))
         needs = {"needs": "\n".join(lines), "hung": " ".join(unresponsive), "encryption": facts.api.encryption}
         needs["runtime"] = facts.kubelet.runtime
+        needs["prefix"] = facts.api.etcd_prefix
+        needs |= etcd_url_values(facts)
         if host.role is Role.API:
             return Script(
                 file="observe/needs.sh", values={**needs, "shared": facts.api.shared_files}, timeout_s=timeouts.QUERY_S
@@ -284,7 +287,6 @@ class Distro:
             "image": etcd.image,
             "full_image": etcd.image and qualified_image_name(etcd.image),
             "program": etcd.program,
-            "prefix": facts.api.etcd_prefix,
             "shared": facts.api.shared_files,
         }
         return Script(file="observe/volume.sh", values=values, timeout_s=timeouts.QUERY_S)

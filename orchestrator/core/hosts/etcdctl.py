@@ -39,10 +39,14 @@ def etcdctl_command(facts: HostFacts, *arguments: str, endpoints: Sequence[str] 
 def etcdctl_advice(masters: Sequence[HostFacts], *arguments: str) -> str:
     """Return a clause with the command and the master to run it on, preferably one that has etcdctl."""
     for facts in masters:
-        if _find_etcdctl(facts):
+        if has_etcdctl(facts):
             return f"run as root on {facts.host}: `{etcdctl_command(facts, *arguments)}`"
     facts = masters[0]
     return f"install etcdctl on {facts.host}, and run there as root: `{etcdctl_command(facts, *arguments)}`"
+
+
+def has_etcdctl(facts: HostFacts) -> bool:
+    return _find_etcdctl(facts) is not None
 
 
 def _find_etcdctl(facts: HostFacts) -> RestoreTool | None:

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 
-from orchestrator.core.hosts.etcd_config import EtcdConfig
+from orchestrator.core.hosts.etcd_config import EtcdConfig, Tls
 from orchestrator.core.hosts.etcd_tools import RestoreTool
 from orchestrator.core.hosts.flags import FlagPairs
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent, Kubelet, StaticPod
@@ -26,6 +26,14 @@ steps, and then prevents the old attempt from starting any more.
 
 
 @dataclass(frozen=True, slots=True)
+class EtcdAnswer:
+    """Which cluster has answered at a URL. ``kube_system_uid`` is None if it could not be read."""
+
+    cluster_id: str
+    kube_system_uid: str | None
+
+
+@dataclass(frozen=True, slots=True)
 class ApiServerFacts:
     """A host's API server, including the settings that all masters must share. All paths are paths on the host.
 
@@ -35,6 +43,8 @@ class ApiServerFacts:
         client_ca: The path of the CA with which it verifies client certificates.
         service_account_keys: The paths of the keys for service account tokens.
         encryption: The path of its encryption configuration.
+        etcd_tls: The files with which it logs in to etcd.
+        etcd_answers: Who has answered at those of its etcd URLs that may not be a member's.
         etcd_overrides: The resources that it stores in another etcd, as `GROUP/RESOURCE#URL;URL`.
         api_flags: The flags that determine which APIs it serves.
         flags: All of its flags, if it is a unit. A pod's are in ``HostFacts.pods``.
@@ -49,6 +59,8 @@ class ApiServerFacts:
     encryption: str = ""
     etcd_prefix: str = "/registry"
     etcd_servers: tuple[str, ...] = ()
+    etcd_tls: Tls = field(default=Tls("", "", ""), repr=False)
+    etcd_answers: dict[str, EtcdAnswer] = field(default_factory=dict, repr=False, compare=False)
     etcd_overrides: tuple[str, ...] = ()
     api_flags: tuple[str, ...] = ()
     flags: FlagPairs = field(default=(), repr=False, compare=False)

@@ -9,6 +9,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from orchestrator.core.hosts.etcd_tools import parse_tools
+from orchestrator.core.hosts.etcd_urls import read_etcd_answers
 from orchestrator.core.hosts.host_facts import (
     Claim,
     Disk,
@@ -130,7 +131,9 @@ def read_volume(host_facts: HostFacts, facts: dict[str, str]) -> HostFacts:
         sudo_logs=any(not option.startswith("!") for option in facts.get("sudo_logs", "").split()),
         versions=parse_versions(facts.get("versions", "")),
     )
-    return replace(host_facts, machine=machine, volume=volume, member=member, needs=read_start_requirements(facts))
+    api = replace(host_facts.api, etcd_answers=read_etcd_answers(facts))
+    needs = read_start_requirements(facts)
+    return replace(host_facts, machine=machine, volume=volume, member=member, api=api, needs=needs)
 
 
 def with_real_paths(member: MemberFacts, text: str) -> MemberFacts:

@@ -49,7 +49,7 @@ def parse_live_member(facts: dict[str, str]) -> LiveMember | None:
             revision=_revision(facts),
             answers_clients=bool(health.body),
             has_quorum=bool(health.body) and parse_health(health.body).healthy,
-            api_servers=_key_basenames(parse_http(facts.get("api_leases", "")).body),
+            api_servers=_leased_addresses(parse_http(facts.get("api_leases", "")).body),
             requires_user=any(message in facts.get("kube_system", "") for message in _AUTH_ERRORS),
             clients=tuple(filter(None, map(parse_address, facts.get("client_connections", "").split()))),
             client_urls=tuple(member.client_urls[0] for member in members.values() if member.client_urls),
@@ -140,12 +140,13 @@ def _with_kube_system(live: LiveMember, body: str) -> LiveMember:
     return live
 
 
-def _key_basenames(body: str) -> tuple[str, ...]:
-    """Return the last path component of each key in a range response, or nothing if the response is unreadable."""
+def _leased_addresses(body: str) -> tuple[str, ...]:
+    """Return the API servers' addresses, or nothing if the response is unreadable. One that runs has a lease."""
     try:
-        return tuple(pair.key.decode("utf-8", "replace").rpartition("/")[2] for pair in parse_range(body).kvs)
+        pairs = parse_range(body).kvs
     except ResponseError:
         return ()
+    return tuple(pair.key.decode("utf-8", "replace").rpartition("/")[2] for pair in pairs if pair.lease)
 
 
 def parse_trust(facts: dict[str, str]) -> Trust:

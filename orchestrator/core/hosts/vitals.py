@@ -11,6 +11,7 @@ from orchestrator.core.hosts.api_trial import ApiTrial, read_api_trial, trial_va
 from orchestrator.core.hosts.completion import find_kubeconfig
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent, printed_version
+from orchestrator.core.hosts.master_leases import MasterLeases, read_master_leases
 from orchestrator.core.hosts.network import api_addresses
 from orchestrator.core.hosts.queries import client_values, parse_http
 from orchestrator.core.hosts.start_requirements import KUBELET_KUBECONFIG
@@ -78,6 +79,7 @@ class Vitals:
     configured_version: str = ""
     unelected: frozenset[str] = frozenset()
     has_kubectl: bool = False
+    master_leases: MasterLeases | None = None
 
     @property
     def slow_sync_s(self) -> float:
@@ -86,8 +88,15 @@ class Vitals:
 
 
 def vitals_query(
-    host: Host, facts: HostFacts, peers: Sequence[Peer], *, finds_etcdctl: bool = False, tests_api: bool = True
+    host: Host,
+    facts: HostFacts,
+    peers: Sequence[Peer],
+    *,
+    finds_etcdctl: bool = False,
+    tests_api: bool = True,
+    lease_prefix: str = "",
 ) -> Script:
+    """With ``lease_prefix``, the host also reads the API servers' keys under that prefix of etcd."""
     values: dict[str, str | tuple[str, ...]] = {
         "port": str(facts.api.port) if tests_api else "",
         "addresses": api_addresses(host, facts),
@@ -100,6 +109,7 @@ def vitals_query(
         values["wal"] = wal_directory(etcd) if facts.member.live else ""
         values |= {**client_values(etcd), "peer_ca": etcd.peer_tls.ca}
         values["prefix"] = facts.api.etcd_prefix if facts.member.has_quorum else ""
+        values["lease_prefix"] = lease_prefix
         values["member"] = etcd.member_path if finds_etcdctl and facts.member.live else ""
     return Script(file="observe/vitals.sh", values=values, timeout_s=timeouts.QUERY_S)
 
@@ -117,6 +127,7 @@ def read_vitals(facts: Mapping[str, str]) -> Vitals:
         processes=frozenset(facts.get("processes", "")[:10_000].split()),
         unelected=frozenset(facts.get("unelected", "")[:10_000].split()),
         has_kubectl=bool(facts.get("kubectl", "").strip()),
+        master_leases=read_master_leases(facts),
         has_wal={"yes": True, "no": False}.get(facts.get("has_wal", "").strip()),
         sync_s=_mean_sync_s(facts.get("sync_times", "")),
         endpoints=tuple(_endpoint(*row) for row in _rows(facts.get("endpoints", ""), 3)),

@@ -66,6 +66,7 @@ class Check(StrEnum):
     LOW_BUMP = "low-bump"
     MANIFEST = "manifest"
     MEMBER_DOWN = "member-down"
+    MASTER_LEASE = "master-lease"
     MEMBER_HEALTHY = "member-healthy"
     MEMBER_REFUSES = "member-refuses"
     MEMBERS = "members"

@@ -2,11 +2,12 @@
 # kubeconfigs, and the controllers. Leaves nothing on the host.
 # values: [port] kubeconfig kubelet_kubeconfig [peers] [prefix] [member] addresses...
 # values: [client_url] [client_address] [client_ca] [client_cert] [client_key] [peer_ca] [peer_cert] [peer_key]
-# values: node kinds selection [pod_lists] [encrypts] [wal]
+# values: node kinds selection [pod_lists] [encrypts] [wal] [lease_prefix]
 #   wal      the directory of the WAL, if the member responds
 #   port     the API server's port, if it is to be tested
 #   peers    lines of `URL ADDRESS [expected]`; an expected peer is known to listen
 #   prefix   the prefix of the API server's keys, if the member serves
+#   lease_prefix  the same prefix, on the one host that reads the API servers' leases
 #   member   etcd's directory, if an etcdctl is to be found
 {% include "host/lib/facts/facts.sh" %}
 {% include "host/lib/facts/side_by_side.sh" %}
@@ -15,6 +16,7 @@
 {% include "host/lib/kubernetes/api_client.sh" %}
 {% include "host/lib/kubernetes/api_trial.sh" %}
 {% include "host/lib/etcd/sync_times.sh" %}
+{% include "host/lib/etcd/master_leases.sh" %}
 {% include "host/lib/kubernetes/unelected.sh" %}
 {% include "host/lib/kubernetes/certificate.sh" %}
 {% include "host/lib/kubernetes/readyz.sh" %}
@@ -55,6 +57,7 @@ etcd_facts() {
         fact scheduler_lease read_object leases/kube-system/kube-scheduler
         fact kubeadm_config read_object configmaps/kube-system/kubeadm-config
     fi
+    if [ -n "$lease_prefix" ]; then master_lease_facts "$lease_prefix"; fi
     if [ -n "$member" ]; then find_etcdctls "$member" | head -n 1 | fact etcdctl; fi
 }
 

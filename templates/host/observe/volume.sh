@@ -1,6 +1,7 @@
 # Gathers facts about one master's data volume and cluster membership, and queries its etcd member. Changes nothing.
 # values: data member [seek] [wal] [image] [full_image] [program] prefix [encryption] [needs] [hung] [runtime] shared...
 # values: client_url client_address peer_url peer_address peer_ca peer_cert peer_key client_ca client_cert client_key
+# values: [etcd_urls] [api_ca] [api_cert] [api_key]
 #   seek         not empty if the path MEMBER is a guess; if DATA has exactly one member directory, that one is used
 #   wal          the WAL directory, if it is separate from MEMBER
 #   image        the image of etcd's pod; FULL_IMAGE is its name with registry and tag
@@ -8,6 +9,7 @@
 #   prefix       the prefix of the API server's keys
 #   encryption   the configuration file for encryption at rest
 #   needs        the files, certificates and images to check; see lib/facts/needs.sh
+#   etcd_urls    the API server's etcd URLs that may not be a member's; API_CA, API_CERT and API_KEY are its files for them
 #   hung         container runtimes that do not respond
 #   shared       files that must be identical on all masters
 {% include "host/lib/facts/facts.sh" %}
@@ -18,6 +20,7 @@
 {% include "host/lib/etcd/query_client.sh" %}
 {% include "host/lib/etcd/restore_tools.sh" %}
 {% include "host/lib/facts/needs.sh" %}
+{% include "host/lib/facts/etcd_url_facts.sh" %}
 resolve_links() { readlink -f "$1" || echo "$1"; }
 
 find_members() {
@@ -85,11 +88,7 @@ tls_facts() {
 client_facts() {
     # The kube-system Namespace identifies the Kubernetes cluster. It holds no secret, and every member has it.
     fact kube_system query_kube_system "$prefix"
-    # Each API server that uses this etcd has a lease with its address.
-    from=$(printf '%s/masterleases/' "$prefix" | base64 | tr -d '\n')
-    to=$(printf '%s/masterleases0' "$prefix" | base64 | tr -d '\n') # `0` follows `/` in ASCII, so this ends the range.
-    fact api_leases query_client POST /v3/kv/range \
-        "{\"key\":\"$from\",\"range_end\":\"$to\",\"keys_only\":true,\"serializable\":true}"
+    fact api_leases query_master_leases "$prefix" true
     status=$(query_client POST /v3/maintenance/status '{}')
     fact client_status echo "$status"
     alarms=$(query_alarms "$status")
@@ -165,6 +164,7 @@ installation_facts() { # SHARED_FILE...
     *ELF) tool_version "$program" | fact etcd_version ;;
     esac
     shared_file_facts "$@"
+    if [ -n "$etcd_urls" ]; then etcd_url_facts "$etcd_urls" "$prefix" "$api_ca" "$api_cert" "$api_key"; fi
 }
 
 # Report the paths behind symbolic links, because a rename must stay on the disk that holds the data.

@@ -39,3 +39,10 @@ query_kube_system() { # PREFIX: reads the kube-system namespace from the member'
     key=$(printf '%s/namespaces/kube-system' "$1" | base64 | tr -d '\n')
     query_client POST /v3/kv/range "{\"key\":\"$key\",\"serializable\":true}"
 }
+
+query_master_leases() { # PREFIX [SERIALIZABLE]: reads the key that each API server names after its address.
+    from=$(printf '%s/masterleases/' "$1" | base64 | tr -d '\n')
+    to=$(printf '%s/masterleases0' "$1" | base64 | tr -d '\n') # `0` follows `/` in ASCII, so this ends the range.
+    # With `keys_only`, etcd 3.7 leaves out the lease.
+    query_client POST /v3/kv/range "{\"key\":\"$from\",\"range_end\":\"$to\",\"serializable\":${2-false}}"
+}

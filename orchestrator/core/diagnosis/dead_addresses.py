@@ -1,0 +1,58 @@
+"""Find the addresses of former API servers that the Service `kubernetes` goes on listing."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from orchestrator.core.diagnosis.clues import Clues
+from orchestrator.core.diagnosis.state import Cause, Defect, Weight
+from orchestrator.core.hosts.etcdctl import etcdctl_advice, etcdctl_command, has_etcdctl
+from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.hosts.kubelet import ControlPlaneComponent
+from orchestrator.core.model.check_name import Check
+from orchestrator.core.model.finding import Finding, unchecked, warn
+from orchestrator.core.text import join_names
+
+
+def find_dead_addresses(clues: Clues) -> Iterator[Defect]:
+    """Yield the defect, if there is one. Its repair is harmless: an API server that runs writes its key again."""
+    own = {address for facts in clues.api_servers for address in facts.machine.own_addresses}
+    for host, lasting in _lasting_by_host(clues).items():
+        dead = [address for address in lasting or () if address not in own]
+        if not dead:
+            continue
+        directory = f"{clues.etcd_prefix}/masterleases"
+        what = (
+            f"the Service `kubernetes` lists {join_names(dead)}, which no API server renews: etcd keeps that in "
+            f"{directory} without a lease that ends, so some connections of pods to the API fail"
+        )
+        facts = clues.facts[host]
+        remedy = "delete it there, and the Service follows within 10 s"
+        if not has_etcdctl(facts):
+            remedy = f"install etcdctl; then {remedy}"
+        commands = tuple(etcdctl_command(facts, "del", f"{directory}/{address}") for address in dead)
+        finding = warn(Check.MASTER_LEASE, host, what, f"{remedy}: as root, `{' && '.join(commands)}`")
+        cause = Cause(what, remedy, commands)
+        yield Defect(finding, (host,), cause, Weight.HARMFUL, breaks_etcd=False, breaks_kubernetes=False)
+
+
+def check_master_leases(clues: Clues) -> Iterator[Finding]:
+    for defect in find_dead_addresses(clues):
+        yield defect.finding
+    for host, lasting in _lasting_by_host(clues).items():
+        if lasting is None:
+            what = "whether the Service `kubernetes` lists a former master: etcd did not show the keys"
+            directory = f"{clues.etcd_prefix}/masterleases/"
+            advice = etcdctl_advice([clues.facts[host]], "get", "--prefix", "--keys-only", directory)
+            yield unchecked(Check.MASTER_LEASE, "", what, f"to see the addresses, {advice}")
+
+
+def _lasting_by_host(clues: Clues) -> dict[str, tuple[str, ...] | None]:
+    if not any(map(_uses_leases, clues.api_servers)):
+        return {}
+    return {host: vitals.master_leases.lasting for host, vitals in clues.vitals.items() if vitals.master_leases}
+
+
+def _uses_leases(facts: HostFacts) -> bool:
+    flags = dict(facts.api.flags) | facts.pod_flags(ControlPlaneComponent.API_SERVER)
+    return flags.get("endpoint-reconciler-type", "lease") == "lease"
