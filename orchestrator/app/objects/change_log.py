@@ -129,7 +129,8 @@ class ChangeLog:
             backup = await self._search.read_next(writes) if writes else None
             if backup is None:
                 break
-            self._add_backup(backup)
+            if not self._add_backup(backup):
+                self._search.drop_last()
         return known != (len(self.earlier.proven), self.earlier.unproven)
 
     async def any_snapshot(self) -> ParsedSnapshot | None:
@@ -154,12 +155,13 @@ class ChangeLog:
         self.present = present
         self.earlier.add(present, "the members' history")
 
-    def _add_backup(self, backup: Backup) -> None:
+    def _add_backup(self, backup: Backup) -> bool:
+        """Return False if the backup is of another cluster or history, so that an older one may have more."""
         if are_different_clusters([*self.snapshots, backup.snapshot], self.writes.prefix, self.reader):
             self.notes.append(f"{backup.origin}, was not used: it is from another cluster")
-            return
+            return False
         self.backup = self.backup or backup.snapshot
-        self.earlier.add(backup.snapshot, backup.origin)
+        return self.earlier.add(backup.snapshot, backup.origin)
 
     async def find_actions(self, wanted: ChangeFilter, first: int) -> ActionFinder:
         edits = await self.edits_from(first)

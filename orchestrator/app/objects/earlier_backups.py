@@ -50,6 +50,7 @@ class BackupSearch:
     notes: list[str]
     _revisions: dict[str, int] = field(default_factory=dict)
     _attempts: int = 0
+    _last: Location | None = None
 
     async def read_next(self, writes: Iterable[LoggedWrite]) -> Backup | None:
         """Return another backup for the first of these writes that has one."""
@@ -68,8 +69,14 @@ class BackupSearch:
                     del choices[location]
                 else:
                     self._revisions[stored.name] = backup.snapshot.facts.revision
+                    self._last = location
                     return backup
         return None
+
+    def drop_last(self) -> None:
+        """Forget the backup that was read last. Its revision does not tell where it stands among the WAL's writes."""
+        if self.choices and self._last:
+            del self.choices[self._last]
 
     def _choose(self, write: LoggedWrite, choices: dict[Location, StoredBackup]) -> Location | None:
         for backup in backups_for(write, choices.values(), self._revisions):

@@ -44,7 +44,7 @@ from orchestrator.core.objects.deletions import (
 from orchestrator.core.objects.recovery import VOLUMES, WRITE_ACTIONS, RecoveryAction, RecoveryOutcome
 from orchestrator.core.objects.resource_names import parse_selector
 from orchestrator.core.report.output import Export
-from orchestrator.core.report.recovery import RecoveryResult
+from orchestrator.core.report.recovery import NAME_A_SOURCE, RecoveryResult
 from orchestrator.core.report.undo import KubectlCommand, UndoReport, refuse_half_command
 from orchestrator.engine.stop import interruption_error
 from orchestrator.errors import Change, suggest_retry
@@ -94,12 +94,11 @@ async def recover_objects(request: RecoverRequest, session: Session) -> Recovery
         return replace(result, error=unlisted_error(result.unlisted))
     if is_refused:
         refusal = danger_error(result.endangered, result.deletions, options)
-        # An undo can work from a copy of the WAL alone, but the suggested recovery cannot.
-        if refusal.next_step and not (session.has_inventory or options["snapshot"]):
-            refusal.message += "; to recover that object, name a backup with --snapshot, or the cluster with -i"
+        if refusal.next_step and not result.has_source:
+            refusal.message += f"; to recover that object, {NAME_A_SOURCE}"
             refusal.next_step = None
         return replace(result, error=refusal)
-    next_step = next(iter(result.follow_ups().values())) if result.plan.missing_dependencies else None
+    next_step = next(iter(result.follow_ups().values()), None) if result.plan.missing_dependencies else None
     if not next_step and any(item.obstacle == "immutable" for item in result.plan.items):
         next_step = suggest_retry(keep_immutable=True)
     if not next_step and result.undo:
@@ -165,6 +164,7 @@ async def _plan(request: RecoverRequest, session: Session) -> tuple[RecoveryResu
         undo = narrow_by_labels(undo, [item.key for item in plan.items], parse_selector(selection.labels))
         report = UndoReport(undo, await review_created(live, undo.created), kubectl)
     result = RecoveryResult(snapshot.address, name, plan, None, snapshot.replay, options, report, kubectl, deletions)
+    result = replace(result, has_source=bool(session.has_inventory or options["snapshot"]))
     endangered, unlisted = await find_endangered(live, plan, deletions, session.warn)
     return replace(result, endangered=endangered, unlisted=unlisted, render=session.render), live, selection
 

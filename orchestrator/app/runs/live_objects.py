@@ -8,6 +8,7 @@ from collections.abc import Iterable
 from orchestrator.adapters.stores.snapshot_file import open_snapshot
 from orchestrator.adapters.stores.spool import private_spool
 from orchestrator.app.session.cluster import Cluster
+from orchestrator.core.hosts.history import is_older
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.call import Script
 from orchestrator.core.text import format_size
@@ -56,6 +57,7 @@ async def _read_database(cluster: Cluster, facts: HostFacts, snapshot: SnapshotF
     except (HostReadError, OrchestratorError):
         return None
     contents = reader.result()
-    if contents.kube_system_uid != snapshot.kube_system_uid or database.facts.revision < snapshot.revision:
+    data = database.facts.model_copy(update=contents.cluster_facts)
+    if data.kube_system_uid != snapshot.kube_system_uid or is_older(data, snapshot):
         return None
     return index_outlines(database.keys, contents.prefix.encode())

@@ -3,6 +3,9 @@
 A request names the revision that it replaces, so a snapshot's value of that revision is *proven* to be the last one.
 If the snapshot is older than that revision, the object was written in between, though often only its status.
 An update can show that, by its generation and its field managers. A deletion cannot.
+
+A restore begins another history, which uses the same revisions for other writes. So that a snapshot reaches the WAL's
+first revision proves something only if the two do not contradict each other.
 """
 
 from __future__ import annotations
@@ -15,7 +18,7 @@ from typing import NamedTuple
 from orchestrator.core.backups.catalog import BackupMetadata, StoredBackup
 from orchestrator.core.changes.edits import Edit, Object, ObjectReader
 from orchestrator.core.changes.inference import InferredLog, LoggedWrite
-from orchestrator.core.changes.reconstruction import history_entries
+from orchestrator.core.changes.reconstruction import history_entries, snapshot_time_s
 from orchestrator.core.objects.authors import was_edited_between
 from orchestrator.core.objects.resource_names import kubectl_name
 from orchestrator.core.objects.sanitize import SYSTEM_ANNOTATIONS
@@ -25,6 +28,7 @@ from orchestrator.etcd.snapshot import ParsedSnapshot
 from orchestrator.kubernetes.registry import ObjectKey
 
 UNPROVEN_OVERRIDE = "unproven-value"
+_LEASE_ERROR_S = 60.0
 _HISTORY_S = 900.0
 """A backup has the values that were replaced in the 5 to 10 minutes before it."""
 
@@ -47,15 +51,21 @@ class EarlierValues:
     proven: dict[bytes, bytes] = field(default_factory=dict)
     unproven: dict[bytes, UnprovenValue] = field(default_factory=dict)
 
-    def add(self, snapshot: ParsedSnapshot, origin: str) -> None:
+    def add(self, snapshot: ParsedSnapshot, origin: str) -> bool:
+        """Take the values that a snapshot has. Return False if it is of another history than the WAL."""
         writes = {write.key: write for write in first_replacements(self.log) if write.key not in self.proven}
+        if not writes:
+            return True
         versions: dict[bytes, KeyVersion] = {}
-        for key, entry in history_entries(snapshot) if writes else ():
+        is_same_history = _is_dated_like_wal(snapshot, self.log)
+        for key, entry in history_entries(snapshot):
             if write := writes.get(key):
                 version = decode_version(entry)
-                if version.mod_revision <= (write.expected or write.revision - 1):
+                if self._contradicts(version, write):
+                    is_same_history = False
+                elif version.mod_revision <= (write.expected or write.revision - 1):
                     versions[key] = version
-        reaches_wal = snapshot.facts.revision >= self.wal_start - 1
+        reaches_wal = is_same_history and snapshot.facts.revision >= self.wal_start - 1
         for key, version in versions.items():
             if not version.value:
                 continue
@@ -65,6 +75,12 @@ class EarlierValues:
                 self.unproven.pop(key, None)
             elif key not in self.unproven or self.unproven[key].version.mod_revision < version.mod_revision:
                 self.unproven[key] = UnprovenValue(version, origin, writes[key])
+        return is_same_history
+
+    def _contradicts(self, version: KeyVersion, write: LoggedWrite) -> bool:
+        """Return whether a snapshot has a write of the key at a revision at which the WAL shows that there was none."""
+        unwritten_from = write.expected + 1 if write.expected else self.wal_start
+        return write.is_exact and unwritten_from <= version.mod_revision < write.revision
 
     def for_attribution(self) -> dict[bytes, bytes]:
         """Return the values that can tell who made a write, and what its object belonged to.
@@ -96,6 +112,17 @@ class EarlierValues:
     def _has_unproven(self, edit: Edit) -> bool:
         value = self.unproven.get(edit.write.key)
         return value is not None and value.write.revision == edit.revision and value.version.value is edit.old
+
+
+def _is_dated_like_wal(snapshot: ParsedSnapshot, log: InferredLog) -> bool:
+    """Return False if the WAL was at the snapshot's revision at another time. Both are dated by the same Leases."""
+    taken_s = snapshot_time_s(snapshot)
+    if taken_s is None:
+        return True
+    from_s, until_s = log.clock.times_around(snapshot.facts.revision)
+    is_too_early = from_s is not None and taken_s < from_s - _LEASE_ERROR_S
+    is_too_late = until_s is not None and taken_s > until_s + _LEASE_ERROR_S
+    return not (is_too_early or is_too_late)
 
 
 def _is_only_edit_since(edit: Edit, reader: ObjectReader) -> bool:

@@ -22,8 +22,11 @@ from orchestrator.core.objects.created import CreatedObject
 from orchestrator.core.objects.derived import USUALLY_DERIVED
 from orchestrator.core.objects.resource_names import LabelSelector
 from orchestrator.core.objects.revert import ObjectToRevert, Step
-from orchestrator.errors import RefusedError, suggest_command
+from orchestrator.errors import RefusedError, suggest_variant
 from orchestrator.kubernetes.registry import ObjectKey
+
+_LIST_ACTIONS = suggest_variant("changes", namespace=None)
+"""A variant keeps `--snapshot`, which has the earlier values."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,12 +65,12 @@ def plan_undo(
     if not log.first_revision <= revisions.first <= revisions.last <= log.last_revision:
         raise RefusedError(
             f"revisions {revisions} are outside the WAL, which has {log.first_revision} to {log.last_revision}",
-            suggest_command("changes"),
+            _LIST_ACTIONS,
         )
     actions = [action for action in ActionFinder().add_all(edits).actions if action.edits]
     scope = sort_writes(edits, actions, revisions, reader, selects)
     if not scope.own and LeftBecause.NOT_SELECTED not in scope.left:
-        raise RefusedError(f"only controllers wrote in revisions {revisions}", suggest_command("changes"))
+        raise RefusedError(f"only controllers wrote in revisions {revisions}", _LIST_ACTIONS)
     latest = {edit.key: edit for edit in edits if not edit.is_by_controller}
     previous = {edit.key: edit for edit in edits if edit.revision < revisions.first}
     others = by_object(scope.doubtful)

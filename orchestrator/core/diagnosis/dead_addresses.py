@@ -23,11 +23,11 @@ def find_dead_addresses(clues: Clues) -> Iterator[Defect]:
             continue
         directory = f"{clues.etcd_prefix}/masterleases"
         what = (
-            f"the Service `kubernetes` lists {join_names(dead)}, which no API server renews: etcd keeps that in "
-            f"{directory} without a lease that ends, so some connections of pods to the API fail"
+            f"the Service `kubernetes` lists {join_names(dead)}, which no API server renews: its key in "
+            f"etcd's {directory} has no lease that ends, so some connections of pods to the API fail"
         )
         facts = clues.facts[host]
-        remedy = "delete it there, and the Service follows within 10 s"
+        remedy = "delete the key, and the Service follows within 10 s"
         if not has_etcdctl(facts):
             remedy = f"install etcdctl; then {remedy}"
         commands = tuple(etcdctl_command(facts, "del", f"{directory}/{address}") for address in dead)

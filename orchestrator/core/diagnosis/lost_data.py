@@ -10,6 +10,7 @@ from collections.abc import Mapping, Sequence
 
 from orchestrator.core.backups.catalog import BackupMetadata, cluster_uid
 from orchestrator.core.diagnosis.clues import Clues
+from orchestrator.core.diagnosis.lineage import has_other_cluster_id, predates_data
 from orchestrator.core.diagnosis.state import Cause, DataLoss, Source, SourceKind
 from orchestrator.core.hosts.host_facts import HostFacts, LiveMember
 from orchestrator.core.hosts.new_cluster import NEW_CLUSTER_S, is_established
@@ -47,7 +48,10 @@ def find_data_loss(
     drop = next((earlier for earlier in traces.values() if earlier.deleted_at), None)
     if drop:
         what = f"nearly all of etcd's {pluralize(drop.keys_before, 'key')} were deleted at revision {drop.deleted_at}"
-        return _deletion(what, str(drop.deleted_at - 1)), _backups_before(clues, sources, live, drop.deleted_at)
+        at, backups = _before_deletion(
+            serving, clues, _backups_before(clues, sources, live, drop.deleted_at), drop.deleted_at
+        )
+        return _deletion(what, at), backups
 
     started_s = min((earlier.created_s for earlier in traces.values() if earlier.created_s), default=0)
     born_s = live.kube_system_created_s or started_s
@@ -82,6 +86,26 @@ def _deletion(what: str, at: str) -> DataLoss:
     return DataLoss(warn(Check.DATA_DELETED, "", what, remedy), at)
 
 
+def _before_deletion(
+    serving: Mapping[str, HostFacts], clues: Clues, backups: list[Source], deleted_at: int
+) -> tuple[str, list[Source]]:
+    """Return the point before the deletion, and the backups from which it can be reached.
+
+    In a backup from before a restore, the deletion's revision may be another moment, or none.
+    """
+    members = list(serving.values())
+
+    def is_of_this_history(source: Source) -> bool:
+        backup = clues.backups[source.address]
+        return not (predates_data(backup, members) or has_other_cluster_id(backup, members[0]))
+
+    current = list(filter(is_of_this_history, backups))
+    if current or not backups:
+        return str(deleted_at - 1), current
+    # The cluster may have been restored from one of these. A replay finds a named deletion only in the right history.
+    return _BEFORE_DELETION, backups
+
+
 def _backups_before(clues: Clues, sources: Sequence[Source], live: LiveMember, deleted_at: int = 0) -> list[Source]:
     """Return the cluster's backups from before the loss.
 
@@ -92,7 +116,10 @@ def _backups_before(clues: Clues, sources: Sequence[Source], live: LiveMember, d
     def is_earlier(source: Source) -> bool:
         metadata = clues.backups[source.address].metadata
         if deleted_at and isinstance(metadata, BackupMetadata):
-            return metadata.snapshot.revision < deleted_at
+            if metadata.snapshot.revision < deleted_at:
+                return True
+            if not predates_data(clues.backups[source.address], clues.roster.serving.values()):
+                return False
         is_older = source.written_s <= (live.kube_system_created_s or clues.now_s)
         return is_older and cluster_uid(metadata) not in ("", live.kube_system_uid)
 

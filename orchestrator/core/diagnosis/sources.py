@@ -9,6 +9,7 @@ from dataclasses import replace
 from orchestrator.core.backups.catalog import BackupMetadata, StoredBackup, cluster_uid, has_replaced
 from orchestrator.core.checks.settings import should_restore_settings
 from orchestrator.core.diagnosis.clues import Clues
+from orchestrator.core.diagnosis.lineage import may_continue
 from orchestrator.core.diagnosis.state import Answer, Data, Member, Outlook, Source, SourceKind
 from orchestrator.core.hosts.new_cluster import NEW_CLUSTER_S
 from orchestrator.core.hosts.symptoms import Symptoms, WalFiles
@@ -36,10 +37,13 @@ def member_sources(clues: Clues, members: Sequence[Member]) -> Iterator[Source]:
 
 
 def _written_s(member: Member, clues: Clues) -> float:
-    """Whatever its host's clock says, a member is as new as each backup whose revision it has reached."""
+    """Whatever its host's clock says, a member is as new as each backup of its history that it has reached."""
     written_s: float = member.written_s
     for backup in clues.backups.values():
-        if isinstance(backup.metadata, BackupMetadata) and backup.metadata.snapshot.revision <= member.revision:
+        is_reached = (
+            isinstance(backup.metadata, BackupMetadata) and backup.metadata.snapshot.revision <= member.revision
+        )
+        if is_reached and may_continue(clues.facts[member.host], backup, clues.masters.values()):
             written_s = max(written_s, backup.taken_at_s)
     return written_s
 

@@ -14,6 +14,8 @@ from orchestrator.core.model.cost import Cost
 from orchestrator.etcd.snapshot import SnapshotFacts
 
 _CLOCK_ERROR_S = 5
+_RENEWAL_ERROR_S = 60
+"""A kubelet renews its lease every 10 s, by its own clock."""
 
 
 def is_of_other_cluster(facts: HostFacts, snapshot: SnapshotFacts) -> bool:
@@ -26,6 +28,15 @@ def was_placed_later(facts: HostFacts, snapshot: SnapshotFacts) -> bool:
     if not snapshot.newest_renewal_utc:
         return False
     return facts.volume.data_placed_s > datetime.fromisoformat(snapshot.newest_renewal_utc).timestamp()
+
+
+def is_older(data: SnapshotFacts, snapshot: SnapshotFacts) -> bool:
+    """Return whether a database is from before a snapshot. Revisions decide only if the kubelets' leases do not."""
+    if data.newest_renewal_utc and snapshot.newest_renewal_utc:
+        lead = datetime.fromisoformat(data.newest_renewal_utc) - datetime.fromisoformat(snapshot.newest_renewal_utc)
+        if abs(lead.total_seconds()) > _RENEWAL_ERROR_S:
+            return lead.total_seconds() < 0
+    return data.revision < snapshot.revision
 
 
 def doubt_about_history(snapshot: SnapshotFacts, hosts: Iterable[HostFacts], cost: Cost | None) -> str | None:

@@ -39,6 +39,8 @@ from orchestrator.errors import Change, NextStep, OrchestratorError, suggest_com
 from orchestrator.frozen import Document, Frozen
 from orchestrator.kubernetes.registry import ObjectKey
 
+NAME_A_SOURCE = "name a backup with --snapshot, or the cluster with -i"
+
 
 class RecoveredObject(Frozen):
     """An object, and what the recovery does with it.
@@ -285,6 +287,7 @@ class RecoveryResult(Summary, Suggesting):
 
     Attributes:
         options: The options with which a follow-up `recover` finds the same snapshot and moment.
+        has_source: Whether such a command can read the objects. Only an undo works from a copy of the WAL alone.
         steps: The way out of what blocks the recovery, apart from displaced claims.
         is_preview: Whether this plan is shown for confirmation, so that a result follows it.
         endangered: The objects whose deletion a recovered controller may finish.
@@ -306,24 +309,33 @@ class RecoveryResult(Summary, Suggesting):
     is_preview: bool = False
     endangered: tuple[ObjectKey, ...] = ()
     unlisted: tuple[str, ...] = ()
+    has_source: bool = True
 
     def follow_ups(self) -> dict[str, NextStep]:
         """Return the commands that recover related objects, by a description of those objects."""
+        if not self.has_source:
+            return {}
         return {subject: step.with_options(**self.options) for subject, step in further_recoveries(self.plan)}
 
+    def _hints(self) -> Iterator[tuple[str, str]]:
+        follow_ups = self.follow_ups()
+        for subject, _ in further_recoveries(self.plan):
+            if subject in follow_ups:
+                yield "then", f"recover {subject}:"
+                yield "", self.render(follow_ups[subject])
+            else:
+                yield "then", f"to recover {subject}, {NAME_A_SOURCE}"
+
     def lines(self) -> Lines:
-        hints = [
-            row
-            for subject, step in self.follow_ups().items()
-            for row in (("then", f"recover {subject}:"), ("", self.render(step)))
-        ]
+        hints = list(self._hints())
         undo = self.undo.lines(self.cluster, self.render, is_plan=self.outcome is None) if self.undo else ()
         further = self.undo.further_lines(self.render) if self.undo and not self.is_preview else ()
         ending = (*further, *self._advice())
         if self.outcome is None:
             return (*recovery_lines(self.snapshot, self.cluster, self.plan), *undo, *hints, *ending)
         # If a dependency is missing, the error suggests the command.
-        hints = [] if self.plan.missing_dependencies else hints
+        if self.plan.missing_dependencies and self.has_source:
+            hints = []
         return (*recovery_result_lines(self.plan, self.outcome), *undo, *hints, *ending)
 
     def _advice(self) -> Iterator[tuple[str, str]]:

@@ -20,7 +20,6 @@ from orchestrator.errors import (
     NextStep,
     RefusedError,
     Render,
-    suggest_command,
     suggest_retry,
     suggest_variant,
 )
@@ -209,7 +208,7 @@ class UndoReport:
                 return _suggest_undo(self.undo.doubtful[key])
             if item.obstacle == "later-change":
                 name = f"{kubectl_resource(key)}/{key.name}"
-                return suggest_command("changes", name, namespace=key.namespace, diff=True)
+                return suggest_variant("changes", name, namespace=key.namespace, diff=True)
         unnamed = [f"{kubectl_resource(item.key)}/{item.key.name}" for item in plan.items if item.obstacle == "unnamed"]
         return suggest_variant("recover", *unnamed) if unnamed else None
 

@@ -30,6 +30,7 @@ PREFIX = "/shop"
 def master(host, member, **changes):
     (facts,) = builders.masters(1, quorum=True).values()
     config = replace(facts.member.config, client_url=member.client_url, peer_url=member.peer_url)
+    config = replace(config, client_ports=frozenset({member.client_port}))
     facts = builders.altered(facts, config=config, etcd_prefix=PREFIX, tools=(), **changes)
     values = volume_values(host.member.parent, host.member, member.peer_url, member.client_url)
     values |= {"prefix": PREFIX, **etcd_url_values(facts)}

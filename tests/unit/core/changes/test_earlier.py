@@ -1,9 +1,11 @@
 """A backup's value needs no override if the update shows that only the status has changed in between."""
 
 import json
+from dataclasses import replace
 
 import pytest
 
+from harness.wal import START_S, ApiServer, base_snapshot, stored_lease
 from orchestrator.core.changes.earlier import EarlierValues, UnprovenValue
 from orchestrator.core.changes.edits import find_edits
 from orchestrator.etcd.history import KeyVersion
@@ -39,3 +41,21 @@ def test_update_can_prove_the_backups_value(written, is_proven):
     (edit,) = earlier.complete(find_edits([write], b"/registry/", READER, {}), READER)
     assert edit.old == deployment(1)
     assert bool(earlier.unproven_origins([edit])) is not is_proven
+
+
+@pytest.mark.parametrize(("taken_s", "is_same_history"), [(2, True), (-3600, False), (3600, False)])
+def test_backup_of_another_history_proves_nothing_by_its_revision(taken_s, is_same_history):
+    lease = b"/registry/leases/kube-system/kube-scheduler"
+    server = ApiServer([(KEY, b"{}"), (lease, stored_lease(b"kube-scheduler", START_S))])
+    for seconds in (2, 4, 6):
+        server.renew(seconds)
+    server.delete("deployments/pay/web")
+    server.renew(8)
+    log = server.infer()
+    unconditional = [write._replace(expected=0) for write in log.writes() if write.key == KEY]
+    earlier = EarlierValues(replace(log, writes=lambda: iter(unconditional)), log.first_revision)
+    renewal = (lease, stored_lease(b"kube-scheduler", START_S + taken_s))
+    backup = base_snapshot([(KEY, b"{}"), (b"/registry/other", b"{}"), renewal])
+    assert earlier.add(backup, "a backup") is is_same_history
+    assert (KEY in earlier.proven) is is_same_history
+    assert (KEY in earlier.unproven) is not is_same_history

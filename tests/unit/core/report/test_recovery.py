@@ -114,3 +114,10 @@ def test_undo_names_the_rest_of_its_command_once_and_last() -> None:
     for outcome in (None, RecoveryOutcome({})):
         _, last = replace(result, outcome=outcome).lines()[-1]
         assert f"--undo {applied}" in last
+
+
+def test_undo_from_a_wal_alone_suggests_no_recovery_that_lacks_a_source() -> None:
+    plan = RecoveryPlan((), {}, unselected_resources=("gears.example.org",))
+    result = RecoveryResult("the WAL", "prod-1", plan, render=render_after("recover --wal w"), has_source=False)
+    assert not result.follow_ups()
+    assert "gears.example.org, name a backup with --snapshot" in result.lines()[-1][1]
