@@ -63,9 +63,7 @@ async def find_changes(request: ChangesRequest, session: Session) -> ChangesResu
 
     def render(undo: NextStep) -> str:
         options = {"snapshot": log.backup_address, **undo.options}
-        needs_source = "undo" not in options and not (options["snapshot"] or session.has_inventory)
-        # Only `recover --undo` works from a copy of the WAL alone.
-        return "" if needs_source else session.render(undo.with_options(**options))
+        return session.render(undo.with_options(**options))
 
     is_brief = not (request.as_json or request.shows_diffs)
     style = ActionFormat(

@@ -8,7 +8,7 @@
 {% include "host/lib/facts/facts.sh" %}
 {% include "host/lib/facts/needs.sh" %}
 {% include "host/lib/facts/encryption_facts.sh" %}
-{% include "host/lib/etcd/query_client.sh" %}
+{% include "host/lib/etcd/fetch.sh" %}
 {% include "host/lib/facts/etcd_url_facts.sh" %}
 encryption_facts "$encryption"
 find_images "$hung"

@@ -1,6 +1,5 @@
 """After a restore, the same revisions stand for other writes, so they do not tell which data is newer."""
 
-
 import pytest
 
 from orchestrator.core.diagnosis.advice import diagnose
