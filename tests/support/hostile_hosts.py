@@ -8,7 +8,7 @@ import importlib
 import inspect
 import re
 import typing
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cache
 from pathlib import Path
@@ -22,6 +22,7 @@ from orchestrator.core.backups.host_files import FileKind, HostFile
 from orchestrator.core.checks.manual import RestoreMethod
 from orchestrator.core.checks.preflight import check_all
 from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.hosts.kubelet import StaticPod
 from orchestrator.core.hosts.kubelet import StaticPod
 from orchestrator.core.hosts.lost_cluster import LostMaster
 from orchestrator.core.inventory.inventory import Host
@@ -136,6 +137,7 @@ ARGUMENT_FACTORIES: dict[object, Callable[[str], object]] = {
     Sequence[HostFile]: hostile_archive,
     Mapping[str, LostMaster]: lambda _: {"old-1": read_lost_master("old-1", LOST_FILES)},
     Sequence[Mapping[str, Any]]: lambda text: [{"metadata": {"name": text}, "data": {"ClusterConfiguration": text}}],
+    Collection[StaticPod]: lambda _: read_lost_master("old-1", LOST_FILES).pods,
     Contents: lambda _: ContentsReader().result(),
     Output: lambda text: Output(0, text.encode("utf-8", "replace")),
     Mapping[str, str]: replace_every_third_fact,

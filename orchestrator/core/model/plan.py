@@ -62,7 +62,8 @@ Format 5 adds ``applications``, ``protection`` and ``rebuild``.
 Format 6 adds ``parking``, ``copied_from``, and more kinds of effects and writes. An older release that resumed such a
 run would leave the pods parked.
 Format 7 adds ``host_volumes``, and packs the plan of a large cluster (see `core.model.packed_plan`).
-Format 8 adds to ``rebuild`` how the files are adapted. An older release would derive other files from the archive.
+Format 8 adds to ``rebuild`` how balancers, kubeconfigs and kubelet's settings are adapted, and which static pods must
+run. An older release would derive other files from the archive.
 It also adds ``identity_path``.
 """
 _FIRST_PACKED_FORMAT = 7
