@@ -43,7 +43,7 @@ async def stop_newer_pods(world: World, host: SimHost, call: ScriptCall) -> int:
         return 0
     if not host.disk.is_file(f"{call.run_dir}/pods"):
         host.disk.write(f"{call.run_dir}/pods", " ".join(host.pods.running))
-    host.disk.write(f"{call.run_dir}/newer", " ".join(newer))
+    host.disk.write(f"{call.run_dir}/newer", "" if known == "unknown" else " ".join(newer))
     if newer & STATEFUL:
         await hold_kubelet(host, call, call.args)
         await stop_pods(host, call, newer & STATEFUL)

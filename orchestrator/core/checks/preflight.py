@@ -82,8 +82,9 @@ def _without_consequences(findings: Sequence[Finding]) -> Iterator[Finding]:
 def lasting_blockers(
     inventory: Inventory, snapshot: SnapshotFacts | None, facts_by_host: Mapping[str, HostFacts], method: RestoreMethod
 ) -> tuple[Finding, ...]:
-    """Return what would still block a restore after a disaster, which ends only the healthy quorum."""
-    return blockers(check_all(inventory, snapshot, facts_by_host, frozenset({Check.QUORUM_HEALTHY}), method))
+    """Return what would still block a restore after a disaster, which ends only the quorum."""
+    overrides = frozenset({Check.QUORUM_HEALTHY, Check.QUORUM_UNKNOWN})
+    return blockers(check_all(inventory, snapshot, facts_by_host, overrides, method))
 
 
 def _check_each_host(

@@ -35,6 +35,13 @@ def check_quorum(roster: Roster, *, restores: bool) -> Iterator[Finding]:
         yield _healthy_quorum_finding(roster, serving[0], restores=restores)
     if roster.configured and not roster.serving:
         yield _lost_quorum_finding(roster)
+    if restores and roster.may_hide_quorum:
+        what = (
+            "enough members run for a quorum, but none says whether they have one: "
+            "a restore may delete newer writes, and takes no safety snapshot"
+        )
+        remedy = "if kubectl does not work either: --override quorum-unknown"
+        yield block(Check.QUORUM_UNKNOWN, "", what, remedy, can_override=True)
 
 
 def _describe_last_write(facts: HostFacts) -> str:

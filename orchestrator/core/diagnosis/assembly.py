@@ -50,6 +50,7 @@ def assemble_state(clues: Clues, findings: Sequence[Finding] = ()) -> ClusterSta
         can_set_up_masters=any(map(can_sponsor, clues.masters.values())),
         has_tried_comparison=clues.comparison is not None,
         has_working_schedule=clues.has_working_schedule,
+        may_hide_quorum=roster.may_hide_quorum,
         needs_manual_strategy=clues.is_aided and not clues.inventory.is_majority(restorable),
     )
     if serving:

@@ -328,6 +328,7 @@ class ClusterState:
     candidates: tuple[Source, ...] = ()
     has_tried_comparison: bool = False
     has_working_schedule: bool = False
+    may_hide_quorum: bool = False
     needs_manual_strategy: bool = False
 
     @property

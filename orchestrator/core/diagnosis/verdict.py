@@ -448,6 +448,8 @@ def _restore_from(source: Source, left_out: tuple[str, ...], state: ClusterState
         overrides.append(Check.OTHER_CLUSTER)
     if state.has_quorum or state.rivals:
         overrides.append(Check.QUORUM_HEALTHY)
+    if state.may_hide_quorum:
+        overrides.append(Check.QUORUM_UNKNOWN)
     overridable = [finding for finding in state.blockers if finding.can_override]
     with_subfolder = {finding.host for finding in overridable if finding.name == Check.DATA_VOLUME} - set(left_out)
     if with_subfolder and all(_was_subfolder_read(host, state) for host in with_subfolder):

@@ -145,6 +145,16 @@ class Roster:
             return ()
         return () if self._has_clear_majority() else groups
 
+    @property
+    def may_hide_quorum(self) -> bool:
+        """Whether a majority of some cluster's members respond to their peers, while none responds to our clients."""
+        for side in self.sides:
+            views = [self.facts[name].member.live for name in side.masters]
+            is_majority = 2 * len(views) > len(side.view.members)
+            if is_majority and not any(live and live.answers_clients for live in views):
+                return True
+        return False
+
     def working_side(self, without: str = "") -> Side | None:
         """Return the cluster. If rivals run, return the only side that serves on other masters than ``without``."""
         if len(self.sides) == 1 or not self.rivals():

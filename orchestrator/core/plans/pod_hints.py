@@ -39,7 +39,7 @@ class PodHints:
     def for_restart(self, worker: Host) -> dict[str, str]:
         """Add the newer pods, for the case that kubelet's login cannot ask the API server for them."""
         values = self.for_stop(worker)
-        if worker.name in self.census.by_host:
+        if worker.name in self.census.by_host and self.census.known_by_node is not None:
             values["newer"] = uid_words(pod.uid for pod in self.census.newer_pods(worker)) or NO_PODS
         return values
 

@@ -37,6 +37,7 @@ from orchestrator.core.text import format_duration, join_names, truncate_list
 DROP_INS = "/run/systemd/system"
 """Where a held kubelet's drop-in goes. A reboot empties this directory."""
 _STATELESS_LIMIT_S = 30  # as in the scripts
+_UNKNOWN_PODS = "unknown"
 
 
 @dataclass(frozen=True)
@@ -115,10 +116,9 @@ class PodStopPlanner:
         if _stops_for_volumes(self.inventory):
             also += ("volumes",)
             title += "; also stop every pod with a volume"
-        known = (self.census.known_by_node or {}).get(host.node, ())
         values: dict[str, str | tuple[str, ...]] = {
             "drop_ins": DROP_INS,
-            "known": uid_words(known),
+            "known": self._known_words(host),
             "undone": self.undone,
             "also": " ".join(also),
             **self._hints.for_stop(host),
@@ -127,6 +127,13 @@ class PodStopPlanner:
         if units:
             values |= kubelet_login(host, self.facts_by_host)
         return _step(StepName.DOWN_WORKLOADS, host.name, title, values, self._limit_s)
+
+    def _known_words(self, host: Host) -> str:
+        known_by_node = self.census.known_by_node
+        # A snapshot has no entry for a Node without pods. A rollback has none for a host that did not answer.
+        if known_by_node is None or (self.undone and host.node not in known_by_node):
+            return _UNKNOWN_PODS
+        return uid_words(known_by_node.get(host.node, ()))
 
     def _api(self, phase: Phase) -> Phase:
         hosts = filter(self._serves_until_api, self.inventory.hosts_to_stop)

@@ -33,6 +33,7 @@ from orchestrator.core.report.plan import (
 )
 from orchestrator.core.report.settings import version_lines
 from orchestrator.core.runs.choices import absent_hosts, restore_choices
+from orchestrator.core.runs.pod_steps import HELD_ADVICE
 from orchestrator.core.runs.result import RunResult
 from orchestrator.core.runs.way_out import KEEP_RUNNING
 from orchestrator.core.text import (
@@ -176,7 +177,7 @@ def _missed_host_lines(result: RunResult) -> Lines:
     if hosts := join_names(result.unstopped_hosts):
         lines.append(("not stopped", f"the newer pods on {hosts}, which may have run beside those of the snapshot"))
     if hosts := join_names(result.unreleased_hosts):
-        lines.append(("not reached", f"{hosts}: if kubelet stays down there, reboot the host to end this run's hold"))
+        lines.append(("not reached", f"{hosts}: {HELD_ADVICE}"))
     return tuple(lines)
 
 

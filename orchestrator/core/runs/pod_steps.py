@@ -9,7 +9,7 @@ from orchestrator.core.model.plan import Phase, Plan, Step
 from orchestrator.core.model.step_name import PhaseName, StepName
 
 UNSTOPPED_WARNING = "its pods were not stopped: they may run twice, and write to their volumes"
-HELD_ADVICE = "if its kubelet is still held, `restart-workers` or a reboot starts it"
+HELD_ADVICE = "if its kubelet is still held once an API server serves, `restart-workers` starts it"
 
 
 def pod_steps(plan: Plan, name: StepName) -> list[Step]:

@@ -2,7 +2,7 @@
 # counterparts. A pod is newer if the data on which etcd will start does not bind it to this host.
 # values: limit_s drop_ins [known] [undone] [also] [host_volumes] units...
 # values: [chosen] [sidecars] [node] [kubeconfig]
-#   known    the first digits of the UID of each pod that the snapshot binds to this host
+#   known    the first digits of the UID of each pod that the snapshot binds to this host, or `unknown`
 #   undone   in a rollback, the restore: the pods that it found here are those that the old data knows. If it has
 #            recorded none, `known` applies.
 #   chosen   the UIDs of further pods that stop, such as those of a `Recreate` Deployment, which a host cannot recognize
@@ -41,9 +41,15 @@ done
 
 pods=$(all_pods)
 if [ -n "$undone" ] && [ -e "$STATE/$undone/pods" ]; then known=$(cat "$STATE/$undone/pods"); fi
-newer=$(echo "$pods" | except_pods "$(printf '%s\n' $known)")
 [ -e "$STATE/$RUN/pods" ] || record pods "$pods" || exit 1
-record newer "$newer" || exit 1
+if [ "$known" = unknown ]; then
+    # Two pods on one volume can destroy its data, while a stopped pod starts again. Every other pod keeps running.
+    newer=$(stateful_pods $pods)
+    record newer '' || exit 1
+else
+    newer=$(echo "$pods" | except_pods "$(printf '%s\n' $known)")
+    record newer "$newer" || exit 1
+fi
 
 stopping=''
 if [ -n "$newer$also$chosen" ]; then stopping=$(pods_to_stop | without_static_pods); fi

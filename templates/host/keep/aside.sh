@@ -17,7 +17,11 @@ if [ -e "$list" ]; then exit 0; fi
 for directory in "$staged" "$staged_wal"; do
     if [ -n "$directory" ] && [ ! -d "$directory" ]; then refuse "$directory is gone: is its disk mounted?"; fi
 done
-has_data() { [ -d "$member" ] && [ -n "$(find "$member" -type f -print -quit)" ]; }
+has_data() {
+    [ -d "$member" ] || return 1
+    first_file=$(find "$member" -type f -print -quit) || refuse "$member cannot be read"
+    [ -n "$first_file" ]
+}
 if [ ! -e "$kept" ]; then
     if ! has_data; then
         if [ -n "$wal" ] && [ -n "$(wal_files "$wal")" ]; then

@@ -347,3 +347,11 @@ def test_restart_uses_the_plan_if_nothing_else_names_the_newer_pods(pods: Pods, 
     pods.run(2, "newer")
     pods.restart(newer=newer)
     assert pods.alive == alive
+
+
+def test_unreadable_snapshot_stops_only_the_pods_that_must_not_run_twice(pods: Pods) -> None:
+    pods.run(1, "db-0")
+    pods.run(2, "web")
+    pods.stop_newer(known="unknown", also="newer")
+    pods.act("api/kubelet.sh")
+    assert pods.alive == [False, True]

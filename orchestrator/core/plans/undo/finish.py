@@ -32,7 +32,7 @@ class NothingLeftError(RefusedError):
 def plan_finish(target: UndoTarget) -> tuple[Phase, ...]:
     """Return the phases of `finish`, which check once more that the members agree and then delete the leftovers.
 
-    Raises RefusedError if the run has not released its hosts yet.
+    Raises RefusedError if the run has not released its hosts yet, or if the cluster is down.
     """
     masters = target.masters
     # One released master is enough: a master that was replaced after the run has no record of the run at all.
@@ -47,6 +47,12 @@ def plan_finish(target: UndoTarget) -> tuple[Phase, ...]:
         for leftovers in by_host.values()
     ):
         raise NothingLeftError(f"run {target.plan.run} has nothing left to delete", suggest_command("runs"))
+    # The run would wait in vain, and its claims would refuse the restore that the cluster needs.
+    if not any(master.facts.member.has_quorum for master in masters):
+        raise RefusedError(
+            f"etcd has no quorum, so what run {target.plan.run} has set aside may still be needed",
+            suggest_command("check"),
+        )
     steps = tuple(step for master in masters for step in (*_removal_steps(target, master), undo_release_step(master)))
     return (
         undo_claim_phase(target, masters, takes_over=False),

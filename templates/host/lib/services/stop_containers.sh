@@ -74,6 +74,7 @@ stop_container() ( # START PID POD ID
     case $hurried in *"$pod"*) deadline_s=$hurried_deadline_s ;; esac
     settings=$(container_settings "$id")
     grace_s=$(setting grace)
+    if [ -z "$settings" ]; then grace_s=$limit_s; fi # No runtime has answered, and the pod may need that long.
     grace_s=${grace_s:-30} # Kubernetes' default
     read_clock
     if [ "$grace_s" -gt $((deadline_s - now_s)) ]; then grace_s=$((deadline_s - now_s)); fi

@@ -76,3 +76,16 @@ def test_left_out_master_counts_as_a_member() -> None:
     facts = {name: host_facts for name, host_facts in with_down("master-2", "master-3").items() if name != "master-3"}
     lost = findings_by_subject(facts, without=("master-3",))["quorum-lost"]
     assert lost.what == "1 of 3 members responding, on master-1: there is no quorum"
+
+
+def test_restore_is_blocked_while_a_running_majority_cannot_be_asked() -> None:
+    def is_blocked(*down: str) -> bool:
+        facts = with_down(*down)
+        for name, host_facts in facts.items():
+            if live := host_facts.member.live:
+                facts[name] = altered(host_facts, live=replace(live, has_quorum=False, answers_clients=False))
+        return any(finding.name == "quorum-unknown" for finding in check_quorum(roster(facts), restores=True))
+
+    assert is_blocked()
+    assert is_blocked("master-3")
+    assert not is_blocked("master-2", "master-3")

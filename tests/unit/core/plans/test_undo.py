@@ -317,6 +317,12 @@ def test_finish_of_open_run_is_refused() -> None:
     assert refused.value.next_step == suggest_command("resume", RUN)
 
 
+def test_finish_claims_no_master_of_a_cluster_that_is_down() -> None:
+    with pytest.raises(RefusedError, match="has no quorum") as refused:
+        finish.plan_finish(undo_target(released=True, paths=PATHS))
+    assert refused.value.next_step == suggest_command("check")
+
+
 def test_finish_is_refused_if_nothing_is_left() -> None:
     with pytest.raises(RefusedError, match="nothing left to delete"):
         finish.plan_finish(undo_target(released=True))
@@ -394,7 +400,7 @@ def test_unlock_is_refused_without_claims() -> None:
 UNDO_PHASES = {
     "abort": abort.plan_abort(undo_target("stop.hold", "commit.schedule", "volumes.pause", quorum=True)),
     "rollback": rollback.plan_rollback(undo_target(*STARTED, kept={"master-2": "none"})),
-    "finish": finish.plan_finish(undo_target(released=True, paths=PATHS)),
+    "finish": finish.plan_finish(undo_target(released=True, paths=PATHS, quorum=True)),
     "unlock": abort.plan_unlock(replace(undo_target(), claims=dict.fromkeys(MASTERS, CLAIM))),
 }
 
