@@ -229,3 +229,19 @@ def test_changes_does_not_join_histories_with_the_same_ids(live_from):
     found, notes = deletions(f"{BOTH} --wal backups")
     assert not found
     assert f"{SERIES} was not read (archived before a restore" in notes and f"{KEPT} was not read" in notes
+
+
+def test_earlier_value_is_taken_from_the_backup_before_an_abandoned_one():
+    *unchanged, (key, _) = wal.deleted_shop().values
+    edit = (key, wal.sample_object("configmaps/shop/old", b"abandoned"))
+    abandoned = wal.ApiServer([*unchanged, (b"/registry/other", b"x"), edit])  # compacted after the edit
+    abandoned.renew(PAST_S)
+    live = history(1000, b"live", deletes=False)
+    live.delete("configmaps/shop/old")
+    live.renew(PAST_S + 1100)
+    store("live", segments(live))
+    back_up(live, 4, -10)
+    back_up(abandoned, 6, 0)
+    result = run("changes --wal live --snapshot backups/ --diff")
+    assert "name: old" in result.out
+    assert "earlier value" not in result.out
