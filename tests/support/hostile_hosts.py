@@ -23,7 +23,6 @@ from orchestrator.core.checks.manual import RestoreMethod
 from orchestrator.core.checks.preflight import check_all
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import StaticPod
-from orchestrator.core.hosts.kubelet import StaticPod
 from orchestrator.core.hosts.lost_cluster import LostMaster
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.finding import Finding

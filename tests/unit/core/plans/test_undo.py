@@ -655,3 +655,9 @@ def test_abort_without_a_quorum_says_that_stopped_pods_stay_down() -> None:
     target = replace(target, plan=target.plan.model_copy(update={"estimate": estimate}))
     (loss,) = describe_undo_loss(PlanKind.ABORT, target)
     assert "kubelet cannot start them" in loss
+
+
+@pytest.mark.parametrize("quorum", [False, True])
+def test_rollback_stops_pods_only_if_the_old_data_had_a_quorum(quorum: bool) -> None:
+    phases = rollback.plan_rollback(undo_target("start.lift", quorum=quorum))
+    assert bool(phase_of(phases, PhaseName.DOWN).pod_steps) == quorum
