@@ -23,6 +23,7 @@ from orchestrator.distros.mounts import Mount, host_mounts
 from orchestrator.distros.pod import Container, ManifestError, Pod, parse_pod
 
 _KUBELET = "kubelet"
+_FALSE = ("false", "f", "0")
 _KINDS = {
     "File": PathKind.FILE,
     "FileOrCreate": PathKind.FILE,
@@ -89,12 +90,14 @@ def read_archived_pods(tree: FileTree, manifests: str) -> list[Pod]:
 def _kubelet_needs(kubelet: ArchivedKubelet) -> KubeletNeeds | None:
     if posixpath.basename(kubelet.program) != _KUBELET:  # a wrapper may add any flag
         return None
+    has_own_cgroups = kubelet.setting("cgroups-per-qos", "cgroupsPerQOS").lower() not in _FALSE
     return KubeletNeeds(
         program=kubelet.program,
         cgroup_driver=kubelet.setting("cgroup-driver", "cgroupDriver") or "cgroupfs",
-        allows_swap=kubelet.setting("fail-swap-on", "failSwapOn").lower() in ("false", "f", "0"),
+        allows_swap=kubelet.setting("fail-swap-on", "failSwapOn").lower() in _FALSE,
         runtime=next(iter(runtimes_in(kubelet.runtime_endpoint)), ""),
         sandbox_image=kubelet.setting("pod-infra-container-image"),
+        cgroup_root=kubelet.setting("cgroup-root", "cgroupRoot") if has_own_cgroups else "",
     )
 
 

@@ -16,10 +16,11 @@ from orchestrator.errors import RefusedError, suggest_command
 
 async def examine_machine(cluster: Cluster, present: HostFacts, needs: HostNeeds) -> BareMachine:
     """Return the machine's answer. Raises RefusedError if it gives none."""
+    cgroups = needs.kubelet.cgroup_paths if needs.kubelet else ()
     values: dict[str, str | tuple[str, ...]] = {
         "hung": " ".join(present.machine.hung_runtimes),
         "wanted": "\n".join(f"{image} {qualified_image_name(image)}" for image in needs.images),
-        "paths": tuple(opened.path for opened in needs.lacking),
+        "paths": (*(opened.path for opened in needs.lacking), *cgroups),
     }
     if kubelet := needs.kubelet:
         values |= {"kubelet": kubelet.program, "runtime": kubelet.runtime, "sandbox": kubelet.sandbox_image}

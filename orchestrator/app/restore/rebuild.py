@@ -18,6 +18,7 @@ from orchestrator.app.session.checking import PreflightResult
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.encrypted_values import EncryptedValues
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
+from orchestrator.app.session.refusals import refuse_blocked
 from orchestrator.app.session.snapshot_scan import SnapshotScan, scan_snapshot
 from orchestrator.app.sources.archives import Archive, find_archive, open_archive
 from orchestrator.core.backups.file_tree import FileTree
@@ -63,11 +64,11 @@ class PreparedRebuild:
     machines: Mapping[str, BareMachine]
 
     def add_findings(self, preflight: PreflightResult, cluster: Cluster, overrides: frozenset[str]) -> PreflightResult:
-        own = self._check(cluster, preflight.observation.facts_by_host)
+        own = self.check(cluster, preflight.observation.facts_by_host)
         findings = (*preflight.findings, *(apply_overrides(finding, overrides) for finding in own))
         return replace(preflight, findings=sort_findings(findings))
 
-    def _check(self, cluster: Cluster, facts_by_host: Mapping[str, HostFacts]) -> Iterator[Finding]:
+    def check(self, cluster: Cluster, facts_by_host: Mapping[str, HostFacts]) -> Iterator[Finding]:
         """Yield what the ordinary checks cannot see in the facts that the hosts will have."""
         yield from self.outfit.findings
         for name, archived in self.assumed.items():
@@ -143,18 +144,29 @@ async def planned_files(cluster: Cluster, plan: Plan, identity: Path | None) -> 
     archive = await open_archive(plan.rebuild.archive, identity, cluster)
     adopt_archive(cluster, archive)
     present = await _observe(cluster)
-    prepared = await _prepare(cluster, archive, planned_outfit(plan, archive), present, EncryptedValues(), frozenset())
+    overrides = frozenset(plan.overrides)
+    prepared = await _prepare(cluster, archive, planned_outfit(plan, archive), present, EncryptedValues(), overrides)
     today = {name: (change.archive.sha256, change.paths) for name, change in prepared.changes.items()}
     planned = {name: (host.sha256, host.paths) for name, host in plan.rebuilt_hosts.items()}
     # A plan that has already run is refused later, with a message that says so.
     is_used = any(plan.run in facts.markers.attempts for facts in present.values())
     if today != planned and not is_used:
         raise stale_plan_error(plan, "the files on the hosts or in the archive changed")
+    if not is_used:
+        await _refuse_unfit_machines(cluster, prepared, overrides)
     if plan.rebuild.move:
         from orchestrator.app.restore.move import refuse_returned_cluster
 
         await refuse_returned_cluster(cluster, plan.rebuild.move, present)
     return prepared.assumed
+
+
+async def _refuse_unfit_machines(cluster: Cluster, prepared: PreparedRebuild, overrides: frozenset[str]) -> None:
+    """Raise RefusedError if a machine has lost, since the plan, what kubelet or a static pod will open."""
+    with cluster.assuming_files(prepared.assumed):
+        facts_by_host = await _observe(cluster)
+    findings = prepared.check(cluster, facts_by_host)
+    refuse_blocked(apply_overrides(finding, overrides) for finding in findings)
 
 
 def adopt_archive(cluster: Cluster, archive: Archive) -> None:

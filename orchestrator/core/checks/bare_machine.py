@@ -38,6 +38,7 @@ def check_bare_machine(facts: HostFacts, needs: HostNeeds, machine: BareMachine)
     if needs.kubelet:
         yield from _check_kubelet_version(facts, needs.kubelet, machine)
         yield from _check_runtime(host, needs.kubelet, machine)
+        yield from _check_cgroup_root(host, needs.kubelet, machine)
         if machine.has_swap and not needs.kubelet.allows_swap:
             remedy = "run `swapoff -a` there, and remove swap from /etc/fstab"
             yield block(Check.KUBEADM_PREFLIGHT, host, "swap is on, and kubelet would exit", remedy, can_override=True)
@@ -90,6 +91,14 @@ def _check_kubelet_version(facts: HostFacts, kubelet: KubeletNeeds, machine: Bar
     elif server and installed != server:
         remedy += f"; if the old master had this one: --override {Check.TOOLS}"
         yield block(Check.TOOLS, facts.host, f"kubelet is version {machine.kubelet_version}", remedy, can_override=True)
+
+
+def _check_cgroup_root(host: str, kubelet: KubeletNeeds, machine: BareMachine) -> Iterator[Finding]:
+    paths = kubelet.cgroup_paths
+    if paths and all(machine.paths.get(path, "missing") == "missing" for path in paths):
+        what = printable(f"kubelet needs the cgroup {kubelet.cgroup_root}, which this machine does not have")
+        remedy = f"create it at every boot; if kubelet's unit does that itself: --override {Check.MISSING_FILE}"
+        yield block(Check.MISSING_FILE, host, what, remedy, can_override=True)
 
 
 def _check_runtime(host: str, kubelet: KubeletNeeds, machine: BareMachine) -> Iterator[Finding]:

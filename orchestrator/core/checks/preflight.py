@@ -83,7 +83,7 @@ def lasting_blockers(
     inventory: Inventory, snapshot: SnapshotFacts | None, facts_by_host: Mapping[str, HostFacts], method: RestoreMethod
 ) -> tuple[Finding, ...]:
     """Return what would still block a restore after a disaster, which ends only the quorum."""
-    overrides = frozenset({Check.QUORUM_HEALTHY, Check.QUORUM_UNKNOWN})
+    overrides = frozenset({Check.QUORUM_HEALTHY})
     return blockers(check_all(inventory, snapshot, facts_by_host, overrides, method))
 
 

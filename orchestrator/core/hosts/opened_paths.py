@@ -40,6 +40,7 @@ class KubeletNeeds:
         program: What its unit starts.
         runtime: The container runtime that its endpoint names; empty if there is none.
         sandbox_image: The value of `--pod-infra-container-image`, which only counts with Docker.
+        cgroup_root: The cgroup for all pods, which kubelet does not create. It is empty for the machine's root.
     """
 
     program: str
@@ -47,6 +48,18 @@ class KubeletNeeds:
     allows_swap: bool
     runtime: str = ""
     sandbox_image: str = ""
+    cgroup_root: str = ""
+
+    @property
+    def cgroup_paths(self) -> tuple[str, ...]:
+        """Where ``cgroup_root`` is with cgroup v2, and with v1 (Kubernetes, pkg/kubelet/cm/cgroup_manager_linux.go)."""
+        names = [name for name in self.cgroup_root.split("/") if name]
+        if not names:
+            return ()
+        if self.cgroup_driver == "systemd":
+            names = [name.replace("-", "_") for name in names]
+            names = ["-".join(names[:count]) + ".slice" for count in range(1, len(names) + 1)]
+        return tuple("/".join((mount, *names)) for mount in ("/sys/fs/cgroup", "/sys/fs/cgroup/memory"))
 
 
 @dataclass(frozen=True, slots=True)

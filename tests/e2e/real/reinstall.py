@@ -22,6 +22,18 @@ def destroy(real: RealCluster, host: Host) -> None:
     run(["docker", "rm", "--force", "--volumes", real.machines.container(host.name)])
 
 
+def wipe(real: RealCluster, host: Host) -> None:
+    """Leave only the packages. Unlike a new container, this one has the cgroup that its kubelet's settings name."""
+    lost = (
+        *("/etc/kubernetes/*", "/etc/haproxy", "/etc/systemd/system/orchestrator-*", "/var/lib/orchestrator"),
+        *("/var/lib/kubelet/*.yaml", "/var/lib/kubelet/*.env", "/var/lib/kubelet/pki"),
+        *("/var/lib/etcd/member", "/var/lib/etcd/.kr-*"),
+    )
+    real.machines.shell(host.name, f"systemctl stop kubelet && rm -rf {' '.join(lost)}")
+    real.machines.kill(host.name)
+    real.machines.wake(host.name)
+
+
 def boot_empty(real: RealCluster, host: Host) -> None:
     machines = real.machines
     built = programs(real.versions)

@@ -25,7 +25,7 @@ from harness.real.hosts import log_progress
 from harness.real.kubeadm import point_endpoint
 from harness.real.scene import Scene
 from tests.e2e.real import edits
-from tests.e2e.real.reinstall import assert_all_masters_vote, boot_empty, destroy, reinstall, trust_host_key
+from tests.e2e.real.reinstall import assert_all_masters_vote, boot_empty, destroy, reinstall, trust_host_key, wipe
 from tests.support.age_keys import make_age_key
 
 NEW_MASTERS = (Host("alder", 31), Host("birch", 32), Host("cedar", 33))
@@ -110,13 +110,14 @@ def back_up_with_short_certificates(scene: Scene, laptop: Laptop, recipient: str
     each(real.hosts.masters, lambda host: edits.shorten_certificates(real, host.name, SHORT_VALIDITY_S))
     expiry_s = time.monotonic() + SHORT_VALIDITY_S
     schedule_and_upload(scene, laptop, recipient, copy)
-    each(real.hosts.masters, lambda host: destroy(real, host))
+    each(real.hosts.masters[1:], lambda host: destroy(real, host))
+    wipe(real, real.hosts.masters[0])
     time.sleep(max(0.0, expiry_s - time.monotonic()))
 
 
 def rebuild_one_master(scene: Scene, laptop: Laptop, source: tuple[str | Path, ...]) -> Scene:
     """The machine has an old name and address, so only their expiry makes kubeadm issue its certificates."""
-    scene = replace(scene, real=boot_new_machines(scene.real, NEW_MASTERS[:1]))
+    scene = replace(scene, real=with_masters(scene.real, NEW_MASTERS[:1]))
     ended = laptop.run("restore", *scene.confirmed, *source, "--with-secrets")
     assert ended.code == 0, ended
     assert "kubeadm issues new certificates for alder" in " ".join((ended.err + ended.out).split())
@@ -182,16 +183,22 @@ def schedule_and_upload(scene: Scene, laptop: Laptop, recipient: str, copy: Path
 
 
 def boot_new_machines(old: RealCluster, masters: tuple[Host, ...]) -> RealCluster:
-    """Boot machines that have only the packages, and name them in the inventory."""
-    hosts = replace(old.hosts, masters=masters, servers=masters)
-    new = replace(old, machines=replace(old.machines, hosts=hosts))
+    """Boot machines that have only the packages."""
+    new = with_masters(old, masters)
     each(masters, lambda host: boot_empty(new, host))
     balancer.import_image(new.machines, masters)
+    for host in masters:
+        trust_host_key(new, host.name)
+    return new
+
+
+def with_masters(old: RealCluster, masters: tuple[Host, ...]) -> RealCluster:
+    """Name these masters in the inventory."""
+    hosts = replace(old.hosts, masters=masters, servers=masters)
+    new = replace(old, machines=replace(old.machines, hosts=hosts))
     inventory = yaml.safe_load(new.inventory.read_text())
     inventory["masters"]["hosts"] = {host.name: {"address": new.machines.addresses[host.name]} for host in masters}
     new.inventory.write_text(yaml.safe_dump(inventory))
-    for host in masters:
-        trust_host_key(new, host.name)
     return new
 
 

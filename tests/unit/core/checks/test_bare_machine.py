@@ -81,3 +81,14 @@ def test_what_the_machine_does_not_tell_is_unchecked():
 def test_a_balancers_unit_is_left_to_the_operator():
     (finding,) = check_balancer_units(HOST.name, HostNeeds(balancer_units=("haproxy",)))
     assert finding.remedy.endswith("systemctl enable haproxy && systemctl restart haproxy")
+
+
+@pytest.mark.parametrize(
+    ("driver", "path"),
+    [("systemd", "/sys/fs/cgroup/a.slice/a-b_c.slice"), ("cgroupfs", "/sys/fs/cgroup/memory/a/b-c")],
+)
+def test_the_cgroup_for_the_pods_must_exist(driver, path):
+    texts = {"/var/lib/kubelet/config.yaml": f"cgroupDriver: {driver}\ncgroupRoot: /a/b-c\n"}
+    (finding,) = findings(texts, cgroup_driver=driver)
+    assert "needs the cgroup /a/b-c" in finding.what
+    assert not findings(texts, cgroup_driver=driver, paths={CFG: "file", path: "directory"})

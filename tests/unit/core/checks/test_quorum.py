@@ -7,7 +7,8 @@ from dataclasses import replace
 from orchestrator.core.checks.preflight import check_all
 from orchestrator.core.checks.quorum import check_quorum
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.model.finding import Finding, Severity
+from orchestrator.core.model.check_name import Check
+from orchestrator.core.model.finding import Finding, Severity, apply_overrides, block
 from orchestrator.core.report.findings import findings_footer
 from tests.support.builders import altered, inventory, masters, roster
 
@@ -89,3 +90,8 @@ def test_restore_is_blocked_while_a_running_majority_cannot_be_asked() -> None:
     assert is_blocked()
     assert is_blocked("master-3")
     assert not is_blocked("master-2", "master-3")
+
+
+def test_scripts_that_override_a_healthy_quorum_also_pass_an_unknown_one():
+    finding = block(Check.QUORUM_UNKNOWN, "", "unknown", "", can_override=True)
+    assert apply_overrides(finding, frozenset({"quorum-healthy"})).severity == "warn"
