@@ -31,6 +31,7 @@ OVERRIDABLE = (
     "other-cluster",
     "other-machines",
     "quorum-healthy",
+    "quorum-unknown",
     "quota",
     "refused-version",
     "role-binding",
@@ -47,6 +48,8 @@ OVERRIDABLE = (
     "unhashed",
     "unknown-api-server",
     "volumes-hook",
+    "worker-api",
+    "worker-api-unknown",
 )
 """The check names that `--override` accepts. Any other name is rejected before this tool connects to a host."""
 

@@ -45,7 +45,10 @@ def test_documented_exit_codes_match_errors() -> None:
 
 # --- Checks ---------------------------------------------------------------------------------------------
 
-FINDING_SOURCES = ("core/checks/", "core/diagnosis/", "distros/", "app/", "core/plans/undo/rollback.py")
+FINDING_SOURCES = (
+    *("core/checks/", "core/diagnosis/", "distros/", "app/"),
+    *("core/plans/undo/rollback.py", "core/runs/api_access.py"),
+)
 SNAPSHOT_READER_CHECKS = {"unhashed"}
 """Checks that the snapshot reader makes itself, without creating a finding."""
 

@@ -435,7 +435,20 @@ async def _resume(session: Session, cluster: Cluster, run: str | None, attempt: 
     if not loaded.is_ours or disrupts_more(loaded.plan.inventory, plan.inventory):
         await confirm_plan(session, plan)
     attempt = replace(attempt, number=state.newest_attempt + 1, past=state.events, stored=loaded.plan)
-    return await run_plan(loaded.cluster, plan, attempt)
+    try:
+        return await run_plan(loaded.cluster, plan, attempt)
+    except OrchestratorError as error:
+        _add_identity(error, plan, attempt.options)
+        raise
+
+
+def _add_identity(error: OrchestratorError, plan: Plan, options: RunOptions) -> None:
+    """Name the run's key in a suggested restore. `resume` needs none once the files have reached the hosts."""
+    step = error.next_step
+    if step is None or step.command != "restore" or options.identity:
+        return
+    if Path(plan.identity_path).is_file():  # another laptop may not have it
+        error.next_step = step.with_options(identity=plan.identity_path)
 
 
 @dataclass(frozen=True, slots=True)

@@ -63,8 +63,7 @@ Format 6 adds ``parking``, ``copied_from``, and more kinds of effects and writes
 run would leave the pods parked.
 Format 7 adds ``host_volumes``, and packs the plan of a large cluster (see `core.model.packed_plan`).
 Format 8 adds to ``rebuild`` how balancers, kubeconfigs and kubelet's settings are adapted, and which static pods must
-run. An older release would derive other files from the archive.
-It also adds ``identity_path``.
+run. An older release would derive other files from the archive. It also adds ``identity_path``.
 """
 _FIRST_PACKED_FORMAT = 7
 ALL_HOST_VOLUMES = "*"

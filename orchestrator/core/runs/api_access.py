@@ -44,7 +44,9 @@ def judge_access(output: Output) -> NoAccess | None:
 
 def access_finding(host: str, fault: NoAccess) -> Finding:
     remedy = f"a pod that stops there may not start again; to restart it anyway: --override {fault.check}"
-    return block(fault.check, host, fault.reason, remedy, can_override=True)
+    if fault.is_certain:
+        return block(Check.WORKER_API, host, fault.reason, remedy, can_override=True)
+    return block(Check.WORKER_API_UNKNOWN, host, fault.reason, remedy, can_override=True)
 
 
 def is_overridden(plan: Plan, overrides: Collection[str], host: str, fault: NoAccess) -> bool:

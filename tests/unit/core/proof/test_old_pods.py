@@ -41,7 +41,7 @@ def test_hosts_are_queried_only_without_revision_bump() -> None:
     assert list(pod_age_queries(plan)) == ["master-1", "master-2", "master-3", "worker-1", "worker-2"]
     bumped = plan.model_copy(update={"bump": Bump(amount=1, revision=2, hash_kv=3)})
     assert pod_age_queries(bumped) == {}
-    assert pod_age_queries(plan.model_copy(update={"kind": PlanKind.ROLLBACK})) != {}
+    assert pod_age_queries(plan.model_copy(update={"kind": PlanKind.ROLLBACK, "snapshot_path": ""})) != {}
     assert pod_age_queries(plan.model_copy(update={"kind": PlanKind.WORKERS})) == {}
 
 
