@@ -74,6 +74,7 @@ def test_the_uploaded_copy_rebuilds_the_masters_on_other_machines(scene: Scene, 
         scene = rebuild_one_master(scene, laptop, source)
         assert_serves_as_before(scene)
         assert_balances(scene.real)
+        assert_no_restart_without_api(scene, laptop)
         assert_application_never_stopped(scene.real)
     finally:
         first.down()
@@ -127,6 +128,16 @@ def rebuild_one_master(scene: Scene, laptop: Laptop, source: tuple[str | Path, .
 
 def etcd_option(real: RealCluster) -> tuple[str, Path]:
     return "--etcd", programs(real.versions)["etcd"].parent
+
+
+def assert_no_restart_without_api(scene: Scene, laptop: Laptop) -> None:
+    """The worker still reaches haproxy, but no API server behind it."""
+    real = scene.real
+    (master,) = real.hosts.masters
+    real.machines.shell(master.name, "systemctl stop kubelet && pkill -KILL --exact kube-apiserver")
+    assert_refused(laptop, ("restart-workers", *scene.confirmed, "--restart", "pods"), "worker-api: ")
+    real.machines.exec(master.name, ["systemctl", "start", "kubelet"])
+    real.wait_healthy()
 
 
 def add_webhook(real: RealCluster) -> object:
