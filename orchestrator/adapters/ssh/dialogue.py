@@ -148,5 +148,10 @@ class LoginDialogue(HostKeyCheck):
         self._allow(self._approval_s)
 
     def _allow(self, timeout_s: float | None) -> None:
-        if self._deadline and not self._deadline.expired():
-            self._deadline.reschedule(None if timeout_s is None else asyncio.get_running_loop().time() + timeout_s)
+        """Give the login this much time from now on. None stops the clock."""
+        if self._deadline is None or self._deadline.expired():
+            return
+        if timeout_s is None:
+            self._deadline.reschedule(None)
+        else:
+            self._deadline.reschedule(asyncio.get_running_loop().time() + timeout_s)

@@ -17,6 +17,7 @@ from orchestrator.core.proof.restored import (
     find_old_files,
     judge_hashes,
     read_hashes,
+    reasons_by_host,
     reports_healthy,
 )
 from orchestrator.core.proof.snapshot_hashes import missing_hash_reason
@@ -53,7 +54,8 @@ class AgreementOutput:
 def read_agreement_output(text: str) -> AgreementOutput:
     """Parse the output of ``is_equal.sh``. Unreadable parts are left out."""
     facts = parse_facts(text)
-    newest, at_round = (parse_http(facts.get(name, "")).body for name in ("hashkv_now", "hashkv_round"))
+    newest = parse_http(facts.get("hashkv_now", "")).body
+    at_round = parse_http(facts.get("hashkv_round", "")).body
     return AgreementOutput(
         hashes=read_hashes((newest, 0), (at_round, to_int(facts.get("round", "")))),
         cluster_id=parse_http(facts.get("members", "")).headers.get("x-etcd-cluster-id", ""),
@@ -87,42 +89,43 @@ def judge_equal(
 
     If ``hashed`` is false, the output has no hashes, and yes only means that the members are ready to be compared.
     """
-    wrong = {
-        host: reason
-        for host, member in members.items()
-        if (reason := _failure_reason(member, expect.get("cluster_id", "")))
-    }
-    if wrong:
+    expected_id = expect.get("cluster_id", "")
+    if wrong := reasons_by_host(members, lambda member: _failure_reason(member, expected_id)):
         return ProbeVerdict(ProbeAnswer.WRONG, wrong)
-    if reasons := {host: reason for host, member in members.items() if (reason := _pending_reason(member))}:
-        return ProbeVerdict(ProbeAnswer.NO, reasons)
+    if pending := reasons_by_host(members, _pending_reason):
+        return ProbeVerdict(ProbeAnswer.NO, pending)
     cluster_ids = {member.cluster_id for member in members.values()}
     if len(cluster_ids) > 1:
         reason = f"different cluster ids: {', '.join(sorted(cluster_ids))}"
         return ProbeVerdict(ProbeAnswer.WRONG, dict.fromkeys(members, reason))
     if not hashed:
         return ProbeVerdict(ProbeAnswer.YES)
-    if without_hash := {
-        host: member.no_hash_reason or explain_no_response(member.fatal_log_line)
-        for host, member in members.items()
-        if not member.hashes
-    }:
+    if without_hash := reasons_by_host(members, _no_hash_reason):
         return ProbeVerdict(ProbeAnswer.NO, without_hash)
     return judge_hashes({host: member.hashes for host, member in members.items()}, cluster_ids.pop())
 
 
-def _failure_reason(member: AgreementOutput, cluster_id: str) -> str:
-    """Describe a problem of the member that waiting cannot fix. Return an empty string if there is none."""
+def _failure_reason(member: AgreementOutput, cluster_id: str) -> str | None:
+    """Describe a problem of the member that waiting cannot fix."""
     if cluster_id and member.cluster_id and member.cluster_id != cluster_id:
         return f"its cluster id is {member.cluster_id}, but before the restore it was {cluster_id}"
-    if member.hashes and member.returned not in ("", "none") and not find_old_files(member.files, member.returned):
+    has_returned_files = member.returned not in ("", "none")
+    if member.hashes and has_returned_files and not find_old_files(member.files, member.returned):
         return "it does not run on the files that were put back: something has restored it again"
-    return ""
+    return None
 
 
-def _pending_reason(member: AgreementOutput) -> str:
+def _pending_reason(member: AgreementOutput) -> str | None:
     if not member.cluster_id:
         return explain_no_response(member.fatal_log_line)
     if member.armed:
         return f"{member.armed.split()[0]} is still in the data volume"
-    return "" if member.healthy else "no quorum yet"
+    if not member.healthy:
+        return "no quorum yet"
+    return None
+
+
+def _no_hash_reason(member: AgreementOutput) -> str | None:
+    if member.hashes:
+        return None
+    return member.no_hash_reason or explain_no_response(member.fatal_log_line)

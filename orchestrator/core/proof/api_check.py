@@ -84,6 +84,7 @@ _BINDING_REMEDY = (
     "bind a role to that user; kubeadm's certificates need the ClusterRoleBinding kubeadm:cluster-admins or "
     "kubeadm:apiserver-kubelet-client, which the user of /etc/kubernetes/super-admin.conf may create"
 )
+_CONTROLLERS = ("kube-controller-manager", "kube-scheduler")
 _FORBIDDEN = "HTTP 403"
 _SHOW_READY = ("get", "--raw", "/readyz?verbose")
 _SHOW_LEASES = ("get", "leases", "--all-namespaces")
@@ -96,30 +97,47 @@ def judge_api_servers(
     expected = expected_counts(plan)
     api_names = {name: api_resource(name) for name in expected}
     checked = [server for server in responses if server.is_fully_queried]
-    counted = {name for name in expected if any(server.counts.get(api_names[name]) is not None for server in checked)}
+    served = _served_resources(checked)
+    refused = {api_name for server in checked for api_name in server.errors}
+    counted = {name for name in expected if api_names[name] in served}
+    unlistable = {name for name in expected if api_names[name] in refused}
+    uncounted = expected.keys() - counted - unlistable if checked else set()
+    ready_nodes = _ready_nodes(checked)
+    unchecked = [*_skipped_checks(responses, ready_nodes), *_skipped_controller_check(plan, checked, proof)]
+
     etcd_counts = {row.resource: row.now for row in evidence.resources} if evidence else {}
-    mismatches = _count_mismatches(
-        checked, {name: (api_names[name], expected[name]) for name in sorted(counted)}, etcd_counts
-    )
-    differences, unchecked = tuple(mismatches), list(_skipped_controller_check(plan, checked, proof))
+    comparable = {name: (api_names[name], expected[name]) for name in sorted(counted)}
+    differences = list(_count_mismatches(checked, comparable, etcd_counts))
+    failures = [*_refusals(responses), *liveness_failures(plan, responses, proof)]
     if evidence and evidence.missing:  # without etcd's own counts, a difference may just be a client's recent write
         unchecked += [f"{failure}; {evidence.missing[0]}" for failure in differences]
-        differences = ()
-    unlistable = {name for name in expected if any(api_names[name] in server.errors for server in checked)}
-    renewed = {name for server in checked for name in server.renewed if is_node_ready(server.nodes.get(name, ""))}
+    else:
+        failures += differences
+    failures += _dead_endpoints(evidence)
     return ApiCheckResult(
         answers=tuple(responses),
-        failures=(
-            *_refusals(responses),
-            *liveness_failures(plan, responses, proof),
-            *differences,
-            *_dead_endpoints(evidence),
-        ),
+        failures=tuple(failures),
         counted=len(counted),
-        uncounted=tuple(sorted(expected.keys() - counted - unlistable)) if checked else (),
-        unchecked=tuple(dict.fromkeys((*_skipped_checks(responses, renewed), *unchecked))),
-        ready_nodes=len(renewed),
+        uncounted=tuple(sorted(uncounted)),
+        unchecked=tuple(dict.fromkeys(unchecked)),
+        ready_nodes=len(ready_nodes),
     )
+
+
+def _served_resources(checked: Sequence[ApiServerResponses]) -> set[str]:
+    """Return the API names of the resources that at least one API server has counted."""
+    served: set[str] = set()
+    for server in checked:
+        served.update(api_name for api_name, count in server.counts.items() if count is not None)
+    return served
+
+
+def _ready_nodes(checked: Sequence[ApiServerResponses]) -> set[str]:
+    """Return the Nodes that are Ready, and have renewed their lease during the check."""
+    ready: set[str] = set()
+    for server in checked:
+        ready.update(name for name in server.renewed if is_node_ready(server.nodes.get(name, "")))
+    return ready
 
 
 def _skipped_checks(responses: Sequence[ApiServerResponses], renewed: set[str]) -> Iterator[str]:
@@ -130,13 +148,16 @@ def _skipped_checks(responses: Sequence[ApiServerResponses], renewed: set[str]) 
     for reason, names in hosts.items():
         yield f"objects, watches, controllers and Nodes on {join_names(names)}: {reason}"
     checked = [server for server in responses if server.is_fully_queried]
-    for resource, error in (item for server in checked for item in server.errors.items()):
-        if not _is_server_fault(error) and not error.startswith(_FORBIDDEN):
-            yield f"{resource.lstrip('/')}: {error}"
-    for name in ("kube-controller-manager", "kube-scheduler") if checked else ():
+    if not checked:
+        return
+    for server in checked:
+        for resource, error in server.errors.items():
+            if not _is_server_fault(error) and not error.startswith(_FORBIDDEN):
+                yield f"{resource.lstrip('/')}: {error}"
+    for name in _CONTROLLERS:
         if all(server.leaders.get(name) is None for server in checked):
             yield f"{name}: it has no lease to renew"
-    if checked and not renewed:
+    if not renewed:
         yield "watches: no Node renewed its lease"
 
 
@@ -157,7 +178,8 @@ def _refusals(responses: Sequence[ApiServerResponses]) -> Iterator[ApiFailure]:
     """Yield a failure for each lack of rights. Rights are in the data, so the restore may have taken them away."""
     for server in responses:
         problems = [server.forbidden]
-        if refused := [name.lstrip("/") for name, error in server.errors.items() if error.startswith(_FORBIDDEN)]:
+        refused = [name.lstrip("/") for name, error in server.errors.items() if error.startswith(_FORBIDDEN)]
+        if refused:
             problems.append(f"the user of its kubeconfig may not list {join_names(refused)}")
         for problem in filter(None, problems):
             what = f"{problem} ({_FORBIDDEN})"
@@ -168,11 +190,15 @@ def _list_failures(checked: Sequence[ApiServerResponses]) -> Iterator[ApiFailure
     for server in checked:
         for resource, error in server.errors.items():
             if _is_server_fault(error):
-                group, _, kind = resource.partition("/")
                 problem = f"its API server cannot list {resource.lstrip('/')}: {error}"
-                kubectl = ("get", f"{kind}.{group}".strip("."), "--all-namespaces")
                 remedy = "an encryption key may be missing: read the API server's log on this host"
-                yield ApiFailure(host=server.host, what=problem, remedy=remedy, kubectl=kubectl)
+                yield ApiFailure(host=server.host, what=problem, remedy=remedy, kubectl=_show_objects(resource))
+
+
+def _show_objects(api_name: str) -> tuple[str, ...]:
+    """Return the arguments with which kubectl lists a `GROUP/RESOURCE`."""
+    group, _, kind = api_name.partition("/")
+    return ("get", f"{kind}.{group}".strip("."), "--all-namespaces")
 
 
 def _dead_endpoints(evidence: Evidence | None) -> Iterator[ApiFailure]:
@@ -235,17 +261,25 @@ def _nodes_down(checked: Sequence[ApiServerResponses], excluded_nodes: set[str])
     The status is stale if no watch delivered a renewal of the Node's lease.
     """
     renewed = {name for server in checked for name in server.renewed}
-    for name in sorted({name for server in checked for name in server.nodes} - excluded_nodes):
+    listed = {name for server in checked for name in server.nodes}
+    for name in sorted(listed - excluded_nodes):
         statuses = (server.nodes.get(name, "Ready") for server in checked)
         not_ready = [status for status in statuses if not is_node_ready(status)]
-        if not_ready or name not in renewed:
-            problem = f"node {name} is {not_ready[0]}" if not_ready else f"node {name} does not renew its lease"
-            yield ApiFailure(host="", what=problem, remedy=_KUBELET_REMEDY, kubectl=("describe", "node", name))
+        if not_ready:
+            problem = f"node {name} is {not_ready[0]}"
+        elif name not in renewed:
+            problem = f"node {name} does not renew its lease"
+        else:
+            continue
+        yield ApiFailure(host="", what=problem, remedy=_KUBELET_REMEDY, kubectl=("describe", "node", name))
 
 
 def _stale_watches(checked: Sequence[ApiServerResponses], excluded_nodes: set[str]) -> Iterator[ApiFailure]:
     """Yield a failure for each API server whose watch missed a lease renewal that another server delivered."""
-    renewed = {name for server in checked for name in server.renewed if name in server.nodes} - excluded_nodes
+    renewed: set[str] = set()
+    for server in checked:
+        renewed.update(name for name in server.renewed if name in server.nodes)
+    renewed -= excluded_nodes
     for server in checked:
         if missed := sorted(renewed - set(server.renewed)):
             problem = f"its watch does not deliver the lease renewals of {join_names(missed)}"
@@ -259,8 +293,9 @@ def _idle_leaders(plan: Plan, checked: Sequence[ApiServerResponses], proof: Proo
     """
     baseline = plan.restored or proof
     since = baseline.revision if baseline else 0
-    for name in ("kube-controller-manager", "kube-scheduler"):
-        revisions = [revision for server in checked if (revision := server.leaders.get(name)) is not None]
+    for name in _CONTROLLERS:
+        reported = [server.leaders.get(name) for server in checked]
+        revisions = [revision for revision in reported if revision is not None]
         if revisions and max(revisions) <= since:
             problem = f"{name} has not renewed its lease since etcd started"
             remedy = f"read the log of {name} on the masters"
@@ -278,13 +313,14 @@ def _count_mismatches(
     """
     for server in checked:
         for name, (api_name, in_snapshot) in expected.items():
-            count, in_etcd = server.counts.get(api_name), etcd_counts.get(name, in_snapshot)
+            count = server.counts.get(api_name)
+            in_etcd = etcd_counts.get(name, in_snapshot)
             if count is None and api_name not in server.errors:  # some other API server does serve this resource
                 problem = f"its API server does not serve {name}"
                 yield ApiFailure(host=server.host, what=problem, remedy=_RESTART_REMEDY, kubectl=("api-resources",))
             elif count is not None and not min(in_snapshot, in_etcd) <= count <= max(in_snapshot, in_etcd):
-                etcd_note = f", etcd {in_etcd:,}" if in_etcd != in_snapshot else ""
-                problem = f"its API server has {count:,} {name}, the snapshot {in_snapshot:,}{etcd_note}"
-                group, _, kind = api_name.partition("/")
-                kubectl = ("get", f"{kind}.{group}".strip("."), "--all-namespaces")
+                problem = f"its API server has {count:,} {name}, the snapshot {in_snapshot:,}"
+                if in_etcd != in_snapshot:
+                    problem += f", etcd {in_etcd:,}"
+                kubectl = _show_objects(api_name)
                 yield ApiFailure(host=server.host, what=problem, remedy=_RESTART_REMEDY, kubectl=kubectl)

@@ -135,13 +135,15 @@ def _login_values(plan: Plan, host: str) -> ScriptValues:
 def _ready_checks(plan: Plan) -> dict[str, Script]:
     if not plan.kind.replaces_data:
         return {}
-    phases = [plan.phase(name) for name in (PhaseName.START, PhaseName.API)]
-    barrier_queries = [query for phase in phases if phase and phase.barrier for query in phase.barrier.looks]
-    return {
-        query.host: query.call
-        for query in barrier_queries
-        if isinstance(query.call, Script) and query.call.file == API_READY_SCRIPT
-    }
+    checks = {}
+    for name in (PhaseName.START, PhaseName.API):
+        phase = plan.phase(name)
+        if phase is None or phase.barrier is None:
+            continue
+        for query in phase.barrier.looks:
+            if isinstance(query.call, Script) and query.call.file == API_READY_SCRIPT:
+                checks[query.host] = query.call
+    return checks
 
 
 def _api_query(plan: Plan, host: str, ready_check: Script) -> Script:
@@ -169,9 +171,11 @@ def without_counts(query: Script) -> Script:
 
 def expected_counts(plan: Plan) -> dict[str, int]:
     """Return the snapshot's object count for each resource whose count is expected to stay the same."""
-    counts = plan.cost.counts if plan.cost and plan.kind is PlanKind.RESTORE else ()
+    if plan.kind is not PlanKind.RESTORE or plan.cost is None:
+        return {}
     ignored = SELF_MANAGED_RESOURCES | NOT_SERVED
-    return {row.resource: row.snapshot for row in counts if row.resource not in ignored and row.snapshot}
+    steady = [row for row in plan.cost.counts if row.resource not in ignored]
+    return {row.resource: row.snapshot for row in steady if row.snapshot}
 
 
 # --- Responses ----------------------------------------------------------------------------------------------
@@ -257,6 +261,8 @@ def single_object(body: str) -> dict[str, Any] | None:
             raise LookupError(printable(f"the API server says: {response.get('message', '')}"[:200]))
         if not kind.endswith("List"):
             return dict(response)
-        return {**response["items"][0], "kind": kind.removesuffix("List")} if response["items"] else None
+        if not response["items"]:
+            return None
+        return {**response["items"][0], "kind": kind.removesuffix("List")}
     except (ValueError, TypeError, AttributeError, RecursionError) as error:
         raise LookupError("the API server's response is not an object") from error

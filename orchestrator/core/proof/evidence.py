@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import re
 from collections import Counter
+from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import dataclass, field
 from enum import StrEnum
@@ -37,7 +38,8 @@ from orchestrator.etcd.members import (
 from orchestrator.frozen import Frozen, HashNumber
 from orchestrator.kubernetes.registry import parse_key
 
-_LEASES, _NODE_LEASES = "leases", "kube-node-lease"
+_LEASES = "leases"
+_NODE_LEASES = "kube-node-lease"
 _ROW_BYTES = 600  # the estimated memory for one recorded name, apart from its text
 _ALARM = re.compile(r"alarm:(\w+)")
 
@@ -144,10 +146,15 @@ def read_member_evidence(
     """
     facts = {name: parse_http(text).body for name, text in parse_facts(output).items()}
     status = _status_or_none(facts.get("status", ""))
-    restored_hash, current_hash = _hash_or_none(facts.get("hashkv", "")), _hash_or_none(facts.get("hashkv_now", ""))
+    restored_hash = _hash_or_none(facts.get("hashkv", ""))
+    current_hash = _hash_or_none(facts.get("hashkv_now", ""))
     reported = restored_hash or current_hash
     newest = reported or status
-    hash_kv = proof.members[master.host].hash_kv if proof and master.host in proof.members else None
+    revision = newest.revision if newest else None
+    compacted_revision = reported.compacted_revision if reported else None
+    hash_kv = None
+    if proof and master.host in proof.members:
+        hash_kv = proof.members[master.host].hash_kv
     # Hashes are comparable only if both stores were compacted at the same revision.
     if restored_hash and restored_hash.compacted_revision == restored.compacted_revision:
         hash_kv = restored_hash.hash_kv
@@ -157,8 +164,8 @@ def read_member_evidence(
         id=status.member_id if status else "",
         id_predicted=ids.members.get(master.member, ""),
         version=status.version if status else "",
-        revision=newest.revision if newest else None,
-        compacted_revision=reported.compacted_revision if reported else None,
+        revision=revision,
+        compacted_revision=compacted_revision,
         hash_kv=hash_kv,
         keys_then=_count_or_none(facts.get("keys_then", "")),
         keys_now=_count_or_none(facts.get("keys_now", "")),
@@ -210,8 +217,9 @@ class KeyCensus:
     def add(self, key: bytes, mod_revision: int) -> None:
         """Count a live key. Raises ``ResponseError`` if the recorded names take too much memory."""
         object_key = parse_key(self.prefix.encode(), key)
-        is_lease = (object_key.resource, object_key.namespace) == (_LEASES, _NODE_LEASES)
-        if is_lease or object_key.resource in (NODES, MASTER_LEASES) or object_key.resource not in self._counts:
+        is_lease = object_key.resource == _LEASES and object_key.namespace == _NODE_LEASES
+        is_name_recorded = is_lease or object_key.resource in (NODES, MASTER_LEASES)
+        if is_name_recorded or object_key.resource not in self._counts:
             self._names.charge(object_key.resource + object_key.name, _ROW_BYTES)
         self._counts[object_key.resource] += 1
         if object_key.resource == NODES:
@@ -240,21 +248,18 @@ class KeyCensus:
         The etcdctl commands are for ``master``. If the cluster has no node leases, as before Kubernetes 1.14,
         no node is reported.
         """
-        not_renewed = [name for name in self._nodes if self._node_leases.get(name, 0) <= self.snapshot_revision]
-        nodes = tuple(
-            StaleObject(
-                kind=StaleKind.NODE, name=name, host="", command=shell_line(("kubectl", "delete", "node", name))
-            )
-            for name in sorted(not_renewed)
-            if self._node_leases
-        )
-        return nodes + tuple(
-            StaleObject(
-                kind=StaleKind.API_SERVER,
-                name=name,
-                host=master.host,
-                command=etcdctl_command(master, "del", f"{self.prefix}{MASTER_LEASES}/{name}"),
-            )
-            for name, revision in sorted(self._api_servers.items())
-            if revision <= self.snapshot_revision
-        )
+        return (*self._stale_nodes(), *self._stale_api_servers(master))
+
+    def _stale_nodes(self) -> Iterator[StaleObject]:
+        if not self._node_leases:
+            return
+        for name in sorted(self._nodes):
+            if self._node_leases.get(name, 0) <= self.snapshot_revision:
+                command = shell_line(("kubectl", "delete", "node", name))
+                yield StaleObject(kind=StaleKind.NODE, name=name, host="", command=command)
+
+    def _stale_api_servers(self, master: HostFacts) -> Iterator[StaleObject]:
+        for name, revision in sorted(self._api_servers.items()):
+            if revision <= self.snapshot_revision:
+                command = etcdctl_command(master, "del", f"{self.prefix}{MASTER_LEASES}/{name}")
+                yield StaleObject(kind=StaleKind.API_SERVER, name=name, host=master.host, command=command)

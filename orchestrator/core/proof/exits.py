@@ -63,11 +63,12 @@ def explain_lasting_exit(fatal_log_line: str) -> str | None:
 
 def as_final(verdict: ProbeVerdict, hosts: Collection[str]) -> ProbeVerdict:
     """Return the verdict with which a wait for ``hosts`` ends. If members cannot start, it names only those."""
-    dying = {host: f"{reason}; {_POD_REMEDY}" for host, reason in verdict.reasons.items() if _POD_EXIT.search(reason)}
-    if not verdict.exits:  # the wait for the API servers
-        dying |= {
-            host: f"{text}; {_KUBELET_REMEDY}" for host, text in verdict.reasons.items() if _KUBELET_EXIT.search(text)
-        }
+    dying = {}
+    for host, reason in verdict.reasons.items():
+        if _KUBELET_EXIT.search(reason) and not verdict.exits:  # the wait for the API servers
+            dying[host] = f"{reason}; {_KUBELET_REMEDY}"
+        elif _POD_EXIT.search(reason):
+            dying[host] = f"{reason}; {_POD_REMEDY}"
     if dying and verdict.answer is ProbeAnswer.NO:
         # While one host serves, repairing the others is better than undoing the run.
         answer = ProbeAnswer.WRONG if verdict.reasons.keys() >= set(hosts) else ProbeAnswer.NO

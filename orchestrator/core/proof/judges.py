@@ -76,12 +76,12 @@ def _describe_failure(output: Output) -> str:
     return f"{output.failure}: {output.detail}" if output.detail else str(output.failure)
 
 
+def _printed_reason(output: Output) -> str:
+    return join_lines(output.text) or join_lines(output.stderr.decode("utf-8", "replace")) or "not yet"
+
+
 def _judge_exit(host_outputs: list[tuple[str, Output]]) -> ProbeVerdict:
-    reasons = {
-        host: join_lines(output.text) or join_lines(output.stderr.decode("utf-8", "replace")) or "not yet"
-        for host, output in host_outputs
-        if output.exit_code != 0
-    }
+    reasons = {host: _printed_reason(output) for host, output in host_outputs if output.exit_code != 0}
     if not reasons:
         return ProbeVerdict(ProbeAnswer.YES)
     has_error = any(output.exit_code not in (0, 1) for _, output in host_outputs)
@@ -127,38 +127,54 @@ def _judge_node(host_outputs: list[tuple[str, Output]]) -> ProbeVerdict:
         return ProbeVerdict(ProbeAnswer.NO, {worker: "no response yet"})
     if worker_output.exit_code != 0:
         return ProbeVerdict(ProbeAnswer.NO, {worker: join_lines(worker_output.text) or "not restarted yet"})
-    restarted_at_s = to_int((worker_output.text.split() or [""])[-1])
+    words = worker_output.text.split()
+    restarted_at_s = to_int(words[-1]) if words else 0
     if not restarted_at_s:
         return ProbeVerdict(ProbeAnswer.NO, {worker: "it did not report when it was restarted"})
-    reasons, faults = [], []
-    for _, output in host_outputs[1:]:
+    responses = [output for _, output in host_outputs[1:] if not output.failure]
+    return _count_votes(worker, responses, restarted_at_s)
+
+
+def _count_votes(worker: str, responses: Sequence[Output], restarted_at_s: int) -> ProbeVerdict:
+    """Judge by what the masters say about the worker's Node. A master that cannot read the Node has no vote."""
+    approvals = 0
+    objections = []
+    faults = []
+    for output in responses:
         try:
-            reasons += [] if output.failure else [_node_pending_reason(output, restarted_at_s)]
-        except (ResponseError, ObjectError, LookupError) as error:  # a host that cannot read the Node has no vote
-            reason = "the response is incomplete" if isinstance(error, KeyError | IndexError) else error
-            faults.append(f"cannot read its Node: {reason}")
+            reason = _node_pending_reason(output, restarted_at_s)
+        except (KeyError, IndexError):
+            faults.append("cannot read its Node: the response is incomplete")
+        except (ResponseError, ObjectError, LookupError) as error:
+            faults.append(f"cannot read its Node: {error}")
+        else:
+            if reason:
+                objections.append(reason)
+            else:
+                approvals += 1
     # Require a majority, so that one faulty master cannot allow the next batch of workers to restart.
-    if 2 * reasons.count("") > len(reasons):
+    if approvals > len(objections):
         return ProbeVerdict(ProbeAnswer.YES)
-    return ProbeVerdict(ProbeAnswer.NO, {worker: next(filter(None, (*reasons, *faults)), "no master knows its Node")})
+    reasons = [*objections, *faults, "no master knows its Node"]
+    return ProbeVerdict(ProbeAnswer.NO, {worker: reasons[0]})
 
 
-def _node_pending_reason(output: Output, restarted_at_s: int) -> str:
-    """Return why the Node is not back yet, or an empty string. Raises ResponseError, ObjectError or LookupError.
+def _node_pending_reason(output: Output, restarted_at_s: int) -> str | None:
+    """Return why the Node is not back yet, or None if it is. Raises ResponseError, ObjectError or LookupError.
 
     ``restarted_at_s`` is in seconds since 1970 by the worker's own clock. The lease's renewal time comes from the same
     clock, so the two can be compared.
     """
     facts = parse_facts(output.text)
     if _is_back_without_lease(facts, restarted_at_s):
-        return ""
+        return None
     lease = read_lease(_find_lease(facts))
     node = read_node(_find_node(facts))
     if lease.renewed_at_utc is None or lease.renewed_at_utc.timestamp() < restarted_at_s:
         return "its Node's lease was not renewed since the restart"
     if node.ready != "True":
         return "its Node is not Ready"
-    return ""
+    return None
 
 
 def _is_back_without_lease(facts: Mapping[str, str], restarted_at_s: int) -> bool:

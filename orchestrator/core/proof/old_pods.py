@@ -55,21 +55,26 @@ def pod_age_queries(plan: Plan) -> dict[str, Script]:
 
 def read_ages(text: str) -> ContainerAges:
     facts = parse_facts(text)
-    lines = (line.partition(" ") for line in facts.get("pods", "").splitlines())
-    ages = ((name, to_int(age, None)) for age, _, name in lines)
-    containers = tuple((name, age) for name, age in ages if age is not None)
-    return ContainerAges(to_int(facts.get("restored", ""), None), containers)
+    containers = []
+    for line in facts.get("pods", "").splitlines():
+        age, _, name = line.partition(" ")
+        age_s = to_int(age, None)
+        if age_s is not None:
+            containers.append((name, age_s))
+    return ContainerAges(to_int(facts.get("restored", ""), None), tuple(containers))
 
 
 def find_old_pods(ages_by_host: Mapping[str, ContainerAges]) -> OldPods:
     """Return the old pods. A pod is old if one of its containers started before the first master was restored."""
-    restored_s = max((ages.restored_s for ages in ages_by_host.values() if ages.restored_s is not None), default=None)
-    if restored_s is None:
+    restore_ages_s = [ages.restored_s for ages in ages_by_host.values() if ages.restored_s is not None]
+    if not restore_ages_s:
         return {}
     # The hosts are not queried at the same moment, so allow a margin. A container that started within this margin
     # cannot have reached the old API servers, which were already down.
-    old = {
-        host: tuple(sorted({name for name, age_s in ages.containers if age_s > restored_s + MAX_QUERY_SKEW_S}))
-        for host, ages in ages_by_host.items()
-    }
-    return {host: names for host, names in old.items() if names}
+    max_age_s = max(restore_ages_s) + MAX_QUERY_SKEW_S
+    old = {}
+    for host, ages in ages_by_host.items():
+        names = {name for name, age_s in ages.containers if age_s > max_age_s}
+        if names:
+            old[host] = tuple(sorted(names))
+    return old

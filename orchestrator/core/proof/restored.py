@@ -17,9 +17,10 @@ raft has added since the restore.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
+from typing import TypeVar
 
 from orchestrator.core.hosts.logs import log_message
 from orchestrator.core.model.outcome import ProbeAnswer, ProbeVerdict
@@ -28,6 +29,8 @@ from orchestrator.core.proof.snapshot_hashes import missing_hash_reason
 from orchestrator.etcd.members import HashKv, ResponseError, parse_hash_kv, parse_health
 
 MAX_REASON_CHARS = 200
+
+_Member = TypeVar("_Member")
 
 
 @dataclass(frozen=True, slots=True)
@@ -151,18 +154,32 @@ def find_old_files(files: str, files_before: str) -> tuple[str, ...]:
 
 def _identities(files: str) -> dict[tuple[str, str, bool], str]:
     """Return the paths of the database and the WAL files, keyed by inode, birth time, and whether it is a WAL file."""
-    rows = (line.split(" ", 4) for line in files.splitlines() if line.count(" ") >= 4)
-    return {
-        (inode, birth, path.endswith(".wal")): path
-        for _, inode, birth, _, path in rows
-        if path.endswith(("/snap/db", ".wal"))
-    }
+    paths = {}
+    for line in files.splitlines():
+        if line.count(" ") < 4:
+            continue
+        _device, inode, birth, _size, path = line.split(" ", 4)
+        is_wal = path.endswith(".wal")
+        if is_wal or path.endswith("/snap/db"):
+            paths[inode, birth, is_wal] = path
+    return paths
 
 
 def has_member_files(files: str) -> bool:
     """Return whether the list has both a database and a WAL file. An incomplete list proves nothing."""
-    paths = [line.split(" ", 4)[4] for line in files.splitlines() if line.count(" ") >= 4]
-    return any(path.endswith("/snap/db") for path in paths) and any(path.endswith(".wal") for path in paths)
+    paths = _identities(files).values()
+    has_database = any(path.endswith("/snap/db") for path in paths)
+    has_wal = any(path.endswith(".wal") for path in paths)
+    return has_database and has_wal
+
+
+def reasons_by_host(members: Mapping[str, _Member], explain: Callable[[_Member], str | None]) -> dict[str, str]:
+    """Return what ``explain`` says about each member, without the members about which it says nothing."""
+    reasons = {}
+    for host, member in members.items():
+        if reason := explain(member):
+            reasons[host] = reason
+    return reasons
 
 
 def judge_cluster(outputs: dict[str, RestoreOutput], expected: RestoredState) -> ProbeVerdict:
@@ -173,47 +190,52 @@ def judge_cluster(outputs: dict[str, RestoreOutput], expected: RestoredState) ->
         return ProbeVerdict(ProbeAnswer.WRONG, reasons)
     if reasons:
         return ProbeVerdict(ProbeAnswer.NO, reasons)
+    if objection := _object_to_membership(outputs):
+        return objection
+    if reasons := _missing_hashes(outputs):
+        return ProbeVerdict(ProbeAnswer.NO, reasons)
+    late = {host: verdict.no_hash_reason for host, verdict in verdicts.items() if verdict.no_hash_reason}
+    if len(late) == len(outputs):  # no member has shown the snapshot's hash, so none can vouch for the others
+        return ProbeVerdict(ProbeAnswer.WRONG, late)
+    hashes = {host: _hashes(member, expected) for host, member in outputs.items()}
+    (cluster_id,) = {member.cluster_id for member in outputs.values()}
+    # Compare the current hashes too: equal hashes at the snapshot's revision do not prove that the members still agree.
+    comparison = judge_hashes(hashes, cluster_id)
+    reasons = comparison.reasons | reasons_by_host(outputs, _pending_reason)
+    if reasons or comparison.proof is None:
+        return ProbeVerdict(ProbeAnswer.NO, reasons)
+    members = {host: verdict.proof or comparison.proof for host, verdict in verdicts.items()}
+    proof = Proof(cluster_id, expected.revision, expected.hash_kv, members=members, late=late)
+    return ProbeVerdict(ProbeAnswer.YES, proof=proof)
+
+
+def _object_to_membership(outputs: Mapping[str, RestoreOutput]) -> ProbeVerdict | None:
+    """Return None if the members form one cluster, and otherwise the verdict that says why not."""
     # A missing cluster id may only mean that the request timed out, which proves nothing either way.
-    if unknown := [host for host, member in outputs.items() if not member.cluster_id]:
+    unknown = [host for host, member in outputs.items() if not member.cluster_id]
+    if unknown:
         return ProbeVerdict(ProbeAnswer.NO, dict.fromkeys(unknown, "it does not list the members of its cluster"))
     cluster_ids = {member.cluster_id for member in outputs.values()}
     if len(cluster_ids) > 1:
         reason = f"different cluster ids: {', '.join(sorted(cluster_ids))}"
         return ProbeVerdict(ProbeAnswer.WRONG, dict.fromkeys(outputs, reason))
     all_healthy = all(reports_healthy(member.health) for member in outputs.values())
-    if all_healthy and len({member.members for member in outputs.values()}) > 1:
+    member_lists = {member.members for member in outputs.values()}
+    if all_healthy and len(member_lists) > 1:
         mismatches = {
             host: f"the masters list different members: this one lists {len(member.members)}"
             for host, member in outputs.items()
         }
         return ProbeVerdict(ProbeAnswer.WRONG, mismatches)
-    if reasons := _missing_hashes(outputs):
-        return ProbeVerdict(ProbeAnswer.NO, reasons)
-    late = {host: verdict.no_hash_reason for host, verdict in verdicts.items() if verdict.no_hash_reason}
-    if len(late) == len(outputs):
-        return ProbeVerdict(ProbeAnswer.WRONG, late)
-    hashes = {host: _hashes(member, expected) for host, member in outputs.items()}
-    cluster_id = cluster_ids.pop()
-    # Compare the current hashes too: equal hashes at the snapshot's revision do not prove that the members still agree.
-    comparison = judge_hashes(hashes, cluster_id)
-    reasons = comparison.reasons | {
-        host: reason for host, member in outputs.items() if (reason := _pending_reason(member))
-    }
-    if reasons or comparison.proof is None:
-        return ProbeVerdict(ProbeAnswer.NO, reasons)
-    members = {host: verdict.proof or comparison.proof for host, verdict in verdicts.items()}
-    return ProbeVerdict(
-        ProbeAnswer.YES, proof=Proof(cluster_id, expected.revision, expected.hash_kv, members=members, late=late)
-    )
+    return None
 
 
 def _missing_hashes(outputs: Mapping[str, RestoreOutput]) -> dict[str, str]:
     """Return the hosts that keep a hash from being computed from a snapshot, each with the reason."""
-    missing = {host: reason for host, member in outputs.items() if (reason := missing_hash_reason(member.hashkv_now))}
+    missing = reasons_by_host(outputs, lambda member: missing_hash_reason(member.hashkv_now))
     if not missing:
         return {}
-    pending = {host: reason for host, member in outputs.items() if (reason := _pending_reason(member))}
-    return pending or missing
+    return reasons_by_host(outputs, _pending_reason) or missing
 
 
 def _hashes(member: RestoreOutput, expected: RestoredState) -> tuple[HashKv, ...]:
@@ -222,10 +244,12 @@ def _hashes(member: RestoreOutput, expected: RestoredState) -> tuple[HashKv, ...
     return read_hashes((member.hashkv, expected.revision), (newest, 0), (member.hashkv_round, member.round_revision))
 
 
-def _pending_reason(member: RestoreOutput) -> str:
+def _pending_reason(member: RestoreOutput) -> str | None:
     if member.armed:
         return f"{member.armed.split()[0]} is still in the data volume"
-    return "" if reports_healthy(member.health) else "no quorum yet"
+    if not reports_healthy(member.health):
+        return "no quorum yet"
+    return None
 
 
 def reports_healthy(health: str) -> bool:
@@ -280,4 +304,6 @@ def explain_no_response(fatal_log_line: str) -> str:
     if fatal_log_line.startswith("kubelet exits"):  # see `lib/kubernetes/kubelet_exits.sh`
         return " ".join(fatal_log_line.split())
     message = " ".join(log_message(fatal_log_line).split())
-    return f"etcd has exited: {message[:MAX_REASON_CHARS]}" if message else "no response on the peer port yet"
+    if message:
+        return f"etcd has exited: {message[:MAX_REASON_CHARS]}"
+    return "no response on the peer port yet"
