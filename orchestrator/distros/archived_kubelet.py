@@ -92,10 +92,12 @@ def read_kubelet(tree: FileTree, unit_path: str = DEFAULT_UNIT_PATH) -> Archived
     flags = dict(extract_flags(service.argv))
     paths = [flags.get("config", "")]
     if drop_ins := flags.get("config-dir", "").rstrip("/"):
-        paths += (path for path in tree.texts() if path.startswith(f"{drop_ins}/") and path.endswith(".conf"))
+        below = [path for path in tree.texts() if path.startswith(f"{drop_ins}/")]
+        paths += [path for path in below if path.endswith(".conf")]
+    documents = {path: read_mapping(tree.text(path)) for path in paths if path in tree}
     return ArchivedKubelet(
         program=service.argv[0] if service.argv else "",
         flags=flags,
         flag_files=(unit_path, *tree.glob(f"{unit_path}.d/*.conf"), *service.files),
-        documents={path: read_mapping(tree.text(path)) for path in paths if path in tree},
+        documents=documents,
     )

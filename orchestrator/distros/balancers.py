@@ -63,7 +63,8 @@ def read_balancer(texts: Mapping[str, str], pods: Collection[StaticPod]) -> Bala
 
 
 def _balancer_pods(pods: Collection[StaticPod]) -> list[StaticPod]:
-    return [pod for pod in pods if pod.component is None and _PROGRAM.search(" ".join((pod.name, *pod.images)))]
+    others = [pod for pod in pods if pod.component is None]
+    return [pod for pod in others if _PROGRAM.search(" ".join((pod.name, *pod.images)))]
 
 
 def _spec(pod: StaticPod) -> object:

@@ -60,11 +60,13 @@ def find_needs(host: Host, files: Iterable[HostFile], issued: Collection[str] = 
         if not _is_made_by_pod(each, pods):
             opened.setdefault(each.path, each)
     brought = {tree.resolve(path) for path in issued}
-    lacking = (each for each in opened.values() if not (tree.has(each.path) or tree.resolve(each.path) in brought))
+    absent = [each for each in opened.values() if not tree.has(each.path)]
+    lacking = [each for each in absent if tree.resolve(each.path) not in brought]
     optional = [path for path in _environment_files(kubelet, tree, "-") if path not in tree]
     images = [container.image for pod in pods for container in pod.all_containers]
     others = [pod for pod in pods if pod.component is None]
-    unsaved = {mount.path for pod in others for mount in host_mounts(pod) if not mount.is_configuration}
+    mounts = [mount for pod in others for mount in host_mounts(pod)]
+    unsaved = {mount.path for mount in mounts if not mount.is_configuration}
     left_out = sorted(path for path in unsaved if path not in tree)
     containers = {f"{pod.namespace}/{pod.name}": len(pod.containers) for pod in others if pod.keeps_running}
     return HostNeeds(
@@ -158,7 +160,9 @@ def pod_paths(pod: Pod, tree: FileTree) -> Iterator[OpenedPath]:
 
 def _named_files(container: Container) -> Iterator[str]:
     yield from input_files(container.flags)
-    yield from (value for flag, value in container.flags if flag == "f" and value.startswith("/"))  # as haproxy has
+    for flag, value in container.flags:
+        if flag == "f" and value.startswith("/"):  # as haproxy has
+            yield value
     yield from (word for word in container.words[:1] if word.startswith("/"))
 
 

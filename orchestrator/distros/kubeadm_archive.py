@@ -50,12 +50,11 @@ def read_lost_master(host: str, files: Sequence[HostFile]) -> LostMaster | None:
     if not master.is_kubeadms:
         return None
     configured_id = _PROVIDER_ID.search("\n".join(_text(file) for file in files if _configures_kubelet(file)))
-    return replace(
-        master,
-        node=node_name(dict(flags).get("hostname-override") or master.etcd_flags["name"]),
-        provider_id=dict(flags).get("provider-id") or (configured_id[1] if configured_id else ""),
-        balancer=read_balancer(texts, pods),
-    )
+    provider_id = dict(flags).get("provider-id", "")
+    if configured_id and not provider_id:
+        provider_id = configured_id[1]
+    node = node_name(dict(flags).get("hostname-override") or master.etcd_flags["name"])
+    return replace(master, node=node, provider_id=provider_id, balancer=read_balancer(texts, pods))
 
 
 def adapt_files(archived: ArchivedFiles, move: Move) -> tuple[ArchivedFiles, dict[str, tuple[str, ...]]]:

@@ -39,7 +39,8 @@ def host_mounts(pod: Pod) -> Iterator[Mount]:
 
 def judge_mounts(pods: Iterable[StaticPod]) -> dict[str, bool]:
     """Return whether each path that the pods mount is configuration for one of them. A balancer's always is."""
-    mounts = [mount for pod in pods if pod.text for mount in host_mounts(parse_pod(pod.text, pod.path))]
+    parsed = [parse_pod(pod.text, pod.path) for pod in pods if pod.text]
+    mounts = [mount for pod in parsed for mount in host_mounts(pod)]
     configuration = {mount.path for mount in mounts if mount.is_configuration}
     judged = {path: path in configuration for path in sorted(mount.path for mount in mounts)}
     return judged | dict.fromkeys(BALANCER_DIRECTORIES, True)

@@ -200,7 +200,8 @@ class RollingRestart:
     async def do_others_reach_api(self) -> bool:
         """Return whether the fault lies with the untouched hosts, and not with the control plane."""
         failed = {result.step.host for result in self.failed}
-        others = (step for step in self.phase.steps if step.requires and step.host not in failed)
+        guarded = (step for step in self.phase.steps if step.requires)
+        others = (step for step in guarded if step.host not in failed)
         witnesses = islice((step for step in others if step.host in self.fence.records), _WITNESSES)
         outputs = await asyncio.gather(*map(self._ask_for_access, witnesses))
         return any(output.exit_code == 0 for output in outputs)

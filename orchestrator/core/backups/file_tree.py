@@ -46,7 +46,8 @@ class FileTree:
         for path in sorted(self._files):
             parent, name = posixpath.split(path)
             is_hidden = name.startswith(".") and not wanted.startswith(".")
-            if parent == directory and fnmatchcase(name, wanted) and not is_hidden and self.content(path) is not None:
+            is_match = parent == directory and fnmatchcase(name, wanted)
+            if is_match and not is_hidden and self.content(path) is not None:
                 found[path] = self.text(path)
         return found
 

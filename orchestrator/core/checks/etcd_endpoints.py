@@ -50,11 +50,12 @@ def _check_etcd_servers(
     """Block unless each etcd URL is a master's, or has answered as the masters' cluster, as a balancer does."""
     masters = [facts_by_host[host.name] for host in inventory.masters if host.name in facts_by_host]
     urls = facts.api.etcd_servers
-    unproven = [url for url in urls if not any(leads_to(url, facts, master) for master in masters)]
+    unproven = [url for url in urls if not _leads_to_any(url, facts, masters)]
     master_endpoints = _master_names_and_addresses(inventory, facts_by_host)
     configs = filter(None, (other.member.config for other in facts_by_host.values()))
     ports = {port for config in configs for port in config.client_ports}
-    if doubted := [url for url in unproven if _points_outside_cluster(url, facts, master_endpoints)]:
+    doubted = [url for url in unproven if _points_outside_cluster(url, facts, master_endpoints)]
+    if doubted:
         what = f"its API server uses {', '.join(doubted)}, which is not a master of the inventory"
     elif unproven and _uses_other_ports(facts, ports):
         doubted = unproven
@@ -72,6 +73,10 @@ def _check_etcd_servers(
         what += f"; the etcd cluster {answer.cluster_id} answers there, although no member on the masters does"
         remedy = "find out where it runs, and list its hosts"
     yield block(Check.ETCD_SERVERS, facts.host, what, f"{remedy} under `masters`", can_override=True)
+
+
+def _leads_to_any(url: str, facts: HostFacts, masters: list[HostFacts]) -> bool:
+    return any(leads_to(url, facts, master) for master in masters)
 
 
 def _uses_other_ports(facts: HostFacts, member_ports: set[int]) -> bool:

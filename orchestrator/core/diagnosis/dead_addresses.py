@@ -18,7 +18,9 @@ def find_dead_addresses(clues: Clues) -> Iterator[Defect]:
     """Yield the defect, if there is one. Its repair is harmless: an API server that runs writes its key again."""
     own = {address for facts in clues.api_servers for address in facts.machine.own_addresses}
     for host, lasting in _lasting_by_host(clues).items():
-        dead = [address for address in lasting or () if address not in own]
+        if not lasting:
+            continue
+        dead = [address for address in lasting if address not in own]
         if not dead:
             continue
         directory = f"{clues.etcd_prefix}/masterleases"

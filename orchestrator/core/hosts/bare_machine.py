@@ -44,6 +44,8 @@ class BareMachine:
 def read_bare_machine(facts: Mapping[str, str]) -> BareMachine:
     runtime = {key: printable(value) for key, value in _pairs(facts.get("runtime", ""))}
     images = [(state, name) for state, name in _pairs(facts.get("images", "")) if re.fullmatch(r"\w[\w.:/@-]*", name)]
+    missing_images = tuple(name for state, name in images if state == "missing")
+    unknown_images = tuple(name for state, name in images if state == "unknown")
     return BareMachine(
         paths={path: kind for kind, path in _pairs(facts.get("paths", ""))},
         has_swap=bool(facts.get("swaps", "").strip()),
@@ -53,8 +55,8 @@ def read_bare_machine(facts: Mapping[str, str]) -> BareMachine:
         runtime_version=runtime.get("version", ""),
         cgroup_driver=runtime.get("driver", ""),
         sandbox_image=runtime.get("sandbox", ""),
-        missing_images=tuple(name for state, name in images if state == "missing"),
-        unknown_images=tuple(name for state, name in images if state == "unknown"),
+        missing_images=missing_images,
+        unknown_images=unknown_images,
     )
 
 

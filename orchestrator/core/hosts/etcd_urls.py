@@ -19,7 +19,8 @@ _MAX_URLS = 20
 def etcd_url_values(facts: HostFacts) -> dict[str, str]:
     """Return the values for `lib/facts/etcd_url_facts.sh`."""
     urls = (url.rstrip("/") for url in facts.api.etcd_servers[:_MAX_URLS])
-    unknown = [url for url in urls if _URL.fullmatch(url) and not _is_member_url(url, facts)]
+    well_formed = filter(_URL.fullmatch, urls)
+    unknown = [url for url in well_formed if not _is_member_url(url, facts)]
     if not unknown:
         return {}
     tls = facts.api.etcd_tls

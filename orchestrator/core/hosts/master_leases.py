@@ -40,7 +40,8 @@ def read_master_leases(facts: Mapping[str, str]) -> MasterLeases | None:
             lease = parse_lease_time(line)
             if _will_not_expire(lease):
                 stuck.add(lease.id)
-    keys = (pair.key for pair in pairs if not pair.lease or pair.lease in stuck)
+    never_expiring = {0, *stuck}  # 0 stands for no lease
+    keys = (pair.key for pair in pairs if pair.lease in never_expiring)
     names = (key.decode(errors="replace").partition("/masterleases/")[2] for key in keys)
     return MasterLeases(tuple(filter(is_address, names))[:_MAX_LEASES])
 

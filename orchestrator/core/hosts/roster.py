@@ -151,7 +151,8 @@ class Roster:
         for side in self.sides:
             views = [self.facts[name].member.live for name in side.masters]
             is_majority = 2 * len(views) > len(side.view.members)
-            if is_majority and not any(live and live.answers_clients for live in views):
+            answers_clients = any(live and live.answers_clients for live in views)
+            if is_majority and not answers_clients:
                 return True
         return False
 

@@ -81,7 +81,8 @@ class MovePlanner:
         if issued:
             yield f"kubeadm issues new certificates for {join_names(issued)}, from the old authorities"
         for pair, sentence in _SERVING_PAIRS.items():
-            if hosts := [successor.host for successor in move.successors if successor.serving_pair is pair]:
+            hosts = [successor.host for successor in move.successors if successor.serving_pair is pair]
+            if hosts:
                 yield f"on {join_names(hosts)}, {sentence}"
         if move.gone_nodes:
             yield printable(f"these old Nodes are deleted, with their pods and Leases: {', '.join(move.gone_nodes)}")

@@ -52,9 +52,11 @@ def choose_successors(lost: LostCluster, machines: Sequence[NewMachine], invento
 
 def changes_nothing(move: Move) -> bool:
     """Return whether the archive's files and the snapshot's objects fit the machines as they are."""
-    rebuilt = [each for each in move.successors if not each.is_intact]
-    is_adapted = any(each.is_issued or each.is_new_instance or each.model != each.host for each in rebuilt)
-    return not (is_adapted or move.gone_nodes or move.heirs)
+    for successor in move.successors:
+        is_adapted = successor.is_issued or successor.is_new_instance or successor.model != successor.host
+        if is_adapted and not successor.is_intact:
+            return False
+    return not (move.gone_nodes or move.heirs)
 
 
 def marks_of(lost: LostCluster, node: str, address: str) -> NodeMarks:

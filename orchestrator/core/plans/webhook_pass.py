@@ -91,13 +91,19 @@ def read_node_network(objects: Iterable[Object]) -> NodeNetwork:
     workloads = [each for each in objects if each.get("kind") in ("DaemonSet", "Deployment")]
     on_hosts = [each for each in workloads if each["spec"]["template"]["spec"].get("hostNetwork")]
     users = set()
-    for each in on_hosts:
-        account = each["spec"]["template"]["spec"].get("serviceAccountName") or "default"
-        users.add(f"system:serviceaccount:{each['metadata']['namespace']}:{account}")
+    namespaces = {"kube-system"}
+    labels = []
+    for workload in on_hosts:
+        namespace = workload["metadata"]["namespace"]
+        template = workload["spec"]["template"]
+        account = template["spec"].get("serviceAccountName") or "default"
+        users.add(f"system:serviceaccount:{namespace}:{account}")
+        namespaces.add(namespace)
+        labels.append(template.get("metadata", {}).get("labels") or {})
     return NodeNetwork(
         users=tuple(sorted(users)),
-        namespaces=tuple(sorted({"kube-system", *(each["metadata"]["namespace"] for each in on_hosts)})),
-        labels=tuple(each["spec"]["template"].get("metadata", {}).get("labels") or {} for each in on_hosts),
+        namespaces=tuple(sorted(namespaces)),
+        labels=tuple(labels),
         has_daemon_sets=any(each["kind"] == "DaemonSet" for each in on_hosts),
     )
 
@@ -148,8 +154,11 @@ def _matches(rules: Iterable[Object], resources: Mapping[str, Collection[str]]) 
             resource, slash, part = name.partition("/")
             spellings = (name, f"*{slash}{part}", f"{resource}/*", "*/*")
             patterns.update((each, spelling) for each in (group, "*") for spelling in spellings)
-    named = ((group, resource) for rule in rules for group in rule["apiGroups"] for resource in rule["resources"])
-    return not patterns.isdisjoint(named)
+    for rule in rules:
+        for group in rule["apiGroups"]:
+            if any((group, resource) in patterns for resource in rule["resources"]):
+                return True
+    return False
 
 
 def _selects(selector: Object, labels: Mapping[str, str]) -> bool:
@@ -192,11 +201,16 @@ class WebhookPass:
 
     @property
     def outside_urls(self) -> tuple[str, ...]:
-        return tuple(sorted({each.url for each in self.obstacles if each.url and not each.has_service}))
+        outside = [each for each in self.obstacles if not each.has_service]
+        return tuple(sorted({each.url for each in outside if each.url}))
 
     def without(self, reached: Collection[str]) -> WebhookPass:
         """Leave out the webhooks with these URLs. They need no kube-proxy, and go on checking every write."""
-        unreached = tuple(each for each in self.obstacles if each.has_service or each.url not in reached)
+
+        def is_reached(obstacle: Obstacle) -> bool:
+            return not obstacle.has_service and obstacle.url in reached
+
+        unreached = tuple(obstacle for obstacle in self.obstacles if not is_reached(obstacle))
         return replace(self, obstacles=unreached)
 
     @property
