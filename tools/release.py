@@ -15,7 +15,7 @@ from orchestrator import __version__, errors
 from orchestrator.adapters.templates import read_templates
 from orchestrator.app.schemas import schemas
 from orchestrator.cli.main import load_all_commands
-from orchestrator.core.backups.schedule_status import prometheus_metrics
+from orchestrator.core.backups.monitoring import prometheus_metrics
 from orchestrator.core.option_values import OVERRIDABLE
 from orchestrator.core.scripts import RELEASED_DIR, Scripts
 

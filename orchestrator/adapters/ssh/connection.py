@@ -15,6 +15,7 @@ import socket
 from collections.abc import AsyncIterator
 from dataclasses import dataclass
 from pathlib import Path
+from typing import cast
 
 import asyncssh
 from tenacity import (
@@ -149,7 +150,7 @@ class Connection:
         via = cls.shared(endpoint.via, timeouts, scope) if endpoint.via else None
         if endpoint.resolved not in scope.connections:
             scope.connections[endpoint.resolved] = cls(endpoint, via, timeouts, scope)
-        connection = scope.connections[endpoint.resolved]
+        connection = cast("Connection", scope.connections[endpoint.resolved])  # only this method adds any
         if timeouts.factor > connection._timeouts.factor:  # a store, which ignores `--host-timeout`, came first
             connection._timeouts = timeouts
         return connection

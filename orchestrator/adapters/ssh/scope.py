@@ -25,7 +25,6 @@ from orchestrator.adapters.uplink import UplinkGate
 from orchestrator.core.model.outcome import Failure
 
 if TYPE_CHECKING:
-    from orchestrator.adapters.ssh.connection import Connection
     from orchestrator.adapters.ssh.route import Endpoint
 
 
@@ -46,12 +45,18 @@ class Operator(Protocol):
         """Withdraw a prompt that is still open."""
 
 
+class SharedConnection(Protocol):
+    """A connection that outlives its users. The scope only closes it."""
+
+    async def close(self) -> None: ...
+
+
 @dataclass
 class LoginScope:
     """Without an ``operator``, only keys can log in. ``connections`` are those to bastions and stores."""
 
     operator: Operator | None = None
-    connections: dict[Endpoint, Connection] = field(default_factory=dict)
+    connections: dict[Endpoint, SharedConnection] = field(default_factory=dict)
     uplink: UplinkGate = field(default_factory=UplinkGate)
     slots: LoginSlots = field(default_factory=lambda: LoginSlots(MAX_CONCURRENT_LOGINS, FIRST_GREETING_S))
     proxy_slots: LoginSlots = field(default_factory=lambda: LoginSlots(MAX_PROXIED_LOGINS, MAX_LOGIN_SLOT_S))

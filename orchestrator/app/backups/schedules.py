@@ -17,14 +17,9 @@ from orchestrator.app.session.ids import laptop_name, new_run_id
 from orchestrator.app.session.plan_header import assemble_plan, no_outage_estimate
 from orchestrator.app.session.session import Session
 from orchestrator.app.sources.catalog import query_schedules
+from orchestrator.core.backups.monitoring import NagiosResult, nagios_result, prometheus_metrics
 from orchestrator.core.backups.rebuild_status import judge_rebuild
-from orchestrator.core.backups.schedule_status import (
-    MasterSchedule,
-    NagiosResult,
-    backup_statuses,
-    nagios_result,
-    prometheus_metrics,
-)
+from orchestrator.core.backups.schedule_status import MasterSchedule, backup_statuses
 from orchestrator.core.backups.schedules import (
     ScheduleSettings,
     backup_directory,

@@ -9,8 +9,9 @@ from typing import Any
 import pytest
 import yaml
 
+from orchestrator.core.backups.monitoring import prometheus_metrics
 from orchestrator.core.backups.rebuild_status import judge_rebuild
-from orchestrator.core.backups.schedule_status import backup_statuses, prometheus_metrics
+from orchestrator.core.backups.schedule_status import backup_statuses
 from tests.unit.core.backups.sample_schedule import ARCHIVED, UPLOADED, VERIFIED, master_schedule
 from tools.docs.markdown import ROOT, read
 

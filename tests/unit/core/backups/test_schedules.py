@@ -10,12 +10,11 @@ from typing import Any
 import pytest
 
 from orchestrator.adapters.templates import read_templates
+from orchestrator.core.backups.monitoring import nagios_result, prometheus_metrics
 from orchestrator.core.backups.schedule_status import (
     MasterSchedule,
     VerificationStatus,
     backup_statuses,
-    nagios_result,
-    prometheus_metrics,
     read_schedule,
     status_lines,
 )

@@ -2,7 +2,8 @@
 
 import pytest
 
-from orchestrator.core.backups.schedule_status import backup_statuses, nagios_result, prometheus_metrics, status_lines
+from orchestrator.core.backups.monitoring import nagios_result, prometheus_metrics
+from orchestrator.core.backups.schedule_status import backup_statuses, status_lines
 from orchestrator.core.backups.uploads import read_upload_status, upload_program, validate_upload_command
 from orchestrator.errors import UsageError
 from tests.unit.core.backups.sample_schedule import master_schedule

@@ -7,13 +7,8 @@ from dataclasses import replace
 import pytest
 
 from orchestrator.adapters.templates import read_templates
-from orchestrator.core.backups.schedule_status import (
-    backup_statuses,
-    nagios_result,
-    prometheus_metrics,
-    read_schedule,
-    status_lines,
-)
+from orchestrator.core.backups.monitoring import nagios_result, prometheus_metrics
+from orchestrator.core.backups.schedule_status import backup_statuses, read_schedule, status_lines
 from orchestrator.core.backups.schedules import ScheduleSettings, render_schedule_files
 from orchestrator.core.backups.wal_archive import WalGap, WalStatus, read_wal_status
 from orchestrator.core.checks.backup_metadata import check_wal_archives
