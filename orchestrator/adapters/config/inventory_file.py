@@ -39,14 +39,26 @@ def read_and_detect_format(path: Path) -> tuple[str, MarkedDocument, HostFileKin
     """Read a file that lists a cluster's hosts, and detect which tool it belongs to.
 
     Return the text, the parsed document and the kind of file. The kind is None for our own inventory format. Raises
-    UsageError if the file cannot be read, or if it describes a kind of cluster that this program cannot restore.
+    UsageError if the file is unreadable or empty, or describes a kind of cluster that this program cannot restore.
     """
     text = read_text(path)
+    if _is_empty(text):
+        # `init` overwrites no file, so it needs another name.
+        raise UsageError(
+            f"{path} is empty: write an inventory with `orchestrator init USER@MASTER -o NEW_FILE`",
+            suggest_external("orchestrator", "init", "--help"),
+        )
     document = read_yaml(text)
     kind = detect_file_kind(text, document.data)
     if kind in UNSUPPORTED_REASONS:
         raise UsageError(f"{path} is {kind}: {UNSUPPORTED_REASONS[kind]}, and this program cannot restore that yet")
     return text, document, kind
+
+
+def _is_empty(text: str) -> bool:
+    """Return whether the text has only comments and what YAML tools write for an empty document."""
+    lines = {line.partition("#")[0].strip() for line in text.split("\n")}
+    return lines <= {"", "---", "...", "{}"}
 
 
 def _with_absolute_paths(host: Host, directory: Path) -> Host:

@@ -22,7 +22,6 @@ _TOO_DEEP = f"exceeds the limit of {_MAX_DEPTH} levels; check for an alias insid
 # An invalid document up to this size is parsed again for a better error message, which takes up to about a second.
 _MAX_REPARSE_CHARACTERS = 100_000
 _FAST_LOADER = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
-_EMPTY = "the file is empty; start with a copy of inventories/kublr-minimal.yml"
 _INVISIBLE = re.compile("[\xa0\u2000-\u200f\u202f\u205f\u2060\u3000\ufeff]")
 _NEEDS_QUOTES = re.compile(r"^([-+._]*[0-9].*|[yn]|[-+]?\.(inf|nan))\Z|[\x85\u2028\u2029]", re.IGNORECASE)
 """Matches strings that PyYAML may leave unquoted, but that kubectl would then misread.
@@ -46,7 +45,7 @@ def read_yaml(text: str, *, as_ansible: bool = False) -> MarkedDocument:
     try:
         node = _compose(text)
         if node is None:
-            return MarkedDocument(None) if as_ansible else _failed_document(Mark(1, 1), _EMPTY)
+            return MarkedDocument(None) if as_ansible else _failed_document(Mark(1, 1), "the file is empty")
         data = reader.value(node, ())
     except _LimitError as error:
         return _failed_document(Mark(1, 1), str(error))

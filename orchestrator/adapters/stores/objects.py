@@ -44,7 +44,7 @@ from orchestrator.core.backups.catalog import (
     metadata_path_for,
 )
 from orchestrator.core.backups.foreign import ListedFile
-from orchestrator.core.backups.locations import ObjectStoreLocation
+from orchestrator.core.backups.locations import CREDENTIALS_HINTS, ObjectStoreLocation
 from orchestrator.errors import LoginError, OrchestratorError, UsageError, suggest_retry
 from orchestrator.etcd.snapshot import SnapshotFacts
 from orchestrator.ports import Progress
@@ -63,7 +63,6 @@ _PART_RETRIES = 20
 _MAX_SINGLE_BYTES = 5 << 30
 """The most that S3 accepts in one request."""
 _UPLOAD_HINT = "allow s3:PutObject; if the bucket demands encryption headers, set AWS_SERVER_SIDE_ENCRYPTION"
-_CREDENTIALS_HINT = "docs/reference/locations.md lists the required environment variables"
 
 _METADATA_SERVICE = "169.254.169.254"
 """The address of the instance metadata service, from which a cloud machine gets its identity."""
@@ -270,17 +269,16 @@ class ObjectStoreFiles:
 
     @contextlib.contextmanager
     def _translated_errors(self, context: str) -> Iterator[None]:
+        hint = CREDENTIALS_HINTS[self._location.scheme]
         try:
             yield
         except FileNotFoundError as error:
             raise UsageError(f"{context}: no such {'bucket' if 'NoSuchBucket' in str(error) else 'object'}") from error
         except (PermissionDeniedError, UnauthenticatedError) as error:
-            raise LoginError(
-                f"{context}: the store refused: {describe_store_error(error)}; {_CREDENTIALS_HINT}"
-            ) from error
+            raise LoginError(f"{context}: the store refused: {describe_store_error(error)}; {hint}") from error
         except (BaseError, OSError) as error:
             if _METADATA_SERVICE in str(error):  # obstore tries this service last, if it finds no other credentials
-                raise LoginError(f"{context}: no credentials in the environment; {_CREDENTIALS_HINT}") from error
+                raise LoginError(f"{context}: no credentials in the environment; {hint}") from error
             raise OrchestratorError(f"{context}: {describe_store_error(error)}", suggest_retry()) from error
 
 

@@ -9,6 +9,12 @@ from dataclasses import dataclass, replace
 from orchestrator.errors import UsageError
 
 OBJECT_STORE_SCHEMES = ("s3", "gs", "az")
+CREDENTIALS_HINTS = {
+    "sftp": "use an SSH key, or set ORCHESTRATOR_SSH_PASSWORD_FILE to a directory with a file named after the host",
+    "s3": "the credentials belong in AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_REGION",
+    "gs": "the credentials belong in the file that GOOGLE_SERVICE_ACCOUNT names",
+    "az": "the credentials belong in AZURE_STORAGE_ACCOUNT_NAME and AZURE_STORAGE_ACCOUNT_KEY",
+}
 _LOGIN = re.compile(r"([^@:/\s]+@)?(\[[0-9A-Fa-f:.]+\]|[^@:/\s\[\]-][^@:/\s\[\]]*)(:[0-9]{1,5})?")
 _ON_HOST = re.compile(r"(?P<host>[A-Za-z0-9][A-Za-z0-9._-]*):(?P<path>/.*)")
 
@@ -115,10 +121,7 @@ def parse_location(text: str) -> Location:
         raise UsageError(f"unsupported scheme {scheme}:// (expected sftp://, {format_schemes()}, or a path)")
     user, at, _ = authority.rpartition("@")
     if ":" in user or (at and scheme != "sftp"):  # the error does not quote the address, which may hold a secret
-        raise UsageError(
-            f"the {scheme}:// address must not contain a password: use a key, or the environment "
-            "(docs/reference/locations.md)"
-        )
+        raise UsageError(f"the {scheme}:// address must not contain a password: {CREDENTIALS_HINTS[scheme]}")
     if scheme == "sftp" and not _LOGIN.fullmatch(authority):
         raise UsageError(f"invalid SFTP address {text} (expected sftp://USER@HOST:PORT/FOLDER)")
     if not authority:

@@ -180,7 +180,7 @@ def _old_machine_references(inventory: Inventory, contents: Contents) -> Iterato
     yield (
         f"the snapshot's API servers were {join_names(contents.master_leases)}: their leases and endpoints expire, "
         "but the settings of the installer, of kube-proxy and in cluster-info may still name them",
-        "if these machines are gone, write those ConfigMaps again, or start from empty machines: see docs/rebuild.md",
+        "if these machines are gone, write those ConfigMaps again, or restore empty machines with --with-secrets",
     )
     if unknown_nodes := sorted(set(contents.nodes) - {host.node for host in inventory.hosts}):
         yield (

@@ -421,7 +421,6 @@ CROSS_REFERENCES = (
 )
 
 DOCUMENTS = (
-    Case("empty", "# nothing\n", ("1:1 the file is empty; start with a copy of inventories/kublr-minimal.yml",)),
     Case("null", "~\n", ("1:1 is empty; set a value or delete the line",)),
     Case("a list", "- a\n", ("1:1 expected a mapping (key: value lines)",)),
     Case(

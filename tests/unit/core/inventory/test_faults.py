@@ -55,6 +55,15 @@ def test_missing_file_suggests_init(tmp_path: Path) -> None:
     assert error.next_step == suggest_external("orchestrator", "init", "--help")
 
 
+@pytest.mark.parametrize("text", ["", " \r\n", "# nothing\n", "---\n", "--- # nothing\n{}\n...\n"])
+def test_empty_file_suggests_init(text: str, tmp_path: Path) -> None:
+    file = tmp_path / "empty.yml"
+    file.write_text(text)
+    error = _error_of(file)
+    assert error.message == f"{file} is empty: write an inventory with `orchestrator init USER@MASTER -o NEW_FILE`"
+    assert error.next_step == suggest_external("orchestrator", "init", "--help")
+
+
 def test_directory_is_refused(tmp_path: Path) -> None:
     assert _error_of(tmp_path).message == f"cannot read the inventory {tmp_path}: Is a directory"
 
