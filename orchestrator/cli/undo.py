@@ -28,7 +28,7 @@ HELP_BY_COMMAND: dict[UndoKind, str] = {
 
 _DEFAULT_RUNS = {
     "abort": "the open run",
-    "rollback": "the open run, or else the newest restore",
+    "rollback": "the open run, or else the newest put-back or restore not yet undone",
     "finish": "the open run, or else the newest that kept files",
     "unlock": "the open run",
 }

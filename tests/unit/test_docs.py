@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ast
 import re
 import shlex
 from pathlib import Path
@@ -15,7 +16,7 @@ from orchestrator.core.inventory.fleet import parse_fleet
 from orchestrator.core.inventory.parser import parse_inventory
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.distros import DISTROS
-from tests.unit.source import SOURCES
+from tests.unit.source import SOURCES, modules_with, nodes_of
 from tools.docs import commands, markdown
 from tools.docs.markdown import ALL_PAGES, GUIDES, ROOT, name_of, read
 
@@ -195,3 +196,28 @@ def test_pages_named_in_source_exist() -> None:
     named = {page for text in SOURCES.values() for page in re.findall(r"docs/[\w./-]+\.md|README(?:\.md)?", text)}
     assert named
     assert [page for page in named if not (ROOT / page).exists()] == []
+
+
+# --- The installed program ------------------------------------------------------------------------------
+
+ONLY_IN_A_CHECKOUT = r"(?<![\w/-])(docs|inventories|tests|harness|tools)/\w|README|CHANGELOG|CONTRIBUTING|`make "
+
+
+def messages_of(module: str) -> list[str]:
+    """Return the module's strings, except its docstrings."""
+    docstrings = {node.value for node in nodes_of(module) if isinstance(node, ast.Expr)}
+    constants = [node for node in nodes_of(module) if isinstance(node, ast.Constant) and node not in docstrings]
+    return [node.value for node in constants if isinstance(node.value, str)]
+
+
+def test_program_points_to_nothing_that_only_a_checkout_has() -> None:
+    texts = [text for module in modules_with(ONLY_IN_A_CHECKOUT) for text in messages_of(module)]
+    texts += [command.help for command in commands.all_commands().values()]
+    assert [text for text in texts if re.search(ONLY_IN_A_CHECKOUT, text)] == []
+
+
+@pytest.mark.parametrize("name", ["rollback", "finish"])
+def test_page_and_help_name_the_same_default_run(name: str) -> None:
+    (run,) = [parameter for parameter in commands.all_commands()[name].params if parameter.name == "run"]
+    default = run.help.partition("default: ")[2]
+    assert f"`{name}` takes {default}" in " ".join(read(ROOT / f"docs/{name}.md").split())
