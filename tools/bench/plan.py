@@ -1,4 +1,4 @@
-"""`make bench-plan`: the CPU and memory of `plan` with 50,000 pods, against a release that ignores applications.
+"""`make bench-plan`: the CPU and memory of `plan` with 50,000 pods.
 
 The cluster is real kubeadm with one master and one worker. The other Nodes and their pods exist only in its etcd, so
 the API server and the controllers are stopped.
@@ -10,13 +10,12 @@ import os
 import shutil
 import sys
 import tempfile
-from contextlib import chdir
 from pathlib import Path
 from statistics import median
 
 import yaml
 
-from harness.laptop import Laptop, with_release
+from harness.laptop import Laptop
 from harness.real.applications import MASTER
 from harness.real.cluster import RealCluster
 from harness.real.hosts import Hosts, Machines, log_progress
@@ -27,8 +26,6 @@ from tools.bench.turns import run_in_turns
 from tools.bench.usage import ProcessUsage, measure_command
 from tools.demo.etcd import Member
 
-BASELINE = "755818dc"
-NO_COPY = "plan with bump_revision: off"
 BUSY_TEAMS = range(0, TEAMS, 20)
 """The teams that have had their working day since the snapshot."""
 
@@ -72,32 +69,24 @@ def without_bump(inventory: Path) -> Path:
 
 
 def compare(inventory: Path, snapshot: Path, homes: Path) -> None:
-    ours = Laptop(homes / "laptop", None)
-    ours.home.mkdir()
+    laptop = Laptop(homes / "laptop", None)
+    laptop.home.mkdir()
     plan = ["plan", "-i", str(inventory)]
     variants = {
-        BASELINE: (with_release(ours, BASELINE), plan),
-        NO_COPY: (ours, ["plan", "-i", str(without_bump(inventory))]),
-        "plan": (ours, plan),
-        "plan --protect": (ours, [*plan, "--protect"]),
+        "plan with bump_revision: off": ["plan", "-i", str(without_bump(inventory))],
+        "plan": plan,
+        "plan --protect": [*plan, "--protect"],
     }
     options = ["--snapshot", str(snapshot), "--override", "quorum-healthy", "--quiet"]
 
     def measure(name: str) -> tuple[str, ProcessUsage]:
-        laptop, command = variants[name]
-        # In the checkout, `python -m` would import this release instead of the baseline.
-        with chdir(laptop.home):
-            return name, measure_command([*laptop.program, *command, *options], laptop.environment())
+        return name, measure_command([*laptop.program, *variants[name], *options], laptop.environment())
 
-    run_in_turns((BASELINE, "plan"), measure, 1)  # compiles the bytecode
+    measure("plan")  # compiles the bytecode
     rounds = run_in_turns(variants, measure, int(os.environ.get("ROUNDS") or 3))
-    baseline_s, baseline_mb = medians(rounds, BASELINE)
-    no_copy_s, _ = medians(rounds, NO_COPY)
     for name in variants:
         cpu_s, memory_mb = medians(rounds, name)
-        print(f"{name}: {cpu_s:.1f} s of CPU, ratio {cpu_s / baseline_s:.2f}, ", end="")
-        print(f"{cpu_s / no_copy_s:.2f} times a plan without a copy; ", end="")
-        print(f"{memory_mb:.0f} MB, ratio {memory_mb / baseline_mb:.2f}")
+        print(f"{name}: {cpu_s:.1f} s of CPU, {memory_mb:.0f} MB")
 
 
 def medians(rounds: list[tuple[str, ProcessUsage]], variant: str) -> tuple[float, float]:
