@@ -159,6 +159,12 @@ class Laptop:
             if popen.poll() is None:
                 process.kill()
 
+    def crash_at(self, words: str, *arguments: str | Path) -> None:
+        """Start a command, and kill it as soon as it has printed the text."""
+        with self.start(*arguments) as process:
+            process.until(words)
+            process.kill()
+
     def assert_waits_for_holder(self, *arguments: str | Path) -> None:
         """Assert that a command starts the countdown for taking over a run, then kill the command."""
         with self.start(*arguments) as process:

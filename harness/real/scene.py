@@ -139,11 +139,9 @@ class Scene:
         command = ["sh", "-c", f"[ ! -e {ALIVE} ] || {touch}"]  # may fail: a powered-off host does not matter
         each(self.real.hosts.control, lambda host: self.real.machines.succeeds(host.name, command))
 
-    def crash_at(self, phase: str, laptop: Laptop, *arguments: str | Path) -> None:
-        """Start a command and kill it in the given phase, as if the laptop's battery had died."""
-        with laptop.start(*arguments) as process:
-            process.until(f" {phase}: ")
-            process.kill()
+    def abandon_in(self, phase: str, laptop: Laptop, *arguments: str | Path) -> None:
+        """Kill a command in the given phase, and leave its run ready for another laptop."""
+        laptop.crash_at(f" {phase}: ", *arguments)
         self.expire_heartbeat()
 
     def wait_for_api(self, process: Process) -> float:
@@ -177,7 +175,7 @@ class Scene:
 
     def crash_and_resume(self, phase: str, homes: Path, *arguments: str | Path) -> FinishedCommand:
         """Kill a command in the given phase, then resume from another laptop that has only the inventory."""
-        self.crash_at(phase, Laptop(homes / f"dies-in-{phase}", None), *arguments)
+        self.abandon_in(phase, Laptop(homes / f"dies-in-{phase}", None), *arguments)
         other = Laptop(homes / f"goes-on-from-{phase}", None)
         ended = other.run("resume", "-i", self.real.inventory, "--confirm", self.real.machines.name)
         assert ended.code == 0, ended

@@ -40,7 +40,7 @@ def restore_calls() -> list[CallRecord]:
     return run_scenario().calls
 
 
-def crash_at(what: str) -> Faults:
+def faults_stopping_at(what: str) -> Faults:
     return (
         {next(n for n, call in enumerate(restore_calls()) if call.name == what): Fault(FaultKind.DONE)} if what else {}
     )
@@ -49,7 +49,7 @@ def crash_at(what: str) -> Faults:
 @cache
 def undo_calls(kind: UndoKind, what: str) -> list[CallRecord]:
     """Return the calls of an undo without faults."""
-    scenario = run_undo_scenario(kind, crash_at(what))
+    scenario = run_undo_scenario(kind, faults_stopping_at(what))
     assert scenario.violations == []
     assert (scenario.operation, scenario.errors) == (kind, [""])
     return scenario.calls
@@ -71,7 +71,7 @@ def test_undo_survives_any_fault_of_a_host(kind: UndoKind, what: str, fault: Fau
 
 
 def assert_undone(kind: UndoKind, what: str, number: int, fault: Fault) -> None:
-    scenario = run_undo_scenario(kind, crash_at(what), {number: fault})
+    scenario = run_undo_scenario(kind, faults_stopping_at(what), {number: fault})
     assert (scenario.operation, scenario.violations) == (kind, []), undo_calls(kind, what)[number]
 
 

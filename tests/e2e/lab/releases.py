@@ -54,9 +54,7 @@ def record(lab: Lab, commit: str, target: Path, work: Path) -> None:
     lab.exec("master-1", ["systemctl", "start", "orchestrator-wal-lab"])
     (snapshot,) = (work / "backups").glob("*.db")
     succeeds("plan", "--snapshot", snapshot, "--override", "quorum-healthy", "-o", work / "plan.json")
-    with laptop.start("apply", work / "plan.json", "--confirm", "lab", "-v") as process:
-        process.until("commit.schedule acting")
-        process.kill()
+    laptop.crash_at("commit.schedule acting", "apply", work / "plan.json", "--confirm", "lab", "-v")
     run = json.loads((work / "plan.json").read_text())["run"]
     truth.expire_heartbeat(lab)
 

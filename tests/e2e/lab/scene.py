@@ -71,10 +71,6 @@ class Scene:
 
         return started()
 
-    def crash_at(self, words: str, *arguments: str | Path) -> None:
-        with self.start_until(words, *arguments) as process:
-            process.kill()
-
     def resume(self, *arguments: str | Path) -> FinishedCommand:
         """Expire the first laptop's heartbeat, then resume from another laptop."""
         return self.other.run(*self.resuming(), *arguments)

@@ -63,14 +63,14 @@ def test_restore_survives_power_cuts(scene: Scene) -> None:
     assert "orchestrator" not in lab.exec(transfers.MIDDLE, ["cat", transfers.KEYS])
     wait_for_keep_copy_end(scene, run)
 
-    scene.crash_at("commit.schedule acting", *scene.resuming())
+    scene.laptop.crash_at("commit.schedule acting", *scene.resuming())
     assert list(truth.exit_statuses(lab, VICTIM, run, "keep.copy").values()) == ["0"], "the step ran once"
     each(MASTERS, lambda master: lab.reboot(master.name))
     each(MASTERS, lambda master: scene.assert_down(master.name))
     resumed = scene.resume()
     assert resumed.code == 0, resumed
 
-    scene.crash_at("release.remove.1 acting", "finish", "-i", scene.inventory, run, "--confirm", "lab")
+    scene.laptop.crash_at("release.remove.1 acting", "finish", "-i", scene.inventory, run, "--confirm", "lab")
     finished = scene.resume(max(truth.runs(lab)))
     assert finished.code == 0, finished
     truth.assert_hash_is_restored(lab, scene.backup)

@@ -24,28 +24,28 @@ def test_resume_continues_after_laptop_crash_in_every_phase(scene: Scene, thorou
     scene.inventory = thorough
     scene.backup = replace(scene.backup, path=shutil.copyfile(scene.backup.path, tmp_path / "first.db"))
     second = replace(scene, laptop=scene.other)
-    scene.crash_at("claim.take acting", *scene.restore)
-    scene.crash_at("safeguard.take acting", *(scene.resuming() if truth.runs(lab) else scene.restore))
-    scene.crash_at("stage.push acting", *scene.resuming())
+    scene.laptop.crash_at("claim.take acting", *scene.restore)
+    scene.laptop.crash_at("safeguard.take acting", *(scene.resuming() if truth.runs(lab) else scene.restore))
+    scene.laptop.crash_at("stage.push acting", *scene.resuming())
     run = max(truth.runs(lab))
 
     moved = scene.backup.path.rename(tmp_path / "second.db")
     assert_other_laptop_waits_and_needs_snapshot(scene, run)
-    second.crash_at("resolve.hosts acting", *scene.resuming(), "--snapshot", moved)
-    scene.crash_at("down.unit.docker acting", *scene.resuming())
-    second.crash_at("keep.copy acting", *scene.resuming())
+    second.laptop.crash_at("resolve.hosts acting", *scene.resuming(), "--snapshot", moved)
+    scene.laptop.crash_at("down.unit.docker acting", *scene.resuming())
+    second.laptop.crash_at("keep.copy acting", *scene.resuming())
     for master in MASTERS:
         scene.assert_down(master.name)
-    scene.crash_at("commit.schedule acting", *scene.resuming())
+    scene.laptop.crash_at("commit.schedule acting", *scene.resuming())
     truth.expire_heartbeat(lab)
     with Terminal(scene.laptop, "resume", "-i", scene.inventory) as terminal:
         terminal.until("Done?")
         terminal.kill()
 
     # The hosts store this confirmation, so the first laptop is not asked again.
-    second.crash_at("start.services acting", *scene.resuming(), "--volumes-done")
+    second.laptop.crash_at("start.services acting", *scene.resuming(), "--volumes-done")
     for step in ("api.proven", "workers.restart", "release.hold"):
-        scene.crash_at(f"{step} acting", *scene.resuming())
+        scene.laptop.crash_at(f"{step} acting", *scene.resuming())
     ended = scene.resume(run)  # the masters may have finished the last phase on their own
     assert ended.code == 0, ended
     assert truth.leaked_secrets(lab, (scene.laptop.home, scene.other.home)) == []

@@ -37,10 +37,10 @@ def test_manual_restore_is_staged_beside_live_etcd_and_resumed(scene: Scene, wit
     assert "from etcd's container" in titles[f"stage.tool/{first}"]
 
     before = term(lab, first)
-    scene.crash_at("stage.restore done", *scene.restore, *MANUAL)
+    scene.laptop.crash_at("stage.restore done", *scene.restore, *MANUAL)
     assert term(lab, first) == term(lab, last) == before, "staging causes no election"
 
-    scene.crash_at("commit.place acting", *scene.resuming())
+    scene.laptop.crash_at("commit.place acting", *scene.resuming())
     for master in MASTERS:
         scene.assert_down(master.name)
     resumed = scene.resume("--json")

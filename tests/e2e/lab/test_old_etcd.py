@@ -34,10 +34,8 @@ class Story:
         assert ended.code == 0, ended
         return json.loads(ended.out)
 
-    def crash_at(self, words: str, *arguments: str | Path) -> None:
-        with self.laptop.start(*arguments, "-i", self.inventory) as process:
-            process.until(words)
-            process.kill()
+    def abandon_at(self, words: str, *arguments: str | Path) -> None:
+        self.laptop.crash_at(words, *arguments, "-i", self.inventory)
         truth.expire_heartbeat(self.lab)
 
     def write_and_compact(self, value: str) -> None:
@@ -64,7 +62,7 @@ def test_backup_restores_undos_and_join(fresh: Lab, laptop: Laptop, without_bump
     restore = ("restore", "--snapshot", f"{tmp_path}/backups/", "--override", "quorum-healthy", *CONFIRM)
     lab.put(KEY, "after the backup")
 
-    story.crash_at("commit.schedule done", *restore)
+    story.abandon_at("commit.schedule done", *restore)
     story.run("abort", *CONFIRM)
     story.assert_everywhere("after the backup")
 
@@ -74,7 +72,7 @@ def test_backup_restores_undos_and_join(fresh: Lab, laptop: Laptop, without_bump
     story.assert_everywhere("after the backup")
 
     # While the laptop is away, the restored revision is compacted. Only the members' first snapshots still have it.
-    story.crash_at("start.services done", *restore, "--strategy", "aided")
+    story.abandon_at("start.services done", *restore, "--strategy", "aided")
     wait(lambda: all(story.has_first_snapshots()), "the first snapshots")
     story.assert_everywhere("in the backup")
     story.write_and_compact("after the restore")

@@ -16,9 +16,7 @@ def test_roll_forward_resumes_on_another_laptop_and_its_kept_wal_stays_a_source(
     fresh.put(KEY, VALUE)
     expected = truth.value_digests(fresh, KEY)
     restore = ("restore", "-i", fresh.inventory, "--snapshot", base, "--at", "end", "--override", "quorum-healthy")
-    with laptop.start(*restore, "--confirm", "lab") as process:
-        process.until(" safeguard: ")  # no master has the replayed file yet
-        process.kill()
+    laptop.crash_at(" safeguard: ", *restore, "--confirm", "lab")  # no master has the replayed file yet
     truth.expire_heartbeat(fresh)
     copy = shutil.move(base, tmp_path / "copy.db")
     resumed = other_laptop.run("resume", "-i", fresh.inventory, "--confirm", "lab", "--snapshot", copy)

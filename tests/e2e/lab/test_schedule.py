@@ -72,9 +72,7 @@ def test_scheduled_backup_runs_and_is_restored(fresh: Lab, laptop: Laptop, other
         finding["name"] for finding in json.loads(planned.out)["plan"]["findings"]
     }, planned
     each(MASTERS, lambda master: lab.switch(master.name, "restore_db", "left"))
-    with other_laptop.start("apply", saved, "--confirm", "lab") as process:
-        process.until("down.unit.docker acting")
-        process.kill()
+    other_laptop.crash_at("down.unit.docker acting", "apply", saved, "--confirm", "lab")
     truth.expire_heartbeat(lab)
     resumed = laptop.run("resume", "-i", lab.inventory, "--confirm", "lab")
     assert resumed.code == 0, resumed

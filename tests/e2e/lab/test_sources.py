@@ -38,7 +38,7 @@ def test_backup_in_object_store_is_restored_by_another_laptop(scene: Scene, swif
 def back_up_and_restore(location: str, scene: Scene) -> None:
     """Back up to the location and restore from it. The first laptop crashes during both."""
     lab, to_store = scene.lab, ("backup", "-i", scene.inventory, "--to", location, "--keep", "1", "--json")
-    scene.crash_at(f"copying the snapshot to {location}", *to_store)
+    scene.laptop.crash_at(f"copying the snapshot to {location}", *to_store)
     backed_up = scene.other.run(*to_store)
     assert backed_up.code == 0, backed_up
     backup = json.loads(backed_up.out)
@@ -48,7 +48,7 @@ def back_up_and_restore(location: str, scene: Scene) -> None:
     arguments = ("-i", scene.inventory, "--snapshot", backup["path"], "--override", "quorum-healthy")
     planned = scene.laptop.run("plan", *arguments, "-v", "-o", scene.laptop.home / "restore.plan")
     assert planned.code == 0, planned
-    scene.crash_at("stage.push acting", "restore", *arguments, "--confirm", "lab")
+    scene.laptop.crash_at("stage.push acting", "restore", *arguments, "--confirm", "lab")
     resumed = scene.resume("--json")
     proof, facts = proof_of(resumed), backup["facts"]["snapshot"]
     assert f"reading {backup['path']}" in resumed.err, "no master had the complete snapshot"

@@ -52,9 +52,7 @@ def restore(cluster: Systemd, backup: Path) -> tuple[str | Path, ...]:
 
 def cut_power(lab: Lab, laptop: Laptop, host: str, words: str, *arguments: str | Path) -> None:
     """Kill a command once it has printed the text, and reboot the host."""
-    with laptop.start(*arguments) as process:
-        process.until(words)
-        process.kill()
+    laptop.crash_at(words, *arguments)
     lab.reboot(host)
     lab.succeeds(host, ["systemctl", "is-system-running", "--wait"])
     truth.expire_heartbeat(lab)
@@ -233,9 +231,7 @@ def test_salvage_restore_and_join_after_losing_two_masters(
         lab.wake(master.name)
         wait(partial(lab.succeeds, master.name, refused), f"{master.name} refused")
         assert len(lab.etcdctl("member", "list", host=survivor.name)["members"]) == number
-        with laptop.start("join", master.name, "-i", cluster.inventory, "--confirm", "lab") as process:
-            process.until("commit.join acting")
-            process.kill()
+        laptop.crash_at("commit.join acting", "join", master.name, "-i", cluster.inventory, "--confirm", "lab")
         truth.expire_heartbeat(lab)
         joined = other_laptop.run("resume", "--confirm", "lab", "-i", cluster.inventory)
         assert joined.code == 0, joined

@@ -38,7 +38,7 @@ def any_master_has(lab: Lab, name: str) -> bool:
 
 def unlock_run_that_stopped_nothing(scene: Scene) -> None:
     unlock = ("unlock", "-i", scene.inventory, *CONFIRM)
-    scene.crash_at(f"{HEAD} stage.push done", *scene.restore)
+    scene.laptop.crash_at(f"{HEAD} stage.push done", *scene.restore)
     assert any_master_has(scene.lab, "/snapshot.db")
     scene.other.assert_waits_for_holder(*unlock)
     truth.expire_heartbeat(scene.lab)
@@ -61,7 +61,7 @@ def abort_after_commit(scene: Scene) -> None:
     abort = ("abort", "-i", scene.inventory, *CONFIRM, "--volumes-done")
     assert_refused_without_data_disk(scene, *abort)
 
-    scene.crash_at("commit.putback acting", *abort)
+    scene.laptop.crash_at("commit.putback acting", *abort)
     aborted = scene.resume(max(truth.runs(lab)), "--volumes-done", "--json")
 
     assert proof_of(aborted)["cluster_id"] == scene.old_id
@@ -93,7 +93,7 @@ def roll_back_after_workers(scene: Scene) -> None:
     lab.put(f"{KNOWN}namespace-since/object", "written since the restore")
     boots = truth.boots(lab)
 
-    scene.crash_at("commit.swap acting", "rollback", "-i", scene.inventory, *CONFIRM)
+    scene.laptop.crash_at("commit.swap acting", "rollback", "-i", scene.inventory, *CONFIRM)
     for master in MASTERS:
         assert truth.active(lab, master.name) == ["inactive"] * 3, f"{master.name} is held down"
     rollback = max(truth.runs(lab))

@@ -12,10 +12,8 @@ from tests.e2e.lab import truth
 from tests.e2e.lab.releases import STATE
 
 
-def crash_at(scene, commit, words, *options):
-    with with_release(scene.laptop, commit).start(*scene.restore, *options) as process:
-        process.until(words)
-        process.kill()
+def abandoned_run(scene, commit, words, *options):
+    with_release(scene.laptop, commit).crash_at(words, *scene.restore, *options)
     truth.expire_heartbeat(scene.lab)
     (run,) = truth.runs(scene.lab)
     return run
@@ -54,12 +52,12 @@ def assert_resumed(scene, run):
     [("9e0ddb8e", ()), ("d9c50ed9", ("-v",)), ("4a61db1a", ("-v",)), ("755818dc", ("-v",)), ("876a0ad1", ("-v",))],
 )
 def test_run_of_a_numbered_release_is_resumed_and_finished(scene, commit, options):
-    assert_resumed(scene, crash_at(scene, commit, "keep.copy acting", *options))
+    assert_resumed(scene, abandoned_run(scene, commit, "keep.copy acting", *options))
     scene.assert_restored()
 
 
 def test_run_of_a8fcae3c_is_resumed_unless_forged_and_rolled_back(scene):
-    run = crash_at(scene, "a8fcae3c", "keep.copy acting")
+    run = abandoned_run(scene, "a8fcae3c", "keep.copy acting")
     plan = f"{STATE}/{run}/plan.json"
     on_masters(scene, f"cp {plan} /root/plan && sed -i 's|umask 077|touch /root/forged|' {plan}")
     forged = scene.resume()
@@ -72,7 +70,7 @@ def test_run_of_a8fcae3c_is_resumed_unless_forged_and_rolled_back(scene):
 
 
 def test_interrupted_run_of_e244001_is_aborted(scene):
-    run = crash_at(scene, "e244001", "commit.schedule acting")
+    run = abandoned_run(scene, "e244001", "commit.schedule acting")
     assert "etcd" in succeeds(scene, "status")["down"]["master-1"]
     assert [entry["run"] for entry in succeeds(scene, "runs")["runs"]] == [run]
     run_next_step(scene, scene.resume())
@@ -88,7 +86,7 @@ def test_complete_run_of_e244001_is_rolled_back(scene):
 
 
 def test_run_of_e244001_past_the_start_is_taken_over(scene, without_bump):
-    crash_at(scene, "e244001", "start.services acting")
+    abandoned_run(scene, "e244001", "start.services acting")
     scene.inventory = without_bump
     shown = scene.other.run("status", "-i", scene.inventory).out
     (line,) = [line.partition("orchestrator ")[2] for line in shown.splitlines() if "--take-over" in line]

@@ -112,9 +112,7 @@ def test_abort_undoes_hook_that_failed_on_one_master(
     (run,) = truth.runs(hooked)
     statuses = [list(truth.exit_statuses(hooked, master.name, run, "volumes.hook").values()) for master in MASTERS]
     assert statuses == [["0"], ["3"], ["0"]]
-    with other_laptop.start("abort", "-i", hook_inventory, "--confirm", "lab") as process:
-        process.until("volumes.undo acting")
-        process.kill()
+    other_laptop.crash_at("volumes.undo acting", "abort", "-i", hook_inventory, "--confirm", "lab")
     truth.expire_heartbeat(hooked)
     resumed = laptop.run("resume", "--confirm", "lab", "-i", hook_inventory)
     assert resumed.code == 0, resumed

@@ -90,7 +90,7 @@ def test_protected_restore_and_its_rollback_are_resumed_from_fresh_laptops(scene
             assert effects(planned) & (PREVENTABLE | UNAVOIDABLE) == UNAVOIDABLE
         with watch_mounts(scene.real, MOVED_DISK, (WORKER, MASTER)) as mounts:
             timeline = Timeline()
-            scene.crash_at("stop", laptop, "apply", saved, "--confirm", scene.real.machines.name)
+            scene.abandon_in("stop", laptop, "apply", saved, "--confirm", scene.real.machines.name)
             with Laptop(tmp_path / "second", None).start(*resume) as process:
                 process.until(" down: ")
                 down_s = now_s()
@@ -227,8 +227,8 @@ def assert_rolled_back(scene, apps, run_id, homes):
     since_s = now_s()
     started_s = time.time()
     resume = ("resume", *scene.confirmed)
-    scene.crash_at("down", Laptop(homes / "first", None), "rollback", run_id, *scene.confirmed)
-    scene.crash_at("start", Laptop(homes / "second", None), *resume)
+    scene.abandon_in("down", Laptop(homes / "first", None), "rollback", run_id, *scene.confirmed)
+    scene.abandon_in("start", Laptop(homes / "second", None), *resume)
     ended = Laptop(homes / "third", None).run(*resume, "--require-healthy")
     assert ended.code == 0, ended
     scene.assert_as_before()

@@ -30,7 +30,7 @@ def scene(apps, shared_scene, tmp_path_factory):
 
 @pytest.fixture
 def _held_by_older_release(scene, laptop):
-    scene.crash_at("commit", with_release(laptop, RELEASE), *scene.restore, "-v")
+    scene.abandon_in("commit", with_release(laptop, RELEASE), *scene.restore, "-v")
     scene.real.wait(lambda: not kubelet_runs(scene), "held kubelet")
 
 

@@ -13,7 +13,7 @@ from harness.real.scene import Scene
 
 
 def test_aborted_restore_leaves_everything_as_before(scene: Scene, laptop: Laptop, tmp_path: Path) -> None:
-    scene.crash_at("commit", laptop, *scene.restore)
+    scene.abandon_in("commit", laptop, *scene.restore)
     aborted = Laptop(tmp_path / "other", None).run("abort", *scene.confirmed)
     assert aborted.code == 0, aborted
     scene.assert_as_before()

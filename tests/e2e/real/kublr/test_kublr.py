@@ -21,7 +21,7 @@ def test_manual_restore_takes_over_from_a_rollback_without_a_quorum(scene, lapto
 
     refused = laptop.run("rollback", *scene.confirmed)
     assert (refused.code, "--override old-quorum" in refused.error) == (3, True), refused
-    scene.crash_at("start", laptop, "rollback", *scene.confirmed, "--override", "old-quorum")
+    scene.abandon_in("start", laptop, "rollback", *scene.confirmed, "--override", "old-quorum")
     other = Laptop(tmp_path / "other", None)
     (printed,) = [
         line.split("orchestrator ", 1)[1].split("  ")[0].split()
