@@ -5,10 +5,10 @@ import sys
 
 import pytest
 
-from tests.support.releases import ARCHIVED_VALUE, FOLDER, written_by
+from tests.support.releases import ARCHIVED_VALUE, releases_to_replay, written_by
 
 
-@pytest.mark.parametrize("release", sorted(path.parent.name for path in FOLDER.glob("*/backup-folder.tar.gz")))
+@pytest.mark.parametrize("release", releases_to_replay("backup-folder.tar"))
 def test_scheduled_backup_is_rolled_forward_through_its_wal_archive(release, tmp_path):
     subprocess.run(["tar", "-x", "-C", tmp_path], input=written_by(release, "backup-folder.tar"), check=True)
     (backup,) = tmp_path.glob("*.db")

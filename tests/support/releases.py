@@ -3,10 +3,24 @@
 import gzip
 from pathlib import Path
 
+import pytest
+
 FOLDER = Path(__file__).parents[1] / "releases"
 RELEASES = sorted(path.parent.name for path in FOLDER.glob("*/inventory.yml"))
 ARCHIVED_KEY, ARCHIVED_VALUE = "/registry/archived", "only in the WAL archive"
 """The first write after the scheduled backup."""
+
+
+def age_order(release):
+    """Sort from old to new. The two builds of 0.1.0 are named by their commits."""
+    version = {"e244001": "0.0", "a8fcae3c": "0.1"}.get(release, release)
+    return [int(number) for number in version.split(".")]
+
+
+def releases_to_replay(name):
+    """Return a test parameter for each release that has this file. All but the oldest and the newest are `full`."""
+    oldest, *between, newest = sorted((path.parent.name for path in FOLDER.glob(f"*/{name}.gz")), key=age_order)
+    return [oldest, *(pytest.param(release, marks=pytest.mark.full) for release in between), newest]
 
 
 def written_by(release, name):

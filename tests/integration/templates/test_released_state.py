@@ -10,9 +10,9 @@ from orchestrator.core.model.component import Component
 from orchestrator.core.model.plan import parse_plan
 from orchestrator.core.runs.down import still_down
 from orchestrator.core.runs.markers import parse_action_records
-from tests.support.releases import RELEASES, written_by
+from tests.support.releases import releases_to_replay, written_by
 
-pytestmark = pytest.mark.parametrize("release", RELEASES)
+pytestmark = pytest.mark.parametrize("release", releases_to_replay("host.json"))
 
 
 @pytest.fixture
