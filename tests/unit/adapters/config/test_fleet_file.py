@@ -115,3 +115,9 @@ def test_any_encoding_crlf_and_scalar_lists_are_accepted(tmp_path: Path, encodin
 def test_max_age_is_seconds_or_a_period(tmp_path: Path, period: str) -> None:
     (cluster,) = load_fleet(write_fleet(tmp_path, f"  - {{inventories: lab, max_age: {period}}}\n"))
     assert cluster.policy.max_age == 3600
+
+
+def test_empty_file_is_refused(tmp_path: Path) -> None:
+    (tmp_path / "fleet.yml").write_text("# nothing\n")
+    with pytest.raises(UsageError, match=r"fleet\.yml:1:1 the file is empty$"):
+        load_fleet(tmp_path / "fleet.yml")
