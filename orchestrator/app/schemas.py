@@ -14,19 +14,12 @@ from orchestrator.core.backups.catalog import BackupMetadata
 from orchestrator.core.inventory.fleet import FleetFile
 from orchestrator.core.inventory.schema import DIALECT, inventory_schema, with_distribution_names
 from orchestrator.core.model.plan import Plan
-from orchestrator.core.report import (  # noqa: F401 - they define documents
-    backup_documents,
-    changes,
-    check,
-    documents,
-    error,
-    fleet,
-    objects,
-    recovery,
-    rehearsal,
-    replay,
-    run_report,
-)
+from orchestrator.core.report import documents, error, fleet, replay  # noqa: F401 - they define documents
+from orchestrator.core.report.backups import documents as backup_documents  # noqa: F401 - they define documents
+from orchestrator.core.report.changes import writes as changes  # noqa: F401 - they define documents
+from orchestrator.core.report.check import result as check  # noqa: F401 - they define documents
+from orchestrator.core.report.objects import contents as objects  # noqa: F401 - they define documents
+from orchestrator.core.report.runs import stored_report as run_report  # noqa: F401 - they define documents
 from orchestrator.distros import DISTROS
 from orchestrator.frozen import document_types
 

@@ -121,7 +121,7 @@ def show(
         else:
             printer(stdout_console(), result)
     except OSError as error:
-        from orchestrator.core.report.result import CompletedRun
+        from orchestrator.core.report.runs.result import CompletedRun
 
         if not isinstance(result, CompletedRun):
             raise

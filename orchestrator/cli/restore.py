@@ -3,11 +3,15 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import Annotated
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
 from orchestrator.cli import options
+from orchestrator.errors import UsageError
+
+if TYPE_CHECKING:
+    from orchestrator.app.restore.request import PlanRequest
 
 commands = typer.Typer()
 Salvage = Annotated[bool, typer.Option("--salvage", help="Use the newest data that is left on the masters.")]
@@ -42,16 +46,13 @@ def check(
     """
     from orchestrator.adapters.screen.check_tables import print_check, print_verdict
     from orchestrator.app.check.command import CheckRequest, check_cluster
-    from orchestrator.app.restore.trial import try_rebuild
     from orchestrator.app.session.session import Session
     from orchestrator.app.snapshots import SnapshotRequest
     from orchestrator.cli.exit import run_command, show, show_around_error
 
     typed = options.optional_snapshot(snapshot, place)
     source = SnapshotRequest.parse(typed, identity) if typed else None
-    request = CheckRequest(
-        source, frozenset(override or ()), take_over, compare_data, require_healthy, identity, try_rebuild
-    )
+    request = CheckRequest(source, frozenset(override or ()), take_over, compare_data, require_healthy, identity)
     session = Session(inventory, host_timeout=host_timeout, quiet=quiet, without=without, gone=gone)
     result = run_command(check_cluster, request, session)
     if result.has_state and not as_json:
@@ -106,7 +107,6 @@ def plan(
     """
     from orchestrator.adapters.screen.plan_tables import print_plan
     from orchestrator.app.restore import commands as use_cases
-    from orchestrator.app.restore.checks import PlanRequest
     from orchestrator.app.restore.source import parse_source
     from orchestrator.app.salvage.request import narrow_source
     from orchestrator.app.session.session import Session
@@ -118,7 +118,16 @@ def plan(
     )
     source = parse_source(typed or "", identity, at, wal, overrides, etcd, salvages=salvage)
     source = narrow_source(source, only)
-    wanted = PlanRequest(source, overrides, strategy, etcdutl, take_over, diff, with_settings, protect, with_secrets)
+    wanted = _request_class(with_secrets=with_secrets, with_settings=with_settings)(
+        snapshot=source,
+        overrides=overrides,
+        strategy=strategy,
+        tool=etcdutl,
+        take_over=take_over,
+        lists_objects=diff,
+        protects=protect,
+        is_for_runbook=bool(runbook),
+    )
     request = use_cases.PreviewRequest(wanted, out, runbook)
     session = Session(
         inventory,
@@ -175,7 +184,6 @@ def restore(
     """
     from orchestrator.adapters.screen.result_tables import print_result
     from orchestrator.app.restore import commands as use_cases
-    from orchestrator.app.restore.checks import PlanRequest
     from orchestrator.app.restore.source import parse_source
     from orchestrator.app.runs.execute import RunOptions
     from orchestrator.app.salvage.request import narrow_source
@@ -188,7 +196,15 @@ def restore(
     )
     source = parse_source(typed or "", identity, at, wal, overrides, etcd, salvages=salvage)
     source = narrow_source(source, only)
-    wanted = PlanRequest(source, overrides, strategy, etcdutl, take_over, diff, with_settings, protect, with_secrets)
+    wanted = _request_class(with_secrets=with_secrets, with_settings=with_settings)(
+        snapshot=source,
+        overrides=overrides,
+        strategy=strategy,
+        tool=etcdutl,
+        take_over=take_over,
+        lists_objects=diff,
+        protects=protect,
+    )
     request = use_cases.RestoreRequest(wanted, RunOptions(volumes_done, limit_rate, identity, require_healthy), dry_run)
     session = Session(
         inventory,
@@ -225,10 +241,10 @@ def apply(
     Example: orchestrator apply my.plan --confirm prod-1
     """
     from orchestrator.adapters.screen.result_tables import print_result
-    from orchestrator.app.restore import commands as use_cases
     from orchestrator.app.restore.saved_plan import read_plan
     from orchestrator.app.runs.execute import RunOptions
     from orchestrator.app.session.session import Session
+    from orchestrator.app.stored_runs import apply as use_cases
     from orchestrator.cli.exit import run_command, show
 
     saved = read_plan(planfile)
@@ -246,3 +262,20 @@ def apply(
         destroyed=destroyed,
     )
     show(run_command(use_cases.apply, request, session), session, as_json, print_result)
+
+
+def _request_class(*, with_secrets: bool, with_settings: bool) -> type[PlanRequest]:
+    """Return the variant of the restore that these options choose. Each is a use case of its own."""
+    if with_secrets and with_settings:
+        raise UsageError("--with-secrets does not work with --with-settings: the archive has its own manifests")
+    if with_secrets:
+        from orchestrator.app.rebuild.request import RebuildRequest
+
+        return RebuildRequest
+    if with_settings:
+        from orchestrator.app.old_settings.preparation import OldSettingsRequest
+
+        return OldSettingsRequest
+    from orchestrator.app.restore.request import PlanRequest
+
+    return PlanRequest

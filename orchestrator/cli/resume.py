@@ -36,14 +36,14 @@ def resume(
     Example: orchestrator resume -i cluster.yml
     """
     from orchestrator.adapters.screen.result_tables import print_result
-    from orchestrator.app.runs import execute
     from orchestrator.app.runs.execute import RunOptions
     from orchestrator.app.session.session import Session
     from orchestrator.app.snapshots import SnapshotRequest
+    from orchestrator.app.stored_runs import resume as use_cases
     from orchestrator.cli.exit import run_command, show
 
     source = SnapshotRequest.parse(snapshot, identity) if snapshot else None
-    request = execute.ResumeRequest(run, source, RunOptions(volumes_done, limit_rate, identity, require_healthy))
+    request = use_cases.ResumeRequest(run, source, RunOptions(volumes_done, limit_rate, identity, require_healthy))
     session = Session(
         inventory,
         host_timeout=host_timeout,
@@ -55,7 +55,7 @@ def resume(
         workers_later=True,
         destroyed=destroyed,
     )
-    show(run_command(execute.resume, request, session), session, as_json, print_result)
+    show(run_command(use_cases.resume, request, session), session, as_json, print_result)
 
 
 @commands.command()
@@ -88,8 +88,8 @@ def restart_workers(
     Example: orchestrator restart-workers -i cluster.yml
     """
     from orchestrator.adapters.screen.result_tables import print_result
-    from orchestrator.app.runs import execute
     from orchestrator.app.session.session import Session
+    from orchestrator.app.stored_runs import resume as use_cases
     from orchestrator.cli.exit import run_command, show
 
     session = Session(
@@ -101,8 +101,8 @@ def restart_workers(
         without=without,
         destroyed=destroyed,
     )
-    request = execute.RestartRequest(restart, frozenset(override or ()))
-    show(run_command(execute.restart_workers, request, session), session, as_json, print_result)
+    request = use_cases.RestartRequest(restart, frozenset(override or ()))
+    show(run_command(use_cases.restart_workers, request, session), session, as_json, print_result)
 
 
 @commands.command()
@@ -133,7 +133,7 @@ def join(
     Example: orchestrator join master-2 -i cluster.yml
     """
     from orchestrator.adapters.screen.result_tables import print_result
-    from orchestrator.app.restore import join as joining
+    from orchestrator.app.join import command as joining
     from orchestrator.app.session.session import Session
     from orchestrator.cli.exit import run_command, show
 

@@ -71,10 +71,10 @@ def put_back(
     Example: orchestrator put-back -i cluster.yml --from prod-1.secrets.tar.age
     """
     from orchestrator.adapters.screen.backup_tables import print_put_back
-    from orchestrator.app.restore import put_back as putting_back
+    from orchestrator.app.put_back import command as putting_back
     from orchestrator.app.session.session import Session
     from orchestrator.cli.exit import run_command, show
-    from orchestrator.core.report.backups import PutBackPlan
+    from orchestrator.core.report.backups.results import PutBackPlan
 
     session = Session(
         inventory, host_timeout=host_timeout, quiet=quiet, verbose=verbose, confirm=confirm, without=without

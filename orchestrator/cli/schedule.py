@@ -66,7 +66,7 @@ def schedule(
     from orchestrator.cli.exit import run_command, show
     from orchestrator.core.backups.schedules import ScheduleSettings, parse_unit, timer_period, whole_retention_days
     from orchestrator.core.backups.uploads import validate_upload_command
-    from orchestrator.core.report.backups import ScheduleChange
+    from orchestrator.core.report.backups.results import ScheduleChange
 
     if folder:
         _check_directory(folder)

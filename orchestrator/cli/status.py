@@ -35,8 +35,8 @@ def status(
     from orchestrator.app.runs import listing
     from orchestrator.app.session.session import Session
     from orchestrator.cli.exit import run_command, show
-    from orchestrator.core.report.run_status import RunStatus
-    from orchestrator.core.report.runs import RunList
+    from orchestrator.core.report.runs.history import RunList
+    from orchestrator.core.report.runs.status import RunStatus
 
     session = Session(inventory, host_timeout=host_timeout, quiet=quiet, verbose=verbose, workers_later=True)
     if not watch:

@@ -14,7 +14,7 @@ import typer
 from orchestrator.cli import complete, options
 
 if TYPE_CHECKING:
-    from orchestrator.app.restore.undo import UndoKind
+    from orchestrator.app.stored_runs.undo import UndoKind
 
 
 commands = typer.Typer()
@@ -55,9 +55,9 @@ def make_command(kind: UndoKind) -> Callable[..., None]:
         quiet: options.Quiet = False,
     ) -> None:
         from orchestrator.adapters.screen.result_tables import print_result
-        from orchestrator.app.restore.undo import UndoRequest, undo_run
         from orchestrator.app.runs.execute import RunOptions
         from orchestrator.app.session.session import Session
+        from orchestrator.app.stored_runs.undo import UndoRequest, undo_run
         from orchestrator.cli.exit import run_command, show
 
         run_options = RunOptions(volumes_done, require_healthy=require_healthy)

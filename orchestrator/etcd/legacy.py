@@ -8,7 +8,7 @@ version of a member that is down may be unknown when the plan is made.
 | 3.4.4  | no `/members/hashkv` on the peer port        | `hashkv.sh`, `core/proof/snapshot_hashes.py`   |
 | 3.4    | the gateway's prefix is `/v3alpha`           | `query_client.sh`, `stream_snapshot.sh`        |
 | 3.4    | the status lists no alarms                   | `query_client.sh`                              |
-| 3.4    | no learners                                  | `core/plans/rejoin.py`                         |
+| 3.4    | no learners                                  | `core/plans/join/rejoin.py`                         |
 | 3.4    | etcdctl needs `ETCDCTL_API=3`                | every call of etcdctl                          |
 | 3.3    | `snapshot restore` has no `--wal-dir`        | `stage/restore.sh`                             |
 | 3.2.10 | a database must list its free pages          | `core/checks/bump.py`                          |

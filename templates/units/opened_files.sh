@@ -1,4 +1,4 @@
-# Part of secrets.sh: finds what static pods mount and what configuration files name today, as distros/host_needs.py does.
+# Part of secrets.sh: finds what static pods mount and what configuration files name today, as distros/rebuild/host_needs.py does.
 #   further    what the laptop took for configuration when it installed this script
 #   unsaved    the mounts that it took for something else
 #   manifests  kubelet's directory

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from harness.browser import chromium
 from orchestrator.adapters.templates import read_templates
-from orchestrator.core.report.pages import HTML_TEMPLATE, render_report
+from orchestrator.core.report.runs.pages import HTML_TEMPLATE, render_report
 from tests.support import builders
 from tests.unit.core.report.sample_report import report_of
 

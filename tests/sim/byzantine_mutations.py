@@ -7,8 +7,9 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 
 import pytest
 
-from orchestrator.app.runs import history, resumable
+from orchestrator.app.runs import history
 from orchestrator.app.runs.history import RunState
+from orchestrator.app.stored_runs import resumable
 from orchestrator.core.inventory.declared import Volumes
 from orchestrator.core.model.outcome import Output, ProbeVerdict
 from orchestrator.core.model.plan import Judge, Plan, Probe

@@ -12,7 +12,8 @@ from dataclasses import dataclass, replace
 
 import pytest
 
-from orchestrator.app.runs import history, resumable, takeover
+from orchestrator.app.runs import history, takeover
+from orchestrator.app.stored_runs import resumable
 from orchestrator.core.inventory.declared import HookPlace, Restart, Volumes
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.hooks import BEGUN_SUFFIX, Hook, LocalHook

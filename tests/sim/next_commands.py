@@ -6,9 +6,9 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from typing import cast
 
-from orchestrator.app.restore.undo import UndoKind
+from orchestrator.app.stored_runs.undo import UndoKind
 from orchestrator.cli.choices import Choices, apply_step
-from orchestrator.core.report.result import next_command
+from orchestrator.core.report.runs.result import next_command
 from orchestrator.errors import NextStep, suggest_command
 from tests.sim.clock import run_in_virtual_time
 from tests.sim.cluster import INVENTORY, RUN, make_plan, make_world

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from random import Random
 
-from orchestrator.app.restore.undo import UndoKind
+from orchestrator.app.stored_runs.undo import UndoKind
 from orchestrator.core.inventory.declared import HookPlace, LateMaster, Restart, Volumes
 from orchestrator.core.inventory.inventory import Inventory
 from tests.sim.byzantine_responses import ByzantineHost, FalseResponse

@@ -8,7 +8,7 @@ from functools import cache
 
 import pytest
 
-from orchestrator.app.restore.undo import UndoKind
+from orchestrator.app.stored_runs.undo import UndoKind
 from tests.sim.clock import run_in_virtual_time
 from tests.sim.cluster import INVENTORY, RUN, make_plan, make_world
 from tests.sim.conftest import Sampler

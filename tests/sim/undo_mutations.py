@@ -5,9 +5,9 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Iterator
 
-from orchestrator.app.restore import undo as undoing
-from orchestrator.app.restore.undo import PlannedUndo, UndoKind
 from orchestrator.app.runs import execute
+from orchestrator.app.stored_runs import undo as undoing
+from orchestrator.app.stored_runs.undo import PlannedUndo, UndoKind
 from orchestrator.core.model.plan import Phase, Probe, Step
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.plans.undo.target import UndoTarget

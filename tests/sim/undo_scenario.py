@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from orchestrator.app.restore.undo import UndoKind
+from orchestrator.app.stored_runs.undo import UndoKind
 from orchestrator.core.inventory.declared import VolumesHook
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.errors import OrchestratorError

@@ -4,11 +4,11 @@ from dataclasses import replace
 
 from orchestrator.core.diagnosis.advice import diagnose
 from orchestrator.core.diagnosis.clues import Clues
-from orchestrator.core.hosts.api_trial import ApiTrial, Reply
+from orchestrator.core.diagnosis.observations.api_trial import ApiTrial, Reply
+from orchestrator.core.diagnosis.observations.symptoms import Symptoms
+from orchestrator.core.diagnosis.observations.vitals import ApiEndpoint, Vitals
 from orchestrator.core.hosts.kubelet import CONTROLLERS, ControlPlaneComponent
-from orchestrator.core.hosts.symptoms import Symptoms
-from orchestrator.core.hosts.vitals import ApiEndpoint, Vitals
-from orchestrator.core.report.check import CheckResult
+from orchestrator.core.report.check.result import CheckResult
 from tests.support.builders import inventory, masters
 
 NOW_S = 1_800_000_000

@@ -23,14 +23,14 @@ from orchestrator.core.checks.manual import RestoreMethod
 from orchestrator.core.checks.preflight import check_all
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import StaticPod
-from orchestrator.core.hosts.lost_cluster import LostMaster
+from orchestrator.core.hosts.rebuild.lost_cluster import LostMaster
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.finding import Finding
 from orchestrator.core.model.outcome import Output
 from orchestrator.core.model.plan import MasterFacts
 from orchestrator.core.model.proof import Proof, RestoredState
 from orchestrator.distros import DISTROS
-from orchestrator.distros.kubeadm_archive import read_lost_master
+from orchestrator.distros.rebuild.kubeadm_archive import read_lost_master
 from orchestrator.etcd.history import ScratchFile
 from orchestrator.etcd.ids import ClusterIds
 from orchestrator.etcd.snapshot import SnapshotFacts

@@ -27,7 +27,7 @@ from orchestrator.core.changes.inference import WriteInference
 from orchestrator.core.replay.point import AtEnd, BeforeDeletion
 from orchestrator.core.replay.replay import Replay
 from orchestrator.core.replay.state import locate, snapshot_buckets
-from orchestrator.core.report.changes import change_rows, changes_document, reach_lines
+from orchestrator.core.report.changes.writes import change_rows, changes_document, reach_lines
 from orchestrator.errors import OrchestratorError, render_nothing
 from orchestrator.etcd.wal import WalError
 from orchestrator.etcd.wal_search import search_entries

@@ -12,10 +12,10 @@ import yaml
 
 from orchestrator.core.backups.host_files import FileKind, HostFile
 from orchestrator.core.hosts.host_facts import HostFacts, MachineFacts
-from orchestrator.core.hosts.lost_cluster import LostCluster, NewMachine
-from orchestrator.core.hosts.replacement import SHARED_FILES, KubeadmMachine
-from orchestrator.distros.kubeadm_archive import ArchivedFiles, read_lost_master
-from orchestrator.distros.kubeadm_facts import read_lost_cluster
+from orchestrator.core.hosts.join.kubeadm import SHARED_FILES, KubeadmMachine
+from orchestrator.core.hosts.rebuild.lost_cluster import LostCluster, NewMachine
+from orchestrator.distros.rebuild.kubeadm_archive import ArchivedFiles, read_lost_master
+from orchestrator.distros.rebuild.lost_cluster import read_lost_cluster
 from tests.support.builders import inventory
 
 ROLE = "node-role.kubernetes.io/control-plane"

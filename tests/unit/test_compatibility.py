@@ -21,8 +21,8 @@ from orchestrator.core.model.call import Script
 from orchestrator.core.model.plan import parse_plan
 from orchestrator.core.plans.leave_out import leave_out
 from orchestrator.core.plans.reconcile import foreign_parts
-from orchestrator.core.report.plan import old_data_paths
-from orchestrator.core.report.run_report import make_report
+from orchestrator.core.report.plan.overview import old_data_paths
+from orchestrator.core.report.runs.stored_report import make_report
 from orchestrator.core.runs.past import ObservedRun, past_runs
 from orchestrator.core.scripts import host_calls
 from orchestrator.errors import RefusedError, UsageError, suggest_command

@@ -16,9 +16,9 @@ from orchestrator.adapters.screen.layout import (
 )
 from orchestrator.adapters.screen.plan_tables import print_plan
 from orchestrator.core.backups.host_changes import file_state_rows
-from orchestrator.core.report.backups import BackupList, PutBackPlan, ScheduleChange, backup_rows, wal_lines
+from orchestrator.core.report.backups.results import BackupList, PutBackPlan, ScheduleChange, backup_rows, wal_lines
 from orchestrator.core.report.fleet import FleetResult, fleet_footer, fleet_rows
-from orchestrator.core.report.plan import PlanPreview
+from orchestrator.core.report.plan.overview import PlanPreview
 from orchestrator.core.text import printable
 
 

@@ -16,8 +16,8 @@ from orchestrator.adapters.screen.layout import (
 )
 from orchestrator.core.diagnosis.advice import Diagnosis
 from orchestrator.core.diagnosis.verdict import Question, Remedy
-from orchestrator.core.report.check import CheckResult
-from orchestrator.core.report.cluster_state import candidate_rows, state_rows
+from orchestrator.core.report.check.cluster_state import candidate_rows, state_rows
+from orchestrator.core.report.check.result import CheckResult
 from orchestrator.core.text import printable, quote_readably, strip_controls
 from orchestrator.errors import NextStep, Render
 

@@ -13,7 +13,7 @@ from orchestrator.adapters.screen.layout import (
     print_text,
     print_whole,
 )
-from orchestrator.core.report.down import DOWN_LABEL, down_lines
+from orchestrator.core.report.runs.down import DOWN_LABEL, down_lines
 from orchestrator.errors import OrchestratorError
 
 _OWN_LINE_BREAK = re.compile(r"\n(?=  )(?! *(?:next|then|or):)")

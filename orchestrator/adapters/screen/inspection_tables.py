@@ -15,7 +15,7 @@ from orchestrator.core.backups.inspection import (
     resource_rows,
     verification_lines,
 )
-from orchestrator.core.report.verification import VerifiedFile
+from orchestrator.core.report.backups.verification import VerifiedFile
 from orchestrator.core.text import printable
 
 

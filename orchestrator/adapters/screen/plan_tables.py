@@ -23,11 +23,11 @@ from orchestrator.core.model.cost import ChangeKind, Cost, ResourceCost
 from orchestrator.core.model.plan import Phase, Plan, PlanKind
 from orchestrator.core.model.settings import PlannedSettings
 from orchestrator.core.model.step_name import PhaseName
-from orchestrator.core.report import plan as render
-from orchestrator.core.report import steps as step_words
-from orchestrator.core.report.applications import write_lines
-from orchestrator.core.report.cost import change_heading, change_rows, cost_lines, object_change_lines
-from orchestrator.core.report.settings import differences_by_hosts, settings_heading, settings_lines
+from orchestrator.core.report.plan import overview as render
+from orchestrator.core.report.plan import steps as step_words
+from orchestrator.core.report.plan.applications import write_lines
+from orchestrator.core.report.plan.cost import change_heading, change_rows, cost_lines, object_change_lines
+from orchestrator.core.report.plan.settings import differences_by_hosts, settings_heading, settings_lines
 from orchestrator.core.runs.phases import point_of_no_return
 from orchestrator.core.text import one_line, printable
 

@@ -22,11 +22,11 @@ from orchestrator.adapters.screen.layout import (
     print_text,
 )
 from orchestrator.core.model.plan import Plan
-from orchestrator.core.report import plan as render
 from orchestrator.core.report.findings import group_hosts_by_message
-from orchestrator.core.report.parking import still_parked_lines
-from orchestrator.core.report.run_status import RunStatus, event_line, holder_lines
-from orchestrator.core.report.runs import RunList, kept_data_heading, kept_data_lines, run_rows
+from orchestrator.core.report.plan import overview as render
+from orchestrator.core.report.plan.parking import still_parked_lines
+from orchestrator.core.report.runs.history import RunList, kept_data_heading, kept_data_lines, run_rows
+from orchestrator.core.report.runs.status import RunStatus, event_line, holder_lines
 from orchestrator.core.runs.markers import RecordsByHost
 from orchestrator.core.runs.result import StillParked
 from orchestrator.core.runs.status import PhaseState, ProgressState, phase_states

@@ -9,9 +9,9 @@ from orchestrator.adapters.screen.layout import (
     print_preformatted,
     print_rows,
 )
-from orchestrator.core.report.action_lines import list_lines
-from orchestrator.core.report.changes import ChangesResult, change_rows
-from orchestrator.core.report.objects import ObjectCounts, ObjectList, SnapshotDiff, change_lines
+from orchestrator.core.report.changes.action_lines import list_lines
+from orchestrator.core.report.changes.writes import ChangesResult, change_rows
+from orchestrator.core.report.objects.contents import ObjectCounts, ObjectList, SnapshotDiff, change_lines
 
 
 def print_listing(console: Console, listing: ObjectCounts | ObjectList) -> None:

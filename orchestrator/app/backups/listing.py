@@ -5,7 +5,7 @@ from __future__ import annotations
 from orchestrator.app.session.session import Session
 from orchestrator.app.sources.catalog import list_backups_at, wal_coverages_at
 from orchestrator.core.backups.locations import HostLocation, parse_location
-from orchestrator.core.report.backups import BackupList
+from orchestrator.core.report.backups.results import BackupList
 
 
 async def list_backups(place: str, session: Session) -> BackupList:

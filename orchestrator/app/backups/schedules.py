@@ -28,14 +28,14 @@ from orchestrator.core.backups.schedules import (
     render_schedule_files,
 )
 from orchestrator.core.backups.uploads import upload_program
-from orchestrator.core.checks.move import ONLY_KUBEADM_MOVES, find_move_obstacle
-from orchestrator.core.hosts.lost_cluster import LostMaster
+from orchestrator.core.checks.rebuild.move import ONLY_KUBEADM_MOVES, find_move_obstacle
+from orchestrator.core.hosts.rebuild.lost_cluster import LostMaster
 from orchestrator.core.model.plan import PlanKind
 from orchestrator.core.plans.schedule import SchedulePlanner
 from orchestrator.core.plans.steps import query_script
-from orchestrator.core.report.backups import ScheduleChange, ScheduleStatus
-from orchestrator.core.report.result import CompletedRun
-from orchestrator.core.report.schedule import schedule_lines
+from orchestrator.core.report.backups.results import ScheduleChange, ScheduleStatus
+from orchestrator.core.report.backups.schedule import schedule_lines
+from orchestrator.core.report.runs.result import CompletedRun
 from orchestrator.core.text import (
     group_reasons,
     join_lines,
@@ -45,8 +45,8 @@ from orchestrator.core.text import (
 )
 from orchestrator.core.times import parse_period
 from orchestrator.distros.host_files import config_paths
-from orchestrator.distros.kubeadm_facts import kubernetes_minor
-from orchestrator.distros.mounts import judge_mounts
+from orchestrator.distros.join.kubeadm_facts import kubernetes_minor
+from orchestrator.distros.rebuild.mounts import judge_mounts
 from orchestrator.errors import (
     OrchestratorError,
     RefusedError,

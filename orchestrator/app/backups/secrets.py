@@ -25,7 +25,7 @@ from orchestrator.core.backups.host_files import (
 )
 from orchestrator.core.backups.path_rules import BALANCER_DIRECTORIES, NEVER_SAVED
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.hosts.opened_paths import HostNeeds
+from orchestrator.core.hosts.rebuild.opened_paths import HostNeeds
 from orchestrator.core.model.outcome import Failure, Output
 from orchestrator.core.plans.steps import query_script
 from orchestrator.core.text import (
@@ -36,7 +36,7 @@ from orchestrator.core.text import (
     truncate_list,
 )
 from orchestrator.distros.host_files import config_paths, outermost_paths
-from orchestrator.distros.host_needs import find_needs
+from orchestrator.distros.rebuild.host_needs import find_needs
 from orchestrator.engine.observe import unreachable_reason
 from orchestrator.errors import UnprovenError, suggest_command
 from orchestrator.ports import BackupStore

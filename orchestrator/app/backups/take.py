@@ -13,12 +13,13 @@ from orchestrator.adapters.stores.codec import CodecOptions, compress_and_encryp
 from orchestrator.adapters.stores.snapshot_file import open_snapshot
 from orchestrator.adapters.stores.spool import Spool
 from orchestrator.app.backups.secrets import store_secrets_archive
-from orchestrator.app.check.rivals import confirm_rivals, enforce_guard
+from orchestrator.app.diagnosis.rivals import confirm_rivals
 from orchestrator.app.session import refusals
 from orchestrator.app.session.checking import find_lasting_blockers
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.ids import new_run_id
 from orchestrator.app.session.local_snapshot import LAPTOP
+from orchestrator.app.session.refusals import enforce_guard
 from orchestrator.app.session.session import Session
 from orchestrator.app.session.snapshot_settings import SettingsReader
 from orchestrator.app.sources.locations import open_backup_store
@@ -46,7 +47,7 @@ from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.roster import Roster
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.check_name import Check
-from orchestrator.core.report.backups import BackupResult
+from orchestrator.core.report.backups.results import BackupResult
 from orchestrator.core.settings.since_snapshot import kubernetes_versions
 from orchestrator.core.text import group_reasons, pluralize
 from orchestrator.engine.observe import Observation

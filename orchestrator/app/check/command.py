@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from orchestrator.app.check.diagnosis import examine_and_compare, first_clues, investigate
+from orchestrator.app.diagnosis.clues import examine_and_compare, first_clues, investigate
 from orchestrator.app.session import checking
 from orchestrator.app.session.health import report_full_database
-from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.optional import Unavailable, optional
 from orchestrator.app.session.refusals import refuse_claimed
 from orchestrator.app.session.session import Session
@@ -24,17 +22,12 @@ from orchestrator.core.diagnosis.dead_addresses import check_master_leases
 from orchestrator.core.diagnosis.findings import cause_findings
 from orchestrator.core.diagnosis.verdict import FollowUp, is_healthy
 from orchestrator.core.inventory.inventory import Inventory
-from orchestrator.core.model.finding import Finding, sort_findings
+from orchestrator.core.model.finding import sort_findings
 from orchestrator.core.model.outcome import Failure
-from orchestrator.core.report.check import CheckResult, blocker_error, health_error
+from orchestrator.core.report.check.result import CheckResult, blocker_error, health_error
 from orchestrator.core.timeouts import reading_s
 from orchestrator.engine.observe import Observation
 from orchestrator.errors import OrchestratorError
-
-RebuildTrial = Callable[
-    [SnapshotRequest, ReadableSnapshot | None, frozenset[str], Session], Awaitable[tuple[Finding, ...]]
-]
-"""Returns the findings of `restore --with-secrets`. That command is in a higher layer, so the caller supplies this."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,7 +40,6 @@ class CheckRequest:
     compare_data: bool = False
     require_healthy: bool = False
     identity: Path | None = None
-    try_rebuild: RebuildTrial | None = None
 
 
 async def check_cluster(request: CheckRequest, session: Session) -> CheckResult:
@@ -83,9 +75,11 @@ async def check_cluster(request: CheckRequest, session: Session) -> CheckResult:
     clues = await _prepare_advice(clues, diagnose(clues, findings), request, session)
     diagnosis = diagnose(clues, findings)
     restore = diagnosis.verdict.restore
-    if restore and restore.with_secrets and request.try_rebuild:
+    if restore and restore.with_secrets:
+        from orchestrator.app.rebuild.trial import try_rebuild
+
         wanted = request.snapshot or SnapshotRequest.parse(restore.source.address, request.identity)
-        findings = await request.try_rebuild(wanted, source, request.overrides, session)
+        findings = await try_rebuild(wanted, source, request.overrides, session)
         diagnosis = diagnose(clues, findings)
     elif not is_healthy(diagnosis.state):
         from orchestrator.app.check.evidence import gather_evidence

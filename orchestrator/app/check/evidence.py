@@ -8,7 +8,7 @@ from dataclasses import replace
 
 from orchestrator.adapters.objects.kubernetes_schema import read_schema
 from orchestrator.adapters.stores.snapshot_file import open_snapshot
-from orchestrator.app.check.diagnosis import ask, find_backups
+from orchestrator.app.diagnosis.clues import ask, find_backups
 from orchestrator.app.replay.changes import WalWrites, infer_writes
 from orchestrator.app.replay.wal import open_wal
 from orchestrator.app.session.session import Session
@@ -23,9 +23,9 @@ from orchestrator.core.diagnosis.evidence import queries
 from orchestrator.core.diagnosis.evidence.changes import find_actions
 from orchestrator.core.diagnosis.evidence.ranking import weigh_evidence
 from orchestrator.core.diagnosis.evidence.traces import Lead, MirroredPod, Traces
+from orchestrator.core.diagnosis.observations.file_states import read_file_states
+from orchestrator.core.diagnosis.observations.stored_pods import read_stored_pods
 from orchestrator.core.diagnosis.state import Indication
-from orchestrator.core.hosts.file_states import read_file_states
-from orchestrator.core.hosts.stored_pods import read_stored_pods
 from orchestrator.core.settings.snapshot import SnapshotSettings
 from orchestrator.errors import OrchestratorError
 from orchestrator.kubernetes.fields import without_keys

@@ -16,8 +16,8 @@ from orchestrator.app.backups.take import BackupRequest, take_backup
 from orchestrator.app.check.command import CheckRequest, check_cluster
 from orchestrator.app.fleet.task import ClusterOutcome, ClusterTask, find_newest_backup
 from orchestrator.app.objects.inspection import verify_file
+from orchestrator.app.rebuild.archive_trial import try_archive
 from orchestrator.app.rehearsal.local import rehearse
-from orchestrator.app.restore.archive_trial import try_archive
 from orchestrator.app.runs import history
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.session import Session
@@ -30,11 +30,11 @@ from orchestrator.core.checks import blockers
 from orchestrator.core.diagnosis.verdict import Question, is_healthy
 from orchestrator.core.diagnosis.wording import instruction
 from orchestrator.core.inventory.inventory import Inventory
-from orchestrator.core.report.check import CheckResult
+from orchestrator.core.report.backups.rehearsal import rehearsal_lines
+from orchestrator.core.report.check.result import CheckResult
 from orchestrator.core.report.findings import restore_warnings
 from orchestrator.core.report.fleet import ClusterResult, ClusterVerdict, verdict_for_exit_code
-from orchestrator.core.report.rehearsal import rehearsal_lines
-from orchestrator.core.report.run_status import summarize_status
+from orchestrator.core.report.runs.status import summarize_status
 from orchestrator.core.runs.timeline import find_outage
 from orchestrator.core.text import format_duration, format_size, with_advice
 from orchestrator.errors import (

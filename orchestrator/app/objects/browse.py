@@ -17,7 +17,7 @@ from orchestrator.app.session.session import Session
 from orchestrator.app.session.terminal import interruptible
 from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
 from orchestrator.core.option_values import OUTPUT_FORMATS
-from orchestrator.core.report.objects import ObjectCounts, ObjectList, unknown_field_comments
+from orchestrator.core.report.objects.contents import ObjectCounts, ObjectList, unknown_field_comments
 from orchestrator.core.report.output import Export
 from orchestrator.core.report.replay import replay_lines
 from orchestrator.core.text import one_per_line, pluralize, truncate_list

@@ -14,8 +14,8 @@ from orchestrator.core.changes.changes import ChangeFilter, list_changes
 from orchestrator.core.changes.earlier import describe_unproven
 from orchestrator.core.changes.edits import Edit
 from orchestrator.core.replay.timeline import find_resource
-from orchestrator.core.report.actions import ActionFormat
-from orchestrator.core.report.changes import ChangesResult, changes_document
+from orchestrator.core.report.changes.actions import ActionFormat
+from orchestrator.core.report.changes.writes import ChangesResult, changes_document
 from orchestrator.core.text import format_utc
 from orchestrator.errors import NextStep, RefusedError
 from orchestrator.kubernetes.registry import BUILT_IN_RESOURCES

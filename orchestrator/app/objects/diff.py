@@ -15,7 +15,7 @@ from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
 from orchestrator.core.cost.comparison import KeyComparison
 from orchestrator.core.model.cost import ResourceCost
 from orchestrator.core.objects.differences import diff_for_display
-from orchestrator.core.report.objects import ChangedObject, SnapshotDiff
+from orchestrator.core.report.objects.contents import ChangedObject, SnapshotDiff
 from orchestrator.etcd.keyindex import KeyIndex
 from orchestrator.etcd.live import read_value
 from orchestrator.kubernetes.fields import ENCRYPTED_PREFIX, ObjectError

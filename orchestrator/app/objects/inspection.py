@@ -12,8 +12,8 @@ from orchestrator.app.session.terminal import interruptible
 from orchestrator.app.snapshots import SnapshotRequest, load_snapshot, save_snapshot
 from orchestrator.core.backups.catalog import recorded_kubernetes_versions
 from orchestrator.core.backups.inspection import Inspection, SnapshotDetails, ids_after_restore
+from orchestrator.core.report.backups.verification import VerifiedFile
 from orchestrator.core.report.replay import SavedReplay
-from orchestrator.core.report.verification import VerifiedFile
 from orchestrator.errors import UsageError, suggest_external
 from orchestrator.etcd.details import predict_bump, read_stats
 from orchestrator.etcd.ids import parse_initial_cluster

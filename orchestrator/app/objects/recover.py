@@ -43,9 +43,9 @@ from orchestrator.core.objects.deletions import (
 )
 from orchestrator.core.objects.recovery import VOLUMES, WRITE_ACTIONS, RecoveryAction, RecoveryOutcome
 from orchestrator.core.objects.resource_names import parse_selector
+from orchestrator.core.report.objects.recovery import NAME_A_SOURCE, RecoveryResult
+from orchestrator.core.report.objects.undo import KubectlCommand, UndoReport, refuse_half_command
 from orchestrator.core.report.output import Export
-from orchestrator.core.report.recovery import NAME_A_SOURCE, RecoveryResult
-from orchestrator.core.report.undo import KubectlCommand, UndoReport, refuse_half_command
 from orchestrator.engine.stop import interruption_error
 from orchestrator.errors import Change, suggest_retry
 from orchestrator.kubernetes.registry import ObjectKey

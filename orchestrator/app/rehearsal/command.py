@@ -6,17 +6,17 @@ import asyncio
 from dataclasses import dataclass, replace
 from pathlib import Path
 
+from orchestrator.app.rebuild.archive_trial import try_archive
 from orchestrator.app.rehearsal.binaries import RehearsalBinaries
 from orchestrator.app.rehearsal.local import rehearse_with_binaries
 from orchestrator.app.rehearsal.on_host import rehearse_on_host
-from orchestrator.app.restore.archive_trial import try_archive
 from orchestrator.app.runs.reports import write_rehearsal_report
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.session import Session
 from orchestrator.app.session.terminal import interruptible
 from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
 from orchestrator.core.rehearsal.result import Rehearsal
-from orchestrator.core.report.rehearsal import RehearsalResult
+from orchestrator.core.report.backups.rehearsal import RehearsalResult
 from orchestrator.engine.stop import interruption_error
 
 

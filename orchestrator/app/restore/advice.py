@@ -81,7 +81,7 @@ def _print_advice(advice: Advice, session: Session) -> None:
 
 
 async def _advise_on_outage(checked: CheckedRestore, cluster: Cluster) -> Advice:
-    if checked.rebuild or not needs_diagnosis(checked.preflight.findings):
+    if not checked.prepared.needs_diagnosis or not needs_diagnosis(checked.preflight.findings):
         return Advice()
     findings = await optional(_diagnose(checked, cluster), timeouts.ADVICE_S)
     if isinstance(findings, Unavailable):
@@ -90,7 +90,7 @@ async def _advise_on_outage(checked: CheckedRestore, cluster: Cluster) -> Advice
 
 
 async def _diagnose(checked: CheckedRestore, cluster: Cluster) -> tuple[Finding, ...]:
-    from orchestrator.app.check.diagnosis import diagnose_for_plan
+    from orchestrator.app.diagnosis.clues import diagnose_for_plan
 
     preflight = checked.preflight
     versions = checked.scan.versions(checked.source.metadata)

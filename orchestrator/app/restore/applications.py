@@ -93,7 +93,7 @@ async def _gather_situation(
     policies = cluster.inventory.policies
     master_count = len(masters) + len(cluster.inventory.left_out)
     lost_hosts = (*cluster.inventory.skipped, *cluster.inventory.left_out)
-    move = checked.rebuild.outfit.move if checked.rebuild else None
+    move = checked.prepared.move
     # A new machine may take the name of a Node that the run deletes.
     replaced_masters = set(move.gone_nodes if move else ()).difference(host.node for host in cluster.inventory.hosts)
     return Situation(

@@ -3,15 +3,15 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
 from orchestrator.app.restore.applications import forecast_restore
-from orchestrator.app.restore.checks import CheckedRestore, PlanRequest, check_restore
+from orchestrator.app.restore.checks import CheckedRestore, check_restore
 from orchestrator.app.restore.cost import DetailedCost, compute_cost, count_copy
-from orchestrator.app.restore.rebuild import prepare_rebuild
 from orchestrator.app.restore.relay_links import discover_links_and_pods
+from orchestrator.app.restore.request import PlanRequest
 from orchestrator.app.runs.snapshot_copy import SentSnapshot, write_copy
 from orchestrator.app.runs.takeover import take_over_from
 from orchestrator.app.session.checking import restore_method
@@ -21,8 +21,8 @@ from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.optional import Unavailable, optional
 from orchestrator.app.session.plan_header import assemble_plan
 from orchestrator.app.session.session import Session
-from orchestrator.app.session.snapshot_scan import scan_snapshot
 from orchestrator.core import timeouts
+from orchestrator.core.applications.forecast import ApplicationForecast
 from orchestrator.core.checks.bump import bump_amount, tools_can_bump
 from orchestrator.core.checks.snapshot import check_other_machines
 from orchestrator.core.cost.comparison import count_objects
@@ -30,6 +30,7 @@ from orchestrator.core.hosts.pods import PodCensus, host_volume_words
 from orchestrator.core.model.applications import Protection, ProtectiveWrite
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.cost import Cost
+from orchestrator.core.model.finding import Finding
 from orchestrator.core.model.plan import Plan, PlanKind
 from orchestrator.core.plans.manual import cluster_token
 from orchestrator.core.plans.master import build_masters
@@ -43,7 +44,7 @@ from orchestrator.core.plans.summary import (
     left_out_warnings,
     restored_members,
 )
-from orchestrator.core.report.plan import PlanPreview
+from orchestrator.core.report.plan.overview import PlanPreview
 from orchestrator.core.transfer.relay import Relay
 from orchestrator.etcd.details import Bump, predict_bump
 from orchestrator.kubernetes.outline_store import OutlineStore
@@ -61,16 +62,26 @@ class PlannedRestore:
 async def make_plan(request: PlanRequest, source: ReadableSnapshot, session: Session) -> PlannedRestore:
     """Check the cluster and build the plan of a restore. Raises OrchestratorError if no plan can be made."""
     cluster = await session.cluster()
-    if not request.with_secrets:
-        scan = await scan_snapshot(cluster, source.path, request.overrides)
-        return await _plan_checked(request, await check_restore(request, source, scan, cluster), session)
-    scan, rebuild = await prepare_rebuild(cluster, source, request.snapshot.identity, request.overrides)
-    with cluster.assuming_files(rebuild.assumed):
-        return await _plan_checked(request, await check_restore(request, source, scan, cluster, rebuild), session)
+    prepared = await request.prepare(source, cluster)
+    with prepared.assuming(cluster):
+        return await _plan_checked(await check_restore(prepared, cluster), session)
 
 
-async def _plan_checked(request: PlanRequest, checked: CheckedRestore, session: Session) -> PlannedRestore:
+@dataclass(frozen=True, slots=True)
+class _Groundwork:
+    """What a plan needs besides the checks' results: the file for the masters, and what is known of the cluster."""
+
+    sent: SentSnapshot
+    bump: Bump | None
+    relay: Relay
+    pods: PodCensus
+    cost: Cost
+    forecast: ApplicationForecast
+
+
+async def _plan_checked(checked: CheckedRestore, session: Session) -> PlannedRestore:
     cluster = await session.cluster()
+    request = checked.prepared.request
     scan = checked.scan
     (relay, host_pods), costing = await asyncio.gather(
         discover_links_and_pods(cluster, checked.masters, scan.contents.volumes),
@@ -87,26 +98,12 @@ async def _plan_checked(request: PlanRequest, checked: CheckedRestore, session: 
     pods = PodCensus(host_pods, forecast.known_by_node, volumes, forecast.sidecars)
     if forecast.parking and not request.is_for_runbook:
         pods = replace(pods, parking=complete_parking(forecast.parking, cluster.inventory, facts_by_host, pods))
-    fields = {
-        "overrides": tuple(sorted(request.overrides)),
-        "inventory_path": cluster.inventory_path,
-        "cost": costing.cost,
-        "applications": forecast.applications,
-    }
-    if identity := request.snapshot.identity:
-        fields["identity_path"] = str(identity.absolute())
-    if request.protects:
-        fields["protection"] = Protection(base_sha256=scan.facts.sha256, writes=forecast.writes, gaps=forecast.gaps)
     writes = (*forecast.writes, *(pods.parking.writes if pods.parking else ()))
     sent, bump = await _prepare_file(session, checked, writes, forecast.live, bump_by)
-    if sent.path != checked.source.path:
-        fields["copied_from"] = scan.facts
-        fields["cost"] = count_copy(costing.cost, sent.contents)
-    plan = _plan_restore(cluster, checked, sent, bump, relay, pods, costing.cost)
+    plan = _plan_restore(cluster, checked, _Groundwork(sent, bump, relay, pods, costing.cost, forecast))
     if checked.predecessor:
         plan = take_over_from(checked.predecessor, plan, cluster, facts_by_host)
-    preview = PlanPreview(plan.model_copy(update=fields), costing.rows, lists_objects=request.lists_objects)
-    return PlannedRestore(preview, sent.path, checked)
+    return PlannedRestore(PlanPreview(plan, costing.rows, lists_objects=request.lists_objects), sent.path, checked)
 
 
 async def _prepare_file(
@@ -153,74 +150,81 @@ async def _compute_cost(request: PlanRequest, checked: CheckedRestore, session: 
     return DetailedCost(cost)
 
 
-def _plan_restore(
-    cluster: Cluster,
-    checked: CheckedRestore,
-    sent: SentSnapshot,
-    bump: Bump | None,
-    relay: Relay,
-    pods: PodCensus,
-    cost: Cost,
-) -> Plan:
+def _plan_restore(cluster: Cluster, checked: CheckedRestore, work: _Groundwork) -> Plan:
     inventory = cluster.inventory
     facts_by_host = checked.preflight.observation.facts_by_host
+    request = checked.prepared.request
     source = checked.source
     strategy = checked.strategy
-    tool = checked.tool
-    settings = checked.settings
-    origin = source.origin if sent.path == source.path else None
+    sent = work.sent
+    is_copy = sent.path != source.path
+    origin = None if is_copy else source.origin
     run = new_run_id(cluster.clock)
     masters = build_masters(inventory, facts_by_host, run)
-    strategy_plan = make_strategy(strategy, sent.facts, masters, cluster.distro, run, tool, origin, bump)
     members = restored_members(inventory, facts_by_host, strategy)
     planner = RestorePlanner(
         inventory,
         facts_by_host,
         cluster.distro,
-        strategy_plan,
+        make_strategy(strategy, sent.facts, masters, cluster.distro, run, checked.tool, origin, work.bump),
         run,
         laptop_name(),
-        relay,
-        settings.manifests,
-        pods,
+        work.relay,
+        checked.settings.manifests,
+        work.pods,
         checked.scan.facts,
     )
-    rebuild = None
-    if checked.rebuild:
-        phases, rebuild = checked.rebuild.plan(planner)
-    else:
-        phases = planner.phases()
-    move = rebuild.move if rebuild else None
-    findings = (*checked.preflight.findings, *check_other_machines(inventory, sent.contents, move))
-    if source.salvage_losses:  # a salvage lists what it loses, which makes the general warning redundant
-        findings = tuple(finding for finding in findings if finding.name != Check.NO_QUORUM)
-    lost_writes = source.salvage_losses or describe_data_loss(checked.scan.facts, checked.masters, source.replay, cost)
-    lost = (
-        *lost_writes,
-        *describe_tenant_loss(sent.contents.tenants),
-        *left_out_warnings(inventory, strategy, members),
-    )
+    phases, rebuild = checked.prepared.plan(planner)
+    identity = request.snapshot.identity
     return assemble_plan(
         cluster,
         PlanKind.RESTORE,
         run,
         facts_by_host,
         phases,
-        estimate_restore(inventory, sent.facts, facts_by_host, strategy, origin=origin, relay=relay, pods=pods),
+        estimate_restore(
+            inventory, sent.facts, facts_by_host, strategy, origin=origin, relay=work.relay, pods=work.pods
+        ),
+        overrides=tuple(sorted(request.overrides)),
+        inventory_path=cluster.inventory_path,
+        identity_path=str(identity.absolute()) if identity else "",
         strategy=strategy,
         token=cluster_token(run) if strategy == "manual" else "",
-        tool=tool,
-        bump=bump,
+        tool=checked.tool,
+        bump=work.bump,
         members=members,
-        relay=relay,
-        settings=settings,
+        relay=work.relay,
+        settings=checked.settings,
         rebuild=rebuild,
         snapshot=sent.facts,
         snapshot_path=source.address,
+        copied_from=checked.scan.facts if is_copy else None,
         replay=source.replay,
-        findings=findings,
-        lost=lost,
-        parking=pods.parking,
+        findings=_findings(checked, check_other_machines(inventory, sent.contents, checked.prepared.move)),
+        lost=(*_lost_data(checked, work), *left_out_warnings(inventory, strategy, members)),
+        cost=count_copy(work.cost, sent.contents) if is_copy else work.cost,
+        applications=work.forecast.applications,
+        protection=_protection(checked, work.forecast),
+        parking=work.pods.parking,
         volumes=sent.contents.volumes,
-        host_volumes=host_volume_words(pods.volumes),
+        host_volumes=host_volume_words(work.pods.volumes),
     )
+
+
+def _findings(checked: CheckedRestore, further: Iterable[Finding]) -> tuple[Finding, ...]:
+    findings = (*checked.preflight.findings, *further)
+    if checked.source.salvage_losses:  # a salvage lists what it loses, which makes the general warning redundant
+        return tuple(finding for finding in findings if finding.name != Check.NO_QUORUM)
+    return findings
+
+
+def _lost_data(checked: CheckedRestore, work: _Groundwork) -> tuple[str, ...]:
+    source = checked.source
+    writes = source.salvage_losses or describe_data_loss(checked.scan.facts, checked.masters, source.replay, work.cost)
+    return (*writes, *describe_tenant_loss(work.sent.contents.tenants))
+
+
+def _protection(checked: CheckedRestore, forecast: ApplicationForecast) -> Protection | None:
+    if not checked.prepared.request.protects:
+        return None
+    return Protection(base_sha256=checked.scan.facts.sha256, writes=forecast.writes, gaps=forecast.gaps)

@@ -10,8 +10,8 @@ from orchestrator.app.restore.saved_plan import write_private
 from orchestrator.app.runs.push_sources import PushSources
 from orchestrator.app.session.session import Session
 from orchestrator.core.model.plan import Plan
-from orchestrator.core.report.runbook import runbook_markdown
-from orchestrator.core.report.runbook_uploads import copies_directory, pushes_to_save
+from orchestrator.core.report.runbook.page import runbook_markdown
+from orchestrator.core.report.runbook.uploads import copies_directory, pushes_to_save
 from orchestrator.ports import PushSource
 
 

@@ -36,8 +36,8 @@ from orchestrator.core.health.workloads import (
     unlisted_workloads,
 )
 from orchestrator.core.proof.api_check import ApiCheckResult
-from orchestrator.core.report.health import describe_problems, describe_progress, describe_workload
-from orchestrator.core.report.result import CompletedRun
+from orchestrator.core.report.runs.health import describe_problems, describe_progress, describe_workload
+from orchestrator.core.report.runs.result import CompletedRun
 from orchestrator.core.text import format_duration
 
 LIMIT_S = 300.0

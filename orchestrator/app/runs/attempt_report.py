@@ -9,7 +9,7 @@ from orchestrator.adapters.clock import SystemClock
 from orchestrator.adapters.runs.journal import read_journal
 from orchestrator.app.session.ids import local_run_directory
 from orchestrator.core.model.plan import Plan
-from orchestrator.core.report.result import CompletedRun
+from orchestrator.core.report.runs.result import CompletedRun
 
 
 def write_attempt_report(plan: Plan, clock: SystemClock, end: CompletedRun | None = None) -> Path | None:
@@ -21,7 +21,7 @@ def write_attempt_report(plan: Plan, clock: SystemClock, end: CompletedRun | Non
     directory = local_run_directory(plan.inventory.cluster, plan.run)
     try:
         from orchestrator.app.runs.reports import write_report
-        from orchestrator.core.report.run_report import make_report
+        from orchestrator.core.report.runs.stored_report import make_report
 
         events = tuple(read_journal(directory))
         return write_report(directory, make_report(plan, events, clock.now_utc(), clock.time(), end=end))

@@ -21,13 +21,12 @@ from orchestrator.adapters.runs.journal import JOURNAL_FORMAT, FileJournal, read
 from orchestrator.adapters.runs.local_command import run_local_command
 from orchestrator.app.runs.attempt_report import write_attempt_report
 from orchestrator.app.runs.evidence import collect_evidence
-from orchestrator.app.runs.history import connect_for_run, lookup_run
+from orchestrator.app.runs.extension import RunExtension
+from orchestrator.app.runs.history import lookup_run
 from orchestrator.app.runs.leaders import wait_for_leaders
-from orchestrator.app.runs.newcomer import with_settings_proof
 from orchestrator.app.runs.notify import notify
 from orchestrator.app.runs.outage import down_before_run
 from orchestrator.app.runs.push_sources import PushSources
-from orchestrator.app.runs.resumable import ended_before_replacement, prepare_resume
 from orchestrator.app.runs.served import (
     ControlPlaneCheck,
     api_error,
@@ -36,29 +35,25 @@ from orchestrator.app.runs.served import (
     query_api_servers,
     query_old_pods,
 )
-from orchestrator.app.runs.workers import RunWorkers, find_run_awaiting_workers, plan_workers, with_restart_policy
+from orchestrator.app.runs.workers import RunWorkers
 from orchestrator.app.session.checking import verify_presumed_lost
 from orchestrator.app.session.cluster import Cluster
-from orchestrator.app.session.confirm import confirm_destroyed, confirm_plan
 from orchestrator.app.session.ids import laptop_name, new_attempt_name, open_journal
 from orchestrator.app.session.member_hashes import MemberHasher
-from orchestrator.app.session.session import Session
 from orchestrator.app.session.terminal import ask
-from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
 from orchestrator.core.inventory.declared import VolumesHook
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.component import Component
 from orchestrator.core.model.hooks import PLAN_PATH_ENV, WHOLE_PLAN_FILE, LocalHook
 from orchestrator.core.model.outcome import ActionOutcome
 from orchestrator.core.model.plan import Pause, Plan, PlanKind, read_back_fault
-from orchestrator.core.plans.workers import disrupts_more
 from orchestrator.core.proof.api_check import ApiCheckResult
-from orchestrator.core.report.health import unhealthy_error
-from orchestrator.core.report.result import CompletedRun, next_command
+from orchestrator.core.report.runs.health import unhealthy_error
+from orchestrator.core.report.runs.result import CompletedRun, next_command
 from orchestrator.core.runs.down import still_down
 from orchestrator.core.runs.result import RunResult
 from orchestrator.core.runs.timeline import Event, find_outage, merge_events, seconds_before
-from orchestrator.core.text import group_reasons, join_names, parse_rate, printable
+from orchestrator.core.text import join_names, parse_rate, printable
 from orchestrator.core.timeouts import END_HEARTBEAT_S, SERVED_WAIT_S
 from orchestrator.engine.coordinator import Coordinator
 from orchestrator.engine.hooks import HookRunner, RunLocalHook
@@ -106,6 +101,7 @@ class Attempt:
         stored: The plan as it is stored on the hosts, if this attempt executes an amended plan.
         needs_proven_api: Whether the workers restart only if the API servers pass their check.
         overrides: The checks before a worker's restart that the operator has overridden.
+        extension: What the plan's feature adds to the attempt.
     """
 
     options: RunOptions = RunOptions()
@@ -116,6 +112,7 @@ class Attempt:
     before_outage: Callable[[], None] | None = None
     needs_proven_api: bool = True
     overrides: frozenset[str] = frozenset()
+    extension: type[RunExtension] = RunExtension
 
 
 class _ImmediateExitError(InterruptedRunError):
@@ -131,14 +128,9 @@ async def run_plan(cluster: Cluster, plan: Plan, attempt: Attempt | None = None)
     if attempt.stored is None:  # a stored plan has just been read back
         _refuse_unreadable(plan)
     await verify_presumed_lost(cluster, plan)
+    extension = attempt.extension(cluster, plan, attempt.snapshot, attempt.options.identity)
     try:
-        completed = await _run_attempt(cluster, plan, attempt)
-        if plan.newcomer:
-            completed = await with_settings_proof(cluster, plan.newcomer, completed)
-        if plan.rebuild and plan.kind is PlanKind.RESTORE:
-            from orchestrator.app.runs.static_pods import with_static_pods
-
-            completed = await with_static_pods(cluster, plan.rebuild, completed)
+        completed = await extension.prove(await _run_attempt(cluster, plan, attempt, extension))
         completed = await _with_applications(cluster, completed, attempt.options)
     except _ImmediateExitError:  # exit without waiting for notifications
         write_attempt_report(plan, cluster.clock)
@@ -179,13 +171,13 @@ async def _with_applications(cluster: Cluster, completed: CompletedRun, options:
     return replace(completed, health=health, error=error, total_s=cluster.clock.monotonic() - cluster.started_s)
 
 
-async def _run_attempt(cluster: Cluster, plan: Plan, attempt: Attempt) -> CompletedRun:
+async def _run_attempt(cluster: Cluster, plan: Plan, attempt: Attempt, extension: RunExtension) -> CompletedRun:
     bytes_per_s = parse_rate(attempt.options.limit_rate)
     answers = attempt.options.answers
     attempt_name = new_attempt_name(attempt.number)
     stored = attempt.stored or plan
     journal = _start_journal(cluster, stored, attempt_name)
-    sources = PushSources(cluster, plan, attempt.snapshot, attempt.number == 1, attempt.options.identity)
+    sources = PushSources(cluster, plan, attempt.snapshot, attempt.number == 1, attempt.options.identity, extension)
     transfers = _create_transfers(cluster, plan, attempt_name, bytes_per_s)
     workers = RunWorkers(cluster, stored)
     check = ControlPlaneCheck(cluster, plan)
@@ -225,7 +217,7 @@ async def _run_attempt(cluster: Cluster, plan: Plan, attempt: Attempt) -> Comple
     coordinator.result.earlier_s = seconds_before(attempt_name, began_s, events)
     was_up = coordinator.result.up_at_s is not None
     try:
-        error = await _execute(cluster, coordinator, journal)
+        error = await _execute(cluster, coordinator, journal, extension)
         if coordinator.may_have_restarted_workers and not was_up:
             await _recount_outage(cluster, coordinator, journal, began_s)
         if workers.replanned:  # it has the Node names that the workers have reported
@@ -295,7 +287,9 @@ def _write_private(path: Path, content: bytes) -> None:
     path.write_bytes(content)
 
 
-async def _execute(cluster: Cluster, coordinator: Coordinator, journal: FileJournal) -> OrchestratorError | None:
+async def _execute(
+    cluster: Cluster, coordinator: Coordinator, journal: FileJournal, extension: RunExtension
+) -> OrchestratorError | None:
     """Execute the plan, and record the end of the attempt.
 
     If etcd has passed its verification and only workers or parked pods are left, the error is returned, not raised.
@@ -309,13 +303,8 @@ async def _execute(cluster: Cluster, coordinator: Coordinator, journal: FileJour
         _end_journal(journal, error=error.message, exit_code=error.exit_code)
         if coordinator.result.has_only_leftovers:
             return error
-        rebuild = coordinator.plan.rebuild
-        if rebuild and coordinator.result.etcd_up_at_s and isinstance(error, HaltedError | UnprovenError):
-            from orchestrator.app.runs.static_pods import find_stopped_pods
-
-            # A step that waits in vain for a Node cannot tell that the balancer before the API servers is down.
-            faults = await find_stopped_pods(cluster, rebuild, 0)
-            error.message = "\n  ".join((error.message, *group_reasons(faults)))
+        if coordinator.result.etcd_up_at_s and isinstance(error, HaltedError | UnprovenError):
+            error.message = "\n  ".join((error.message, *await extension.explain_halt()))
         raise
     _end_journal(journal, exit_code=0, proof=result.proof.as_texts() if result.proof else {}, outage_s=result.outage_s)
     return None
@@ -405,73 +394,6 @@ async def _confirm_pause(cluster: Cluster, pause: Pause, answers: frozenset[str]
         return False
     with cluster.reporter.suspended():
         return await ask(f"{pause.question} Type yes to continue: ") == "yes"
-
-
-@dataclass(frozen=True, slots=True)
-class ResumeRequest:
-    run: str | None = None
-    snapshot: SnapshotRequest | None = None
-    options: RunOptions = RunOptions()
-
-
-async def resume(request: ResumeRequest, session: Session) -> CompletedRun:
-    """Continue a run from the state on its hosts. Raises LockedError if another process is still executing it."""
-    snapshot = await load_snapshot(request.snapshot, session) if request.snapshot else None
-    cluster = await connect_for_run(session, request.run)
-    await confirm_destroyed(session, cluster.inventory.left_out)
-    return await _resume(session, cluster, request.run, Attempt(request.options, snapshot.path if snapshot else None))
-
-
-async def _resume(session: Session, cluster: Cluster, run: str | None, attempt: Attempt) -> CompletedRun:
-    loaded, plan = await prepare_resume(cluster, run)
-    state = loaded.state
-    if ended_before_replacement(plan, state):
-        cluster.reporter.note(f"run {plan.run} is complete: there is nothing to resume")
-        total_s = cluster.clock.monotonic() - cluster.started_s
-        error = unhealthy_error(None) if attempt.options.require_healthy else None
-        return CompletedRun(loaded.plan, RunResult(), total_s, error=error)
-    # A master could have forged a plan that this laptop has never executed. And the current inventory may have more
-    # workers than the plan, or a harsher restart policy.
-    if not loaded.is_ours or disrupts_more(loaded.plan.inventory, plan.inventory):
-        await confirm_plan(session, plan)
-    attempt = replace(attempt, number=state.newest_attempt + 1, past=state.events, stored=loaded.plan)
-    try:
-        return await run_plan(loaded.cluster, plan, attempt)
-    except OrchestratorError as error:
-        _add_identity(error, plan, attempt.options)
-        raise
-
-
-def _add_identity(error: OrchestratorError, plan: Plan, options: RunOptions) -> None:
-    """Name the run's key in a suggested restore. `resume` needs none once the files have reached the hosts."""
-    step = error.next_step
-    if step is None or step.command != "restore" or options.identity:
-        return
-    if Path(plan.identity_path).is_file():  # another laptop may not have it
-        error.next_step = step.with_options(identity=plan.identity_path)
-
-
-@dataclass(frozen=True, slots=True)
-class RestartRequest:
-    """``policy`` replaces the restart policy of the inventory, unless it is empty."""
-
-    policy: str = ""
-    overrides: frozenset[str] = frozenset()
-
-
-async def restart_workers(request: RestartRequest, session: Session) -> CompletedRun:
-    """Resume the run that still has workers to restart, or else restart all workers."""
-    cluster = await session.cluster()
-    await confirm_destroyed(session, cluster.inventory.left_out)
-    unfinished = await find_run_awaiting_workers(cluster, request.policy)
-    cluster = with_restart_policy(cluster, request.policy)
-    if unfinished:
-        return await _resume(
-            session, cluster, unfinished.run, Attempt(needs_proven_api=False, overrides=request.overrides)
-        )
-    plan = await plan_workers(cluster, request.overrides)
-    await confirm_plan(session, plan)
-    return await run_plan(cluster, plan)
 
 
 def local_hook_runner(directory: Path, attempt: str, clock: Clock) -> RunLocalHook:

@@ -8,7 +8,7 @@ from contextlib import suppress
 from dataclasses import replace
 
 from orchestrator.adapters.runs.journal import read_journal
-from orchestrator.app.check.diagnosis import diagnose_control_plane
+from orchestrator.app.diagnosis.clues import diagnose_control_plane
 from orchestrator.app.runs.exits import find_lasting_exits
 from orchestrator.app.runs.history import (
     RunState,
@@ -28,8 +28,8 @@ from orchestrator.core import timeouts
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.plans.reconcile import credible_records
-from orchestrator.core.report.run_status import RunStatus, summarize_status, with_exits
-from orchestrator.core.report.runs import RunList
+from orchestrator.core.report.runs.history import RunList
+from orchestrator.core.report.runs.status import RunStatus, summarize_status, with_exits
 from orchestrator.core.runs import past
 from orchestrator.core.runs.markers import has_phase_started
 from orchestrator.core.runs.past import ObservedRun, RunHistory

@@ -11,16 +11,14 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from orchestrator.adapters.listing import suggest_listing
-from orchestrator.adapters.push_source import BytesSource, FileSource, RemoteSource
-from orchestrator.app.runs.archived_files import open_bundles
-from orchestrator.app.runs.manifests import PlannedManifests
-from orchestrator.app.runs.newcomer import open_carried_settings
+from orchestrator.adapters.push_source import FileSource, RemoteSource
+from orchestrator.app.runs.extension import RunExtension
 from orchestrator.app.runs.remake import missing_snapshot_error, remake_snapshot
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.session import Session
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.outcome import Command
-from orchestrator.core.model.plan import Plan, PlanKind, Push
+from orchestrator.core.model.plan import Plan, Push
 from orchestrator.core.runs.progress import suggest_resume
 from orchestrator.core.text import to_int
 from orchestrator.errors import HaltedError, UsageError
@@ -42,26 +40,18 @@ class PushSources:
     snapshot: Path | None
     is_first_attempt: bool
     identity: Path | None = None
+    extension: RunExtension | None = None
     _file: FileSource | None = field(default=None)
-    _archive: dict[str, BytesSource] = field(default_factory=dict)
     _lock: asyncio.Lock = field(default_factory=asyncio.Lock)
     _session: Session = field(init=False)
-    _manifests: PlannedManifests = field(init=False)
 
     def __post_init__(self) -> None:
         self._session = Session.on(self.cluster)
-        self._manifests = PlannedManifests(self.plan, self._session, self.snapshot, self.identity)
 
     async def open(self, push: Push) -> PushSource:
         """Return the source of a push. Raises UsageError or HaltedError if its bytes are not available."""
-        bundles = {host.sha256 for host in self.plan.rebuilt_hosts.values()}
-        if self.plan.kind is PlanKind.PUT_BACK or push.sha256 in bundles:
-            return await self._from_archive(push)
-        if change := self.plan.pushed_manifest(push):
-            async with self._lock:
-                return BytesSource((await self._manifests.text(change)).encode())
-        if self.plan.newcomer and not push.source_host:
-            return await open_carried_settings(self.cluster, self.plan, self.plan.newcomer, push)
+        if self.extension and (own := await self.extension.open_push(push, self._session)):
+            return own
         if push.source_host and not (push.sha256 and self.snapshot):
             return await self._from_host(push)
         if self.plan.tool and push.sha256 == self.plan.tool.sha256:
@@ -74,14 +64,6 @@ class PushSources:
     async def close(self) -> None:
         """Delete the temporary copies on the laptop."""
         await self._session.cleanup.aclose()
-
-    async def _from_archive(self, push: Push) -> PushSource:
-        """Return one master's files from the archive, which is read and decrypted only once for all masters."""
-        async with self._lock:
-            self._archive = self._archive or await open_bundles(self.cluster, self.plan, self.identity)
-        if push.sha256 not in self._archive:
-            raise UsageError(f"{self.plan.archive_address} has changed: it is not the archive of run {self.plan.run}")
-        return self._archive[push.sha256]
 
     async def _from_host(self, push: Push) -> PushSource:
         """Return the file on the push's source host, or else a snapshot with the same sha256 on another master."""

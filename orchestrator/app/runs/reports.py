@@ -16,9 +16,9 @@ from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.ids import laptop_name, local_run_directory
 from orchestrator.app.session.session import Session
 from orchestrator.core.rehearsal.result import Rehearsal
-from orchestrator.core.report.pages import HTML_TEMPLATE, MARKDOWN_TEMPLATE, render_rehearsal, render_report
-from orchestrator.core.report.rehearsal import rehearsal_json
-from orchestrator.core.report.run_report import RunReport, WrittenReport, make_report, read_report
+from orchestrator.core.report.backups.rehearsal import rehearsal_json
+from orchestrator.core.report.runs.pages import HTML_TEMPLATE, MARKDOWN_TEMPLATE, render_rehearsal, render_report
+from orchestrator.core.report.runs.stored_report import RunReport, WrittenReport, make_report, read_report
 from orchestrator.core.runs.markers import attempt_number
 from orchestrator.core.runs.status import is_released
 from orchestrator.core.runs.timeline import merge_events

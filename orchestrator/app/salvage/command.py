@@ -9,7 +9,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from orchestrator.adapters.stores.directory import BackupDirectory
-from orchestrator.app.check.rivals import confirm_rivals, enforce_guard
+from orchestrator.app.diagnosis.rivals import confirm_rivals
 from orchestrator.app.replay.wal import WalAccess
 from orchestrator.app.salvage.advice import nothing_salvaged_error, refuse_if_started_empty, suggest_plan
 from orchestrator.app.salvage.bases import Bases
@@ -20,6 +20,7 @@ from orchestrator.app.salvage.search import Search
 from orchestrator.app.session import refusals
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
+from orchestrator.app.session.refusals import enforce_guard
 from orchestrator.app.session.session import Session
 from orchestrator.app.session.snapshot_settings import SettingsReader
 from orchestrator.app.snapshots import save_snapshot
@@ -30,7 +31,7 @@ from orchestrator.core.checks.split import guard_salvage
 from orchestrator.core.hosts.roster import Roster
 from orchestrator.core.replay.salvage_choice import Standing
 from orchestrator.core.replay.sources import is_within
-from orchestrator.core.report.backups import SalvageResult
+from orchestrator.core.report.backups.results import SalvageResult
 from orchestrator.engine.observe import Observation
 from orchestrator.errors import OrchestratorError
 

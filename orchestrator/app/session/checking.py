@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import shutil
+from collections.abc import Iterable
 from dataclasses import dataclass, replace
 
 from orchestrator.app.session.cluster import Cluster
@@ -47,6 +48,10 @@ class PreflightResult:
     findings: tuple[Finding, ...]
     observation: Observation
     snapshot: SnapshotFacts | None
+
+    def with_findings(self, further: Iterable[Finding], overrides: frozenset[str]) -> PreflightResult:
+        findings = (*self.findings, *(apply_overrides(finding, overrides) for finding in further))
+        return replace(self, findings=sort_findings(findings))
 
 
 async def run_preflight(

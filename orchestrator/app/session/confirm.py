@@ -14,7 +14,7 @@ from orchestrator.app.session.terminal import ask
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.cost import ResourceCost
 from orchestrator.core.model.plan import Plan
-from orchestrator.core.report.plan import PlanPreview
+from orchestrator.core.report.plan.overview import PlanPreview
 from orchestrator.core.text import agree
 from orchestrator.engine.stop import interruption_error
 from orchestrator.errors import NextStep, NotConfirmedError, suggest_retry

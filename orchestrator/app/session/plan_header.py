@@ -9,6 +9,8 @@ from orchestrator import __version__
 from orchestrator.adapters.build import build_id
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.model.applications import Applications, Protection
+from orchestrator.core.model.cost import Cost
 from orchestrator.core.model.finding import Finding
 from orchestrator.core.model.newcomer import Newcomer
 from orchestrator.core.model.parking import Parking
@@ -47,6 +49,11 @@ class OptionalPlanFields(TypedDict, total=False):
     parking: Parking | None
     volumes: tuple[Volume, ...]
     host_volumes: str
+    identity_path: str
+    copied_from: SnapshotFacts | None
+    cost: Cost
+    applications: Applications | None
+    protection: Protection | None
 
 
 def assemble_plan(

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 
 from orchestrator.core.checks import blockers
 from orchestrator.core.model.check_name import Check
-from orchestrator.core.model.finding import Finding
+from orchestrator.core.model.finding import Finding, apply_overrides
 from orchestrator.core.report.findings import CLUSTER_LABEL, group_findings
 from orchestrator.engine.observe import Observation
-from orchestrator.errors import Change, LockedError, RefusedError, suggest_command, suggest_variant
+from orchestrator.errors import Change, LockedError, NextStep, RefusedError, suggest_command, suggest_variant
 
 
 def refuse_claimed(observation: Observation, taken_over: str = "") -> None:
@@ -39,17 +39,42 @@ def refuse_blocked(
     For a restore, the error may suggest a `check` or `plan` command. ``restore`` and ``overrides`` are what it
     needs besides the typed options.
     """
-    if blocking := blockers(tuple(findings)):
-        lines = [_describe(hosts, finding) for hosts, finding in group_findings(blocking)]
-        # `check` removes no blocker. But several of them may have one cause, which it can name.
-        next_step = suggest_variant("check", **restore) if restore and len(blocking) > 1 else None
-        # The operator may really intend to restore a healthy cluster, so suggest the override.
-        if restore and [finding.name for finding in blocking] == [Check.QUORUM_HEALTHY]:
-            next_step = suggest_variant("plan", **restore).with_options(override=[*overrides, Check.QUORUM_HEALTHY])
-        raise RefusedError("\n  ".join(lines), next_step)
+    findings = tuple(findings)
+    if blockers(findings):
+        next_step = suggest_past_blockers(findings, restore, overrides) if restore else None
+        raise RefusedError(describe_blockers(findings), next_step)
+
+
+def describe_blockers(findings: Sequence[Finding]) -> str:
+    return "\n  ".join(_describe(hosts, finding) for hosts, finding in group_findings(blockers(findings)))
+
+
+def suggest_past_blockers(
+    findings: Sequence[Finding], restore: Mapping[str, Change], overrides: Iterable[str] = ()
+) -> NextStep | None:
+    names = [finding.name for finding in blockers(findings)]
+    if names == [Check.QUORUM_HEALTHY]:  # the operator may really intend to restore a healthy cluster
+        return suggest_variant("plan", **restore).with_options(override=[*overrides, Check.QUORUM_HEALTHY])
+    if len(names) > 1:  # `check` removes no blocker, but several may have one cause, which it can name
+        return suggest_variant("check", **restore)
+    return None
 
 
 def _describe(hosts: str, finding: Finding) -> str:
     where = "" if hosts == CLUSTER_LABEL else f"{hosts}: "
     remedy = f"; {finding.remedy}" if finding.remedy else ""
     return f"{finding.name}: {where}{finding.what}{remedy}"
+
+
+def enforce_guard(findings: Iterable[Finding], overrides: frozenset[str] = frozenset()) -> tuple[Finding, ...]:
+    """Raise RefusedError for a blocker, or else return the warnings."""
+    findings = tuple(apply_overrides(finding, overrides) for finding in findings)
+    try:
+        refuse_blocked(findings)
+    except RefusedError as error:
+        if findings[0].name == Check.QUORUM_HEALTHY:
+            error.next_step = suggest_command("backup", to=".")
+        else:
+            error.next_step = suggest_command("check")
+        raise
+    return findings

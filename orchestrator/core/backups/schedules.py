@@ -16,13 +16,12 @@ from jinja2 import DictLoader, Environment, StrictUndefined
 
 from orchestrator.core.backups.path_rules import CONFIGURATION_PATTERNS, FILE_KEYS, NEVER_SAVED
 from orchestrator.core.backups.wal_archive import ARCHIVE_PERIOD_S
-from orchestrator.core.hosts.distro import Distro
+from orchestrator.core.hosts.distro import Distro, pod_of, unit_of
 from orchestrator.core.hosts.etcd_tools import ToolLocation, best_tool
 from orchestrator.core.hosts.flags import INPUT_FILE_FLAG_SUFFIXES
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent
 from orchestrator.core.hosts.queries import client_values, peer_values
-from orchestrator.core.hosts.symptoms import pod_of, unit_of
 from orchestrator.core.inventory.inventory import Host, Inventory
 from orchestrator.core.model.script_header import COMMAND_FIXES, COMPLETE_PATH, shell_assignments
 from orchestrator.core.text import format_duration

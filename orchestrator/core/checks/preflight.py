@@ -33,8 +33,8 @@ from orchestrator.core.checks.split import check_split_cluster
 from orchestrator.core.checks.start import check_can_start
 from orchestrator.core.checks.trust import check_certificate_expiry, check_etcd_certificates, check_shared_credentials
 from orchestrator.core.checks.volume import check_data_volume, check_disk_space
+from orchestrator.core.hosts.bare import is_empty
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.hosts.replacement import is_empty
 from orchestrator.core.hosts.roster import Roster
 from orchestrator.core.hosts.stored_data import snapshot_data
 from orchestrator.core.inventory.inventory import Inventory

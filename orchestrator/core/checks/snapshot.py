@@ -11,7 +11,7 @@ from orchestrator.core.hosts.network import url_host
 from orchestrator.core.inventory.inventory import Host, Inventory
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, block, unchecked, warn
-from orchestrator.core.model.move import Move
+from orchestrator.core.model.rebuild import Move
 from orchestrator.core.text import join_names, shell_line
 from orchestrator.etcd.snapshot import SnapshotFacts, SnapshotMember
 from orchestrator.kubernetes.contents import Contents

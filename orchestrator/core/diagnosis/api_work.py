@@ -6,9 +6,9 @@ import re
 from collections.abc import Sequence
 from http import HTTPStatus
 
+from orchestrator.core.diagnosis.observations.api_trial import ApiTrial, Reply
 from orchestrator.core.diagnosis.state import Answer, Cause, Outlook, Service, ServiceKind
 from orchestrator.core.diagnosis.subject import Subject
-from orchestrator.core.hosts.api_trial import ApiTrial, Reply
 from orchestrator.core.text import pluralize
 
 _MAX_CACHE_LAG_S = 30

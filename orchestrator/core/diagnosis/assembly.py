@@ -22,9 +22,9 @@ from orchestrator.core.diagnosis.sources import (
     named_source,
 )
 from orchestrator.core.diagnosis.state import Answer, Cause, ClusterState, Source
+from orchestrator.core.hosts.bare import can_sponsor
 from orchestrator.core.hosts.host_facts import HostFacts, LiveMember
 from orchestrator.core.hosts.new_cluster import NEW_CLUSTER_S
-from orchestrator.core.hosts.replacement import can_sponsor
 from orchestrator.core.model.finding import Finding
 from orchestrator.core.text import format_utc, shell_line
 

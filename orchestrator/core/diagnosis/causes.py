@@ -20,12 +20,13 @@ from orchestrator.core.diagnosis.host_faults import (
     slow_disk,
 )
 from orchestrator.core.diagnosis.hypotheses import explain_message
+from orchestrator.core.diagnosis.observations.earlier_data import EarlierData
+from orchestrator.core.diagnosis.observations.symptoms import Symptoms
 from orchestrator.core.diagnosis.state import Cause, Outlook
 from orchestrator.core.diagnosis.subject import Subject
-from orchestrator.core.hosts.earlier_data import EarlierData
+from orchestrator.core.hosts.distro import pod_of
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import CONTROLLERS, ControlPlaneComponent
-from orchestrator.core.hosts.symptoms import Symptoms, pod_of
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.text import shell_line
 

@@ -9,13 +9,13 @@ from functools import cached_property
 from orchestrator.core.backups.catalog import StoredBackup
 from orchestrator.core.backups.schedule_status import JobOutcome, MasterSchedule, backup_statuses
 from orchestrator.core.diagnosis.holdings import Holdings
+from orchestrator.core.diagnosis.observations.earlier_data import EarlierData
+from orchestrator.core.diagnosis.observations.symptoms import Symptoms
+from orchestrator.core.diagnosis.observations.vitals import Vitals
 from orchestrator.core.diagnosis.state import Flaw
-from orchestrator.core.hosts.earlier_data import EarlierData
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent
 from orchestrator.core.hosts.roster import Roster
-from orchestrator.core.hosts.symptoms import Symptoms
-from orchestrator.core.hosts.vitals import Vitals
 from orchestrator.core.inventory.inventory import Host, Inventory
 from orchestrator.core.model.finding import Finding
 from orchestrator.core.model.outcome import Output

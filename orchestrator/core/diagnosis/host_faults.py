@@ -6,11 +6,12 @@ import shlex
 from dataclasses import replace
 
 from orchestrator.core.checks.volume import WAL_BYTES
+from orchestrator.core.diagnosis.observations.symptoms import stopped_runtime
 from orchestrator.core.diagnosis.state import Cause, Outlook
 from orchestrator.core.diagnosis.subject import Subject
+from orchestrator.core.hosts.distro import pod_of
 from orchestrator.core.hosts.kubelet import StaticPod
 from orchestrator.core.hosts.network import is_address, is_loopback, url_host
-from orchestrator.core.hosts.symptoms import pod_of, stopped_runtime
 from orchestrator.core.text import format_size, join_names, shell_line
 
 _COMM_CHARS = 15

@@ -20,11 +20,11 @@ from orchestrator.core.diagnosis.host_faults import (
 )
 from orchestrator.core.diagnosis.state import Cause, Outlook
 from orchestrator.core.diagnosis.subject import Subject
+from orchestrator.core.hosts.distro import pod_of
 from orchestrator.core.hosts.etcd_urls import leads_to
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import CONTROLLERS
 from orchestrator.core.hosts.network import url_host, url_port, url_ports
-from orchestrator.core.hosts.symptoms import pod_of
 from orchestrator.core.text import shell_line
 
 

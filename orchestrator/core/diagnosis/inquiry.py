@@ -5,15 +5,15 @@ from __future__ import annotations
 from orchestrator.core.diagnosis.clues import Clues
 from orchestrator.core.diagnosis.links import listens, peers_of
 from orchestrator.core.diagnosis.lost_data import may_be_new
+from orchestrator.core.diagnosis.observations.earlier_data import earlier_data_query
+from orchestrator.core.diagnosis.observations.symptoms import symptoms_query
+from orchestrator.core.diagnosis.observations.vitals import Vitals, vitals_query
 from orchestrator.core.diagnosis.services import COMPONENTS
 from orchestrator.core.diagnosis.state import ClusterState, Data, Outlook
 from orchestrator.core.hosts.bare import is_bare, stray_data_query
-from orchestrator.core.hosts.earlier_data import earlier_data_query
 from orchestrator.core.hosts.etcdctl import has_etcdctl
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent
-from orchestrator.core.hosts.symptoms import symptoms_query
-from orchestrator.core.hosts.vitals import Vitals, vitals_query
 from orchestrator.core.model.call import Script
 
 ComponentQueries = dict[tuple[str, ControlPlaneComponent], Script]

@@ -6,10 +6,10 @@ from collections import Counter
 from itertools import permutations
 
 from orchestrator.core.diagnosis.clues import Clues
+from orchestrator.core.diagnosis.observations.vitals import Peer
 from orchestrator.core.diagnosis.state import Answer, Cause
 from orchestrator.core.hosts.network import url_host, url_port
 from orchestrator.core.hosts.roster import Roster
-from orchestrator.core.hosts.vitals import Peer
 from orchestrator.core.text import join_names
 
 _SHOW_FIREWALL = ("iptables -S || true", "nft list ruleset || true", "ip route")

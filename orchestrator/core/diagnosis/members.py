@@ -8,16 +8,16 @@ from orchestrator.core.diagnosis.causes import find_cause, find_etcd_cause, find
 from orchestrator.core.diagnosis.clues import Clues
 from orchestrator.core.diagnosis.links import Links, is_running
 from orchestrator.core.diagnosis.lost_data import may_be_new
+from orchestrator.core.diagnosis.observations.earlier_data import EarlierData
+from orchestrator.core.diagnosis.observations.symptoms import Symptoms
+from orchestrator.core.diagnosis.observations.vitals import Vitals
 from orchestrator.core.diagnosis.state import Cause, Data, Member, Outlook
 from orchestrator.core.diagnosis.subject import Subject
-from orchestrator.core.hosts.earlier_data import EarlierData
+from orchestrator.core.hosts.bare import can_sponsor, is_empty
 from orchestrator.core.hosts.etcdctl import etcdctl_advice, etcdctl_command
 from orchestrator.core.hosts.host_facts import HostFacts, has_started
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent
-from orchestrator.core.hosts.replacement import can_sponsor, is_empty
 from orchestrator.core.hosts.roster import Groups, Roster
-from orchestrator.core.hosts.symptoms import Symptoms
-from orchestrator.core.hosts.vitals import Vitals
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.outcome import Failure
 from orchestrator.core.text import printable, shell_line

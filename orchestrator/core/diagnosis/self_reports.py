@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from orchestrator.core.diagnosis.observations.self_reports import PodReport, UnavailableApi
 from orchestrator.core.diagnosis.state import Cause, Outlook
 from orchestrator.core.diagnosis.subject import Subject
-from orchestrator.core.hosts.self_reports import PodReport, UnavailableApi
 from orchestrator.core.text import pluralize, shell_line
 
 _START_S = 45

@@ -10,18 +10,19 @@ from orchestrator.core.diagnosis.api_work import find_unreadable, judge_reads, j
 from orchestrator.core.diagnosis.causes import find_cause, find_stopped_kubelet
 from orchestrator.core.diagnosis.clues import Clues
 from orchestrator.core.diagnosis.host_faults import slow_disk
+from orchestrator.core.diagnosis.observations.api_trial import mirror_name
+from orchestrator.core.diagnosis.observations.symptoms import Symptoms, is_set_up
+from orchestrator.core.diagnosis.observations.vitals import ApiEndpoint, Vitals
 from orchestrator.core.diagnosis.self_reports import find_api_fault, find_pod_fault
 from orchestrator.core.diagnosis.state import Answer, Cause, Outlook, Service, ServiceKind
 from orchestrator.core.diagnosis.subject import Subject
 from orchestrator.core.hosts.api_calls import is_node_ready
-from orchestrator.core.hosts.api_trial import mirror_name
 from orchestrator.core.hosts.completion import find_kubeconfig
+from orchestrator.core.hosts.distro import pod_of
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent
 from orchestrator.core.hosts.network import is_loopback, url_host
 from orchestrator.core.hosts.start_requirements import KUBELET_KUBECONFIG
-from orchestrator.core.hosts.symptoms import Symptoms, is_set_up, pod_of
-from orchestrator.core.hosts.vitals import ApiEndpoint, Vitals
 from orchestrator.core.inventory.inventory import Host, Role
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.text import shell_line

@@ -10,9 +10,9 @@ from orchestrator.core.backups.catalog import BackupMetadata, StoredBackup, clus
 from orchestrator.core.checks.settings import should_restore_settings
 from orchestrator.core.diagnosis.clues import Clues
 from orchestrator.core.diagnosis.lineage import may_continue
+from orchestrator.core.diagnosis.observations.symptoms import Symptoms, WalFiles
 from orchestrator.core.diagnosis.state import Answer, Data, Member, Outlook, Source, SourceKind
 from orchestrator.core.hosts.new_cluster import NEW_CLUSTER_S
-from orchestrator.core.hosts.symptoms import Symptoms, WalFiles
 from orchestrator.core.replay.forecast import began_later, snapshot_time_s
 from orchestrator.core.settings.upgrade import Versions, has_newer_manifests, has_upgrade_begun
 from orchestrator.etcd.snapshot import SnapshotFacts

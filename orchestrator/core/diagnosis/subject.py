@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from orchestrator.core.diagnosis.observations.symptoms import Symptoms
 from orchestrator.core.diagnosis.state import Cause, Outlook
-from orchestrator.core.hosts.distro import service_name
+from orchestrator.core.hosts.distro import pod_of, service_name, unit_of
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent, end_processes_command
 from orchestrator.core.hosts.logs import LogEnd
-from orchestrator.core.hosts.symptoms import Symptoms, pod_of, unit_of
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.text import shell_line
 

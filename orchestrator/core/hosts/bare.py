@@ -1,9 +1,9 @@
-"""Tell a machine with only its packages from a master whose settings are merely moved away."""
+"""Tell how much of a master a machine is: bare, without a control plane, or able to sponsor a `join`."""
 
 from __future__ import annotations
 
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.hosts.replacement import is_empty
+from orchestrator.core.hosts.kubelet import ControlPlaneComponent
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.call import Script
 
@@ -15,3 +15,15 @@ def is_bare(facts: HostFacts) -> bool:
 
 def stray_data_query(host: Host) -> Script:
     return Script(file="observe/stray_data.sh", values={"data": host.paths.data or ""})
+
+
+def is_empty(facts: HostFacts) -> bool:
+    """Return whether no part of a control plane is configured on the host."""
+    return facts.member.config is None and not any(pod.component for pod in facts.pods)
+
+
+def can_sponsor(facts: HostFacts) -> bool:
+    """Return whether the host is a serving master that kubeadm has set up together with its etcd."""
+    components = {pod.component for pod in facts.pods}
+    is_stacked = {ControlPlaneComponent.ETCD, ControlPlaneComponent.API_SERVER} <= components
+    return is_stacked and facts.member.has_quorum and "kubeadm" in facts.renewal

@@ -22,7 +22,7 @@ from orchestrator.core.hosts import parse_host
 from orchestrator.core.hosts.completion import kubeconfig_candidates, runtime_unit
 from orchestrator.core.hosts.etcd_urls import etcd_url_values
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.hosts.kubelet import CRI_RUNTIMES, DOCKER
+from orchestrator.core.hosts.kubelet import CRI_RUNTIMES, DOCKER, ControlPlaneComponent, StaticPod
 from orchestrator.core.hosts.queries import client_values, peer_values
 from orchestrator.core.hosts.start_requirements import format_requirements, hash_lines, qualified_image_name
 from orchestrator.core.inventory.inventory import Host, Role
@@ -342,3 +342,17 @@ def move_manifests_script(script: str, host: Host, run: str, *manifests: str) ->
 def service_name(unit: str) -> str:
     """Add `.service` to a unit's name if it has no suffix."""
     return unit if "." in unit else f"{unit}.service"
+
+
+def pod_of(facts: HostFacts, component: ControlPlaneComponent) -> StaticPod | None:
+    return next((pod for pod in facts.pods if pod.component is component), None)
+
+
+def unit_of(host: Host, component: ControlPlaneComponent) -> str:
+    units = {
+        ControlPlaneComponent.ETCD: host.units.etcd,
+        ControlPlaneComponent.API_SERVER: host.units.api_server,
+        ControlPlaneComponent.CONTROLLER_MANAGER: host.units.controller_manager,
+        ControlPlaneComponent.SCHEDULER: host.units.scheduler,
+    }
+    return service_name(units[component])

@@ -186,3 +186,7 @@ def _kernel_hex(address: str) -> str:
     """Format an address as /proc/net/tcp does: as 32-bit little-endian words in hex."""
     packed = ipaddress.ip_address(address).packed
     return "".join(packed[start : start + 4][::-1].hex().upper() for start in range(0, len(packed), 4))
+
+
+def https_url(address: str, port: int) -> str:
+    return f"https://[{address}]:{port}" if ":" in address else f"https://{address}:{port}"

@@ -10,7 +10,6 @@ from dataclasses import dataclass
 
 from orchestrator.core import timeouts
 from orchestrator.core.backups.locations import HostLocation
-from orchestrator.core.checks.move import after_move
 from orchestrator.core.hosts.distro import Distro
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.hostsfile import (
@@ -22,8 +21,8 @@ from orchestrator.core.hosts.pods import PodCensus
 from orchestrator.core.hosts.queries import client_values, peer_values
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.call import Exec, Script
-from orchestrator.core.model.move import Move
 from orchestrator.core.model.plan import Judge, Phase, PlanKind, Probe, Query, Step, StrategyName, ToolFile
+from orchestrator.core.model.rebuild import Move, after_move
 from orchestrator.core.model.settings import ManifestChange
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.aided import AidedStrategy

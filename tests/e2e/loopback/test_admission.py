@@ -14,7 +14,7 @@ from orchestrator.core.checks.bindings import check_bindings, issued_subjects
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.start_requirements import read_start_requirements
 from orchestrator.core.inventory.inventory import Role
-from orchestrator.distros.kubeadm_facts import read_cluster
+from orchestrator.distros.join.kubeadm_facts import read_cluster
 from orchestrator.distros.old_manifests import choose_manifests
 from orchestrator.distros.static_pods import read_static_pod
 from tests.integration.templates.host import SHELLS, FakeHost

@@ -15,8 +15,8 @@ from harness.real.build import Versions, build_kubernetes
 from harness.real.loopback import ControlPlane
 from harness.snapshots import ETCDCTL
 from orchestrator.core.diagnosis.api_work import find_unreadable, judge_writes
-from orchestrator.core.hosts.api_trial import ApiTrial, trial_values
-from orchestrator.core.hosts.vitals import read_vitals
+from orchestrator.core.diagnosis.observations.api_trial import ApiTrial, trial_values
+from orchestrator.core.diagnosis.observations.vitals import read_vitals
 from tests.integration.templates.host import SHELLS, FakeHost
 from tests.support import builders
 

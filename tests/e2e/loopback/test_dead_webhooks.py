@@ -17,7 +17,7 @@ from orchestrator.app.runs.restored_api import RestoredApi
 from orchestrator.app.runs.webhooks import check_webhooks
 from orchestrator.core.health.result import ApplicationHealth
 from orchestrator.core.model.outcome import Output
-from orchestrator.core.report.health import health_lines
+from orchestrator.core.report.runs.health import health_lines
 from tests.integration.templates.host import SHELLS, FakeHost
 from tests.support import builders
 

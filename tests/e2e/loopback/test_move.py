@@ -10,9 +10,9 @@ import pytest
 from harness.real.build import Versions, build_kubernetes
 from harness.real.loopback import ControlPlane
 from orchestrator.core.plans.master import RunHost
-from orchestrator.core.plans.move import MovePlanner
-from orchestrator.core.plans.successors import choose_successors
-from orchestrator.distros.kubeadm_facts import read_endpoint
+from orchestrator.core.plans.rebuild.move import MovePlanner
+from orchestrator.core.plans.rebuild.successors import choose_successors
+from orchestrator.distros.rebuild.lost_cluster import read_endpoint
 from tests.integration.templates.host import SHELLS, FakeHost
 from tests.support.builders import RUN, inventory
 from tests.support.lost_masters import PKI, archive, empty_machines, lost_cluster, node

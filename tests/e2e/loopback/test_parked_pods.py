@@ -13,7 +13,7 @@ from harness.ports import free_ports
 from harness.real.build import Versions, build_kubernetes
 from harness.real.loopback import ControlPlane
 from orchestrator.core.model.parking import ParkedPod
-from orchestrator.core.report.parking import release_command
+from orchestrator.core.report.plan.parking import release_command
 from orchestrator.core.runs.parked_pods import PARKED_SCRIPT, refusals, release_item
 from orchestrator.kubernetes.parked_pods import SCHEDULER
 from tests.integration.templates.host import SHELLS, FakeHost

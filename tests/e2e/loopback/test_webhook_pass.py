@@ -17,16 +17,16 @@ from harness.ports import free_ports
 from harness.real.build import Versions, build_kubernetes
 from harness.real.loopback import ControlPlane
 from orchestrator.adapters.stores.snapshot_file import open_snapshot
-from orchestrator.app.restore.rebuild_webhooks import pass_webhooks
-from orchestrator.app.restore.snapshot_objects import decode_objects
+from orchestrator.app.rebuild.snapshot_objects import decode_objects
+from orchestrator.app.rebuild.webhooks import pass_webhooks
 from orchestrator.core.model.outcome import Output
 from orchestrator.core.model.step_name import StepName
+from orchestrator.core.plans.join.webhook_pass import WebhookPass, find_obstacles, read_live_pass, read_node_network
 from orchestrator.core.plans.master import Machine, RunHost
-from orchestrator.core.plans.move import MovePlanner
-from orchestrator.core.plans.rebuild import Outfit
+from orchestrator.core.plans.rebuild.move import MovePlanner
+from orchestrator.core.plans.rebuild.planner import Outfit
+from orchestrator.core.plans.rebuild.successors import choose_successors
 from orchestrator.core.plans.steps import script_step
-from orchestrator.core.plans.successors import choose_successors
-from orchestrator.core.plans.webhook_pass import WebhookPass, find_obstacles, read_live_pass, read_node_network
 from orchestrator.kubernetes.store import ObjectQuery, ObjectStore
 from tests.integration.templates.host import SHELLS, FakeHost
 from tests.support.builders import RUN, inventory

@@ -16,7 +16,7 @@ import pytest
 from harness.ports import free_ports
 from orchestrator.app.session.session import Session
 from orchestrator.cli.exit import show
-from orchestrator.core.report.result import CompletedRun
+from orchestrator.core.report.runs.result import CompletedRun
 from orchestrator.core.runs.result import RunResult
 from orchestrator.errors import HaltedError
 from tests.support import builders

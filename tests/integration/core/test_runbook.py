@@ -20,8 +20,8 @@ from orchestrator.core.model.plan import Judge, Phase, Plan, Probe, Query, Step
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.plans.master import build_masters
 from orchestrator.core.plans.restore import RestorePlanner, make_strategy
-from orchestrator.core.report.runbook import runbook_markdown
-from orchestrator.core.report.runbook_files import BEGIN_MARKER, END_MARKER, runbook_hosts
+from orchestrator.core.report.runbook.files import BEGIN_MARKER, END_MARKER, runbook_hosts
+from orchestrator.core.report.runbook.page import runbook_markdown
 from orchestrator.core.scripts import scripts_used_by
 from orchestrator.distros import KUBEADM
 from orchestrator.frozen import canonical_json

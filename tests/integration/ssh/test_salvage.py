@@ -26,7 +26,7 @@ from orchestrator.app.session.session import Session
 from orchestrator.app.snapshots import SnapshotRequest
 from orchestrator.core.backups.catalog import describe_backup
 from orchestrator.core.model.replay import UNCONFIRMED_TRANSACTION
-from orchestrator.core.report.backups import SalvageResult
+from orchestrator.core.report.backups.results import SalvageResult
 from orchestrator.errors import OrchestratorError, RefusedError, suggest_retry
 from orchestrator.etcd.wal import read_wal_end
 from tests.integration.ssh.conftest import host, inventory

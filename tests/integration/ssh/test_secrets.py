@@ -19,13 +19,14 @@ from orchestrator.adapters.stores.age import decrypt, read_recipients
 from orchestrator.adapters.stores.archive import read_archive
 from orchestrator.adapters.templates import read_templates
 from orchestrator.app.backups.secrets import store_secrets_archive
-from orchestrator.app.restore import undo
-from orchestrator.app.restore.put_back import plan_put_back
-from orchestrator.app.runs import execute
-from orchestrator.app.runs.execute import run_plan
+from orchestrator.app.put_back.bundles import BundleRun
+from orchestrator.app.put_back.command import plan_put_back
+from orchestrator.app.runs.execute import Attempt, RunOptions, run_plan
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.session import Session
 from orchestrator.app.sources.locations import open_backup_store
+from orchestrator.app.stored_runs import undo
+from orchestrator.app.stored_runs.resume import ResumeRequest, resume
 from orchestrator.core.backups.host_changes import FileState
 from orchestrator.core.backups.host_files import StoredArchive
 from orchestrator.core.backups.locations import IDENTITY_FILE_VARIABLE, parse_destination
@@ -152,7 +153,7 @@ async def test_put_back_recreates_deleted_files(declared: Inventory, archive: st
         assert {state for states in planned.states.values() for state in states.values()} == {FileState.MISSING}
         assert planned.plan is not None
         assert "SECRET" not in canonical_json(planned.plan)
-        result = await execute.run_plan(cluster, planned.plan)
+        result = await run_plan(cluster, planned.plan, Attempt(extension=BundleRun))
         assert result.error is None
         assert [file_listing(tmp_path / name / "etc") for name in MASTERS] == before
         assert (await plan_put_back(cluster, archive)).plan is None
@@ -176,9 +177,9 @@ async def test_run_with_failed_master_can_be_resumed_and_rolled_back(
         planned = await plan_put_back(cluster, archive)
         assert planned.plan is not None
         with pytest.raises(HaltedError, match=r"commit: master-2: write .*: failed"):
-            await execute.run_plan(cluster, planned.plan)
+            await run_plan(cluster, planned.plan, Attempt(extension=BundleRun))
         (tmp_path / "master-2/etc").unlink()
-        await execute.resume(execute.ResumeRequest(), Session.on(cluster))  # nobody confirms
+        await resume(ResumeRequest(None, None, RunOptions()), Session.on(cluster))  # nobody confirms
         assert key.read_text() == "SECRET of all"
         assert file_listing(tmp_path / "master-2/etc") == lost
         undo_plan = await undo.plan_undo(cluster, "rollback", None)
@@ -194,7 +195,7 @@ async def test_finished_run_cannot_be_undone(declared: Inventory, archive: str, 
     async with open_cluster(declared) as cluster:
         planned = await plan_put_back(cluster, archive)
         assert planned.plan is not None
-        await execute.run_plan(cluster, planned.plan)
+        await run_plan(cluster, planned.plan, Attempt(extension=BundleRun))
         await run_plan(cluster, await undo.fence_and_replan(await undo.plan_undo(cluster, "finish", planned.plan.run)))
         with pytest.raises(RefusedError, match="is finished: the files that it replaced on master-1 are deleted"):
             await undo.plan_undo(cluster, "rollback", planned.plan.run)
@@ -259,6 +260,6 @@ async def test_put_back_and_its_undo_refuse_an_etcd_older_than_the_data(
     async with open_cluster(declared) as cluster:
         planned = await plan_put_back(cluster, fitting)
         assert planned.plan is not None
-        await run_plan(cluster, planned.plan)
+        await run_plan(cluster, planned.plan, Attempt(extension=BundleRun))
         with pytest.raises(RefusedError, match=refusal):
             await undo.plan_undo(cluster, "rollback", None)

@@ -15,9 +15,9 @@ from orchestrator.core.checks.etcd_endpoints import check_etcd_endpoints
 from orchestrator.core.diagnosis.advice import diagnose
 from orchestrator.core.diagnosis.dead_addresses import check_master_leases
 from orchestrator.core.diagnosis.inquiry import vitals_queries
+from orchestrator.core.diagnosis.observations.master_leases import read_master_leases
 from orchestrator.core.diagnosis.verdict import Remedy
 from orchestrator.core.hosts.etcd_urls import etcd_url_values, read_etcd_answers
-from orchestrator.core.hosts.master_leases import read_master_leases
 from orchestrator.core.hosts.parse_member import parse_live_member
 from tests.integration.templates.host import volume_values
 from tests.support import builders

@@ -6,7 +6,7 @@ import os
 
 import pytest
 
-from orchestrator.core.hosts.bare_machine import read_bare_machine
+from orchestrator.core.hosts.rebuild.bare_machine import read_bare_machine
 from orchestrator.core.model.outcome import ProbeAnswer, ProbeVerdict
 from orchestrator.core.proof.exits import ExitWatch, as_final
 from tests.integration.templates.host import WITHOUT_APPLETS, FakeHost

@@ -9,7 +9,7 @@ from pathlib import Path
 from harness import snapshots
 from harness.kubernetes_objects import pod_bytes
 from orchestrator.app.check.evidence import read_mirrored_pods
-from orchestrator.core.hosts.file_states import read_file_states
+from orchestrator.core.diagnosis.observations.file_states import read_file_states
 from tests.integration.templates.host import FakeHost
 
 

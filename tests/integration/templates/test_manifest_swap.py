@@ -6,7 +6,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from orchestrator.app.restore.settings import staged_replacements
+from orchestrator.app.old_settings.preparation import staged_replacements
 from orchestrator.core.inventory.declared import Paths
 from orchestrator.core.model.outcome import Output
 from orchestrator.core.model.plan import Phase, Probe

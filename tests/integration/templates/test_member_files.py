@@ -11,11 +11,11 @@ import pytest
 
 from harness import snapshots
 from orchestrator.adapters.ssh.command_text import query_argv_and_stdin
-from orchestrator.app.check.member_files import read_member_files
+from orchestrator.app.diagnosis.member_files import read_member_files
 from orchestrator.core.diagnosis.causes import find_etcd_cause, find_unserving_cause
-from orchestrator.core.hosts.earlier_data import EarlierData
+from orchestrator.core.diagnosis.observations.earlier_data import EarlierData
+from orchestrator.core.diagnosis.observations.symptoms import read_symptoms, symptoms_query
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent
-from orchestrator.core.hosts.symptoms import read_symptoms, symptoms_query
 from orchestrator.core.model.outcome import Output
 from tests.support import builders
 

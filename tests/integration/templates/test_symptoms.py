@@ -13,15 +13,12 @@ from harness import snapshots
 from harness.kubernetes_objects import object_bytes
 from orchestrator.adapters.ssh.command_text import query_argv_and_stdin
 from orchestrator.core.diagnosis.advice import diagnose
-from orchestrator.core.hosts.earlier_data import earlier_data_query, read_earlier_data
+from orchestrator.core.diagnosis.observations.earlier_data import earlier_data_query, read_earlier_data
+from orchestrator.core.diagnosis.observations.symptoms import read_symptoms, symptoms_query
+from orchestrator.core.diagnosis.observations.vitals import Peer, read_vitals, vitals_query
 from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent, StaticPod
 from orchestrator.core.hosts.parse_member import parse_live_member
-from orchestrator.core.hosts.symptoms import (
-    read_symptoms,
-    symptoms_query,
-)
-from orchestrator.core.hosts.vitals import Peer, read_vitals, vitals_query
 from tests.integration.templates.host import WITHOUT_APPLETS, volume_values
 from tests.support import builders
 from tests.support.clues import clues

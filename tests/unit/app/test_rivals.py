@@ -3,7 +3,7 @@
 from types import SimpleNamespace
 
 from orchestrator.adapters.screen.reporters import QuietReporter
-from orchestrator.app.check.rivals import confirm_rivals
+from orchestrator.app.diagnosis.rivals import confirm_rivals
 from tests.support.builders import inventory, masters, roster
 
 

@@ -34,7 +34,8 @@ from orchestrator.core.rehearsal.api import ApiRehearsal
 from orchestrator.core.rehearsal.result import Rehearsal
 from orchestrator.core.replay.salvage_choice import SalvageLoss
 from orchestrator.core.replay.timeline import RevisionClock
-from orchestrator.core.report.backups import (
+from orchestrator.core.report.backups.rehearsal import rehearsal_json
+from orchestrator.core.report.backups.results import (
     BackupList,
     BackupResult,
     PutBackPlan,
@@ -42,18 +43,17 @@ from orchestrator.core.report.backups import (
     ScheduleChange,
     ScheduleStatus,
 )
-from orchestrator.core.report.changes import changes_document
+from orchestrator.core.report.changes.writes import changes_document
 from orchestrator.core.report.error import error_json
 from orchestrator.core.report.fleet import ClusterResult, FleetDocument
 from orchestrator.core.report.init_result import InitResult
-from orchestrator.core.report.objects import changes_json, counts_json, objects_json
-from orchestrator.core.report.plan import PlanPreview
-from orchestrator.core.report.recovery import recovery_json
-from orchestrator.core.report.rehearsal import rehearsal_json
+from orchestrator.core.report.objects.contents import changes_json, counts_json, objects_json
+from orchestrator.core.report.objects.recovery import recovery_json
+from orchestrator.core.report.plan.overview import PlanPreview
 from orchestrator.core.report.replay import ReplayDocument
-from orchestrator.core.report.result import CompletedRun
-from orchestrator.core.report.run_status import RunStatus, StatusSummary
-from orchestrator.core.report.runs import RunList
+from orchestrator.core.report.runs.history import RunList
+from orchestrator.core.report.runs.result import CompletedRun
+from orchestrator.core.report.runs.status import RunStatus, StatusSummary
 from orchestrator.core.runs.past import PastRun, RunHistory
 from orchestrator.core.runs.result import RunResult
 from orchestrator.errors import RefusedError

@@ -12,7 +12,7 @@ from orchestrator.cli.choices import Choices, apply_step, options_of, render, re
 from orchestrator.core.model.plan import PlanKind, ToolFile
 from orchestrator.core.model.rebuild import Rebuild
 from orchestrator.core.proof.old_pods import pod_age_queries
-from orchestrator.core.report.result import CompletedRun, next_command
+from orchestrator.core.report.runs.result import CompletedRun, next_command
 from orchestrator.core.runs.choices import with_choices_of
 from orchestrator.core.runs.result import RunResult
 from orchestrator.errors import (

@@ -14,11 +14,11 @@ from orchestrator.adapters.certificates import read_certificate
 from orchestrator.core.backups.file_tree import FileTree
 from orchestrator.core.backups.host_changes import FileState
 from orchestrator.core.backups.host_files import FileKind, HostFile
-from orchestrator.core.checks.rebuild import check_archived_endpoint, check_same_machine, needs_rebuilding
+from orchestrator.core.checks.rebuild.hosts import check_archived_endpoint, check_same_machine, needs_rebuilding
 from orchestrator.core.checks.trust import check_certificate_expiry
-from orchestrator.core.hosts.lost_cluster import EndpointView
+from orchestrator.core.hosts.rebuild.lost_cluster import EndpointView
 from orchestrator.distros import KUBEADM, SYSTEMD
-from orchestrator.distros.archived_host import ArchivedHost
+from orchestrator.distros.rebuild.archived_host import ArchivedHost
 from tests.support.builders import altered
 from tests.unit.distros import kubeadm_host, systemd_host
 

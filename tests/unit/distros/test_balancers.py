@@ -4,11 +4,11 @@ import re
 
 import pytest
 
-from orchestrator.core.checks.move import check_balancer, check_endpoint
-from orchestrator.core.hosts.lost_cluster import EndpointView
-from orchestrator.core.plans.successors import choose_successors
-from orchestrator.distros.balancers import find_lost_addresses
-from orchestrator.distros.kubeadm_archive import adapt_files
+from orchestrator.core.checks.rebuild.move import check_balancer, check_endpoint
+from orchestrator.core.hosts.rebuild.lost_cluster import EndpointView
+from orchestrator.core.plans.rebuild.successors import choose_successors
+from orchestrator.distros.rebuild.balancers import find_lost_addresses
+from orchestrator.distros.rebuild.kubeadm_archive import adapt_files
 from tests.support.builders import inventory
 from tests.support.lost_masters import archive, empty_machines, lost_cluster, static_pod, with_texts
 

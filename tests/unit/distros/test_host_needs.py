@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from orchestrator.distros.host_needs import find_needs
+from orchestrator.distros.rebuild.host_needs import find_needs
 from tests.support.builders import inventory
 from tests.support.lost_masters import with_texts
 from tests.support.static_pods import HAPROXY, manifest, mount

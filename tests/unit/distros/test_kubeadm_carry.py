@@ -6,19 +6,19 @@ from dataclasses import replace
 import pytest
 
 from orchestrator.core.checks import blockers
-from orchestrator.core.checks.join_settings import check_can_join, check_kept_settings
-from orchestrator.core.checks.newcomer import check_newcomer, expected_settings
+from orchestrator.core.checks.join.newcomer import check_newcomer, expected_settings
+from orchestrator.core.checks.join.settings import check_can_join, check_kept_settings
 from orchestrator.core.hosts.encryption import EncryptionRule
 from orchestrator.core.hosts.flags import extract_flags
 from orchestrator.core.hosts.host_facts import HostFacts, LiveMember, MachineFacts
+from orchestrator.core.hosts.join.kubeadm import KubeadmCluster, KubeadmMachine, Replacement, runtime_socket
+from orchestrator.core.hosts.join.node_marks import NodeMarks, Taint, inherited_marks
 from orchestrator.core.hosts.kubelet import Kubelet
-from orchestrator.core.hosts.node_marks import NodeMarks, Taint, inherited_marks
-from orchestrator.core.hosts.replacement import KubeadmCluster, KubeadmMachine, Replacement, runtime_socket
 from orchestrator.core.inventory.inventory import Host, Role
-from orchestrator.core.plans.newcomer import plan_newcomer
+from orchestrator.core.plans.join.newcomer import plan_newcomer
 from orchestrator.core.settings.peers import judge_newcomer
-from orchestrator.distros.kubeadm_carry import carry_settings
-from orchestrator.distros.kubeadm_facts import read_cluster
+from orchestrator.distros.join.kubeadm_carry import carry_settings
+from orchestrator.distros.join.kubeadm_facts import read_cluster
 from tests.support.builders import RUN, altered
 from tests.unit.distros.kubeadm_host import manifest, read
 

@@ -6,11 +6,11 @@ import pytest
 
 from orchestrator.core.backups.file_tree import FileTree
 from orchestrator.core.hosts.trust import Certificate
-from orchestrator.core.plans.move import MovePlanner
-from orchestrator.core.plans.successors import choose_successors
-from orchestrator.distros.archived_kubelet import read_kubelet
-from orchestrator.distros.kubeadm_archive import adapt_files
-from orchestrator.distros.serving_pair import choose_serving_pair
+from orchestrator.core.plans.rebuild.move import MovePlanner
+from orchestrator.core.plans.rebuild.successors import choose_successors
+from orchestrator.distros.rebuild.archived_kubelet import read_kubelet
+from orchestrator.distros.rebuild.kubeadm_archive import adapt_files
+from orchestrator.distros.rebuild.serving_pair import choose_serving_pair
 from tests.support.builders import inventory
 from tests.support.lost_masters import archive, empty_machines, lost_cluster, with_texts
 

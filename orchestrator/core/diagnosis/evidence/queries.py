@@ -6,10 +6,10 @@ from collections.abc import Iterator
 
 from orchestrator.core.diagnosis.evidence.differences import compare_with_past
 from orchestrator.core.diagnosis.evidence.traces import Traces
+from orchestrator.core.diagnosis.observations.file_states import file_states_query
+from orchestrator.core.diagnosis.observations.stored_pods import stored_pods_query
 from orchestrator.core.diagnosis.state import ClusterState, ServiceKind
 from orchestrator.core.diagnosis.verdict import Question, Remedy, Verdict
-from orchestrator.core.hosts.file_states import file_states_query
-from orchestrator.core.hosts.stored_pods import stored_pods_query
 from orchestrator.core.model.call import Script
 from orchestrator.core.settings.value import MasterSettings
 

@@ -10,8 +10,8 @@ from functools import cached_property
 from typing import NamedTuple
 
 from orchestrator.core.diagnosis.clues import Clues
+from orchestrator.core.diagnosis.observations.file_states import FileStates
 from orchestrator.core.diagnosis.state import ClusterState, ServiceKind, Weight
-from orchestrator.core.hosts.file_states import FileStates
 from orchestrator.core.hosts.flags import input_files
 from orchestrator.core.hosts.kubelet import StaticPod
 from orchestrator.core.settings.snapshot import SnapshotSettings

@@ -1,4 +1,4 @@
-# Tries whether the API server on this host does its work; see core/hosts/api_trial.py. Changes nothing. Needs facts.sh,
+# Tries whether the API server on this host does its work; see core/diagnosis/observations/api_trial.py. Changes nothing. Needs facts.sh,
 # side_by_side.sh, a login from api_client.sh, and the variables node, kinds, selection, pod_lists and encrypts.
 as_table='Accept: application/json;as=Table;g=meta.k8s.io;v=v1'
 leader_leases=/apis/coordination.k8s.io/v1/namespaces/kube-system/leases

@@ -1,4 +1,4 @@
-# Lets a new master's writes pass the webhooks that it cannot call yet; see core/plans/webhook_pass.py. Needs
+# Lets a new master's writes pass the webhooks that it cannot call yet; see core/plans/join/webhook_pass.py. Needs
 # kubectl.sh and these variables:
 #   webhooks   a line CONFIGURATION NAME CLOSING for each webhook; empty if none is in the way
 #   opening    the JSON fields of the patch that opens a webhook, as CLOSING has those of the patch that takes it back

@@ -6,7 +6,7 @@ import pytest
 
 from orchestrator.adapters.clock import SystemClock
 from orchestrator.adapters.stores.spool import Spool
-from orchestrator.app.restore import checks
+from orchestrator.app.restore import request
 from orchestrator.app.session.checking import PreflightResult
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.session import Session
@@ -23,7 +23,7 @@ from tests.unit.app.restore.planned import OUTAGE
 async def session(monkeypatch, tmp_path):
     monkeypatch.setattr(Session, "new_spool", lambda _: Spool(tmp_path))  # a real spool starts a process
     preflight = PreflightResult((OUTAGE,), Observation(builders.masters(), {}), None)
-    monkeypatch.setattr(checks, "run_preflight", AsyncMock(return_value=preflight))
+    monkeypatch.setattr(request, "run_preflight", AsyncMock(return_value=preflight))
     inventory = builders.inventory()
     hosts = connections({host.name: UNREACHABLE for host in inventory.hosts})
     session = Session.on(Cluster(inventory, KUBLR, builders.scripts(), hosts, SystemClock(), MagicMock(Reporter)))

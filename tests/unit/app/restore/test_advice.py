@@ -7,8 +7,9 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from orchestrator.app.check import diagnosis
-from orchestrator.app.restore import advice, applications, commands, join, planning
+from orchestrator.app.diagnosis import clues as diagnosis
+from orchestrator.app.join import command as join
+from orchestrator.app.restore import advice, applications, commands, planning
 from orchestrator.app.runs import listing
 from orchestrator.app.runs.execute import RunOptions
 from orchestrator.app.session.optional import OptionalWorkExecutor, Unavailable, optional
@@ -16,7 +17,7 @@ from orchestrator.core import timeouts
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import block
 from orchestrator.core.model.step_name import PhaseName, StepName
-from orchestrator.core.report.runs import RunList
+from orchestrator.core.report.runs.history import RunList
 from orchestrator.core.runs.past import RunHistory
 from orchestrator.core.runs.pod_steps import due_steps
 from orchestrator.errors import RefusedError

@@ -9,12 +9,12 @@ import pytest
 from harness.certificates import CertificateAuthority
 from orchestrator.adapters.stores.age import IDENTITY_FILE_VARIABLE, encrypt_bytes, read_recipients
 from orchestrator.adapters.stores.archive import write_archive
-from orchestrator.app.restore.archive_trial import try_archive
+from orchestrator.app.rebuild.archive_trial import try_archive
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.session import Session
 from orchestrator.core.backups.host_files import ArchiveMetadata, FileKind, HostFile
 from orchestrator.core.checks import blockers
-from orchestrator.core.hosts.replacement import OWN_CERTIFICATES
+from orchestrator.core.hosts.join.kubeadm import OWN_CERTIFICATES
 from tests.support import builders
 from tests.support.age_keys import CORPUS, make_age_key
 from tests.support.lost_masters import PKI, archive, static_pod

@@ -18,8 +18,8 @@ from orchestrator.app.session.session import Session
 from orchestrator.core.model.cost import Cost
 from orchestrator.core.model.replay import ReplayFacts
 from orchestrator.core.plans.summary import describe_data_loss
-from orchestrator.core.report.plan import PlanPreview, subject_lines, summary_lines
-from orchestrator.core.report.runbook import runbook_markdown
+from orchestrator.core.report.plan.overview import PlanPreview, subject_lines, summary_lines
+from orchestrator.core.report.runbook.page import runbook_markdown
 from orchestrator.errors import NotConfirmedError
 from orchestrator.kubernetes.contents import ContentsReader
 from tests.support import builders
@@ -63,7 +63,7 @@ def test_end_of_the_wal_is_not_recommended_if_it_may_contain_the_mistake(plan, s
 
 async def test_prompt_names_the_command_that_saves_the_writes(session, capsys):
     with pytest.raises(NotConfirmedError, match="to accept the loss, add --confirm prod-1") as raised:
-        await commands._confirm_restore(session, DOWN)
+        await commands.confirm_restore(session, DOWN)
     hint, command = capsys.readouterr().err.splitlines()[-2:]
     assert hint.endswith(HINT)
     assert command.removeprefix("to lose less: ") == session.render(raised.value.next_step)

@@ -10,8 +10,8 @@ import pytest
 
 from harness.wal import base_buckets, snapshot_bytes
 from orchestrator.adapters.clock import SystemClock
-from orchestrator.app.restore.checks import PlanRequest
 from orchestrator.app.restore.planning import make_plan
+from orchestrator.app.restore.request import PlanRequest
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.session import Session
@@ -34,7 +34,7 @@ async def failure_of_plan(path: Path, content: bytes, *overrides: str) -> Orches
     hosts = connections({host.name: UNREACHABLE for host in inventory().hosts})
     cluster = Cluster(inventory(), KUBLR, scripts(), hosts, SystemClock(), MagicMock(Reporter))
     with pytest.raises(OrchestratorError) as raised:
-        request = PlanRequest(SnapshotRequest.parse(str(path), None), frozenset(overrides))
+        request = PlanRequest(snapshot=SnapshotRequest.parse(str(path), None), overrides=frozenset(overrides))
         await make_plan(request, ReadableSnapshot(path, str(path)), Session.on(cluster))
     return raised.value
 

@@ -6,14 +6,14 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from orchestrator.app.restore import commands
 from orchestrator.app.restore.planning import make_plan
 from orchestrator.app.restore.source import load_source
 from orchestrator.app.runs.execute import RunOptions
+from orchestrator.app.stored_runs import apply
 from orchestrator.core.backups.locations import HostLocation
 from orchestrator.core.checks.bump import AUTO_REVISIONS
 from orchestrator.core.model.step_name import StepName
-from orchestrator.core.report.plan import summary_lines
+from orchestrator.core.report.plan.overview import summary_lines
 from orchestrator.errors import UsageError
 from tests.unit.app.restore.planned import REQUEST, SNAPSHOT, plan
 
@@ -55,8 +55,8 @@ async def test_plan_says_that_a_snapshot_on_a_master_is_uploaded(session):
 
 
 async def test_apply_without_the_snapshot_does_not_suggest_to_resume(session, monkeypatch):
-    monkeypatch.setattr(commands, "refuse_stale_plan", AsyncMock())
+    monkeypatch.setattr(apply, "refuse_stale_plan", AsyncMock())
     planned = (await plan(session)).model_copy(update={"snapshot_path": "/gone/backup.db"})
 
     with pytest.raises(UsageError, match=rf"put the file with sha256 {SHA256} at /gone/backup\.db$"):
-        await commands.apply(commands.ApplyRequest(planned, RunOptions()), session)
+        await apply.apply(apply.ApplyRequest(planned, RunOptions()), session)

@@ -28,10 +28,10 @@ from orchestrator.core.model.outcome import Failure, Output
 from orchestrator.core.model.plan import PlanKind
 from orchestrator.core.proof.api_check import ApiCheckResult
 from orchestrator.core.proof.api_queries import ApiServerResponses
-from orchestrator.core.report.health import unhealthy_error
-from orchestrator.core.report.pages import HTML_TEMPLATE, render_report
-from orchestrator.core.report.result import CompletedRun
-from orchestrator.core.report.run_report import make_report
+from orchestrator.core.report.runs.health import unhealthy_error
+from orchestrator.core.report.runs.pages import HTML_TEMPLATE, render_report
+from orchestrator.core.report.runs.result import CompletedRun
+from orchestrator.core.report.runs.stored_report import make_report
 from orchestrator.core.runs.result import RunResult
 from orchestrator.distros import KUBLR
 from tests.support import builders

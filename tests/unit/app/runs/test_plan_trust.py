@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from orchestrator.adapters.clock import SystemClock
-from orchestrator.app.runs.resumable import refuse_unrunnable
 from orchestrator.app.session.ids import open_journal
+from orchestrator.app.stored_runs.resumable import refuse_unrunnable
 from orchestrator.core.inventory.declared import HookPlace, VolumesHook
 from orchestrator.core.model.plan import Plan
 from orchestrator.errors import HaltedError

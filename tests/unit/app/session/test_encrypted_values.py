@@ -7,7 +7,7 @@ from base64 import b64encode
 
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
-from orchestrator.app.session.encrypted_values import EncryptedValues
+from orchestrator.app.rebuild.encrypted_values import EncryptedValues
 
 KEY = b"/registry/secrets/shop/password"
 SECRET = b"a" * 32

@@ -21,7 +21,7 @@ from orchestrator.app.session.session import Session
 from orchestrator.core.backups.catalog import describe_backup
 from orchestrator.core.model.outcome import Command, Failure, Output
 from orchestrator.core.replay.salvage_choice import SalvageLoss
-from orchestrator.core.report.backups import SalvageResult
+from orchestrator.core.report.backups.results import SalvageResult
 from orchestrator.distros import KUBLR
 from orchestrator.errors import OrchestratorError, UnreachableError
 from orchestrator.ports import Connections, Remote

@@ -6,7 +6,7 @@ from orchestrator.core.applications.pod_groups import PodGroups
 from orchestrator.core.health.statuses import read_pod
 from orchestrator.core.health.workloads import expected_pods, unlisted_workloads
 from orchestrator.core.hosts.pods import HostPod
-from orchestrator.core.report.applications import application_lines
+from orchestrator.core.report.plan.applications import application_lines
 from orchestrator.core.runs.timeline import to_unix_time
 from tests.support import builders
 from tests.unit.core.applications.objects import (

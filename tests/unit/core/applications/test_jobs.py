@@ -4,7 +4,7 @@ import pytest
 
 from orchestrator.core.applications.forecast import forecast_applications
 from orchestrator.core.model.applications import Protection
-from orchestrator.core.report.applications import check_lines, release_lines
+from orchestrator.core.report.plan.applications import check_lines, release_lines
 from tests.support import builders
 from tests.unit.core.applications.objects import effects, pod, protect, running, situation, stored
 

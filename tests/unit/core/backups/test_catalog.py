@@ -29,7 +29,7 @@ from orchestrator.core.backups.catalog import (
 from orchestrator.core.backups.foreign import has_own_backups
 from orchestrator.core.checks.backup_metadata import check_changes_since_backup
 from orchestrator.core.model.finding import Severity
-from orchestrator.core.report.backups import BackupList, BackupResult, backup_rows, describe_backup_checks
+from orchestrator.core.report.backups.results import BackupList, BackupResult, backup_rows, describe_backup_checks
 from orchestrator.errors import RefusedError, UsageError, suggest_command
 from tests.support.builders import altered, inventory, masters, roster, snapshot_facts
 

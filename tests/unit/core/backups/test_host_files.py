@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from orchestrator.core.backups.host_files import FileKind, HostFile, StoredArchive, find_unsafe_paths
-from orchestrator.core.report.backups import archive_lines
+from orchestrator.core.report.backups.results import archive_lines
 
 PKI = "/etc/kubernetes/pki"
 DIRECTORIES = ("/etc/kubernetes", "/var/lib/kubelet/pki")

@@ -9,8 +9,8 @@ from orchestrator.core.changes.changes import ChangeFilter
 from orchestrator.core.changes.edits import ObjectReader, find_edits
 from orchestrator.core.changes.revisions import RevisionRange
 from orchestrator.core.changes.undo import plan_undo
-from orchestrator.core.report.action_lines import action_lines
-from orchestrator.core.report.actions import ActionFormat
+from orchestrator.core.report.changes.action_lines import action_lines
+from orchestrator.core.report.changes.actions import ActionFormat
 from orchestrator.kubernetes.schema import Schema
 
 READER = ObjectReader(Schema({}, {}))

@@ -5,7 +5,7 @@ import pytest
 from harness.next_steps import render_after
 from harness.wal import START_S, ApiServer, deleted_shop, infer, kubernetes_write, numbered
 from orchestrator.core.changes.changes import ChangeFilter, key_filter, list_changes
-from orchestrator.core.report.changes import ChangesResult, change_rows, changes_document, reach_lines
+from orchestrator.core.report.changes.writes import ChangesResult, change_rows, changes_document, reach_lines
 
 
 def document_of(log, notes=(), **wanted):

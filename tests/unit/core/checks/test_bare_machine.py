@@ -6,11 +6,11 @@ from dataclasses import replace
 
 import pytest
 
-from orchestrator.core.checks.bare_machine import check_balancer_units, check_bare_machine
-from orchestrator.core.hosts.bare_machine import BareMachine
+from orchestrator.core.checks.rebuild.bare_machine import check_balancer_units, check_bare_machine
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.hosts.opened_paths import HostNeeds
-from orchestrator.distros.host_needs import find_needs
+from orchestrator.core.hosts.rebuild.bare_machine import BareMachine
+from orchestrator.core.hosts.rebuild.opened_paths import HostNeeds
+from orchestrator.distros.rebuild.host_needs import find_needs
 from tests.support.builders import inventory
 from tests.support.lost_masters import with_texts
 from tests.support.static_pods import HAPROXY

@@ -6,7 +6,7 @@ from orchestrator.core.backups.file_tree import FileTree
 from orchestrator.core.checks import blockers
 from orchestrator.core.checks.bindings import check_bindings, check_snapshot_bindings, issued_subjects
 from orchestrator.core.hosts.trust import Certificate, CertificateSubject
-from orchestrator.distros.archived_host import ArchivedHost
+from orchestrator.distros.rebuild.archived_host import ArchivedHost
 from orchestrator.kubernetes.bindings import Grant
 from tests.unit.distros.kubeadm_host import host, read
 from tests.unit.distros.pods import part

@@ -2,7 +2,7 @@
 
 from orchestrator.core.checks.manual import AIDED_METHOD
 from orchestrator.core.checks.preflight import lasting_blockers
-from orchestrator.core.report.backups import ScheduleChange
+from orchestrator.core.report.backups.results import ScheduleChange
 from orchestrator.core.report.findings import restore_warnings
 from tests.support.builders import altered, inventory, masters, snapshot_facts
 

@@ -7,12 +7,12 @@ from orchestrator.core.backups.catalog import StoredBackup, describe_backup
 from orchestrator.core.checks.health import compare_hashes
 from orchestrator.core.diagnosis import inquiry
 from orchestrator.core.diagnosis.clues import Clues
-from orchestrator.core.hosts.earlier_data import DataCopy, EarlierData
+from orchestrator.core.diagnosis.observations.earlier_data import DataCopy, EarlierData
+from orchestrator.core.diagnosis.observations.symptoms import Symptoms, WalFiles, read_symptoms
 from orchestrator.core.hosts.host_facts import ApiServerFacts, Claim, HostFacts, LiveMember
 from orchestrator.core.hosts.kubelet import CONTROLLERS, ControlPlaneComponent
 from orchestrator.core.hosts.new_cluster import mark_new_clusters, suspect_new_clusters
 from orchestrator.core.hosts.roster import Roster
-from orchestrator.core.hosts.symptoms import Symptoms, WalFiles, read_symptoms
 from orchestrator.core.hosts.trust import Certificate, StartRequirements, Trust
 from orchestrator.core.model.outcome import Failure, Output
 from orchestrator.distros import KUBEADM

@@ -8,8 +8,8 @@ from orchestrator.core.checks.health import compare_hashes
 from orchestrator.core.checks.preflight import check_all
 from orchestrator.core.diagnosis.advice import diagnose
 from orchestrator.core.diagnosis.findings import cause_findings, verdict_findings
+from orchestrator.core.diagnosis.observations.symptoms import read_symptoms
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent
-from orchestrator.core.hosts.symptoms import read_symptoms
 from orchestrator.etcd.members import HashKv
 from tests.support.builders import altered, masters, snapshot_facts
 from tests.support.clues import NOW_S, clues

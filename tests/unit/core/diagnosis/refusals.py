@@ -2,12 +2,12 @@
 
 from orchestrator.core.backups.catalog import backup_candidates
 from orchestrator.core.checks import blockers
-from orchestrator.core.checks.join import RESTORE_ONLY_CHECKS, check_join, healthy_peers
+from orchestrator.core.checks.join.member import RESTORE_ONLY_CHECKS, check_join, healthy_peers
 from orchestrator.core.checks.manual import RestoreMethod
 from orchestrator.core.checks.preflight import check_all
 from orchestrator.core.checks.split import guard_backup, guard_join, guard_salvage
 from orchestrator.core.diagnosis.members import find_rivals
-from orchestrator.core.hosts.replacement import is_empty
+from orchestrator.core.hosts.bare import is_empty
 from orchestrator.core.hosts.roster import Roster
 from tests.unit.core.diagnosis.observed import SNAPSHOT, at_rest
 

@@ -8,9 +8,9 @@ import pytest
 from harness.next_steps import render_after
 from orchestrator.core.backups.catalog import StoredBackup, describe_backup
 from orchestrator.core.diagnosis.advice import diagnose
-from orchestrator.core.hosts.earlier_data import EarlierData
+from orchestrator.core.diagnosis.observations.earlier_data import EarlierData
+from orchestrator.core.diagnosis.observations.symptoms import read_symptoms
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent
-from orchestrator.core.hosts.symptoms import read_symptoms
 from orchestrator.core.model.finding import block
 from orchestrator.core.settings.snapshot import SnapshotSettings
 from orchestrator.core.settings.upgrade import Versions, has_upgrade_begun

@@ -8,11 +8,11 @@ from orchestrator.core.backups.catalog import StoredBackup, describe_backup
 from orchestrator.core.checks.preflight import check_all
 from orchestrator.core.diagnosis.advice import diagnose
 from orchestrator.core.diagnosis.holdings import Holdings, HoldingsReader
+from orchestrator.core.diagnosis.observations.earlier_data import DataCopy, EarlierData
+from orchestrator.core.diagnosis.observations.symptoms import FileReading, Symptoms, WalFiles
 from orchestrator.core.diagnosis.state import Data, Flaw
 from orchestrator.core.diagnosis.verdict import decide
-from orchestrator.core.hosts.earlier_data import DataCopy, EarlierData
-from orchestrator.core.hosts.symptoms import FileReading, Symptoms, WalFiles
-from orchestrator.core.report.cluster_state import candidate_rows
+from orchestrator.core.report.check.cluster_state import candidate_rows
 from orchestrator.core.text import format_utc
 from orchestrator.etcd import wire
 from tests.support.builders import altered, masters, snapshot_facts

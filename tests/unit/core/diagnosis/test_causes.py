@@ -8,12 +8,12 @@ from dataclasses import replace
 import pytest
 
 from orchestrator.core.diagnosis.causes import find_cause, find_etcd_cause
+from orchestrator.core.diagnosis.observations.earlier_data import EarlierData
+from orchestrator.core.diagnosis.observations.symptoms import read_symptoms
 from orchestrator.core.diagnosis.state import Outlook
-from orchestrator.core.hosts.earlier_data import EarlierData
 from orchestrator.core.hosts.host_facts import Disk
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent
 from orchestrator.core.hosts.logs import MAX_QUOTE_CHARS, parse_log
-from orchestrator.core.hosts.symptoms import read_symptoms
 from tests.support.builders import PODS, UNITS, altered, inventory, masters
 from tests.unit.core.diagnosis.recorded_logs import API_SERVER, ETCD, LOGS
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from orchestrator.core.hosts.earlier_data import EarlierData
+from orchestrator.core.diagnosis.observations.earlier_data import EarlierData
 from orchestrator.core.hosts.trust import Certificate, Trust
 from tests.support.builders import altered, inventory, masters
 from tests.unit.core.diagnosis.outages import BACKUP, backup, diagnosis, logged, with_live, without_quorum

@@ -7,13 +7,13 @@ import pytest
 from orchestrator.core.backups.catalog import backups_to_remove, replaced_backup
 from orchestrator.core.backups.schedule_status import MasterSchedule
 from orchestrator.core.checks.health import skipped_comparison_finding
-from orchestrator.core.checks.join import check_join
+from orchestrator.core.checks.join.member import check_join
 from orchestrator.core.checks.preflight import check_all
 from orchestrator.core.checks.split import guard_join
-from orchestrator.core.hosts.earlier_data import DataCopy, EarlierData
+from orchestrator.core.diagnosis.observations.earlier_data import DataCopy, EarlierData
+from orchestrator.core.diagnosis.observations.symptoms import FileReading, Symptoms, WalFiles
 from orchestrator.core.hosts.host_facts import Disk, HostFacts
 from orchestrator.core.hosts.kubelet import CONTROLLERS, ControlPlaneComponent
-from orchestrator.core.hosts.symptoms import FileReading, Symptoms, WalFiles
 from orchestrator.core.hosts.trust import Certificate, StartRequirements, Trust
 from orchestrator.core.model.finding import warn
 from orchestrator.etcd.members import ResponseError

@@ -9,12 +9,12 @@ from orchestrator.core.diagnosis.clues import Clues
 from orchestrator.core.diagnosis.evidence.queries import needs_backup
 from orchestrator.core.diagnosis.evidence.ranking import weigh_evidence
 from orchestrator.core.diagnosis.evidence.traces import Lead, MirroredPod, Rank, Traces
+from orchestrator.core.diagnosis.observations.file_states import Condition, FileOnHost, FileStates
+from orchestrator.core.diagnosis.observations.symptoms import Symptoms
 from orchestrator.core.diagnosis.state import ClusterState, Member
-from orchestrator.core.hosts.file_states import Condition, FileOnHost, FileStates
 from orchestrator.core.hosts.host_facts import ApiServerFacts, HostFacts, MachineFacts
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent
 from orchestrator.core.hosts.logs import LogEnd
-from orchestrator.core.hosts.symptoms import Symptoms
 from orchestrator.core.settings.snapshot import SnapshotSettings
 from orchestrator.distros.static_pods import read_static_pod
 from tests.support.builders import inventory

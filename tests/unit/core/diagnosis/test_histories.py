@@ -3,8 +3,8 @@
 import pytest
 
 from orchestrator.core.diagnosis.advice import diagnose
+from orchestrator.core.diagnosis.observations.earlier_data import EarlierData
 from orchestrator.core.diagnosis.state import SourceKind
-from orchestrator.core.hosts.earlier_data import EarlierData
 from orchestrator.core.hosts.history import is_older
 from orchestrator.core.text import format_utc
 from tests.support.builders import altered, masters, snapshot_facts

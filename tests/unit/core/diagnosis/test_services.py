@@ -8,12 +8,12 @@ import pytest
 
 from orchestrator.core.diagnosis.assembly import assemble_state
 from orchestrator.core.diagnosis.inquiry import idle_member_queries, members_to_read, service_queries
+from orchestrator.core.diagnosis.observations.api_trial import ApiTrial, Renewal, Reply, mirror_name, read_api_trial
+from orchestrator.core.diagnosis.observations.self_reports import PodReport
+from orchestrator.core.diagnosis.observations.symptoms import FileReading, Symptoms, WalFiles, read_symptoms
+from orchestrator.core.diagnosis.observations.vitals import read_vitals
 from orchestrator.core.diagnosis.state import ServiceKind
-from orchestrator.core.hosts.api_trial import ApiTrial, Renewal, Reply, mirror_name, read_api_trial
 from orchestrator.core.hosts.kubelet import CONTROLLERS
-from orchestrator.core.hosts.self_reports import PodReport
-from orchestrator.core.hosts.symptoms import FileReading, Symptoms, WalFiles, read_symptoms
-from orchestrator.core.hosts.vitals import read_vitals
 from tests.support.builders import PODS, altered, inventory, masters
 from tests.support.clues import ENDPOINT, NOW_S, TRIAL, clues, vitals
 

@@ -15,7 +15,7 @@ from orchestrator.core.objects.revert import (
 )
 from orchestrator.core.objects.sanitize import LAST_APPLIED_ANNOTATION
 from orchestrator.core.objects.shapes import Shape
-from orchestrator.core.report.undo import KubectlCommand, field_lines, reverted_fields
+from orchestrator.core.report.objects.undo import KubectlCommand, field_lines, reverted_fields
 from orchestrator.kubernetes.registry import ObjectKey
 
 SHAPE = Shape(schema={"properties": {"data": {"additionalProperties": {}}}}, is_built_in=True)

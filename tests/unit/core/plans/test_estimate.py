@@ -9,7 +9,7 @@ from orchestrator.core.hosts.parse_host import parse_boot_s
 from orchestrator.core.inventory.declared import Restart
 from orchestrator.core.plans.restart_time import better_batch
 from orchestrator.core.plans.summary import estimate_restore
-from orchestrator.core.report.plan import summary_lines
+from orchestrator.core.report.plan.overview import summary_lines
 from tests.support.builders import inventory, masters, plan, snapshot_facts
 
 

@@ -7,8 +7,8 @@ from dataclasses import replace
 
 import pytest
 
-from orchestrator.core.checks.etcd_unit import check_etcd_installed, needed_files
-from orchestrator.core.checks.join import check_join, check_join_disk_space, check_join_past_agent
+from orchestrator.core.checks.join.etcd_unit import check_etcd_installed, needed_files
+from orchestrator.core.checks.join.member import check_join, check_join_disk_space, check_join_past_agent
 from orchestrator.core.checks.manual import RestoreMethod
 from orchestrator.core.checks.volume import WAL_BYTES, check_data_volume
 from orchestrator.core.hosts.host_facts import Disk, HostFacts, restored_data_owner
@@ -16,7 +16,7 @@ from orchestrator.core.model.call import Exec
 from orchestrator.core.model.finding import Severity
 from orchestrator.core.model.plan import Judge, Order
 from orchestrator.core.model.step_name import PhaseName
-from orchestrator.core.plans.join import JoinPlanner
+from orchestrator.core.plans.join.planner import JoinPlanner
 from orchestrator.distros import KUBEADM, KUBLR
 from tests.support.builders import DATA, LAPTOP, RUN, altered, etcd_of, inventory, masters, roster
 

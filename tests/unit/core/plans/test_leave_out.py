@@ -16,7 +16,7 @@ from orchestrator.core.model.plan import Pause, Plan
 from orchestrator.core.model.proof import Proof
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.leave_out import leave_out, refuse_minority
-from orchestrator.core.report.result import CompletedRun
+from orchestrator.core.report.runs.result import CompletedRun
 from orchestrator.core.runs.result import RunResult
 from orchestrator.errors import RefusedError, UsageError, suggest_command
 from tests.support.builders import altered, inventory, masters, plan

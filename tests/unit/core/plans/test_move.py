@@ -6,13 +6,18 @@ from dataclasses import replace
 
 import pytest
 
-from orchestrator.core.checks.move import check_endpoint, check_interfaces, check_old_cluster_gone, check_successors
-from orchestrator.core.hosts.lost_cluster import EndpointView
-from orchestrator.core.hosts.replacement import KubeadmMachine
-from orchestrator.core.model.move import Move
-from orchestrator.core.plans.move import MovePlanner
-from orchestrator.core.plans.successors import changes_nothing, choose_successors
-from orchestrator.distros.kubeadm_archive import adapt_files, read_lost_master
+from orchestrator.core.checks.rebuild.move import (
+    check_endpoint,
+    check_interfaces,
+    check_old_cluster_gone,
+    check_successors,
+)
+from orchestrator.core.hosts.join.kubeadm import KubeadmMachine
+from orchestrator.core.hosts.rebuild.lost_cluster import EndpointView
+from orchestrator.core.model.rebuild import Move
+from orchestrator.core.plans.rebuild.move import MovePlanner
+from orchestrator.core.plans.rebuild.successors import changes_nothing, choose_successors
+from orchestrator.distros.rebuild.kubeadm_archive import adapt_files, read_lost_master
 from orchestrator.frozen import canonical_json
 from tests.support.builders import inventory
 from tests.support.lost_masters import (

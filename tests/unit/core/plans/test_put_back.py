@@ -12,8 +12,8 @@ from orchestrator.core.model.plan import Estimate, Plan, PlanKind, Push
 from orchestrator.core.model.step_name import PhaseName, StepName, step_name
 from orchestrator.core.plans.put_back import HostFileSet, PutBackPlanner, PutBackUndoPlanner
 from orchestrator.core.plans.summary import binding_facts
-from orchestrator.core.report.result import CompletedRun
-from orchestrator.core.report.run_status import summarize_status
+from orchestrator.core.report.runs.result import CompletedRun
+from orchestrator.core.report.runs.status import summarize_status
 from orchestrator.core.runs.result import RunResult
 from orchestrator.core.scripts import scripts_used_by
 from tests.support import builders

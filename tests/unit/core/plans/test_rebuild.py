@@ -15,11 +15,11 @@ from orchestrator.core.model.plan import PlanKind
 from orchestrator.core.model.rebuild import Rebuild
 from orchestrator.core.plans.master import build_masters
 from orchestrator.core.plans.put_back import HostFileSet
-from orchestrator.core.plans.rebuild import Outfit, RebuildPlanner
+from orchestrator.core.plans.rebuild.planner import Outfit, RebuildPlanner
+from orchestrator.core.plans.rebuild.undo import with_files_undone, with_planned_facts
 from orchestrator.core.plans.restore import RestorePlanner, make_strategy
 from orchestrator.core.plans.steps import script_step
 from orchestrator.core.plans.undo.abort import plan_abort
-from orchestrator.core.plans.undo.rebuild import with_files_undone, with_planned_facts
 from orchestrator.core.plans.undo.rollback import plan_rollback
 from orchestrator.core.plans.undo.target import RunLeftovers, UndoTarget
 from orchestrator.core.scripts import host_calls

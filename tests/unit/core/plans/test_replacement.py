@@ -6,22 +6,22 @@ import pytest
 
 from harness.next_steps import render_after
 from orchestrator.core.checks import blockers
-from orchestrator.core.checks.replacement import check_replacement
+from orchestrator.core.checks.join.empty_machine import check_replacement
 from orchestrator.core.diagnosis.advice import diagnose
 from orchestrator.core.hosts.host_facts import Claim, Disk, HostFacts, MachineFacts
+from orchestrator.core.hosts.join.kubeadm import KubeadmCluster, KubeadmMachine, Replacement
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent, StaticPod
-from orchestrator.core.hosts.replacement import KubeadmCluster, KubeadmMachine, Replacement
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.outcome import ActionRecord, ActionState
+from orchestrator.core.plans.join.empty_machine import ReplacementPlanner
+from orchestrator.core.plans.join.unlock import plan_unlock_replacement
+from orchestrator.core.plans.join.webhook_pass import NodeNetwork, Obstacle, WebhookPass
 from orchestrator.core.plans.master import build_masters
-from orchestrator.core.plans.replacement import ReplacementPlanner
 from orchestrator.core.plans.summary import binding_facts
-from orchestrator.core.plans.undo.replacement import plan_unlock_replacement
 from orchestrator.core.plans.undo.target import UndoTarget
-from orchestrator.core.plans.webhook_pass import NodeNetwork, Obstacle, WebhookPass
 from orchestrator.core.scripts import host_calls
 from orchestrator.distros import KUBEADM
-from orchestrator.distros.kubeadm_facts import read_cluster
+from orchestrator.distros.join.kubeadm_facts import read_cluster
 from tests.support.builders import LAPTOP, RUN, altered, inventory, masters, plan, scripts
 from tests.support.clues import clues
 

@@ -16,7 +16,7 @@ from orchestrator.core.model.finding import warn
 from orchestrator.core.model.outcome import ActionRecord, ActionState, ProbeAnswer
 from orchestrator.core.model.plan import Judge, Pause, Phase, PlanKind
 from orchestrator.core.model.step_name import PhaseName
-from orchestrator.core.plans.join import JoinPlanner
+from orchestrator.core.plans.join.planner import JoinPlanner
 from orchestrator.core.plans.leases import FOREIGN_SERVER_CHECKS
 from orchestrator.core.plans.leave_out import drop_waits_without_quorum, leave_out
 from orchestrator.core.plans.undo import abort, finish, rollback
@@ -28,9 +28,9 @@ from orchestrator.core.plans.undo.target import (
     estimate_undo,
 )
 from orchestrator.core.proof.agreement import AgreementOutput, judge_equal
-from orchestrator.core.report.plan import describe_set_aside
-from orchestrator.core.report.result import CompletedRun
-from orchestrator.core.report.run_status import summarize_status
+from orchestrator.core.report.plan.overview import describe_set_aside
+from orchestrator.core.report.runs.result import CompletedRun
+from orchestrator.core.report.runs.status import summarize_status
 from orchestrator.core.runs.result import RunResult
 from orchestrator.core.runs.status import is_released
 from orchestrator.core.scripts import scripts_used_by

@@ -8,7 +8,7 @@ from orchestrator.core.hosts.kubelet import Kubelet
 from orchestrator.core.inventory.declared import Restart
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.plans.workers import disrupts_more, merge_workers, replan_workers, workers_differ
-from orchestrator.core.report.plan import consequence_lines, plan_headline, summary_lines
+from orchestrator.core.report.plan.overview import consequence_lines, plan_headline, summary_lines
 from orchestrator.distros import KUBLR
 from orchestrator.etcd.details import Bump
 from tests.support.builders import inventory, masters, plan, scripts

@@ -22,7 +22,7 @@ from orchestrator.core.proof.api_queries import (
     read_api_responses,
 )
 from orchestrator.core.proof.evidence import Evidence, ResourceEvidence, StaleKind, StaleObject
-from orchestrator.core.report.result import CompletedRun
+from orchestrator.core.report.runs.result import CompletedRun
 from orchestrator.core.runs.result import RunResult
 from orchestrator.kubernetes.registry import api_resource
 from tests.support import builders

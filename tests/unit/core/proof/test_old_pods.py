@@ -8,7 +8,7 @@ from orchestrator.app.runs.served import old_pods_error
 from orchestrator.core.model.plan import Plan, PlanKind
 from orchestrator.core.model.proof import Proof
 from orchestrator.core.proof.old_pods import ContainerAges, find_old_pods, pod_age_queries, read_ages
-from orchestrator.core.report.result import CompletedRun
+from orchestrator.core.report.runs.result import CompletedRun
 from orchestrator.core.runs.result import RunResult
 from orchestrator.etcd.details import Bump
 from tests.support import builders

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.proof import Proof
-from orchestrator.core.report.result import CompletedRun
-from orchestrator.core.report.run_report import RunReport, make_report
+from orchestrator.core.report.runs.result import CompletedRun
+from orchestrator.core.report.runs.stored_report import RunReport, make_report
 from orchestrator.core.runs.result import RunResult
 from orchestrator.core.runs.timeline import Event
 from orchestrator.core.text import format_utc

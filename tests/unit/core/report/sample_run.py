@@ -10,7 +10,7 @@ from orchestrator.core.hosts.host_facts import Claim
 from orchestrator.core.model.outcome import ActionRecord, ActionState
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.proof import Proof
-from orchestrator.core.report.run_status import StatusSummary, summarize_status
+from orchestrator.core.report.runs.status import StatusSummary, summarize_status
 from orchestrator.core.runs.result import RunResult
 from orchestrator.core.runs.status import ProgressState, phase_states
 from orchestrator.core.runs.timeline import Outage

@@ -11,8 +11,8 @@ from orchestrator.core.changes.actions import ActionFinder, listed_edits
 from orchestrator.core.changes.changes import ChangeFilter, ChangeVerb
 from orchestrator.core.changes.edits import ObjectReader, find_edits
 from orchestrator.core.changes.inference import LoggedWrite
-from orchestrator.core.report.action_lines import contrast_values, list_lines
-from orchestrator.core.report.actions import ActionFormat
+from orchestrator.core.report.changes.action_lines import contrast_values, list_lines
+from orchestrator.core.report.changes.actions import ActionFormat
 from orchestrator.core.text import format_utc
 from orchestrator.kubernetes.schema import Schema
 

@@ -7,7 +7,7 @@ from orchestrator.app.fleet.dispatch import fleet_error
 from orchestrator.core.diagnosis.advice import diagnose
 from orchestrator.core.diagnosis.findings import cause_findings
 from orchestrator.core.model.finding import block, unchecked, warn
-from orchestrator.core.report.check import CheckResult, blocker_error, health_error
+from orchestrator.core.report.check.result import CheckResult, blocker_error, health_error
 from orchestrator.core.report.fleet import ClusterResult
 from tests.support.builders import inventory, masters
 from tests.support.clues import clues

@@ -9,8 +9,8 @@ from orchestrator.adapters.screen.plan_tables import print_plan
 from orchestrator.core.cost.comparison import merge_namespaces
 from orchestrator.core.model.cost import Changes, Cost, ResourceCost
 from orchestrator.core.model.plan import Plan
-from orchestrator.core.report.losses import summarize_losses
-from orchestrator.core.report.plan import PlanPreview
+from orchestrator.core.report.plan.losses import summarize_losses
+from orchestrator.core.report.plan.overview import PlanPreview
 from orchestrator.frozen import canonical_json
 from tests.support import builders
 from tests.support.screens import Printed, assert_golden

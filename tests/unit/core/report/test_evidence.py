@@ -8,8 +8,8 @@ from orchestrator.adapters.screen.result_tables import print_evidence
 from orchestrator.core.model.cost import ResourceCount
 from orchestrator.core.model.proof import restored_state
 from orchestrator.core.proof.evidence import Evidence, KeyCensus, MemberEvidence, ResourceEvidence
-from orchestrator.core.report.evidence import MAX_RESOURCE_ROWS, evidence_lines, resource_rows
-from orchestrator.core.report.result import CompletedRun
+from orchestrator.core.report.runs.evidence import MAX_RESOURCE_ROWS, evidence_lines, resource_rows
+from orchestrator.core.report.runs.result import CompletedRun
 from orchestrator.core.runs.result import RunResult
 from tests.support import builders
 from tests.support.screens import Printed, assert_golden

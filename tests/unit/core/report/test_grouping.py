@@ -15,8 +15,8 @@ from orchestrator.core.model.outcome import ActionRecord, ActionState, ProbeAnsw
 from orchestrator.core.model.plan import Step
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.plans.workers import WorkerRestartPlanner
-from orchestrator.core.report.plan import PlanPreview
-from orchestrator.core.report.run_status import RunStatus, summarize_status
+from orchestrator.core.report.plan.overview import PlanPreview
+from orchestrator.core.report.runs.status import RunStatus, summarize_status
 from orchestrator.core.runs.progress import step_failure_error
 from orchestrator.core.runs.result import StepResult
 from orchestrator.core.text import truncate_list

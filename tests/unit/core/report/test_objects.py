@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from orchestrator.core.model.cost import Changes, ResourceCost
 from orchestrator.core.objects.differences import FieldChange
-from orchestrator.core.report.objects import ChangedObject, change_lines
+from orchestrator.core.report.objects.contents import ChangedObject, change_lines
 
 ROWS = (
     ResourceCost(

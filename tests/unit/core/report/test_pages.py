@@ -13,7 +13,7 @@ import pytest
 from orchestrator.adapters.templates import read_templates
 from orchestrator.core.model.finding import Finding, Severity
 from orchestrator.core.model.plan import Plan
-from orchestrator.core.report.pages import (
+from orchestrator.core.report.runs.pages import (
     HTML_TEMPLATE,
     MARKDOWN_TEMPLATE,
     MAX_IDLE_S,
@@ -22,8 +22,8 @@ from orchestrator.core.report.pages import (
     build_timeline,
     render_report,
 )
-from orchestrator.core.report.result import CompletedRun
-from orchestrator.core.report.run_report import make_report, read_report
+from orchestrator.core.report.runs.result import CompletedRun
+from orchestrator.core.report.runs.stored_report import make_report, read_report
 from orchestrator.core.runs.result import RunResult
 from orchestrator.core.runs.timeline import Event, marker_events, sort_events
 from orchestrator.core.text import format_utc

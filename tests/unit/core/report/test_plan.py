@@ -17,7 +17,7 @@ from orchestrator.core.model.finding import Finding, Severity
 from orchestrator.core.model.plan import Judge, Plan, PlanKind, Reboot
 from orchestrator.core.model.step_name import StepName
 from orchestrator.core.plans.workers import WorkerRestartPlanner
-from orchestrator.core.report.plan import NO_RETURN_LABEL, PlanPreview
+from orchestrator.core.report.plan.overview import NO_RETURN_LABEL, PlanPreview
 from orchestrator.core.text import shell_line
 from orchestrator.distros import KUBLR
 from orchestrator.kubernetes.volumes import Volume

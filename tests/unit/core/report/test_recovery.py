@@ -13,8 +13,13 @@ from orchestrator.core.objects.recovery import (
     RecoveryPlan,
     sort_for_writing,
 )
-from orchestrator.core.report.recovery import RecoveryResult, recovery_json, recovery_lines, recovery_result_lines
-from orchestrator.core.report.undo import KubectlCommand, UndoReport
+from orchestrator.core.report.objects.recovery import (
+    RecoveryResult,
+    recovery_json,
+    recovery_lines,
+    recovery_result_lines,
+)
+from orchestrator.core.report.objects.undo import KubectlCommand, UndoReport
 from orchestrator.kubernetes.registry import ObjectKey
 from tests.support.screens import Printed, assert_golden
 from tests.unit.core.changes.recorded_cluster import Cluster

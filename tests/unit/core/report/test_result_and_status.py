@@ -14,9 +14,9 @@ from orchestrator.core.hosts.host_facts import Claim
 from orchestrator.core.inventory.declared import Restart
 from orchestrator.core.model.outcome import ActionState
 from orchestrator.core.model.plan import Plan
-from orchestrator.core.report.plan import PlanPreview
-from orchestrator.core.report.result import CompletedRun
-from orchestrator.core.report.run_status import RunStatus, holder_lines
+from orchestrator.core.report.plan.overview import PlanPreview
+from orchestrator.core.report.runs.result import CompletedRun
+from orchestrator.core.report.runs.status import RunStatus, holder_lines
 from orchestrator.core.runs.result import RunResult
 from orchestrator.core.runs.status import ProgressState
 from orchestrator.core.runs.timeline import Outage, seconds_before

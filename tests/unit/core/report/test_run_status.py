@@ -8,7 +8,7 @@ from orchestrator.core.hosts.host_facts import Claim
 from orchestrator.core.model.outcome import ActionRecord, ActionState
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.step_name import PhaseName
-from orchestrator.core.report.run_status import StatusSummary, summarize_status
+from orchestrator.core.report.runs.status import StatusSummary, summarize_status
 from orchestrator.core.runs.timeline import Outage
 from orchestrator.errors import suggest_command
 from tests.support import builders

@@ -3,7 +3,7 @@
 import pytest
 
 from orchestrator.adapters.templates import read_templates
-from orchestrator.core.report.runbook import runbook_markdown
+from orchestrator.core.report.runbook.page import runbook_markdown
 from tests.support import builders
 
 

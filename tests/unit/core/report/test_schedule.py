@@ -9,9 +9,9 @@ from orchestrator.core.backups.schedule_status import MasterSchedule
 from orchestrator.core.backups.schedules import ScheduleSettings, render_schedule_files, schedule_file_paths
 from orchestrator.core.model.plan import PlanKind
 from orchestrator.core.plans.schedule import SchedulePlanner
-from orchestrator.core.report.backups import ScheduleChange
-from orchestrator.core.report.result import CompletedRun
-from orchestrator.core.report.schedule import schedule_lines
+from orchestrator.core.report.backups.results import ScheduleChange
+from orchestrator.core.report.backups.schedule import schedule_lines
+from orchestrator.core.report.runs.result import CompletedRun
 from orchestrator.core.runs.result import RunResult
 from orchestrator.distros import KUBLR
 from tests.support import builders

@@ -15,9 +15,9 @@ from orchestrator.adapters.screen.live import LiveReporter
 from orchestrator.adapters.screen.plan_tables import print_plan
 from orchestrator.adapters.screen.result_tables import print_result
 from orchestrator.adapters.screen.run_tables import print_status
-from orchestrator.core.report.plan import PlanPreview
-from orchestrator.core.report.result import CompletedRun
-from orchestrator.core.report.run_status import RunStatus
+from orchestrator.core.report.plan.overview import PlanPreview
+from orchestrator.core.report.runs.result import CompletedRun
+from orchestrator.core.report.runs.status import RunStatus
 from orchestrator.core.runs.timeline import Outage
 from orchestrator.errors import suggest_command
 from tests.support import builders

@@ -7,7 +7,7 @@ from orchestrator.core.model.outcome import ActionRecord, ActionState
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.plans.master import build_masters
 from orchestrator.core.plans.restore import RestorePlanner, make_strategy
-from orchestrator.core.report.down import down_lines
+from orchestrator.core.report.runs.down import down_lines
 from orchestrator.core.runs.down import still_down
 from orchestrator.core.runs.late import late_refusal_reason
 from orchestrator.core.runs.way_out import way_out_command

@@ -6,7 +6,7 @@ import pytest
 
 from orchestrator.core.model.outcome import ActionRecord, ActionState
 from orchestrator.core.model.step_name import PhaseName, StepName
-from orchestrator.core.report.run_status import summarize_status
+from orchestrator.core.report.runs.status import summarize_status
 from orchestrator.core.runs.late import (
     late_marker,
     late_masters,

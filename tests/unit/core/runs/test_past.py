@@ -10,7 +10,13 @@ from harness.next_steps import render_after
 from orchestrator.core.model.outcome import ActionRecord, ActionState
 from orchestrator.core.model.plan import PlanKind
 from orchestrator.core.plans.undo.rollback import check_rollback
-from orchestrator.core.report.runs import RunList, describe_outcome, kept_data_heading, kept_data_lines, run_rows
+from orchestrator.core.report.runs.history import (
+    RunList,
+    describe_outcome,
+    kept_data_heading,
+    kept_data_lines,
+    run_rows,
+)
 from orchestrator.core.runs.markers import parse_action_records
 from orchestrator.core.runs.past import (
     ObservedRun,

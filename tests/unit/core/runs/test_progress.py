@@ -15,7 +15,7 @@ from orchestrator.core.model.outcome import (
 )
 from orchestrator.core.model.plan import Order, Phase, Probe, Push, Query, Step
 from orchestrator.core.model.step_name import PhaseName
-from orchestrator.core.report.run_status import summarize_status
+from orchestrator.core.report.runs.status import summarize_status
 from orchestrator.core.runs.phases import PHASES, last_started_phase, point_of_no_return
 from orchestrator.core.runs.progress import (
     PriorResult,

@@ -10,7 +10,7 @@ from orchestrator.app.session.snapshot_settings import SettingsReader
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.inventory import Role
 from orchestrator.core.model.settings import Origin, PlannedSettings
-from orchestrator.core.report.settings import settings_lines
+from orchestrator.core.report.plan.settings import settings_lines
 from orchestrator.core.settings.old_manifests import Candidate
 from orchestrator.distros.host_yaml import write_document
 from orchestrator.distros.old_manifests import choose_manifests, derivable_manifests

@@ -8,7 +8,7 @@ import yaml
 
 from harness.next_steps import render_after
 from orchestrator.adapters.screen.plan_tables import print_plan
-from orchestrator.app.runs.manifests import archived_manifests
+from orchestrator.app.old_settings.manifests import archived_manifests
 from orchestrator.app.session.snapshot_settings import SettingsReader
 from orchestrator.app.sources.archives import Archive
 from orchestrator.core.backups.host_files import FileKind, HostFile
@@ -18,8 +18,8 @@ from orchestrator.core.inventory.inventory import Role
 from orchestrator.core.model.plan import PlanKind
 from orchestrator.core.model.settings import Origin, PlannedSettings
 from orchestrator.core.model.step_name import PhaseName
-from orchestrator.core.report.plan import PlanPreview
-from orchestrator.core.report.settings import settings_heading
+from orchestrator.core.report.plan.overview import PlanPreview
+from orchestrator.core.report.plan.settings import settings_heading
 from orchestrator.core.runs.choices import with_overrides_of
 from orchestrator.core.runs.way_out import take_over_command
 from orchestrator.core.settings.old_manifests import Candidate

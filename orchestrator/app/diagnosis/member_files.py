@@ -1,0 +1,78 @@
+"""Read the database and the WAL of a member that does not serve, to see whether they are damaged."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import deque
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from dataclasses import replace
+from pathlib import Path
+
+from orchestrator.adapters.replay.segments import unpack_segment
+from orchestrator.adapters.stores.snapshot_file import open_snapshot, verify_snapshot
+from orchestrator.adapters.stores.spool import private_spool
+from orchestrator.app.session.cluster import Cluster
+from orchestrator.core.diagnosis.observations.symptoms import FileReading, WalFiles, wal_directory
+from orchestrator.core.hosts.etcd_config import EtcdConfig
+from orchestrator.core.model.call import Script
+from orchestrator.core.text import printable
+from orchestrator.core.timeouts import COPY_S
+from orchestrator.errors import OrchestratorError
+from orchestrator.etcd.wal import WalError
+from orchestrator.etcd.wal_reader import MAX_SEGMENT_BYTES, WalReader
+from orchestrator.ports import HostReadError
+
+_MAX_DATABASE_BYTES = 16 << 30
+
+
+async def read_member_files(cluster: Cluster, host: str, etcd: EtcdConfig, wal: WalFiles) -> FileReading | None:
+    """Return None if they cannot be fetched. The WAL comes last, so that it is never older than the database."""
+    cluster.reporter.note(f"reading the database and the WAL of {host}")
+    try:
+        async with downloaded(cluster, host, database_query(etcd.member_path)) as path:
+            reading = await asyncio.to_thread(_verify_database, path)
+        if reading.database_damage:
+            return reading
+        paths = [f"{wal_directory(etcd)}/{name}" for name in wal.names]
+        with_wal = await _read_wal(cluster, host, paths, reading)
+        if with_wal.wal_damage:  # a segment looks damaged if etcd writes while it is read
+            with_wal = await _read_wal(cluster, host, paths, reading)
+    except (HostReadError, OrchestratorError, WalError) as error:
+        cluster.reporter.note(f"{host} is not fully examined: {printable(str(error))}")
+        return None
+    return with_wal
+
+
+def database_query(member_path: str) -> Script:
+    return Script(file="observe/database.sh", values={"database": f"{member_path}/snap/db"}, timeout_s=COPY_S)
+
+
+@asynccontextmanager
+async def downloaded(cluster: Cluster, host: str, script: Script) -> AsyncIterator[Path]:
+    """Yield a private, temporary file with the database that the script prints."""
+    assert cluster.stream is not None
+    with private_spool() as spool:
+        await spool.receive("db", cluster.stream(host, cluster.command(script), _MAX_DATABASE_BYTES), lambda _: None)
+        yield spool.part_path("db")
+
+
+def _verify_database(path: Path) -> FileReading:
+    if damages := verify_snapshot(path, lambda _: None).damages:
+        return FileReading(database_damage=printable(damages[0]))
+    return FileReading(applied_index=open_snapshot(path, allow_unhashed=True).facts.consistent_index or 0)
+
+
+async def _read_wal(cluster: Cluster, host: str, paths: list[str], reading: FileReading) -> FileReading:
+    reader = WalReader()
+    for path in paths:
+        script = Script(file="observe/wal_segment.sh", values={"path": path}, timeout_s=COPY_S)
+        output = await cluster.query(host, script, MAX_SEGMENT_BYTES)
+        if output.exit_code != 0:
+            raise HostReadError(f"cannot read {path}")
+        entries = reader.read(unpack_segment(output.stdout, path, None), is_last=path == paths[-1])
+        try:
+            await asyncio.to_thread(deque, entries, 0)
+        except WalError as error:
+            return replace(reading, wal_damage=f"{Path(path).name}: {error}")
+    return replace(reading, wal_index=reader.newest_index)

@@ -1,0 +1,1 @@
+"""`join`, which replaces one master while the others serve."""

@@ -1,0 +1,31 @@
+"""Ask new masters which webhooks they can call already. This changes nothing."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+
+from orchestrator.app.session.cluster import Cluster
+from orchestrator.core.hosts.fact_blocks import parse_facts
+from orchestrator.core.model.call import Script
+from orchestrator.core.model.finding import Finding, on_hosts
+from orchestrator.core.plans.join.webhook_pass import WebhookPass
+
+
+async def confirm_pass(
+    cluster: Cluster, passing: WebhookPass, hosts: Sequence[str]
+) -> tuple[WebhookPass | None, tuple[Finding, ...]]:
+    """Return the pass that the run needs and can use, and what the plan says about it."""
+    if not passing.obstacles:
+        return None, ()
+    script = Script(file="observe/webhooks.sh", values={"urls": passing.outside_urls})
+    outputs = await asyncio.gather(*(cluster.query(host, script) for host in hosts))
+    answers = {host: parse_facts(output.text) for host, output in zip(hosts, outputs, strict=True)}
+    reached = set.intersection(*(set(facts.get("answering", "").split()) for facts in answers.values()))
+    passing = passing.without(reached)
+    if not passing.obstacles:
+        return None, ()
+    if lacking := [host for host, facts in answers.items() if not facts.get("kubectl", "").strip()]:
+        remedy = "the run can get past them only with kubectl, which was not found there: install it, and plan again"
+        return None, (on_hosts(passing.announce().model_copy(update={"remedy": remedy}), lacking),)
+    return passing, (passing.announce(),)

@@ -1,0 +1,1 @@
+"""`restore --with-settings`, which also puts back the manifests."""

@@ -1,0 +1,1 @@
+"""`put-back`, which writes an archive's files to the masters."""

@@ -1,0 +1,42 @@
+"""How a feature takes part in a run, so that the code that executes plans need not know the feature."""
+
+from __future__ import annotations
+
+import asyncio
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from orchestrator.app.session.cluster import Cluster
+from orchestrator.app.session.session import Session
+from orchestrator.core.model.plan import Plan, Push
+from orchestrator.core.report.runs.result import CompletedRun
+from orchestrator.ports import PushSource
+
+
+@dataclass
+class RunExtension:
+    """Adds nothing to an attempt. A feature overrides what it needs.
+
+    Attributes:
+        snapshot: A local copy of the plan's snapshot.
+        identity: The key for the snapshot and its archive.
+        lock: Lets one push read a source, while the pushes to the other hosts wait for it.
+    """
+
+    cluster: Cluster
+    plan: Plan
+    snapshot: Path | None = None
+    identity: Path | None = None
+    lock: asyncio.Lock = field(default_factory=asyncio.Lock)
+
+    async def open_push(self, push: Push, session: Session) -> PushSource | None:
+        """Return the bytes of a push that is the feature's own. No plan has them, because they may be secret."""
+        return None
+
+    async def explain_halt(self) -> list[str]:
+        """Return further lines for the error of a run that has halted after etcd's start."""
+        return []
+
+    async def prove(self, completed: CompletedRun) -> CompletedRun:
+        """Return the result with the feature's own proof."""
+        return completed

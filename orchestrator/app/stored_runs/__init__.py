@@ -1,0 +1,1 @@
+"""The commands that start from a stored plan: `apply`, `resume`, `restart-workers` and the undos."""

@@ -1,0 +1,142 @@
+"""The `apply` command, which runs a saved plan unless the cluster has changed since it was made."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from orchestrator.app.old_settings.preparation import ManifestTexts, planned_manifests
+from orchestrator.app.rebuild.preparation import planned_files
+from orchestrator.app.restore.commands import confirm_restore
+from orchestrator.app.restore.saved_plan import stale_plan_error
+from orchestrator.app.runs.execute import Attempt, RunOptions, run_plan
+from orchestrator.app.runs.remake import MissingSnapshotError, remake_snapshot
+from orchestrator.app.runs.snapshot_copy import StaleCopyError
+from orchestrator.app.runs.takeover import find_predecessor
+from orchestrator.app.session.checking import restore_method, run_preflight
+from orchestrator.app.session.cluster import Cluster
+from orchestrator.app.session.refusals import refuse_blocked, refuse_claimed
+from orchestrator.app.session.session import Session
+from orchestrator.app.stored_runs.extensions import extension_for
+from orchestrator.core.checks.bump import stale_bump_reason
+from orchestrator.core.model.plan import MasterFacts, Plan
+from orchestrator.core.model.rebuild import after_move
+from orchestrator.core.plans.summary import binding_facts
+from orchestrator.core.report.runs.result import CompletedRun
+from orchestrator.core.runs.choices import restore_choices
+from orchestrator.core.settings.old_manifests import manifests_sha256
+from orchestrator.errors import (
+    NotConfirmedError,
+    UsageError,
+    suggest_command,
+)
+from orchestrator.frozen import canonical_json
+
+_FACT_NAMES = {
+    "member": "the member's name",
+    "peer_url": "the member's peer URL",
+    "initial_cluster": "etcd's --initial-cluster",
+    "token": "etcd's cluster token",
+    "data": "the path of etcd's data",
+    "member_path": "the path of etcd's member directory",
+    "manifest_sha256": "etcd's manifest or configuration",
+    "units_sha256": "a systemd unit",
+    "etcd_version": "etcd's version",
+    "cluster_id": "etcd's cluster id",
+    "members": "the list of members",
+}
+
+
+@dataclass(frozen=True, slots=True)
+class ApplyRequest:
+    plan: Plan
+    options: RunOptions
+
+
+async def apply(request: ApplyRequest, session: Session) -> CompletedRun:
+    cluster = await session.cluster()
+    manifests = await planned_manifests(request.plan, session, request.options.identity)
+    files = await planned_files(cluster, request.plan, request.options.identity)
+    with cluster.assuming_files(files):
+        await refuse_stale_plan(cluster, request.plan, manifests)
+    file = None
+    if request.plan.has_copy:
+        try:
+            file = await remake_snapshot(session, request.plan, None, request.options.identity)
+        except MissingSnapshotError as error:
+            raise UsageError(error.without_resume) from error
+        except StaleCopyError as error:
+            raise stale_plan_error(request.plan, error.message) from error
+    await confirm_restore(session, request.plan)
+    return await run_plan(cluster, request.plan, Attempt(request.options, file, extension=extension_for(request.plan)))
+
+
+async def refuse_stale_plan(cluster: Cluster, plan: Plan, manifests: ManifestTexts | None = None) -> None:
+    """Check that a saved plan, which puts back ``manifests``, is still valid for the cluster.
+
+    Raises NotConfirmedError if the plan was already used, or if it depends on a fact that has changed. Raises
+    RefusedError if a check blocks.
+    """
+    if not plan.can_run:
+        raise stale_plan_error(plan, "its steps are from the first release of 0.1.0")
+    method = restore_method(plan.strategy, plan.tool, plan.undoes)
+    if plan.undoes:
+        await find_predecessor(cluster, plan.undoes)
+    snapshot = plan.snapshot
+    if snapshot and plan.rebuild:
+        snapshot = after_move(snapshot, plan.rebuild.move)
+    with cluster.assuming(manifests or {}):
+        preflight = await run_preflight(cluster, snapshot, frozenset(plan.overrides), method)
+    for name, facts in preflight.observation.facts_by_host.items():
+        if plan.run in facts.markers.attempts:
+            raise NotConfirmedError(
+                f"plan already used: run {plan.run} exists on {name}", suggest_command("status", plan.run)
+            )
+    refuse_claimed(preflight.observation, plan.undoes)
+    refuse_blocked(preflight.findings, restore_choices(plan), plan.overrides)
+    changes = _describe_changes(cluster, plan, binding_facts(cluster.inventory, preflight.observation.facts_by_host))
+    changes += await _changed_manifests(cluster, plan)
+    facts_by_host = preflight.observation.facts_by_host
+    if reason := stale_bump_reason(plan.bump, plan.inventory, facts_by_host, method, is_in_copy=plan.is_bump_in_copy):
+        changes.append(reason)
+    if changes:
+        raise stale_plan_error(plan, "; ".join(changes))
+
+
+async def _changed_manifests(cluster: Cluster, plan: Plan) -> list[str]:
+    if plan.settings is None:
+        return []
+    planned = plan.settings.manifests_sha256
+    today = (await cluster.observe(planned, with_members=False)).facts_by_host
+    return [f"{host}: a manifest changed" for host, facts in today.items() if manifests_sha256(facts) != planned[host]]
+
+
+def _describe_changes(cluster: Cluster, plan: Plan, current_facts: tuple[MasterFacts, ...]) -> list[str]:
+    changes = []
+    if _comparable_inventory(plan) != _comparable_inventory(plan.model_copy(update={"inventory": cluster.inventory})):
+        changes.append("the inventory changed")
+    for name, key in plan.host_keys.items():
+        if name in cluster.remotes and cluster.fingerprint(name) != key:
+            changes.append(f"{name}: another host key")
+    planned_by_host = {current.host: current for current in plan.facts}
+    for current in current_facts:
+        planned = planned_by_host.get(current.host)
+        if planned is None:
+            changes.append(f"{current.host} is new")
+            continue
+        names = [name for name in MasterFacts.model_fields if getattr(planned, name) != getattr(current, name)]
+        changes += [f"{current.host}: {_FACT_NAMES.get(name, name)} changed" for name in names]
+    return changes
+
+
+def _comparable_inventory(plan: Plan) -> str:
+    """Return the plan's inventory as canonical JSON, without the fields that may vary although nothing has changed.
+
+    The paths of SSH files differ between laptops. The Node name and the kubeconfig are discovered on each host, and may
+    differ between two queries.
+    """
+    varying = {"key": None, "known_hosts": (), "config": None, "node": ""}
+    hosts = tuple(
+        host.model_copy(update={**varying, "paths": host.paths.model_copy(update={"kubeconfig": ""})})
+        for host in plan.inventory.hosts
+    )
+    return canonical_json(plan.inventory.model_copy(update={"hosts": hosts}))

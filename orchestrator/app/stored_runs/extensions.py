@@ -1,0 +1,22 @@
+"""Find the feature that has made a stored plan."""
+
+from __future__ import annotations
+
+from orchestrator.app.join.carried_settings import NewcomerRun
+from orchestrator.app.old_settings.manifests import OldSettingsRun
+from orchestrator.app.put_back.bundles import BundleRun
+from orchestrator.app.rebuild.run import RebuildRun
+from orchestrator.app.runs.extension import RunExtension
+from orchestrator.core.model.plan import Plan, PlanKind
+
+
+def extension_for(plan: Plan) -> type[RunExtension]:
+    if plan.kind is PlanKind.PUT_BACK:
+        return BundleRun
+    if plan.rebuild and plan.kind is PlanKind.RESTORE:
+        return RebuildRun
+    if plan.manifests:
+        return OldSettingsRun
+    if plan.newcomer:
+        return NewcomerRun
+    return RunExtension

@@ -1,0 +1,435 @@
+"""The commands that undo or close a run: `abort`, `rollback`, `finish` and `unlock`.
+
+Each of the four is called an undo here. An undo is itself a run, and its plan is shown before it is executed. It first
+fences its target run, which means that the hosts start no further step of that run.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from typing import Literal
+
+from orchestrator.app.old_settings.preparation import require_kept_manifests, returning_manifests, staged_replacements
+from orchestrator.app.put_back.command import check_undo_put_back, plan_undo_put_back
+from orchestrator.app.runs.execute import Attempt, RunOptions, run_plan
+from orchestrator.app.runs.history import LoadedRun, load_run, lookup_run, require_run
+from orchestrator.app.runs.listing import read_history
+from orchestrator.app.runs.outage import down_in_run
+from orchestrator.app.runs.stored_data import read_all_stored_data
+from orchestrator.app.runs.takeover import wait_for_stale_heartbeat
+from orchestrator.app.session.cluster import Cluster
+from orchestrator.app.session.confirm import confirm_plan, preview_plan
+from orchestrator.app.session.host_pods import read_host_pods
+from orchestrator.app.session.ids import laptop_name, new_attempt_name, new_run_id
+from orchestrator.app.session.plan_header import assemble_plan
+from orchestrator.app.session.refusals import refuse_blocked
+from orchestrator.app.session.session import Session
+from orchestrator.app.stored_runs.leftovers import find_leftovers
+from orchestrator.core.checks import blockers
+from orchestrator.core.checks.start import (
+    check_abort,
+    check_all_can_start,
+    check_returning_manifests,
+    with_put_back_advice,
+)
+from orchestrator.core.hosts.completion import complete_from_plan
+from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.hosts.pods import PodCensus, host_volume_words
+from orchestrator.core.model.finding import Finding, apply_overrides
+from orchestrator.core.model.plan import Phase, Plan, PlanKind
+from orchestrator.core.model.step_name import PhaseName, StepName
+from orchestrator.core.plans.join.unlock import is_replacement, plan_unlock_replacement
+from orchestrator.core.plans.leave_out import drop_waits_without_quorum
+from orchestrator.core.plans.rebuild.undo import with_files_undone, with_planned_facts
+from orchestrator.core.plans.reconcile import credible_records
+from orchestrator.core.plans.undo import abort, finish, rollback
+from orchestrator.core.plans.undo.finish import NothingLeftError
+from orchestrator.core.plans.undo.paths import with_planned_paths
+from orchestrator.core.plans.undo.pods import rollback_census
+from orchestrator.core.plans.undo.target import UndoTarget, describe_undo_loss, estimate_undo
+from orchestrator.core.report.plan.overview import PlanPreview
+from orchestrator.core.report.runs.result import CompletedRun
+from orchestrator.core.runs.choices import with_choices_of, with_overrides_of
+from orchestrator.core.runs.markers import has_phase_started
+from orchestrator.core.runs.past import PastRun, RunHistory, describe_kept_runs, runs_finished_with
+from orchestrator.core.runs.pod_steps import due_steps
+from orchestrator.core.runs.status import is_released
+from orchestrator.core.runs.workers import may_have_restarted_workers
+from orchestrator.core.text import pluralize
+from orchestrator.core.timeouts import SETTLE_WAIT_S
+from orchestrator.engine.patience import while_responding
+from orchestrator.engine.pod_steps import read_replaced_pods
+from orchestrator.errors import (
+    LockedError,
+    NextStep,
+    NotConfirmedError,
+    RefusedError,
+    UnreachableError,
+    UsageError,
+    suggest_command,
+)
+
+UndoKind = Literal["abort", "rollback", "finish", "unlock"]
+
+_PLANNERS: dict[PlanKind, Callable[[UndoTarget], tuple[Phase, ...]]] = {
+    PlanKind.ABORT: abort.plan_abort,
+    PlanKind.ROLLBACK: rollback.plan_rollback,
+    PlanKind.FINISH: finish.plan_finish,
+    PlanKind.UNLOCK: abort.plan_unlock,
+}
+
+
+@dataclass(frozen=True, slots=True)
+class PlannedUndo:
+    """A planned undo that the operator has yet to confirm.
+
+    Attributes:
+        plan: The plan of the undo itself.
+        kind: The command that the operator typed.
+        target: The run to undo, as it was when the undo was planned.
+        other_runs: For `finish`, the ids of the other runs whose files are deleted too.
+        overrides: The blockers that the operator has overridden.
+    """
+
+    plan: Plan
+    kind: PlanKind
+    target: LoadedRun
+    facts_by_host: Mapping[str, HostFacts]
+    pods: PodCensus
+    other_runs: tuple[str, ...] = ()
+    overrides: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class UndoRequest:
+    kind: UndoKind
+    run: str | None
+    overrides: frozenset[str]
+    options: RunOptions
+    dry_run: bool
+
+
+async def undo_run(request: UndoRequest, session: Session) -> CompletedRun | PlanPreview:
+    cluster = await session.cluster()
+    planned = await plan_undo(cluster, request.kind, request.run, request.overrides)
+    if request.dry_run:
+        # Without a run id, `finish` also deletes the files of earlier aborts and rollbacks. Adding the id to the
+        # suggested command would make it do less than this plan.
+        named = () if planned.other_runs and not request.run else (planned.plan.undoes,)
+        next_step = suggest_command(planned.kind, *named, override=planned.overrides)
+        return preview_plan(session, planned.plan, next_step)
+    await confirm_plan(session, planned.plan, left_out=cluster.inventory.left_out)
+    return await run_plan(planned.target.cluster, await fence_and_replan(planned), Attempt(request.options))
+
+
+async def plan_undo(
+    cluster: Cluster, command: UndoKind, run: str | None, overrides: frozenset[str] = frozenset()
+) -> PlannedUndo:
+    """Plan an undo, without changing anything. Raises OrchestratorError if the undo is not possible.
+
+    Without ``run``, the target is the run that has claimed the masters. If there is no such run, `rollback` and
+    `finish` choose the newest run to which they apply.
+    """
+    kind = PlanKind(command)
+    needs_history = kind in (PlanKind.ROLLBACK, PlanKind.FINISH)
+    history = await read_history(cluster) if needs_history else RunHistory()
+    runs = history.runs
+    if not needs_history or run or await lookup_run(cluster, None):
+        target = _last_undo(run, runs) if kind is PlanKind.FINISH else run
+        return await _plan_undo(cluster, kind, target, runs, overrides)
+    in_effect = [past for past in runs if not past.undone_by]
+    candidates = [past for past in in_effect if _applies_to(kind, past.plan)]
+    _refuse_ambiguous_choice(kind, history, candidates[0] if candidates else None)
+    if kind is PlanKind.ROLLBACK and candidates:
+        return await _plan_undo(cluster, kind, candidates[0].plan.run, runs, overrides)
+    for past in candidates:
+        if not past.finished_by and not is_replacement(past.plan):  # an empty machine had no data to keep
+            _refuse_ambiguous_choice(kind, history, past)
+            with suppress(NothingLeftError):
+                return await _plan_undo(cluster, kind, past.plan.run, runs, overrides, sweeps=True)
+    if candidates:
+        raise NothingLeftError(f"run {candidates[0].plan.run} has nothing left to delete", suggest_command("runs"))
+    cluster.require_masters_connected()
+    raise UsageError(f"no run on any host to {kind}", suggest_command("runs"))
+
+
+def _applies_to(kind: PlanKind, target: Plan) -> bool:
+    if kind.reverts_a_run:
+        return target.kind.can_roll_back
+    return kind is PlanKind.UNLOCK or target.kind.keeps_data
+
+
+def _refuse_ambiguous_choice(kind: PlanKind, history: RunHistory, candidate: PastRun | None) -> None:
+    """Raise RefusedError if a run with an unreadable plan is newer than ``candidate``, the run to be chosen."""
+    for run, reason in history.unreadable.items():
+        if candidate is None or run > candidate.plan.run:
+            raise RefusedError(
+                f"cannot tell which run to {kind}: {reason}; to {kind} another run, name it", suggest_command("runs")
+            )
+
+
+def _last_undo(run: str | None, runs: Sequence[PastRun]) -> str | None:
+    """Return the last run in the chain that starts with ``run``. Each run in it undid or replaced the previous one.
+
+    `finish` on that last run deletes the files of the whole chain.
+    """
+    for past in reversed(runs):  # oldest first, so each run comes before the run that undid it
+        if past.plan.run == run and past.undone_by:
+            run = past.undone_by
+    return run
+
+
+async def _plan_undo(
+    cluster: Cluster,
+    kind: PlanKind,
+    run: str | None,
+    runs: Sequence[PastRun],
+    overrides: frozenset[str],
+    *,
+    sweeps: bool = False,
+) -> PlannedUndo:
+    """Plan the undo of one run. With ``sweeps``, `finish` also deletes the files of earlier aborts and rollbacks."""
+    loaded = await wait_for_stale_heartbeat(cluster, await load_run(cluster, run))
+    undone = loaded.plan
+    _require_applicable(kind, loaded)
+    if has_phase_started(loaded.state.records, PhaseName.STOP):
+        manifests = await returning_manifests(loaded.cluster, undone, kind)
+    else:
+        manifests = await staged_replacements(loaded.cluster, undone)
+    with loaded.cluster.assuming(manifests):
+        facts_by_host = await _observe_hosts(loaded)
+    loaded.cluster.inventory = complete_from_plan(loaded.cluster.inventory, undone.inventory, facts_by_host)
+    # Two competing runs may each have claimed some masters, and either run may be unlocked.
+    if kind is not PlanKind.UNLOCK:
+        _refuse_other_claims(loaded, facts_by_host)
+    past = next((past for past in runs if past.plan.run == undone.run), None)
+    other_runs = (
+        runs_finished_with(past, runs, include_earlier_undos=sweeps) if past and kind is PlanKind.FINISH else ()
+    )
+    pods = PodCensus()
+    if kind is PlanKind.ROLLBACK and undone.kind is PlanKind.RESTORE:
+        pods = await _pods_since_restore(loaded, facts_by_host)
+    plan = await _build_plan(kind, loaded, facts_by_host, pods, new_run_id(cluster.clock), other_runs)
+    findings: list[Finding] = []
+    if kind is PlanKind.ROLLBACK and undone.kind is PlanKind.RESTORE:
+        require_kept_manifests(loaded.cluster.inventory, undone, manifests)
+        findings += rollback.check_rollback(undone, past.superseded_by if past else ())
+    if kind.reverts_a_run:
+        findings += await _check_start(plan, loaded, facts_by_host)
+    # The advice is to run another command first. That cannot start while the restore still claims the masters.
+    if undone.kind is PlanKind.RESTORE and is_released(undone, loaded.state.records):
+        findings = [with_put_back_advice(finding, runs) for finding in findings]
+    overridden = tuple(dict.fromkeys(finding.name for finding in blockers(findings)))
+    plan = _with_findings(plan, tuple(apply_overrides(finding, overrides) for finding in findings), overridden)
+    if kind is PlanKind.FINISH:
+        plan = plan.model_copy(update={"lost": (*plan.lost, *describe_kept_runs(runs, (undone.run, *other_runs)))})
+    return PlannedUndo(plan, kind, loaded, facts_by_host, pods, other_runs, overridden)
+
+
+async def _pods_since_restore(loaded: LoadedRun, facts_by_host: Mapping[str, HostFacts]) -> PodCensus:
+    cluster = loaded.cluster
+    restore = loaded.plan
+    pods = await read_host_pods(cluster, restore.volumes)
+    replaced = await read_replaced_pods(restore, cluster.remotes, cluster.patience.uplink)
+    return rollback_census(restore, cluster.inventory, facts_by_host, pods, has_replaced_pods=bool(replaced))
+
+
+async def _check_start(undo: Plan, loaded: LoadedRun, facts_by_host: Mapping[str, HostFacts]) -> tuple[Finding, ...]:
+    """Check that the masters can start on the data that they have after an abort or a rollback."""
+    cluster = loaded.cluster
+    undone = loaded.plan
+    if undone.kind is PlanKind.PUT_BACK:
+        if not is_released(undone, loaded.state.records):  # nothing has started or changed the data since
+            return ()
+        return await check_undo_put_back(cluster, undone, facts_by_host)
+    if undo.phase(PhaseName.START) is None:
+        return ()
+    facts_by_host = with_planned_paths(facts_by_host, undone)
+    names = (host.name for host in cluster.inventory.hosts_to_stop)
+    starting = {name: facts_by_host[name] for name in names if name not in undone.rebuilt_hosts}
+    data_by_host = await read_all_stored_data(cluster, starting, "the data from before the restore", kept_by=undone.run)
+    if undo.kind is PlanKind.ABORT:
+        return tuple(check_abort(undone, starting, data_by_host))
+    return (*check_all_can_start(starting, data_by_host), *check_returning_manifests(undone, starting))
+
+
+def _require_applicable(kind: PlanKind, loaded: LoadedRun) -> None:
+    """Raise RefusedError if this undo does not apply to the run's kind, or if the run is already undone."""
+    state = loaded.state
+    undone = loaded.plan
+    if not _applies_to(kind, undone):
+        raise RefusedError(
+            f"run {undone.run} is not a restore but a run of {undone.kind}; `status` shows how to continue",
+            suggest_command("status", undone.run),
+        )
+    if state.undone_by and kind is not PlanKind.UNLOCK:
+        raise RefusedError(
+            f"run {undone.run} is already undone, by run {state.undone_by}",
+            suggest_command("status", state.undone_by),
+        )
+
+
+def _with_findings(plan: Plan, findings: tuple[Finding, ...], overridden: Sequence[str]) -> Plan:
+    """Return the plan with these findings. Raises RefusedError if a finding is a blocker."""
+    refuse_blocked(findings)
+    overrides = tuple(dict.fromkeys((*plan.overrides, *overridden)))
+    return plan.model_copy(update={"findings": findings, "overrides": overrides})
+
+
+async def fence_and_replan(undo: PlannedUndo) -> Plan:
+    """Fence the target run, so that none of its steps can start any more, and return the plan of the undo.
+
+    Raises NotConfirmedError if the target run has progressed since the operator confirmed the undo, and the undo would
+    therefore need other steps. Raises OrchestratorError for other failures.
+    """
+    await _fence(undo)
+    loaded = undo.target
+    run = undo.target.plan.run
+    state = await require_run(loaded.cluster, run)
+    refreshed = replace(loaded, state=replace(state, records=credible_records(loaded.plan, state.records)))
+    new_plan = await _build_plan(undo.kind, refreshed, undo.facts_by_host, undo.pods, undo.plan.run, undo.other_runs)
+    if new_plan.phases != undo.plan.phases:
+        raise NotConfirmedError(
+            f"run {run} has changed since its plan was shown", _suggest_again(undo), is_lasting=False
+        )
+    lost = undo.plan.lost if undo.kind is PlanKind.FINISH else new_plan.lost
+    return new_plan.model_copy(update={"lost": lost, "findings": undo.plan.findings, "overrides": undo.plan.overrides})
+
+
+async def _observe_hosts(loaded: LoadedRun) -> dict[str, HostFacts]:
+    cluster = loaded.cluster
+    undone = loaded.plan
+    cluster.reporter.note(f"checking {pluralize(len(cluster.connections.hosts), 'host')}")
+    observation = await cluster.observe(afresh=True)
+    # These runs write etcd's configuration, so a master may not have one.
+    if undone.kind is PlanKind.PUT_BACK or is_replacement(undone):
+        return observation.facts_by_host
+    facts_by_host = observation.facts_by_host
+    if not has_phase_started(loaded.state.records, PhaseName.START):
+        facts_by_host = with_planned_facts(facts_by_host, undone)
+    refuse_blocked(fault for host in cluster.inventory.masters for fault in facts_by_host[host.name].faults)
+    return facts_by_host
+
+
+def _suggest_again(undo: PlannedUndo) -> NextStep:
+    return suggest_command(undo.kind, undo.target.plan.run, override=undo.overrides)
+
+
+def _refuse_other_claims(loaded: LoadedRun, facts_by_host: Mapping[str, HostFacts]) -> None:
+    """Raise LockedError if another run has claimed a master."""
+    for name in (host.name for host in loaded.cluster.inventory.masters):
+        facts = facts_by_host[name]
+        if facts.markers.claim and facts.markers.claim.run != loaded.plan.run:
+            raise LockedError(
+                f"{name} is held by run {facts.markers.claim.run} of {facts.markers.claim.laptop}",
+                suggest_command("status", facts.markers.claim.run),
+            )
+
+
+async def _build_plan(
+    kind: PlanKind,
+    loaded: LoadedRun,
+    facts_by_host: Mapping[str, HostFacts],
+    pods: PodCensus,
+    run: str,
+    other_runs: Sequence[str],
+) -> Plan:
+    cluster = loaded.cluster
+    state = loaded.state
+    plan = loaded.plan
+    if plan.kind is PlanKind.PUT_BACK:
+        if kind is PlanKind.FINISH and not is_released(plan, state.records):
+            raise RefusedError(f"run {plan.run} is still open", suggest_command("resume", plan.run))
+        return await plan_undo_put_back(cluster, kind, plan, facts_by_host, run)
+    if kind is PlanKind.UNLOCK and is_replacement(plan):  # one master may have no data volume yet
+        planner: Callable[[UndoTarget], tuple[Phase, ...]] = plan_unlock_replacement
+        leftovers = {}
+    else:
+        planner = _PLANNERS[kind]
+        facts_by_host = with_planned_paths(facts_by_host, plan)
+        leftovers = await find_leftovers(cluster, plan.run, facts_by_host)
+    undone = UndoTarget(
+        plan=plan,
+        inventory=cluster.inventory,
+        facts_by_host=facts_by_host,
+        distro=cluster.distro,
+        run=run,
+        laptop=laptop_name(),
+        records=state.records,
+        leftovers=leftovers,
+        claims=state.claims,
+        holds=state.holds,
+        other_leftovers={other: await find_leftovers(cluster, other, facts_by_host) for other in other_runs},
+        down=await down_in_run(cluster, state, plan) if plan.undoes else {},
+        pods=pods,
+    )
+    phases = drop_waits_without_quorum(kind, cluster.inventory, with_files_undone(kind, undone, planner(undone)))
+    undo = assemble_plan(
+        cluster,
+        kind,
+        run,
+        facts_by_host,
+        phases,
+        estimate_undo(kind, undone),
+        undoes=plan.run,
+        lost=describe_undo_loss(kind, undone),
+        volumes=plan.volumes,
+        host_volumes=host_volume_words(plan.volumes),
+        parking=pods.parking if undone.may_stop_pods else None,
+    )
+    if not kind.reverts_a_run:
+        return undo
+    if os.path.isfile(plan.identity_path):  # noqa: ASYNC240, PTH113 - another laptop may not have the file
+        undo = undo.model_copy(update={"identity_path": plan.identity_path})
+    if undone.needs_restore_after(kind):
+        return with_choices_of(plan, undo)
+    if kind is PlanKind.ROLLBACK and plan.applications and not undo.leaves_no_quorum:
+        undo = undo.model_copy(update={"applications": plan.applications.after_rollback()})
+    return with_overrides_of(plan, undo)
+
+
+async def _fence(undo: PlannedUndo) -> None:
+    """Wait until no step of the target run is executing on any reachable host, and keep further steps from starting.
+
+    Silent workers are ignored. The masters lock out the laptop that executes the run, so that laptop stops and
+    sends nothing more to the workers either.
+    """
+    if undo.kind is PlanKind.FINISH:
+        return
+    cluster = undo.target.cluster
+    run = undo.target.plan.run
+    cluster.reporter.note(f"waiting until no step of run {run} is running")
+    attempt = new_attempt_name(undo.target.state.newest_attempt + 1)
+    masters = [host.name for host in cluster.inventory.hosts_to_stop if host.name in cluster.remotes]
+    settles = asyncio.gather(*(cluster.remotes[name].settle(run, attempt, SETTLE_WAIT_S) for name in masters))
+    results, _ = await asyncio.gather(settles, _fence_workers(undo.target, attempt))
+    for name, result in zip(masters, results, strict=True):
+        if result.ok:
+            continue
+        if result.fenced_by:
+            raise LockedError(
+                f"{name}: attempt {result.fenced_by} has taken over run {run}",
+                suggest_command("status", run),
+            )
+        reason = f"{result.busy_with} is still running" if result.busy_with else f"{result.failure}: {result.detail}"
+        raise UnreachableError(f"{name}: {reason}", _suggest_again(undo))
+
+
+async def _fence_workers(target: LoadedRun, attempt: str) -> None:
+    """Fence the workers on which the target run may have started a step."""
+    cluster = target.cluster
+    plan = target.plan
+    hosts = {host.name for host in cluster.inventory.workers}
+    if not may_have_restarted_workers(plan, target.state.records):
+        has_stopped = has_phase_started(target.state.records, PhaseName.DOWN)
+        replaced = await read_replaced_pods(plan, cluster.remotes, cluster.patience.uplink) if has_stopped else {}
+        hosts &= {step.host for step in due_steps(plan, StepName.API_KUBELET, replaced)}
+    await cluster.connect(sorted(hosts))
+    remotes = [remote for name, remote in cluster.remotes.items() if name in hosts]
+    await asyncio.gather(
+        *(while_responding(remote, remote.settle(plan.run, attempt, SETTLE_WAIT_S)) for remote in remotes)
+    )

@@ -1,0 +1,70 @@
+"""Decide which hosts `--with-secrets` rebuilds, and check that the archive's files suit those machines."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+
+from orchestrator.core.backups.host_changes import FileState
+from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.hosts.kubelet import node_name
+from orchestrator.core.hosts.network import is_address, is_loopback
+from orchestrator.core.hosts.rebuild.lost_cluster import EndpointView
+from orchestrator.core.inventory.inventory import Host, Role
+from orchestrator.core.model.check_name import Check
+from orchestrator.core.model.finding import Finding, block, unchecked
+
+_PACKAGE_PEER_URL = "http://localhost:2380"
+"""The peer URL of the etcd that Debian's and Red Hat's packages set up."""
+
+
+def has_lost_files(host: Host, facts: HostFacts) -> bool:
+    """Return whether the host lacks a file without which its control plane cannot start."""
+    if facts.needs.missing_files or facts.member.missing_certificates:
+        return True
+    if host.role is Role.MASTER:
+        return facts.member.config is None
+    return not facts.api.is_installed
+
+
+def needs_rebuilding(host: Host, facts: HostFacts, states: Mapping[str, FileState]) -> bool:
+    """Return whether the host gets the archive's files. One that can start keeps its own, which may be newer."""
+    if all(state is FileState.SAME for state in states.values()):
+        return False
+    etcd = facts.member.config
+    is_as_packaged = etcd is not None and etcd.peer_url == _PACKAGE_PEER_URL and not facts.api.flags
+    lacks_most = 2 * list(states.values()).count(FileState.MISSING) > len(states)
+    return has_lost_files(host, facts) or is_as_packaged or lacks_most
+
+
+def check_same_machine(host: Host, facts: HostFacts, remedy: str) -> Iterator[Finding]:
+    """Block if the files, which ``facts`` assume, were made for another address or host name."""
+    etcd = facts.member.config
+    own = facts.machine.own_addresses
+    for address in dict.fromkeys((etcd.address if etcd else "", facts.api.address)):
+        if own and is_address(address) and not is_loopback(address) and address not in own:
+            what = f"its files in the archive are for the address {address}, which this machine does not have"
+            yield block(Check.OTHER_MACHINES, host.name, what, remedy, can_override=True)
+    certified = facts.kubelet.certified_name
+    name = facts.kubelet.configured_name or node_name(facts.machine.hostname)
+    if certified and name != certified:
+        what = f"its kubelet's certificate in the archive is for {certified}, but this machine is called {name}"
+        yield block(Check.OTHER_MACHINES, host.name, what, remedy, can_override=True)
+
+
+def check_archived_endpoint(
+    views: Mapping[str, EndpointView | None], present: Iterable[HostFacts]
+) -> Iterator[Finding]:
+    """Check the cluster's endpoint for machines with the old addresses. A host that did not answer has no view."""
+    may_be_ours = any(
+        (facts.member.config or facts.api.flags) and facts.api.port in facts.machine.listens for facts in present
+    )
+    for host, view in views.items():
+        if view is None:
+            what = "where the cluster's endpoint leads: the host did not tell"
+            yield unchecked(Check.API_ENDPOINT, host, what, "make sure that it leads to these masters")
+        elif not view.addresses:
+            what = f"the name of the endpoint {view.url} does not resolve"
+            yield block(Check.API_ENDPOINT, host, what, "add it to DNS or to /etc/hosts", can_override=True)
+        elif view.answering and not may_be_ours:
+            what = f"an API server still answers at {view.url}, and no master of the inventory runs it"
+            yield block(Check.OLD_CLUSTER, host, what, "stop it, or power the old masters off", can_override=True)

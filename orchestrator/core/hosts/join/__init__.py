@@ -1,0 +1,1 @@
+"""What is known about a machine that kubeadm is to make a master."""

@@ -1,0 +1,1 @@
+"""What a rebuild knows about the lost masters and the new machines."""

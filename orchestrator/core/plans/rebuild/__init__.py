@@ -1,0 +1,1 @@
+"""What `--with-secrets` adds to the plans of a restore and its undos."""

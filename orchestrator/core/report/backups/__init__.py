@@ -1,0 +1,1 @@
+"""The results of the commands that take, schedule and test backups."""

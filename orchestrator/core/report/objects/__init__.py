@@ -1,0 +1,1 @@
+"""The results of the commands that show and recover objects."""

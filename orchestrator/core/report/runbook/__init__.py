@@ -1,0 +1,1 @@
+"""A plan as commands for a person to type."""

@@ -1,0 +1,1 @@
+"""A run's result, status and report, and the history of runs."""

@@ -1,0 +1,131 @@
+"""The history of a cluster's runs (executions of plans), as a table and as JSON."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field
+
+from orchestrator.core.diagnosis.advice import Diagnosis
+from orchestrator.core.model.plan import PlanKind
+from orchestrator.core.report.documents import RunEntry, RunsDocument
+from orchestrator.core.report.error import down_json
+from orchestrator.core.report.output import Suggesting
+from orchestrator.core.report.plan.overview import describe_set_aside, phase_number
+from orchestrator.core.report.plan.parking import parked_entries
+from orchestrator.core.runs.down import DownComponents
+from orchestrator.core.runs.past import PastRun, RunHistory
+from orchestrator.core.runs.result import StillParked
+from orchestrator.core.runs.timeline import to_unix_time
+from orchestrator.core.text import format_duration
+from orchestrator.errors import Render, suggest_command
+
+HEADINGS = ("run", "kind", "when", "outcome")
+"""The header row of the table of runs."""
+
+
+def run_rows(history: RunHistory, now_s: float) -> Iterator[tuple[str, ...]]:
+    """Yield a header and a row for each run, newest first."""
+    rows = [(run, "?", "?", "unreadable") for run in history.unreadable]
+    rows += [
+        (
+            run.plan.run,
+            run.plan.kind,
+            f"{format_duration(now_s - to_unix_time(run.plan.made_at_utc))} ago",
+            _outcome_cell(run),
+        )
+        for run in history.runs
+    ]
+    yield HEADINGS
+    yield from sorted(rows, reverse=True)
+
+
+def _outcome_cell(run: PastRun) -> str:
+    """Give the phase by its number. The JSON has its name, which scripts may match."""
+    phase = next((phase for phase in run.plan.phases if phase.name == run.stopped_in), None)
+    if phase and not run.undone_by:
+        return f"stopped in {phase_number(run.plan, phase)}"
+    return describe_outcome(run)
+
+
+def kept_data_heading(run: PastRun) -> str:
+    return f"{run.plan.run} can still be {'undone or ' if 'rollback' in run.commands else ''}cleaned up"
+
+
+def kept_data_lines(run: PastRun, render: Render) -> tuple[tuple[str, str], ...]:
+    """Return labelled lines that say where a run keeps the old etcd data, and which commands still apply to the run.
+
+    `rollback` undoes the run, and `finish` deletes the old data.
+    """
+    if not run.commands:
+        return ()
+    commands = ((command, render(suggest_command(command, run.plan.run))) for command in run.commands)
+    snapshot = (
+        (("snapshot", f"of run {run.plan.undoes}, on the masters"),) if run.plan.kind is PlanKind.ROLLBACK else ()
+    )
+    return ("set aside", describe_set_aside(run.plan) or "no etcd data"), *snapshot, *commands
+
+
+def describe_outcome(run: PastRun) -> str:
+    """Say in a few words how a run ended."""
+    if run.undone_by:
+        return f"undone by {run.undone_by}"
+    if run.stopped_in:
+        return f"stopped in {run.stopped_in}"
+    return f"complete, finished by {run.finished_by}" if run.finished_by else "complete"
+
+
+@dataclass(frozen=True)
+class RunList(Suggesting):
+    """The runs that the masters have recorded, newest first.
+
+    Attributes:
+        diagnosis: Set if these are only the last runs, which `status` shows because none is open.
+        no_diagnosis: The sentence that takes the place of a failed diagnosis.
+    """
+
+    cluster: str
+    history: RunHistory
+    unreachable: Sequence[str] = ()
+    down: DownComponents = field(default_factory=dict)
+    now_s: float = 0.0
+    diagnosis: Diagnosis | None = None
+    no_diagnosis: str = ""
+    parked_pods: Sequence[StillParked] = ()
+
+    @property
+    def title(self) -> str:
+        heading = f"Runs on {self.cluster}"
+        if self.diagnosis or self.no_diagnosis:
+            heading = f"No run is open. Last runs on {self.cluster}"
+        if self.history.runs or self.history.unreadable:
+            return f"{heading}:"
+        if self.unreachable:
+            return f"{heading}: none on the masters that respond"
+        return f"{heading}: none"
+
+    def document(self) -> RunsDocument:
+        return RunsDocument(
+            cluster=self.cluster,
+            runs=tuple(run_json(run) for run in self.history.runs),
+            unreadable=dict(self.history.unreadable),
+            silent=tuple(self.unreachable),
+            down=down_json(self.down),
+            diagnosis=self.diagnosis.text if self.diagnosis else self.no_diagnosis,
+            parked_pods=parked_entries(self.parked_pods),
+        )
+
+
+def run_json(run: PastRun) -> RunEntry:
+    """Build the entry for one run in the output of `runs --json`."""
+    return RunEntry(
+        run=run.plan.run,
+        kind=run.plan.kind,
+        made_at_utc=run.plan.made_at_utc,
+        plan_sha256=run.plan.sha256,
+        undoes=run.plan.undoes,
+        outcome=describe_outcome(run),
+        stopped_in=run.stopped_in,
+        undone_by=run.undone_by,
+        finished_by=run.finished_by,
+        can=run.commands,
+    )

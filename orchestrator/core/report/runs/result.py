@@ -1,0 +1,401 @@
+"""The summary that is printed at the end of a run. `adapters/screen` draws it."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+
+from orchestrator.core.backups.host_changes import archive_directory
+from orchestrator.core.health.result import ApplicationHealth
+from orchestrator.core.model.call import Script
+from orchestrator.core.model.plan import Plan, PlanKind
+from orchestrator.core.model.proof import Proof, RestoredState
+from orchestrator.core.model.step_name import PhaseName, StepName
+from orchestrator.core.proof.api_check import ApiCheckResult
+from orchestrator.core.proof.evidence import Evidence
+from orchestrator.core.proof.old_pods import RESTART_OLD_PODS
+from orchestrator.core.report.documents import ResultDocument, SuggestedCommand
+from orchestrator.core.report.error import down_json
+from orchestrator.core.report.output import Lines, Suggesting, Summary
+from orchestrator.core.report.plan.applications import check_lines, effects_to_check, release_lines
+from orchestrator.core.report.plan.overview import (
+    describe_masters,
+    describe_set_aside,
+    expected_state,
+    old_data_paths,
+    reboots_workers,
+    restarted_workers,
+    sets_timers,
+)
+from orchestrator.core.report.plan.parking import parked_entries, still_parked_lines
+from orchestrator.core.report.plan.settings import version_lines
+from orchestrator.core.report.runs.api_check import api_check_lines
+from orchestrator.core.report.runs.down import DOWN_LABEL, down_lines
+from orchestrator.core.report.runs.health import describe_problems, health_lines, investigate
+from orchestrator.core.runs.choices import absent_hosts, restore_choices
+from orchestrator.core.runs.pod_steps import HELD_ADVICE
+from orchestrator.core.runs.result import RunResult
+from orchestrator.core.runs.way_out import KEEP_RUNNING
+from orchestrator.core.text import (
+    MAX_LISTED,
+    format_duration,
+    group_reasons,
+    join_names,
+    pluralize,
+    printable,
+    truncate_list,
+)
+from orchestrator.errors import NextStep, OrchestratorError, suggest_command, suggest_external
+
+
+@dataclass(frozen=True)
+class CompletedRun(Summary, Suggesting):
+    """A run that has reached the end of its plan.
+
+    Attributes:
+        total_s: The duration of the whole command, including the checks after the plan's last phase.
+        evidence: What the members contain after a restore.
+        served: The result of checking that the API servers serve the restored data.
+        error: Set if workers did not become Ready, if the API servers failed their check, or if pods still have
+            watches from before the restore.
+        report: The path of the HTML report.
+        peer_settings: How the settings of a machine that has joined compare with its sponsor's.
+        health: Whether the applications run after a restore or a rollback.
+        static_pods: After a rebuild, which static pods do not run, as a sentence for each such host.
+    """
+
+    plan: Plan
+    result: RunResult
+    total_s: float
+    evidence: Evidence | None = None
+    served: ApiCheckResult | None = None
+    error: OrchestratorError | None = None
+    report: str = ""
+    peer_settings: str | None = None
+    health: ApplicationHealth | None = None
+    static_pods: Mapping[str, str] = field(default_factory=dict)
+
+    @property
+    def verdict(self) -> str:
+        verdict = _verdict(self.plan, self.result)
+        if count := len(self.result.parked_pods):
+            verdict += f"; {pluralize(count, 'pod is', 'pods are')} still parked"
+        if self.static_pods:
+            verdict += f"; not every static pod runs on {join_names(sorted(self.static_pods))}"
+        if self.health and (problems := describe_problems(self.health)):
+            return f"{verdict}; but {problems}"
+        return verdict
+
+    def lines(self) -> Lines:
+        plan = self.plan
+        result = self.result
+        served = self.served
+        lines = [("result", self.verdict)]
+        if plan.snapshot:
+            lines.append(("outage", _describe_outage(plan, result)))
+        lines.append(("total time", _describe_total_time(result.earlier_s, self.total_s)))
+        if plan.restored:
+            lines += _proof_lines(plan, plan.restored, result)
+        elif proof := result.proof:
+            lines.append(("members", f"{describe_masters(plan)}; cluster id {proof.cluster_id}"))
+            lines.append(("proof", f"HashKV {proof.hash_kv} at revision {proof.revision} on every member"))
+        lines += _settings_lines(plan)
+        if self.peer_settings:
+            lines.append(("settings", self.peer_settings))
+        if served:
+            lines += api_check_lines(served, are_pods_checked=bool(self.health and self.health.total))
+        if plan.phase(PhaseName.WORKERS):
+            lines.append(("workers", _describe_workers(plan, result)))
+        lines += _missed_host_lines(result)
+        old_pods = [f"{host}: {', '.join(truncate_list(names))}" for host, names in result.old_pods.items()]
+        lines += [("old pods", text) for text in truncate_list(old_pods)]
+        if result.old_pods:
+            lines.append(("", "they started before this run, and miss changes until you restart them"))
+        if set_aside := describe_set_aside(plan):
+            rollback_hint = "`rollback` puts it back, " if plan.kind is PlanKind.RESTORE and plan.had_quorum else ""
+            finish_hint = "`finish` deletes it"
+            if plan.leaves_no_quorum:
+                finish_hint += " once the cluster serves again"
+            lines.append(("set aside", f"{set_aside}; {rollback_hint}{finish_hint}{_same_id_warning(plan, result)}"))
+        if hosts := masters_keeping_hosts_entries(plan):
+            lines.append(
+                ("hosts file", f"this run's lines stay on {join_names(hosts)}: peers may be unreachable without them")
+            )
+        if plan.inventory.left_out and plan.kind.replaces_data:
+            lines.append(("left out", _describe_left_out(plan)))
+        lines += [(DOWN_LABEL, line) for line in down_lines(result.down)]
+        lines += [("static pods", line) for line in group_reasons(self.static_pods)]
+        lines += _held_back_lines(plan)
+        lines += check_lines(plan)
+        lines += health_lines(self.health) if self.health else ()
+        lines += still_parked_lines(result.parked_pods)
+        lines += [("report", self.report)] if self.report else []
+        if plan.leaves_no_quorum:
+            lines.append(("applications", f"no API server serves; {KEEP_RUNNING}"))
+        command = self.render(next_command(plan, result, served, self.health))
+        lines.append(("next", command or self.render(suggest_command("check"))))  # a pipe cannot be read again
+        return tuple((label, printable(text)) for label, text in lines)
+
+    def document(self) -> ResultDocument:
+        plan, result = self.plan, self.result
+        return ResultDocument(
+            cluster=plan.inventory.cluster,
+            run=plan.run,
+            plan_sha256=plan.sha256,
+            outage_s=result.outage_s,
+            full_outage_s=result.full_outage_s,
+            paused_s=result.paused_s,
+            etcd_outage_s=result.etcd_outage_s,
+            dwell_s=result.dwell_s,
+            total_s=self.total_s,
+            members={master.host: master.member for master in plan.facts},
+            left_out=tuple(host.name for host in plan.inventory.left_out),
+            expected=expected_state(plan),
+            proof=result.proof.as_texts() if result.proof else {},
+            evidence=self.evidence,
+            api=self.served,
+            old_pods=dict(result.old_pods),
+            failed_workers=result.failed_workers,
+            unstopped_hosts=result.unstopped_hosts,
+            unreleased_hosts=result.unreleased_hosts,
+            parked_pods=parked_entries(result.parked_pods),
+            old_data=old_data_paths(plan),
+            hosts_file_kept=tuple(masters_keeping_hosts_entries(plan)),
+            report=self.report,
+            peer_settings=self.peer_settings,
+            down=down_json(result.down),
+            static_pods=dict(self.static_pods),
+            healthy=self.health.is_healthy if self.health else None,
+            applications=self.health,
+            to_check=effects_to_check(plan),
+            held_back=tuple(SuggestedCommand(command=command, meaning=text) for text, command in release_lines(plan)),
+        )
+
+
+def _missed_host_lines(result: RunResult) -> Lines:
+    lines = []
+    if hosts := join_names(result.unstopped_hosts):
+        lines.append(("not stopped", f"the newer pods on {hosts}, which may have run beside those of the snapshot"))
+    if hosts := join_names(result.unreleased_hosts):
+        lines.append(("not reached", f"{hosts}: {HELD_ADVICE}"))
+    return tuple(lines)
+
+
+def _held_back_lines(plan: Plan) -> Lines:
+    releases = release_lines(plan)
+    lines = []
+    for sentence, command in releases[:MAX_LISTED]:
+        lines += [("held back", sentence), ("", command)]
+    if len(releases) > MAX_LISTED:
+        lines.append(("held back", f"and {len(releases) - MAX_LISTED:,} more, which the report lists"))
+    return tuple(lines)
+
+
+def _settings_lines(plan: Plan) -> Lines:
+    if not plan.is_undo:
+        return version_lines(plan.settings)
+    if any(step.name == StepName.COMMIT_MANIFESTS for phase in plan.phases for step in phase.steps):
+        return (("manifests", f"as before run {plan.undoes}"),)
+    return ()
+
+
+def _same_id_warning(plan: Plan, result: RunResult) -> str:
+    """Return a warning not to start a member on the old data if the new cluster has the same id as the old one.
+
+    The ids are equal if the distribution's agent did the restore and reused the old cluster token.
+    """
+    old_ids = {master.cluster_id for master in plan.facts if master.cluster_id}
+    old_ids |= set() if plan.token else {plan.predicted_ids.cluster}
+    if plan.kind is PlanKind.ROLLBACK or not result.proof or result.proof.cluster_id not in old_ids:
+        return ""
+    return "; never start a member on it yourself: it would join the others and corrupt them"
+
+
+def _proof_lines(plan: Plan, restored: RestoredState, result: RunResult) -> Lines:
+    proof = result.proof
+    hash_kv, revision = (proof or restored).hash_kv, (proof or restored).revision
+    origin = "" if proof else ", as an earlier attempt proved"
+    cluster = f"; cluster id {proof.cluster_id}" if proof else ""
+    late = _describe_late_members(proof)
+    return (
+        ("members", describe_masters(plan) + cluster),
+        ("proof", f"HashKV {hash_kv} at revision {revision} on every member, as in the snapshot{origin}{late}"),
+    )
+
+
+def _describe_late_members(proof: Proof | None) -> str:
+    """Name the members that started so late that the snapshot's revision was already compacted.
+
+    Such a member cannot report the snapshot's hash. `core.proof.restored` explains why it is enough to compare that
+    member with the others.
+    """
+    if not proof or not proof.late:
+        return ""
+    late = list(proof.late)
+    revision = proof.members[late[0]].revision
+    return f"; {join_names(late)} started late: proven by comparison with the others at revision {revision}"
+
+
+def _describe_left_out(plan: Plan) -> str:
+    left_out = [host.name for host in plan.inventory.left_out]
+    old_disks = "it on its old disk" if len(left_out) == 1 else "them on their old disks"
+    when = " once the cluster serves again" if plan.leaves_no_quorum else ""
+    return f"{join_names(left_out)}: never start {old_disks}; with an empty one: `join {left_out[0]}`{when}"
+
+
+def next_command(
+    plan: Plan, result: RunResult, served: ApiCheckResult | None = None, health: ApplicationHealth | None = None
+) -> NextStep:
+    """Return the command to suggest after a run.
+
+    This is never `finish`, which deletes the old data: the operator should inspect the cluster first.
+    """
+    if result.failed_workers or result.next_step:
+        return result.next_step or suggest_command("resume", plan.run)
+    if plan.leaves_no_quorum:
+        return _next_without_quorum(plan)
+    if result.down:  # `unlock` has freed the hosts, but a member that failed is still down
+        return suggest_command("join", next(iter(result.down)))
+    if served and served.next_step:
+        return served.next_step
+    if result.old_pods:
+        return RESTART_OLD_PODS
+    if health and (details := investigate(health)):
+        return details
+    return _next_after_success(plan)
+
+
+def _next_without_quorum(plan: Plan) -> NextStep:
+    """Return the step back to a serving cluster. The masters' own data may be the best, and `check` compares it."""
+    if not plan.returns_to_outage:
+        return suggest_command("check", without=absent_hosts(plan))
+    command = "restore" if plan.kind is PlanKind.ROLLBACK else "plan"
+    return suggest_command(command, **restore_choices(plan))
+
+
+def _next_after_success(plan: Plan) -> NextStep:
+    if plan.kind is PlanKind.SCHEDULE:
+        return suggest_command("backup status")
+    if plan.kind is PlanKind.PUT_BACK:
+        return _next_after_put_back(plan)
+    if plan.kind.reverts_a_run and plan.steps_named(StepName.COMMIT_OLD_FILES):
+        return suggest_command("check")
+    if plan.kind is PlanKind.UNLOCK:  # the run may have been given up because the cluster is down
+        return suggest_command("check", without=absent_hosts(plan))
+    if plan.inventory.left_out and plan.kind is PlanKind.RESTORE:
+        return suggest_command("join", plan.inventory.left_out[0].name)
+    if plan.inventory.left_out and plan.kind is PlanKind.JOIN:  # the next master may need a repair or a new machine
+        return suggest_command("check", gone=None)
+    return suggest_external("kubectl", "get", "nodes,pods", "--all-namespaces")
+
+
+def _next_after_put_back(plan: Plan) -> NextStep:
+    """Return the command to suggest once `put-back` has written the archived files to the masters.
+
+    If the other masters have a quorum, the command is `join`. Otherwise it restores the backup that is stored next to
+    the archive.
+    """
+    written = [step.host for step in plan.steps_named(StepName.COMMIT_FILES)]
+    alive = [master.host for master in plan.facts if master.cluster_id and master.host not in written]
+    if 2 * len(alive) > len(plan.masters):
+        return suggest_command("join", written[0])
+    return suggest_command("restore", snapshot=archive_directory(plan.archive_address), without=absent_hosts(plan))
+
+
+def _lacks_quorum(plan: Plan) -> bool:
+    """Return whether an abort or a rollback excludes too many masters for a quorum. See `core.plans.leave_out`."""
+    return plan.kind.reverts_a_run and plan.inventory.has_too_few_masters
+
+
+_UNDO_VERDICTS = {
+    PlanKind.ABORT: "aborted: run {run} is undone",
+    PlanKind.ROLLBACK: "rolled back: every member runs on the data from before run {run}, and all agree",
+    PlanKind.FINISH: "finished: what run {run} had set aside is deleted; its safety snapshot, if any, stays",
+    PlanKind.UNLOCK: "unlocked: run {run} no longer holds a master",
+}
+
+
+def _verdict(plan: Plan, result: RunResult) -> str:
+    if plan.kind is PlanKind.WORKERS:
+        return "not all workers are restarted" if result.failed_workers else "the workers are restarted"
+    if plan.kind is PlanKind.SCHEDULE and not sets_timers(plan):
+        return _describe_removal(plan)
+    if plan.kind is PlanKind.SCHEDULE:
+        return "written: the masters' schedules are as shown; this command has taken no backup"
+    if plan.kind is PlanKind.PUT_BACK:
+        return "written: every path is as in the archive; no service was started"
+    if plan.kind is PlanKind.JOIN:
+        return "rejoined: the member has the others' data, and all agree"
+    verdict = "restored: every member is proven to hold the snapshot"
+    if plan.protection and plan.protection.writes:
+        verdict += ", with the writes of --protect"
+    if _lacks_quorum(plan):
+        verdict = f"undone: run {plan.undoes} is undone, but too few masters are left for a quorum; restore on them"
+    elif plan.kind.reverts_a_run and plan.rebuild and plan.rebuild.hosts:
+        hosts = join_names(list(plan.rebuild.hosts))
+        verdict = f"undone: run {plan.undoes} is undone; the archive's files are gone from {hosts}, as before that run"
+    elif plan.is_undo:
+        verdict = _UNDO_VERDICTS[plan.kind].format(run=plan.undoes)
+        if plan.returns_to_outage:
+            verdict += "; the cluster has no quorum, as before that run"
+    if result.are_restarts_withheld:
+        return f"{verdict}; the API is not proven"
+    return f"{verdict}; not all workers are restarted" if result.failed_workers else verdict
+
+
+def _describe_removal(plan: Plan) -> str:
+    """Name the masters, because after a smaller `--on` the others keep their schedule."""
+    steps = [step for phase in plan.phases for step in phase.steps]
+    hosts = [step.host for step in steps if step.name == StepName.COMMIT_END_TIMER]
+    return f"removed: the schedule on {join_names(hosts)}; the backups that it took stay"
+
+
+def _describe_total_time(earlier_s: float, attempt_s: float) -> str:
+    total = format_duration(earlier_s + attempt_s)
+    return f"{total} since the first attempt began; this one took {format_duration(attempt_s)}" if earlier_s else total
+
+
+def _describe_outage(plan: Plan, result: RunResult) -> str:
+    if result.outage_s is None:
+        return "over, but not measured: an earlier attempt stopped the services"
+    details = [f"{format_duration(result.etcd_outage_s)} without etcd"] if result.etcd_outage_s else []
+    details += [f"{format_duration(result.dwell_s)} of it fixed waits"] if result.dwell_s else []
+    details += (
+        [f"{format_duration(result.paused_s)} for the persistent volumes not counted"] if round(result.paused_s) else []
+    )
+    api = plan.phase(PhaseName.API)
+    span = "from the first service stopped to the last member proven"
+    outage_s = result.outage_s
+    if result.full_outage_s is not None:
+        outage_s = result.full_outage_s
+        span = "from the first service stopped until the controllers lead"
+    elif api and api.barrier:
+        value_names = {
+            name for query in api.barrier.looks if isinstance(query.call, Script) for name in query.call.values
+        }
+        has_controllers = not value_names.isdisjoint(("controller_pods", "controller_units"))
+        span = "from the first service stopped until the API servers are ready"
+        span += " and the controllers run" if has_controllers else ""
+    return f"{format_duration(outage_s)}, {span}" + (f" ({', '.join(details)})" if details else "")
+
+
+def _describe_workers(plan: Plan, result: RunResult) -> str:
+    if result.are_restarts_withheld:
+        return "their restart waits until the API is proven; `restart-workers` needs only /readyz"
+    if result.failed_workers:
+        return f"failed: {join_names(result.failed_workers)}; the watches of hosts that are not restarted are stale"
+    skipped = join_names([host.name for host in plan.inventory.skipped])
+    if restarted := restarted_workers(plan):
+        verb = "rebooted" if reboots_workers(plan) else "restarted"
+        return f"{len(restarted)} {verb} and Ready" + (f"; skipped: {skipped}" if skipped else "")
+    if skipped:
+        return f"skipped: {skipped}"
+    phase = plan.phase(PhaseName.WORKERS)
+    return phase.note if phase and phase.note else "none"
+
+
+def masters_keeping_hosts_entries(plan: Plan) -> tuple[str, ...]:
+    """Return the masters whose hosts file keeps the lines that this run added to resolve peer names."""
+    steps = [step for phase in plan.phases for step in phase.steps]
+    removed = {step.host for step in steps if step.name == StepName.RELEASE_HOSTS}
+    return tuple(step.host for step in steps if step.name == StepName.RESOLVE_HOSTS and step.host not in removed)

@@ -1,0 +1,265 @@
+"""The status of a run as text: a one-sentence summary, the commands to run next, and who has reserved the hosts."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from typing import Any
+
+from orchestrator.core.hosts.host_facts import Claim
+from orchestrator.core.model.plan import Plan, PlanKind
+from orchestrator.core.model.step_name import PhaseName, step_name, step_phase
+from orchestrator.core.report.documents import PhaseStatus, StatusDocument, SuggestedCommand
+from orchestrator.core.report.error import down_json
+from orchestrator.core.report.output import Suggesting
+from orchestrator.core.report.plan.overview import describe_phase
+from orchestrator.core.report.plan.parking import parked_entries
+from orchestrator.core.runs.down import DownComponents
+from orchestrator.core.runs.late import late_masters, next_phase
+from orchestrator.core.runs.markers import RecordsByHost
+from orchestrator.core.runs.phases import point_of_no_return
+from orchestrator.core.runs.result import StillParked
+from orchestrator.core.runs.status import PhaseState, ProgressState, is_released, phase_states
+from orchestrator.core.runs.timeline import Outage
+from orchestrator.core.runs.way_out import take_over_command, way_out_command
+from orchestrator.core.text import format_duration, group_reasons, join_names, pluralize, printable
+from orchestrator.errors import NextStep, suggest_command
+
+
+@dataclass(frozen=True, slots=True)
+class OperatorChoice:
+    """A command that the operator can run next, and what it does."""
+
+    step: NextStep
+    meaning: str
+
+
+@dataclass(frozen=True, slots=True)
+class StatusSummary:
+    """What an operator needs to know first about a run.
+
+    Attributes:
+        sentence: The state of the run in one sentence.
+        choices: The commands that the operator can run next, the usual one first.
+        is_open: Whether the run still has work to do.
+        down: The components that the run has left stopped, by host.
+    """
+
+    sentence: str
+    choices: tuple[OperatorChoice, ...] = ()
+    is_open: bool = True
+    down: DownComponents = field(default_factory=dict)
+
+
+def summarize_status(
+    plan: Plan,
+    records: RecordsByHost,
+    claims: Mapping[str, Claim],
+    undone_by: str = "",
+    outage: Outage | None = None,
+    now_s: float = 0,
+    down: DownComponents | None = None,
+) -> StatusSummary:
+    """Summarize the state of a run from its markers (``records``) and claims, both by host.
+
+    ``undone_by`` is the run that has undone this one. ``down`` lists the components that are still stopped, by host.
+    """
+    down = down or {}
+    if undone_by:
+        choice = OperatorChoice(suggest_command("status", undone_by), "shows the run that has undone this one")
+        return StatusSummary(f"UNDONE by run {undone_by}", (choice,), is_open=False)
+    if is_released(plan, records):
+        choice = OperatorChoice(suggest_command("runs"), "lists all runs, and what can still be undone")
+        return StatusSummary(
+            f"COMPLETE: {plan.kind} planned at {plan.made_at_utc}", (choice,), is_open=False, down=down
+        )
+    holder = next((claim for claim in claims.values() if claim.is_held), None)
+    index = next_phase(plan, records)
+    phase, hosts = plan.phases[index], phase_states(plan, records)[index].hosts
+    is_phase_done = [state for state, names in hosts.items() if names] == [ProgressState.DONE]
+    stopped = "STOPPED after" if is_phase_done else "STOPPED in"
+    verb = "RUNNING in" if holder else stopped
+    where = f" on {holder.laptop}" if holder else ""
+    parts = [f"{verb} {describe_phase(plan, phase)}{where}{_describe_no_return(plan, phase.name)}"]
+    parts += [_describe_services(plan, records, phase.name, outage, now_s), _describe_old_data(plan, phase.name)]
+    sentence = "; ".join(part for part in parts if part)
+    if holder:
+        return StatusSummary(
+            sentence, (OperatorChoice(suggest_command("status", watch=True), "follows the run's progress"),), down=down
+        )
+    return StatusSummary(sentence, _choices(plan, records, phase.name), down=down)
+
+
+def with_exits(summary: StatusSummary, exits: Mapping[str, str]) -> StatusSummary:
+    """Add why members cannot start, by host. `resume` alone then gets nowhere, so it comes last."""
+    if not exits or not summary.is_open:
+        return summary
+    choices = summary.choices
+    if choices[0].step.command == "resume":
+        choices = (*choices[1:], OperatorChoice(choices[0].step, "continues, if you have removed the cause"))
+    sentence = "; ".join((summary.sentence, *group_reasons(exits)))
+    return replace(summary, sentence=printable(sentence), choices=choices)
+
+
+def _describe_no_return(plan: Plan, name: PhaseName) -> str:
+    """Say whether the run is before or past the point of no return. Only a restore has such a point."""
+    no_return = point_of_no_return(plan) if plan.snapshot else None
+    if no_return is None:
+        return ""
+    names = [phase.name for phase in plan.phases]
+    is_past = names.index(name) >= names.index(no_return.name)
+    return f", {'past' if is_past else 'before'} the point of no return"
+
+
+def _describe_services(plan: Plan, records: RecordsByHost, name: PhaseName, outage: Outage | None, now_s: float) -> str:
+    """Say which services are down, on how many masters, and for how long."""
+    down = [
+        host
+        for host, host_records in records.items()
+        if host in plan.masters and any(_starts_outage(record.step) for record in host_records)
+    ]
+    if not down:
+        return f"services are as run {plan.undoes} left them" if plan.undoes else "nothing was stopped"
+    names = [phase.name for phase in plan.phases]
+    is_up = outage is not None and outage.ended_s is not None
+    if is_up or (PhaseName.START in names and names.index(name) > names.index(PhaseName.START)):
+        late = join_names(sorted(late_masters(plan, records)))
+        return f"etcd runs again on every master{f' but {late}' if late else ''}"
+    duration = f" for {format_duration(outage.seconds(now_s))}" if outage else ""
+    masters = pluralize(len(down), "master")
+    match name:
+        case PhaseName.STOP:
+            return f"the control plane is down on {masters}{duration}"
+        case PhaseName.START:
+            return f"etcd is starting on {masters}, and not checked yet{f'; outage{duration}' if duration else ''}"
+    return f"etcd is down on {masters}{duration}"
+
+
+def _starts_outage(step: str) -> bool:
+    name = step_name(step)
+    return name is not None and name.starts_outage
+
+
+def _describe_old_data(plan: Plan, name: PhaseName) -> str:
+    names = [phase.name for phase in plan.phases]
+    if plan.kind is not PlanKind.RESTORE or PhaseName.KEEP not in names:
+        return ""
+    if names.index(name) >= names.index(PhaseName.KEEP):
+        return "the data from before the restore is kept"
+    return "etcd's data is unchanged"
+
+
+def _choices(plan: Plan, records: RecordsByHost, name: PhaseName) -> tuple[OperatorChoice, ...]:
+    resume = OperatorChoice(suggest_command("resume", plan.run), "continues from here")
+    way_out = way_out_command(plan, name)
+    is_stopped = any(
+        step_phase(record.step) is PhaseName.STOP for host_records in records.values() for record in host_records
+    )
+    if plan.kind is PlanKind.PUT_BACK:
+        abort_meaning = "puts the replaced files back, and frees the masters"
+    elif is_stopped:
+        abort_meaning = "starts the masters on the data from before this run; nothing is lost"
+    else:
+        abort_meaning = "frees the masters; nothing is lost"
+    meanings = {
+        "abort": abort_meaning,
+        "rollback": "stops all masters and puts back the data from before the restore; later writes are lost",
+        "restore": "if this run cannot finish: restores the snapshot again in a new run, which takes over",
+        "unlock": "gives up, and frees the masters",
+    }
+    choice = OperatorChoice(way_out, meanings[way_out.command])
+    if plan.can_run:
+        return resume, choice
+    if way_out.command == "rollback":
+        return OperatorChoice(
+            take_over_command(plan, name), "completes the restore in a new run: this one cannot be resumed"
+        ), choice
+    return (choice,)
+
+
+def holder_lines(hosts: Sequence[str], claims: Mapping[str, Claim], unreachable: Sequence[str] = ()) -> tuple[str, ...]:
+    """Return a line for each attempt that lists the hosts it has claimed, and a line for the unreachable hosts."""
+    by_holder: dict[tuple[str, str, str] | None, list[str]] = {}
+    for host in (host for host in hosts if host not in unreachable):
+        claim = claims.get(host)
+        by_holder.setdefault((claim.run, claim.attempt, claim.laptop) if claim else None, []).append(host)
+    lines = [
+        printable(f"{join_names(names)}: {_describe_holder([claims[name] for name in names if name in claims])}")
+        for names in by_holder.values()
+    ]
+    unreachable_hosts = [host for host in hosts if host in unreachable]
+    return (*lines, f"{join_names(unreachable_hosts)}: no response") if unreachable_hosts else tuple(lines)
+
+
+def _describe_holder(claims: Sequence[Claim]) -> str:
+    if not claims:
+        return "not held"
+    first = claims[0]
+    holder = f"held by attempt {first.attempt} on {first.laptop} since {first.taken_at_utc}"
+    heartbeat_ages_s = [claim.silent_s for claim in claims if claim.silent_s is not None]
+    if not heartbeat_ages_s:
+        return f"{holder}, which has exited"
+    age = format_duration(min(heartbeat_ages_s))
+    if any(claim.is_held for claim in claims):
+        return f"{holder}, last heartbeat {age} ago"
+    return f"{holder}, no heartbeat for {age}"
+
+
+def event_line(event: Mapping[str, Any]) -> str:
+    """Format a journal event as one line: its time, its kind, and every field that is not empty."""
+    values = {name: value for name, value in event.items() if name not in ("at_utc", "kind") and value not in ("", {})}
+    fields = " ".join(f"{name}={value}" for name, value in values.items())
+    return printable(f"{event.get('at_utc', ''):20} {event['kind']} {fields}")
+
+
+@dataclass(frozen=True)
+class RunStatus(Suggesting):
+    """The status of one run.
+
+    Attributes:
+        history: The events in this laptop's journal. The text has them only with ``shows_history``.
+        undone_by: The run that has undone this one.
+    """
+
+    plan: Plan
+    records: RecordsByHost
+    claims: Mapping[str, Claim]
+    summary: StatusSummary
+    history: Sequence[Mapping[str, Any]] = ()
+    undone_by: str = ""
+    unreachable: Sequence[str] = ()
+    shows_history: bool = False
+    parked_pods: Sequence[StillParked] = ()
+
+    def document(self) -> StatusDocument:
+        plan, summary = self.plan, self.summary
+        return StatusDocument(
+            cluster=plan.inventory.cluster,
+            run=plan.run,
+            plan_sha256=plan.sha256,
+            is_open=summary.is_open,
+            sentence=summary.sentence,
+            ways=tuple(
+                SuggestedCommand(command=choice.step.command, meaning=choice.meaning) for choice in summary.choices
+            ),
+            undone_by=self.undone_by,
+            silent=tuple(self.unreachable),
+            holders=dict(self.claims),
+            phases=tuple(_phase_status(phase_state) for phase_state in phase_states(plan, self.records)),
+            history=tuple(dict(event) for event in self.history),
+            parked_pods=parked_entries(self.parked_pods),
+            down=down_json(summary.down),
+        )
+
+
+def _phase_status(phase_state: PhaseState) -> PhaseStatus:
+    return PhaseStatus(
+        phase=phase_state.phase.name,
+        state=phase_state.state,
+        stand=phase_state.state,
+        done=phase_state.hosts[ProgressState.DONE],
+        running=phase_state.hosts[ProgressState.RUNNING],
+        in_doubt=phase_state.hosts[ProgressState.DOUBT],
+        left=phase_state.hosts[ProgressState.LEFT],
+        reasons=dict(phase_state.reasons),
+    )

@@ -1,0 +1,1 @@
+"""Read a host's archived files, and adapt them to another machine."""
