@@ -106,7 +106,8 @@ programs: $(VENV_READY)
 
 # e2e-wheel runs the comparison with ssh, on the asyncssh that users get.
 integration: programs
-	$(PYTEST) -n 4 --dist loadfile -m 'not e2e and not full' --ignore tests/integration/ssh/test_openssh.py tests/integration
+	$(PYTEST) -n 4 --dist loadfile -p tests.integration.slow_first --durations=10 -m 'not e2e and not full' \
+		--ignore tests/integration/ssh/test_openssh.py tests/integration
 
 # --- With root ---
 
