@@ -120,6 +120,5 @@ class RemoteSource:
         script = Script(file="observe/head.sh", values=values, timeout_s=HASH_S)
         output = await self._remote.query(script.command(self._head_script))
         if output.exit_code != 0:
-            reason = output.detail or output.stderr.decode("utf-8", "replace").strip()
-            raise HostReadError(f"{self._remote.name}: cannot hash {self._path}: {reason}")
+            raise HostReadError(f"{self._remote.name}: cannot hash {self._path}: {output.reason}")
         return output.text.split()[0]

@@ -50,7 +50,7 @@ class Observation:
 
     @property
     def reasons(self) -> dict[str, str]:
-        return {name: unreachable_reason(output) for name, output in self.unreachable.items()}
+        return {name: output.reason for name, output in self.unreachable.items()}
 
     @property
     def timed_out(self) -> tuple[str, ...]:
@@ -152,7 +152,7 @@ def raise_if_unreachable(failures: Mapping[str, Output], remedy: str | None = No
     """
     if not failures:
         return
-    messages = group_reasons({name: unreachable_reason(output) for name, output in failures.items()})
+    messages = group_reasons({name: output.reason for name, output in failures.items()})
     message = messages[0] if len(messages) == 1 else one_per_line(f"cannot examine {len(failures)} hosts", messages)
     refused = [output for output in failures.values() if output.failure in _LOGIN_FAILURES]
     error_class: type[OrchestratorError] = LoginError if len(refused) == len(failures) else UnreachableError
@@ -169,10 +169,6 @@ def raise_if_unreachable(failures: Mapping[str, Output], remedy: str | None = No
         remedy = LOGIN_REFUSED_REMEDY
     message = with_advice(message, remedy) if remedy else message
     raise error_class(message, suggest_command("check") if is_absent else None, is_lasting=True)
-
-
-def unreachable_reason(output: Output) -> str:
-    return output.detail or str(output.failure or f"exit {output.exit_code}")
 
 
 async def _gather_facts(
@@ -220,8 +216,7 @@ def _clock_offset_s(facts: dict[str, str], before: float, after: float) -> float
 def _as_failure(output: Output) -> Output:
     if output.failure:
         return output
-    reason = output.stderr.decode("utf-8", "replace").strip() or f"exit {output.exit_code}"
-    return Output(None, failure=Failure.UNREACHABLE, detail=f"cannot examine the host: {reason}")
+    return Output(None, failure=Failure.UNREACHABLE, detail=f"cannot examine the host: {output.reason}")
 
 
 async def read_bytes(remote: Remote, path: str, max_bytes: int = MAX_OUTPUT_BYTES) -> bytes:

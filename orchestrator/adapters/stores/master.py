@@ -35,8 +35,7 @@ async def list_master_backups(
     script = Script(file="observe/backups.sh", values=values, timeout_s=QUERY_S)
     output = await remote.query(script.command(scripts[script.file]))
     if output.exit_code != 0:
-        reason = output.detail or output.stderr.decode("utf-8", "replace").strip()
-        raise UsageError(f"{remote.name}: cannot list {directory}: {reason}")
+        raise UsageError(f"{remote.name}: cannot list {directory}: {output.reason}")
     lines = [line.split(b"\t", 2) for line in output.stdout.splitlines() if line.count(b"\t") == 2]
     backups = (
         describe_stored_backup(name.decode("utf-8", "replace"), to_int(size.decode("ascii", "replace")), metadata)
@@ -66,8 +65,7 @@ class MasterDirectory:
     async def _query(self, script: Script) -> Output:
         output = await self._remote.query(script.command(self._scripts[script.file]))
         if output.exit_code != 0:
-            reason = output.detail or output.stderr.decode("utf-8", "replace").strip()
-            raise UsageError(f"{self._remote.name}: cannot read {self._path}: {reason}")
+            raise UsageError(f"{self._remote.name}: cannot read {self._path}: {output.reason}")
         return output
 
 
@@ -109,11 +107,10 @@ class MasterSnapshot:
         output = await self._read_head(path, MAX_CHECKSUM_BYTES)
         if output.exit_code == 0:
             return output.stdout
-        reason = output.detail or output.stderr.decode("utf-8", "replace").strip()
-        if "No such file" in reason and not output.failure:  # host scripts run with LC_ALL=C
+        if "No such file" in output.reason and not output.failure:  # host scripts run with LC_ALL=C
             return None
         raise OrchestratorError(
-            f"{self._remote.name}: cannot read {path}: {reason}", suggest_retry() if output.failure else None
+            f"{self._remote.name}: cannot read {path}: {output.reason}", suggest_retry() if output.failure else None
         )
 
     async def measure(self, *, with_sha256: bool = True) -> tuple[int, str]:
@@ -125,7 +122,7 @@ class MasterSnapshot:
         output = await self._query(Script(file="observe/measure.sh", values=values, timeout_s=HASH_S))
         words = output.text.split()
         if output.exit_code != 0 or "regular" not in words:
-            reason = output.detail or output.stderr.decode("utf-8", "replace").strip() or "not a file"
+            reason = output.reason if output.exit_code != 0 else "not a file"
             raise HostReadError(f"{self._remote.name}: cannot read {self._path}: {reason}")
         return to_int(words[0]), words[-2] if with_sha256 else ""
 

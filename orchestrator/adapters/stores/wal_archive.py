@@ -20,8 +20,7 @@ async def list_master_archive(remote: Remote, directory: str, scripts: Mapping[s
     script = Script(file="observe/wal_archive.sh", values={"folder": directory}, timeout_s=QUERY_S)
     output = await remote.query(script.command(scripts[script.file]))
     if output.exit_code != 0:
-        reason = output.detail or output.stderr.decode("utf-8", "replace").strip()
-        raise UsageError(f"{remote.name}: cannot list {directory}/{ARCHIVE_DIRECTORY}: {reason}")
+        raise UsageError(f"{remote.name}: cannot list {directory}/{ARCHIVE_DIRECTORY}: {output.reason}")
     return parse_archive(output.text.splitlines())
 
 

@@ -213,7 +213,7 @@ async def _require_ready_hosts(cluster: Cluster, names: list[str], terms: Schedu
     outputs = await asyncio.gather(*(cluster.query(name, script) for name in names))
     for name, output in zip(names, outputs, strict=True):
         if output.failure or output.exit_code != 0:
-            reason = join_lines(output.text) or output.detail or str(output.failure or f"exit {output.exit_code}")
+            reason = join_lines(output.text) or output.reason
             raise RefusedError(f"{name} cannot take these backups: {printable(reason)}")
 
 

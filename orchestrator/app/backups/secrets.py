@@ -37,7 +37,6 @@ from orchestrator.core.text import (
 )
 from orchestrator.distros.host_files import config_paths, outermost_paths
 from orchestrator.distros.rebuild.host_needs import find_needs
-from orchestrator.engine.observe import unreachable_reason
 from orchestrator.errors import UnprovenError, suggest_command
 from orchestrator.ports import BackupStore
 
@@ -112,7 +111,7 @@ async def _read_specification(cluster: Cluster, host: str) -> HostFile | None:
         return None
     output = await cluster.query(host, script)
     if output.exit_code != 0:
-        reason = (_stderr_lines(output) or [unreachable_reason(output)])[-1]
+        reason = (_stderr_lines(output) or [output.reason])[-1]
         cluster.reporter.note(f"{host}: the agent's cluster specification is not archived: {reason}")
         return None
     return HostFile(f"/{host}.specification.yml", FileKind.FILE, 0o600, content=output.stdout)
@@ -149,7 +148,7 @@ async def _read_host(cluster: Cluster, host: str, directories: tuple[str, ...]) 
         script = query_script("backup/further.sh", {"never": NEVER_SAVED, "paths": tuple(sorted(wanted))})
         output = await cluster.query(host, script)
         if output.exit_code != 0:
-            return unreachable_reason(output)
+            return output.reason
         notes += _stderr_lines(output)
         roots = outermost_paths((*saved.roots, *output.text.splitlines()))
         if roots != saved.roots:
@@ -175,7 +174,7 @@ async def _read_files(cluster: Cluster, host: str, directories: tuple[str, ...])
         return f"more than {format_size(MAX_HOST_FILES_BYTES)} below {', '.join(directories)}"
     stderr_lines = _stderr_lines(output)
     if output.exit_code != 0:
-        return stderr_lines[-1] if stderr_lines else unreachable_reason(output)
+        return stderr_lines[-1] if stderr_lines else output.reason
     try:
         files = read_host_archive(output.stdout)
     except ValueError as error:

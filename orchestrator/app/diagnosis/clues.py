@@ -132,7 +132,7 @@ async def ask(
         if output.exit_code == 0:
             answers[key] = read(parse_facts(output.text))
         else:
-            cluster.reporter.note(f"{host} is not fully examined: {output.detail or f'exit {output.exit_code}'}")
+            cluster.reporter.note(f"{host} is not fully examined: {output.reason}")
     return answers
 
 

@@ -35,7 +35,7 @@ from orchestrator.core.model.outcome import Failure
 from orchestrator.core.text import with_alias
 from orchestrator.distros import DISTROS
 from orchestrator.distros.recognition import describe_etcd_setup, detect_distribution
-from orchestrator.engine.observe import observe, raise_if_unreachable, unreachable_reason
+from orchestrator.engine.observe import observe, raise_if_unreachable
 from orchestrator.etcd.members import ResponseError
 from orchestrator.etcd.snapshot import read_learners
 from orchestrator.kubernetes.nodes import Node, NodesReader
@@ -113,7 +113,7 @@ async def discover_cluster(
         etcd=describe_etcd_setup(distribution, facts),
     )
     async with _connect(draft, session) as (cluster, draft):
-        unreachable = {host: unreachable_reason(output) for host, output in cluster.connections.failures.items()}
+        unreachable = {host: output.reason for host, output in cluster.connections.failures.items()}
     return ClusterDiscovery(
         draft, unreachable, (*unknown, _SINGLE_MASTER_HINT) if len(masters) == 1 and backup is None else unknown
     )

@@ -182,7 +182,7 @@ async def _require_etcd_unit(cluster: Cluster, facts: HostFacts, peer: HostFacts
     script = Script(file="observe/existing.sh", values={"paths": paths})
     output = await cluster.query(facts.host, script)
     if output.exit_code != 0:
-        raise RefusedError(f"{facts.host}: cannot look for etcd's files: {output.detail}")
+        raise RefusedError(f"{facts.host}: cannot look for etcd's files: {output.reason}")
     unit = service_name(cluster.inventory.host(facts.host).units.etcd)
     refusals.refuse_blocked(check_etcd_installed(facts, peer, unit, output.text.splitlines()))
 

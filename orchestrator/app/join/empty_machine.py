@@ -219,6 +219,6 @@ async def _has_images(cluster: Cluster, host: str, sponsor: HostFacts) -> bool:
 async def query_facts(cluster: Cluster, host: str, script: Script) -> dict[str, str]:
     output = await cluster.query(host, script)
     if output.exit_code != 0:
-        reason = output.detail or output.stderr.decode(errors="replace").strip().rpartition("\n")[2]
-        raise RefusedError(f"{host}: cannot check what kubeadm needs: {printable(reason)}", suggest_command("check"))
+        reason = printable(output.reason)
+        raise RefusedError(f"{host}: cannot check what kubeadm needs: {reason}", suggest_command("check"))
     return parse_facts(output.text)

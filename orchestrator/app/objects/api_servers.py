@@ -70,7 +70,7 @@ class HostApiClient:
             second = first if first.fault else await self.send_batch(requests[half:])
             return second if second.fault else ResponseBatch((*first.responses, *second.responses))
         if output.exit_code != 0:
-            return ResponseBatch(fault=output.detail or output.stderr.decode("utf-8", "replace").strip())
+            return ResponseBatch(fault=output.reason)
         return read_response_batch(output.text, len(requests))
 
 

@@ -37,8 +37,8 @@ async def read_manifests(cluster: Cluster, host: str, directories: str) -> dict[
     """Return the files, by path, in the directories whose paths start with ``directories``. The newest come first."""
     output = await cluster.query(host, Script(file="observe/manifests.sh", values={"directories": directories}))
     if output.exit_code != 0:
-        reason = output.detail or output.stderr.decode(errors="replace")
-        raise UnreachableError(f"{host}: cannot read {directories}: {printable(reason)}", suggest_command("check"))
+        reason = printable(output.reason)
+        raise UnreachableError(f"{host}: cannot read {directories}: {reason}", suggest_command("check"))
     return manifest_texts(parse_facts(output.text))
 
 

@@ -125,7 +125,7 @@ async def check_undo_put_back(
         script = query_script("recover/keys.sh", {"file": f"{directory}/.kr-{undone.run}.{name}"})
         output = await cluster.query(host, script)
         if output.failure:
-            raise UnreachableError(f"{host}: cannot compare its files: {output.detail}", suggest_command("check"))
+            raise UnreachableError(f"{host}: cannot compare its files: {output.reason}", suggest_command("check"))
         return output.text if output.exit_code == 0 else None
 
     paths = {host.name: written_paths(undone, host.name) for host in cluster.inventory.hosts_to_stop}

@@ -105,6 +105,5 @@ async def _compare(cluster: Cluster, host: Host, files: tuple[HostFile, ...]) ->
     }
     output = await cluster.query(host.name, query_script("observe/files.sh", values))
     if output.exit_code != 0:
-        reason = output.detail or output.stderr.decode("utf-8", "replace").strip()
-        raise RefusedError(f"{host.name}: cannot compare its files: {reason}", suggest_command("check"))
+        raise RefusedError(f"{host.name}: cannot compare its files: {output.reason}", suggest_command("check"))
     return ComparedHost(host, files, parse_host_paths(output.text), units, programs)

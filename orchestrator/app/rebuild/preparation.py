@@ -49,7 +49,6 @@ from orchestrator.distros.encryption_file import has_encryption_keys
 from orchestrator.distros.rebuild.archived_host import ArchivedHost, archived_endpoint
 from orchestrator.distros.rebuild.host_needs import find_needs
 from orchestrator.distros.rebuild.lost_cluster import read_endpoint
-from orchestrator.engine.observe import unreachable_reason
 from orchestrator.errors import RefusedError, suggest_command
 
 
@@ -222,6 +221,6 @@ async def examine_machine(cluster: Cluster, present: HostFacts, needs: HostNeeds
         values |= {"kubelet": kubelet.program, "runtime": kubelet.runtime, "sandbox": kubelet.sandbox_image}
     output = await cluster.query(present.host, query_script("observe/machine.sh", values))
     if output.exit_code != 0:
-        reason = printable(unreachable_reason(output))
+        reason = printable(output.reason)
         raise RefusedError(f"{present.host}: cannot check what kubelet needs: {reason}", suggest_command("check"))
     return read_bare_machine(parse_facts(output.text))

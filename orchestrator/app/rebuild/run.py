@@ -19,7 +19,6 @@ from orchestrator.core.plans.steps import query_script
 from orchestrator.core.report.runs.result import CompletedRun
 from orchestrator.core.text import group_reasons, one_per_line, printable
 from orchestrator.distros.rebuild.kubeadm_archive import adapt_files
-from orchestrator.engine.observe import unreachable_reason
 from orchestrator.errors import UnprovenError
 from orchestrator.ports import PushSource
 
@@ -70,7 +69,7 @@ async def _ask(cluster: Cluster, host: str, pods: Mapping[str, int], wait_s: int
     script = query_script("observe/static_pods.sh", values, timeout_s=wait_s + timeouts.QUERY_S)
     output = await cluster.query(host, script)
     if output.exit_code != 0:
-        return f"its static pods were not checked: {unreachable_reason(output)}"
+        return f"its static pods were not checked: {output.reason}"
     logs = dict(line.partition(" ")[::2] for line in output.text.splitlines())
     stopped = [name for name in pods if name in logs]
     return "; ".join(f"the static pod {name} does not run ({logs[name][:300] or _NO_LOG})" for name in stopped)

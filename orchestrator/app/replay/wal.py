@@ -21,7 +21,7 @@ from orchestrator.core.model.call import Script
 from orchestrator.core.model.outcome import Output
 from orchestrator.core.replay.reading import EntryConsumer, IsEnough, WalSequence
 from orchestrator.core.replay.sources import MAX_LISTING_BYTES, Segment, WalPlace, WalSource, parse_wal_listing
-from orchestrator.core.text import hosts_by_cause, join_lines, printable
+from orchestrator.core.text import hosts_by_cause, printable
 from orchestrator.errors import UsageError
 from orchestrator.etcd.wal import WalError
 from orchestrator.etcd.wal_reader import MAX_SEGMENT_BYTES, find_damage, without_growth
@@ -116,7 +116,7 @@ class WalAccess:
             script = Script(file="observe/wal_segment.sh", values=values, timeout_s=timeouts.COPY_S)
             output = await self.cluster.query(source.host, script, MAX_SEGMENT_BYTES)
             if output.exit_code != 0:
-                raise WalError(printable(output.detail or join_lines(output.stderr[:200].decode("utf-8", "replace"))))
+                raise WalError(printable(output.reason))
             return unpack_segment(output.stdout, path, self.identity)
         try:
             return unpack_segment(read_segment_file(Path(path), head_bytes), path, self.identity)
@@ -158,7 +158,7 @@ async def _list_wals(
     for host, (listed, output) in zip(scripts, listings, strict=True):
         sources += listed
         if output.exit_code != 0:
-            unread[host] = printable(output.detail or f"exit {output.exit_code}")
+            unread[host] = printable(output.reason)
     return sources, unread
 
 

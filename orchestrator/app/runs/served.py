@@ -186,10 +186,9 @@ async def _query_with_progress(cluster: Cluster, host: str, script: Script) -> A
 async def _query(cluster: Cluster, host: str, script: Script) -> ApiServerResponses:
     output = await cluster.query(host, script)
     if output.exit_code != 0:
-        detail = output.detail or output.stderr.decode("utf-8", "replace").strip()
         if host not in cluster.remotes:  # there never was a connection, so a retry cannot help
-            return ApiServerResponses(host=host, unasked=f"the probe failed: {detail}")
-        return ApiServerResponses(host=host, fault=f"the probe failed: {detail}")
+            return ApiServerResponses(host=host, unasked=f"the probe failed: {output.reason}")
+        return ApiServerResponses(host=host, fault=f"the probe failed: {output.reason}")
     return read_api_responses(host, output.text)
 
 

@@ -109,7 +109,7 @@ async def _list_remains(
         else:
             remains.failed[host] = str(own)
     if output.exit_code != 0:
-        remains.failed.setdefault(host, f"its data was not listed: {output.detail or f'exit {output.exit_code}'}")
+        remains.failed.setdefault(host, f"its data was not listed: {output.reason}")
     if remains.candidate_on(host) and not any(map(remains.is_own, databases)):
         remains.failed.setdefault(host, f"{etcd.member_path}/snap/db is missing")
     remains.databases += databases

@@ -38,7 +38,7 @@ async def read_remote_keys(cluster: Cluster, file: HostLocation) -> EncryptionKe
         file.host, Script(file="recover/keys.sh", values={"file": file.path}, timeout_s=API_REQUEST_S)
     )
     if output.exit_code != 0:
-        raise UsageError(f"cannot read {file}: {output.detail or output.stderr.decode('utf-8', 'replace').strip()}")
+        raise UsageError(f"cannot read {file}: {output.reason}")
     return parse_keys(output.text.encode(), str(file))
 
 

@@ -53,7 +53,7 @@ async def read_live_keys(
 async def _read_page(cluster: Cluster, member: HostFacts, first_key: bytes, revision: int) -> KeyPage:
     output = await cluster.query(member.host, key_page_query(member, first_key, revision))
     if output.failure:
-        raise ResponseError(output.detail or str(output.failure))
+        raise ResponseError(output.reason)
     return read_key_page(output.stdout)
 
 

@@ -261,7 +261,7 @@ async def query_schedules(cluster: Cluster) -> Schedules:
     schedules, failures = dict[str, MasterSchedule](), dict[str, str]()
     for host, output in zip(masters, outputs, strict=True):
         if output.failure or output.exit_code != 0:
-            failures[host.name] = output.detail or str(output.failure or f"exit {output.exit_code}")
+            failures[host.name] = output.reason
             continue
         try:
             schedules[host.name] = read_schedule(host.name, output.text)

@@ -33,9 +33,8 @@ async def _query_leftovers(cluster: Cluster, master: Master) -> RunLeftovers:
     values = {"state": master.state, "run": master.run, **paths, "others": others}
     output = await cluster.query(master.name, Script(file="observe/leftovers.sh", values=values))
     if output.exit_code != 0:
-        detail = output.detail or output.stderr.decode("utf-8", "replace").strip()
         raise UnreachableError(
-            f"{master.name}: cannot check what run {master.run} left: {detail}", suggest_command("check")
+            f"{master.name}: cannot check what run {master.run} left: {output.reason}", suggest_command("check")
         )
     facts = parse_facts(output.text)
     lines = (line.partition("\t") for line in facts.get("made", "").splitlines())

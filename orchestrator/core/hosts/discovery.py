@@ -51,7 +51,7 @@ def read_nodes(output: Output, after: str = "") -> tuple[tuple[Node, ...], str]:
     Return the Nodes and the cursor for the next page, which is empty on the last page. Raises ``ResponseError``.
     """
     if output.failure:
-        raise ResponseError(output.detail or str(output.failure))
+        raise ResponseError(output.reason)
     page = read_range(output.stdout)
     nodes = []
     for pair in page.kvs:

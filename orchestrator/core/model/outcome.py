@@ -7,12 +7,15 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 
 from orchestrator.core.model.proof import Proof
+from orchestrator.core.text import printable
 
 MAX_OUTPUT_BYTES = 8 << 20
 """The maximum size of a command's output. The addresses of 10,000 Services, a large response, take 2 MB.
 
 `parse_limit.py` separately limits the cost of parsing the output.
 """
+_MAX_COMPLAINT_CHARS = 1000
+"""How much of a host's standard error goes into a message. The end is kept, because a script stops at its error."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,6 +82,16 @@ class Output:
     def text(self) -> str:
         """Standard output as text; bytes that are not UTF-8 are replaced."""
         return self.stdout.decode("utf-8", "replace")
+
+    @property
+    def reason(self) -> str:
+        """Why the query has failed, for a message. It is never empty."""
+        if self.detail:
+            return self.detail
+        if self.failure:
+            return str(self.failure)
+        complaint = printable(self.stderr.decode("utf-8", "replace"))
+        return complaint[-_MAX_COMPLAINT_CHARS:] or f"exit {self.exit_code}"
 
 
 class ActionResult(StrEnum):
