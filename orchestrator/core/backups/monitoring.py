@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
 from orchestrator.core.backups.rebuild_status import RebuildStatus
 from orchestrator.core.backups.schedule_status import BackupStatus, JobOutcome
 from orchestrator.core.text import format_duration, format_utc
+
+_Metric = tuple[str, str, Mapping[str, int]]
+"""A metric's name, its help text, and its values by host."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,9 +42,8 @@ def nagios_result(
         reason = f"{no_answer}; no other master has a good backup" if unreachable else "no master has a good backup"
         return NagiosResult(f"ETCD BACKUP CRITICAL - {reason}", 2)
     newest_age_s = min(ages)
-    problem_hosts = [status.host for status in master_statuses if status.has_problem] + [
-        f"{host} (no response)" for host in unreachable
-    ]
+    problem_hosts = [status.host for status in master_statuses if status.has_problem]
+    problem_hosts += [f"{host} (no response)" for host in unreachable]
     if rebuild:
         problem_hosts += [f"{host} (secrets archive)" for host in rebuild.failing]
     if newest_age_s > critical_after_s:
@@ -51,11 +53,12 @@ def nagios_result(
     else:
         code = 0
     trouble = f"; problems on {', '.join(problem_hosts)}" if problem_hosts else ""
-    if failing := [status.host for status in master_statuses if status.upload and status.upload.failure]:
+    uploads = {status.host: status.upload for status in master_statuses if status.upload}
+    failing = [host for host, upload in uploads.items() if upload.failure]
+    if failing:
         trouble += f"; upload failing on {', '.join(failing)}"
-    verified = [
-        age_s for status in master_statuses if status.verification and (age_s := status.verification.age_s) is not None
-    ]
+    verifications = [status.verification for status in master_statuses if status.verification]
+    verified = [verification.age_s for verification in verifications if verification.age_s is not None]
     last = f"; last verified {format_duration(min(verified))} ago" if verified else ""
     window = _describe_wal(master_statuses)
     level = ("OK", "WARNING", "CRITICAL")[code]
@@ -66,7 +69,8 @@ def nagios_result(
 def _describe_wal(master_statuses: Sequence[BackupStatus]) -> str:
     """Name the longest window that reaches a live WAL, and the archives' problems. Empty if no master archives."""
     archives = {status.host: status.wal for status in master_statuses if status.wal}
-    live = [window for wal in archives.values() for window in wal.windows if window.is_live]
+    windows = [window for wal in archives.values() for window in wal.windows]
+    live = [window for window in windows if window.is_live]
     texts = []
     if longest := min(live, key=lambda window: window.from_s, default=None):
         texts.append(f"recoverable from {format_utc(longest.from_s)} to {format_utc(longest.until_s)}")
@@ -88,42 +92,11 @@ def prometheus_metrics(
     ``is_up`` says for every master whether its status could be read, and becomes the metric `etcd_backup_master_up`.
     The other metrics omit the unreachable masters.
     """
-    verifications = {status.host: status.verification for status in master_statuses if status.verification}
-    verified_at = {host: status.good_at_s for host, status in verifications.items() if status.good_at_s is not None}
-    metrics: tuple[tuple[str, str, Mapping[str, int]], ...] = (
-        (
-            "master_up",
-            "Whether the master's backup status could be read.",
-            {host: int(responded) for host, responded in (is_up or {}).items()},
-        ),
-        (
-            "last_success_timestamp_seconds",
-            "Time of the last good backup.",
-            _good_backup_values(master_statuses, "good_at_s"),
-        ),
-        ("size_bytes", "Size of the last good backup.", _good_backup_values(master_statuses, "size_bytes")),
-        ("duration_seconds", "How long the last good backup took.", _good_backup_values(master_statuses, "took_s")),
-        (
-            "timer_active",
-            "Whether the timers are running.",
-            {status.host: int(status.timer_active) for status in master_statuses},
-        ),
-        (
-            "last_failed",
-            "Whether the last attempt failed.",
-            {status.host: int(status.outcome is JobOutcome.FAILED) for status in master_statuses},
-        ),
-        ("last_verified_timestamp_seconds", "Time of the last good verification.", verified_at),
-        (
-            "verify_failed",
-            "Whether the last verification failed.",
-            {host: int(status.failed) for host, status in verifications.items()},
-        ),
-        (
-            "verify_overdue",
-            "Whether no verification has succeeded for two periods.",
-            {host: int(status.overdue) for host, status in verifications.items()},
-        ),
+    responded = {host: int(has_responded) for host, has_responded in (is_up or {}).items()}
+    metrics = (
+        ("master_up", "Whether the master's backup status could be read.", responded),
+        *_backup_metrics(master_statuses),
+        *_verification_metrics(master_statuses),
         *_wal_metrics(master_statuses),
         *_upload_metrics(master_statuses),
     )
@@ -139,44 +112,47 @@ def prometheus_metrics(
     return "".join(f"{line}\n" for line in lines)
 
 
-def _wal_metrics(master_statuses: Sequence[BackupStatus]) -> tuple[tuple[str, str, Mapping[str, int]], ...]:
-    """Return the name, help text and values by host of each metric about the WAL archives."""
+def _backup_metrics(master_statuses: Sequence[BackupStatus]) -> Iterator[_Metric]:
+    good_at = _good_backup_values(master_statuses, "good_at_s")
+    yield "last_success_timestamp_seconds", "Time of the last good backup.", good_at
+    yield "size_bytes", "Size of the last good backup.", _good_backup_values(master_statuses, "size_bytes")
+    yield "duration_seconds", "How long the last good backup took.", _good_backup_values(master_statuses, "took_s")
+    active = {status.host: int(status.timer_active) for status in master_statuses}
+    yield "timer_active", "Whether the timers are running.", active
+    failed = {status.host: int(status.outcome is JobOutcome.FAILED) for status in master_statuses}
+    yield "last_failed", "Whether the last attempt failed.", failed
+
+
+def _verification_metrics(master_statuses: Sequence[BackupStatus]) -> Iterator[_Metric]:
+    verifications = {status.host: status.verification for status in master_statuses if status.verification}
+    good_at = {host: status.good_at_s for host, status in verifications.items() if status.good_at_s is not None}
+    yield "last_verified_timestamp_seconds", "Time of the last good verification.", good_at
+    failed = {host: int(status.failed) for host, status in verifications.items()}
+    yield "verify_failed", "Whether the last verification failed.", failed
+    overdue = {host: int(status.overdue) for host, status in verifications.items()}
+    yield "verify_overdue", "Whether no verification has succeeded for two periods.", overdue
+
+
+def _wal_metrics(master_statuses: Sequence[BackupStatus]) -> Iterator[_Metric]:
     archives = {status.host: status.wal for status in master_statuses if status.wal}
     windows = {host: wal.windows[-1] for host, wal in archives.items() if wal.windows}
-    return (
-        (
-            "wal_window_start_timestamp_seconds",
-            "Start of the newest period that a backup and the WAL can recover.",
-            {host: window.from_s for host, window in windows.items()},
-        ),
-        (
-            "wal_window_end_timestamp_seconds",
-            "End of the newest period that a backup and the WAL can recover.",
-            {host: window.until_s for host, window in windows.items()},
-        ),
-        ("wal_gaps", "Number of gaps in the WAL archive.", {host: len(wal.gaps) for host, wal in archives.items()}),
-        (
-            "wal_failed",
-            "Whether the WAL archiver has failed, is stopped or is overdue.",
-            {host: int(bool(wal.failure)) for host, wal in archives.items()},
-        ),
-    )
+    period = "the newest period that a backup and the WAL can recover"
+    starts = {host: window.from_s for host, window in windows.items()}
+    yield "wal_window_start_timestamp_seconds", f"Start of {period}.", starts
+    ends = {host: window.until_s for host, window in windows.items()}
+    yield "wal_window_end_timestamp_seconds", f"End of {period}.", ends
+    gaps = {host: len(wal.gaps) for host, wal in archives.items()}
+    yield "wal_gaps", "Number of gaps in the WAL archive.", gaps
+    failed = {host: int(bool(wal.failure)) for host, wal in archives.items()}
+    yield "wal_failed", "Whether the WAL archiver has failed, is stopped or is overdue.", failed
 
 
-def _upload_metrics(master_statuses: Sequence[BackupStatus]) -> tuple[tuple[str, str, Mapping[str, int]], ...]:
+def _upload_metrics(master_statuses: Sequence[BackupStatus]) -> Iterator[_Metric]:
     uploads = {status.host: status.upload for status in master_statuses if status.upload}
-    return (
-        (
-            "upload_last_success_timestamp_seconds",
-            "Time at which every file had last been uploaded, or 0.",
-            {host: upload.good_at_s or 0 for host, upload in uploads.items()},
-        ),
-        (
-            "upload_failed",
-            "Whether the uploader has failed, is stopped or is overdue.",
-            {host: int(bool(upload.failure)) for host, upload in uploads.items()},
-        ),
-    )
+    good_at = {host: upload.good_at_s or 0 for host, upload in uploads.items()}
+    yield "upload_last_success_timestamp_seconds", "Time at which every file had last been uploaded, or 0.", good_at
+    failed = {host: int(bool(upload.failure)) for host, upload in uploads.items()}
+    yield "upload_failed", "Whether the uploader has failed, is stopped or is overdue.", failed
 
 
 def _good_backup_values(master_statuses: Sequence[BackupStatus], name: str) -> dict[str, int]:

@@ -69,10 +69,11 @@ def _master_node(node: Mapping[str, Any]) -> MasterNode:
     addresses = lookup(node, "status", "addresses") or ()
     taints = lookup(node, "spec", "taints") or ()
     internal_address = next((each["address"] for each in addresses if each["type"] == "InternalIP"), "")
+    marks = NodeMarks(metadata.get("labels") or {}, tuple(map(read_taint, taints)))
     return MasterNode(
         uid=metadata.get("uid", ""),
         address=internal_address,
-        marks=NodeMarks(metadata.get("labels") or {}, tuple(map(read_taint, taints))),
+        marks=marks,
         socket=lookup(metadata, "annotations", SOCKET_ANNOTATION) or "",
         provider_id=lookup(node, "spec", "providerID") or "",
     )
