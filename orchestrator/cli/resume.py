@@ -89,7 +89,7 @@ def restart_workers(
     """
     from orchestrator.adapters.screen.result_tables import print_result
     from orchestrator.app.session.session import Session
-    from orchestrator.app.stored_runs import resume as use_cases
+    from orchestrator.app.stored_runs import restart_workers as use_cases
     from orchestrator.cli.exit import run_command, show
 
     session = Session(

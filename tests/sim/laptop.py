@@ -13,13 +13,13 @@ from harness.next_steps import assert_next_steps, choices_of
 from orchestrator.adapters.clock import SystemClock
 from orchestrator.adapters.push_source import BytesSource, RemoteSource
 from orchestrator.app.runs.execute import run_coordinator
-from orchestrator.app.runs.exits import find_lasting_exits
 from orchestrator.app.runs.history import require_run
-from orchestrator.app.runs.listing import parked_in_run
+from orchestrator.app.runs.listing import find_lasting_exits, parked_in_run
 from orchestrator.app.runs.outage import down_in_run, record_down_components
 from orchestrator.app.runs.takeover import find_predecessor, refuse_open_run, take_over_from
-from orchestrator.app.runs.workers import RunWorkers, plan_workers
+from orchestrator.app.runs.workers import RunWorkers
 from orchestrator.app.session.cluster import Cluster
+from orchestrator.app.stored_runs.restart_workers import plan_workers
 from orchestrator.app.stored_runs.resumable import prepare_resume
 from orchestrator.app.stored_runs.undo import UndoKind, fence_and_replan, plan_undo
 from orchestrator.cli.choices import render_remedy

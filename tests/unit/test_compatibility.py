@@ -20,7 +20,7 @@ from orchestrator.core.hosts.parse_host import parse_claim
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.plan import parse_plan
 from orchestrator.core.plans.leave_out import leave_out
-from orchestrator.core.plans.reconcile import foreign_parts
+from orchestrator.core.plans.trust import foreign_parts
 from orchestrator.core.report.plan.overview import old_data_paths
 from orchestrator.core.report.runs.stored_report import make_report
 from orchestrator.core.runs.past import ObservedRun, past_runs

@@ -22,7 +22,6 @@ from orchestrator.etcd.snapshot import (
     hash_file,
     read_snapshot,
 )
-from orchestrator.etcd.verify import Verification, verify
 
 
 def open_snapshot(
@@ -38,7 +37,7 @@ def open_snapshot(
     SnapshotError (exit code 3) if it is truncated or damaged.
     """
     buffer = map_file(path)
-    hash_thread = _HashThread(buffer, progress)
+    hash_thread = HashThread(buffer, progress)
     hash_thread.start()
     try:
         return read_snapshot(buffer, *consumers, allow_unhashed=allow_unhashed, get_digest=hash_thread.result)
@@ -66,7 +65,7 @@ def index_keys(path: Path, progress: Callable[[int], None], skipped: list[str] |
         raise RefusedError(f"snapshot {path}: {error}", suggest_command("snapshot verify", str(path))) from error
 
 
-class _HashThread(threading.Thread):
+class HashThread(threading.Thread):
     """A thread that hashes the snapshot while the caller reads its pages. hashlib releases the GIL."""
 
     def __init__(self, buffer: memoryview, progress: Callable[[int], None] | None) -> None:
@@ -81,20 +80,6 @@ class _HashThread(threading.Thread):
         self.join()
         assert self._digest is not None
         return self._digest
-
-
-def verify_snapshot(path: Path, progress: Callable[[int], None]) -> Verification:
-    """Verify a snapshot file. Raises UsageError if it cannot be opened.
-
-    ``progress`` is called with byte counts. The file is hashed and also parsed, so they add up to twice its size.
-    """
-    buffer = map_file(path)
-    hash_thread = _HashThread(buffer, progress)
-    hash_thread.start()
-    try:
-        return verify(buffer, progress, hash_thread.result)
-    finally:
-        hash_thread.join()
 
 
 def map_file(path: Path) -> memoryview:

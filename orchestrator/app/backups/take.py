@@ -30,10 +30,8 @@ from orchestrator.core.backups.catalog import (
     BackupMetadata,
     StoredBackup,
     backup_candidates,
-    backups_to_remove,
     describe_backup,
     make_backup_name,
-    replaced_backup,
 )
 from orchestrator.core.backups.consistency import (
     ConsistencyResult,
@@ -42,6 +40,7 @@ from orchestrator.core.backups.consistency import (
     find_comparison_point,
 )
 from orchestrator.core.backups.locations import Destination
+from orchestrator.core.backups.retention import backups_to_remove, replaced_backup
 from orchestrator.core.checks.split import guard_backup
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.roster import Roster

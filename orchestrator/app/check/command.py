@@ -15,12 +15,12 @@ from orchestrator.app.session.snapshot_scan import scan_snapshot
 from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
 from orchestrator.app.sources.catalog import query_schedules
 from orchestrator.core.checks.agreement import check_agreement, check_configured_version
-from orchestrator.core.checks.backup_metadata import check_wal_archives
 from orchestrator.core.diagnosis.advice import Diagnosis, diagnose
 from orchestrator.core.diagnosis.clues import Clues
 from orchestrator.core.diagnosis.dead_addresses import check_master_leases
 from orchestrator.core.diagnosis.findings import cause_findings
 from orchestrator.core.diagnosis.verdict import FollowUp, is_healthy
+from orchestrator.core.diagnosis.wal_archives import check_wal_archives
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.finding import sort_findings
 from orchestrator.core.model.outcome import Failure

@@ -10,8 +10,9 @@ from dataclasses import replace
 from pathlib import Path
 
 from orchestrator.adapters.replay.segments import unpack_segment
-from orchestrator.adapters.stores.snapshot_file import open_snapshot, verify_snapshot
+from orchestrator.adapters.stores.snapshot_file import open_snapshot
 from orchestrator.adapters.stores.spool import private_spool
+from orchestrator.adapters.stores.verification import verify_snapshot
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.core.diagnosis.observations.symptoms import FileReading, WalFiles, wal_directory
 from orchestrator.core.hosts.etcd_config import EtcdConfig

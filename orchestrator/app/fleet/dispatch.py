@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import os
+import re
 import shlex
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
@@ -15,7 +16,6 @@ from typing import TYPE_CHECKING
 
 from orchestrator.adapters.fleet.local_processes import LocalProcesses
 from orchestrator.app.fleet.actions import execute_task
-from orchestrator.app.fleet.advice import name_commands
 from orchestrator.app.fleet.task import ClusterTask
 from orchestrator.app.session.session import Session
 from orchestrator.core.inventory.fleet import FleetCluster
@@ -45,6 +45,14 @@ if TYPE_CHECKING:
 
 CONCURRENT_SSH_CLUSTERS = 16
 """How many clusters are queried over SSH at once. This may exceed the CPU count, because such tasks mostly wait."""
+
+_ADVISED_OPTION = re.compile(
+    r"(?P<lead>: |\b(?:add|and|needs|omit|or|pass|use|with|without) )"
+    r"(?P<option>--[a-z-]+)"
+    r"(?P<value> [A-Z][A-Z:]*\b| [\w.:-]*\w(?=[;,]|$))?",
+    re.MULTILINE,
+)
+"""Matches an option in a sentence. An option in a command line, of this program or another, has no such lead."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -225,3 +233,15 @@ def fleet_error(results: Sequence[ClusterResult]) -> OrchestratorError | None:
     error = OrchestratorError(f"not good: {names} ({len(failures)} of {pluralize(len(results), 'cluster')})", next_step)
     error.exit_code = worst.exit_code
     return error
+
+
+def name_commands(text: str, command_by_option: Mapping[str, str]) -> str:
+    """Put the command that takes it before each advised option that `fleet` lacks: `check --without HOST`."""
+
+    def with_command(match: re.Match[str]) -> str:
+        command = command_by_option.get(match["option"])
+        if command is None:
+            return match[0]
+        return f"{match['lead']}`{command} {match['option']}{match['value'] or ''}`"
+
+    return _ADVISED_OPTION.sub(with_command, text)

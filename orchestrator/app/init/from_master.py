@@ -11,7 +11,7 @@ from dataclasses import dataclass, field, replace
 from orchestrator.adapters.config.drafts import load_draft
 from orchestrator.adapters.stores.snapshot_file import open_snapshot
 from orchestrator.app.session.cluster import Cluster, open_cluster
-from orchestrator.app.session.live_keys import read_live_nodes
+from orchestrator.app.session.live_nodes import read_live_nodes
 from orchestrator.app.session.session import Session
 from orchestrator.app.session.terminal import ask
 from orchestrator.app.snapshots import SnapshotRequest, load_snapshot

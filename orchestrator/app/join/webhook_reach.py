@@ -25,7 +25,8 @@ async def confirm_pass(
     passing = passing.without(reached)
     if not passing.obstacles:
         return None, ()
-    if lacking := [host for host, facts in answers.items() if not facts.get("kubectl", "").strip()]:
+    lacking = [host for host, facts in answers.items() if not facts.get("kubectl", "").strip()]
+    if lacking:
         remedy = "the run can get past them only with kubectl, which was not found there: install it, and plan again"
         return None, (on_hosts(passing.announce().model_copy(update={"remedy": remedy}), lacking),)
     return passing, (passing.announce(),)

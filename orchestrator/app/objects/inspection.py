@@ -5,7 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from pathlib import Path
 
-from orchestrator.adapters.stores.snapshot_file import open_snapshot, verify_snapshot
+from orchestrator.adapters.stores.snapshot_file import open_snapshot
+from orchestrator.adapters.stores.verification import verify_snapshot
 from orchestrator.app.session.local_snapshot import ReadableSnapshot, reading_progress
 from orchestrator.app.session.session import Session
 from orchestrator.app.session.terminal import interruptible

@@ -6,6 +6,7 @@ Unlike a restore, a recovery stops nothing.
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
@@ -17,13 +18,12 @@ from orchestrator.adapters.screen.reporters import stderr_console
 from orchestrator.adapters.user_file import refuse_oversized
 from orchestrator.app.objects.api_servers import HostApiClient, find_ready_api_server
 from orchestrator.app.objects.browse import show_replay
+from orchestrator.app.objects.contents import objects_at, objects_in, objects_of
 from orchestrator.app.objects.live_api import LiveApi
 from orchestrator.app.objects.reading import open_intact_store
 from orchestrator.app.objects.recovery_apply import apply_recovery, recovery_error
 from orchestrator.app.objects.recovery_blocks import find_deletions, find_way_out, list_steps, review_assigned
 from orchestrator.app.objects.recovery_claims import find_claim_steps, wait_for_claims
-from orchestrator.app.objects.recovery_controllers import find_endangered
-from orchestrator.app.objects.recovery_created import review_created
 from orchestrator.app.objects.recovery_plan import plan_recovery
 from orchestrator.app.objects.recovery_source import RecoveryRequest, RecoverySource
 from orchestrator.app.objects.undo_source import ActionRequest, check_unproven, load_undo
@@ -34,18 +34,35 @@ from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.session import Session, refuse_wrong_name
 from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
 from orchestrator.core.changes.undo import Undo, narrow_by_labels
+from orchestrator.core.hosts.api_calls import ApiResponse
 from orchestrator.core.inventory.ssh_command import SshRoute
+from orchestrator.core.objects.controllers import RBAC_RESOURCES, Object, covers, may_revive_controller, revived_rules
+from orchestrator.core.objects.created import CreatedObject, reason_to_keep, reason_to_keep_container
 from orchestrator.core.objects.deletions import (
     FINISH_DELETION_OVERRIDE,
+    Deletions,
+    awaits_controller,
     danger_error,
     explain_deletions,
     unlisted_error,
 )
-from orchestrator.core.objects.recovery import VOLUMES, WRITE_ACTIONS, RecoveryAction, RecoveryOutcome
+from orchestrator.core.objects.owners import live_uid
+from orchestrator.core.objects.recovery import (
+    CRDS,
+    NAMESPACES,
+    VOLUMES,
+    WRITE_ACTIONS,
+    ObjectsByKey,
+    RecoveryAction,
+    RecoveryOutcome,
+    RecoveryPlan,
+)
+from orchestrator.core.objects.requests import get_object_request
 from orchestrator.core.objects.resource_names import parse_selector
 from orchestrator.core.report.objects.recovery import NAME_A_SOURCE, RecoveryResult
 from orchestrator.core.report.objects.undo import KubectlCommand, UndoReport, refuse_half_command
 from orchestrator.core.report.output import Export
+from orchestrator.core.text import join_names
 from orchestrator.engine.stop import interruption_error
 from orchestrator.errors import Change, suggest_retry
 from orchestrator.kubernetes.registry import ObjectKey
@@ -193,3 +210,66 @@ def _follow_up_options(request: RecoverRequest, snapshot: ReadableSnapshot) -> d
     else:
         address = source.backup.typed if isinstance(source, ActionRequest) and source.backup else ""
     return {"snapshot": address, "override": request.selection.overrides, "at": snapshot.point}
+
+
+async def review_created(live: LiveApi, created: Sequence[CreatedObject]) -> dict[ObjectKey, str]:
+    """Return the objects that still exist, each with the reason to keep it, if there is one."""
+    values = await live.to_served_versions({one.key: one.value for one in created if one.value})
+    requests = [get_object_request(key, value["apiVersion"]) for key, value in values.items()]
+    responses = dict(zip(values, await live.send_batched(requests, "compared"), strict=True))
+    reasons = {}
+    for one in created:
+        response = responses.get(one.key, ApiResponse(0))
+        if response.status != 404:
+            reasons[one.key] = reason_to_keep(one, response)
+    deletable = [key for key, reason in reasons.items() if not reason]
+    uids = {live_uid(responses[key]) for key in deletable}
+    for key in deletable:
+        if key.resource == NAMESPACES:
+            reasons[key] = reason_to_keep_container(await objects_in(live, key.name), uids)
+        elif key.resource == CRDS:
+            reasons[key] = reason_to_keep_container(await objects_of(live, responses[key].body), uids)
+    return reasons
+
+
+async def find_endangered(
+    live: LiveApi, plan: RecoveryPlan, deletions: Deletions, warn: Callable[[str], None]
+) -> tuple[tuple[ObjectKey, ...], tuple[str, ...]]:
+    """Return the objects that may be waiting for a recovered controller, whether they are selected or not.
+
+    Also return the custom resources that it may edit, but that cannot be listed, so that they may hide such objects.
+    """
+    written = {item.key: item.value for item in plan.items_to_write if item.action is not RecoveryAction.RECONNECT}
+    if not may_revive_controller(written):
+        return (), ()
+    editable, unlisted = await _editable_custom_objects(live, written)
+    if unlisted:
+        warn(f"not checked whether a recovered controller would finish a deletion: cannot list {join_names(unlisted)}")
+    waiting = {key for key, value in editable.items() if awaits_controller(value)}
+    custom = tuple(resource for resource in unlisted if resource not in (*RBAC_RESOURCES, CRDS))
+    return tuple(sorted(waiting | deletions.awaiting_controllers())), custom
+
+
+async def _editable_custom_objects(live: LiveApi, written: ObjectsByKey) -> tuple[ObjectsByKey, list[str]]:
+    """Return what the recovered controllers may edit, and the resources that could not be listed."""
+    unlisted = []
+
+    def noting_failure(resource: str, objects: ObjectsByKey | None) -> ObjectsByKey:
+        if objects is None:
+            unlisted.append(resource)
+        return objects or {}
+
+    rbac: dict[ObjectKey, Object] = {}
+    for resource in RBAC_RESOURCES:
+        path = f"/apis/rbac.authorization.k8s.io/v1/{resource}"
+        rbac |= noting_failure(resource, await objects_at(live, resource, path))
+    rules = list(revived_rules(written, rbac))
+    if not rules:
+        return {}, unlisted
+    definitions = await objects_at(live, CRDS, "/apis/apiextensions.k8s.io/v1/customresourcedefinitions")
+    editable: dict[ObjectKey, Object] = {}
+    for crd, definition in noting_failure(CRDS, definitions).items():
+        if namespaces := {namespace for namespace, rule in rules if covers(rule, definition)}:
+            objects = noting_failure(crd.name, await objects_of(live, definition))
+            editable |= {key: value for key, value in objects.items() if namespaces & {"", key.namespace}}
+    return editable, unlisted

@@ -28,7 +28,8 @@ from orchestrator.app.session.session import Session
 from orchestrator.app.session.snapshot_scan import scan_snapshot
 from orchestrator.app.sources.archives import Archive, find_archive
 from orchestrator.core.checks.manual import RestoreMethod
-from orchestrator.core.checks.settings import check_kubelet_versions, check_mirror_pods, check_same_place
+from orchestrator.core.checks.old_settings import check_mirror_pods, check_same_place
+from orchestrator.core.checks.settings import check_kubelet_versions
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.check_name import Check

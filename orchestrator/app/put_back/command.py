@@ -7,14 +7,14 @@ from __future__ import annotations
 
 import asyncio
 import posixpath
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
 
 from orchestrator.app.put_back.bundles import BundleRun
 from orchestrator.app.put_back.host_files import compare_hosts, refuse_all, require_own_archive
-from orchestrator.app.put_back.replaced_files import check_replaced_files
 from orchestrator.app.runs.execute import Attempt, RunOptions, run_plan
+from orchestrator.app.runs.stored_data import read_all_stored_data
 from orchestrator.app.session import refusals
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.confirm import confirm_plan
@@ -25,6 +25,7 @@ from orchestrator.app.sources.archives import Archive, open_archive
 from orchestrator.core.backups.host_changes import (
     paths_to_write,
 )
+from orchestrator.core.checks.returning_files import check_changed_settings, check_unread_settings
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.host_commands import suggest_on_host
 from orchestrator.core.inventory.inventory import Host
@@ -41,9 +42,13 @@ from orchestrator.core.plans.steps import query_script
 from orchestrator.core.report.backups.results import PutBackPlan
 from orchestrator.core.report.runs.result import CompletedRun
 from orchestrator.core.text import shell_line
+from orchestrator.distros.encryption_file import read_encryption_rules
 from orchestrator.errors import RefusedError, UnreachableError, suggest_command, suggest_external
 
 _RUNNING_STATES = ("active", "activating", "reloading")
+
+ReadFile = Callable[[str, str], Awaitable[str | None]]
+"""Takes a host and a path, and returns the text that the file will have, or None if there is none."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -186,3 +191,39 @@ async def _require_unfinished(cluster: Cluster, host: Host, run: str) -> None:
             f"run {run} is finished: the files that it replaced on {host.name} are deleted",
             suggest_command("status", run),
         )
+
+
+async def check_replaced_files(
+    cluster: Cluster, facts_by_host: Mapping[str, HostFacts], paths: Mapping[str, Collection[str]], read: ReadFile
+) -> tuple[Finding, ...]:
+    """``facts_by_host`` has today's facts, and ``paths`` the files that change on each host."""
+    names = [host.name for host in cluster.inventory.hosts_to_stop]
+    manifests = {host: await _read_manifests(cluster, host, paths[host], read) for host in paths}
+    with cluster.assuming({host: texts for host, texts in manifests.items() if texts}):
+        observation = await cluster.observe(names)
+    before = {name: facts_by_host[name] for name in names}
+    after = {name: observation.facts_by_host[name] for name in names}
+    findings: list[Finding] = []
+    for host, changed in paths.items():
+        facts = after[host]
+        findings += check_unread_settings(cluster.inventory.host(host), facts, changed)
+        if facts.api.encryption in changed:
+            after[host] = _with_encryption(facts, await read(host, facts.api.encryption))
+    data_by_host = await read_all_stored_data(cluster, after, "the current data")
+    return (*check_changed_settings(before, after, data_by_host), *findings)
+
+
+async def _read_manifests(cluster: Cluster, host: str, paths: Collection[str], read: ReadFile) -> dict[str, str]:
+    texts = {}
+    for path in paths:
+        directory, name = posixpath.split(path)
+        if directory != cluster.inventory.host(host).paths.manifests.rstrip("/") or name.startswith("."):
+            continue
+        if text := await read(host, path):
+            texts[name] = text
+    return texts
+
+
+def _with_encryption(facts: HostFacts, text: str | None) -> HostFacts:
+    trust = replace(facts.member.trust, encryption=read_encryption_rules(text or ""))
+    return replace(facts, member=replace(facts.member, trust=trust))

@@ -166,8 +166,9 @@ async def _validate_configurations(
 
     # Another check reports a kubeadm that is missing, or of another version.
     able = {machine.host.name for machine in machines if machine.kubeadm.minors.get("kubeadm") == planner.lost.minor}
-    issued = [each for each in planner.move.successors if each.is_issued and each.host in able]
-    return tuple(chain(*await asyncio.gather(*map(validate, issued))))
+    issued = [each for each in planner.move.successors if each.is_issued]
+    findings = await asyncio.gather(*(validate(each) for each in issued if each.host in able))
+    return tuple(chain(*findings))
 
 
 def _find_old_addresses(

@@ -11,6 +11,7 @@ from orchestrator.app.join.webhook_reach import confirm_pass
 from orchestrator.app.rebuild.snapshot_objects import decode_objects, read_objects
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.snapshot_scan import SnapshotScan
+from orchestrator.core.backups.host_files import HostFile
 from orchestrator.core.hosts.join.kubeadm import api_server_flags
 from orchestrator.core.hosts.network import https_url, peer_address
 from orchestrator.core.model.check_name import Check
@@ -36,7 +37,7 @@ _WRITING_STEPS = (StepName.API_FORGET, StepName.API_REGISTER, StepName.API_ADDRE
 async def pass_webhooks(cluster: Cluster, scan: SnapshotScan, outfit: Outfit, rebuilt: Collection[str]) -> Outfit:
     """Return the outfit with the findings and steps for the webhooks."""
     # A host without kubelet gets no pods, so its way to the Services does not depend on the API.
-    nodes = [name for name in rebuilt if any("/kubelet" in file.path for file in outfit.files[name])]
+    nodes = [name for name in rebuilt if _has_kubelet(outfit.files[name])]
     if not nodes:
         return outfit
     proposed, remarks = await propose_pass(cluster, scan, outfit.files)
@@ -60,6 +61,10 @@ async def propose_pass(cluster: Cluster, scan: SnapshotScan, files: ArchivedFile
         objects += decode_objects([each for each in further if _may_matter(each, stored)])
     network = read_node_network(objects)
     return WebhookPass(tuple(find_obstacles(objects, network)), network, _has_conditions(files, scan)), findings
+
+
+def _has_kubelet(files: Sequence[HostFile]) -> bool:
+    return any("/kubelet" in file.path for file in files)
 
 
 def _may_matter(stored: StoredObject, configurations: Sequence[StoredObject]) -> bool:

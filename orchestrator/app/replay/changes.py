@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import math
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager, suppress
@@ -10,13 +11,18 @@ from functools import lru_cache
 
 from orchestrator.adapters.replay.files import open_scratch
 from orchestrator.adapters.stores.spool import Spool
-from orchestrator.app.replay.archives import find_archives
 from orchestrator.app.replay.recent import SegmentSearch
 from orchestrator.app.replay.wal import WalAccess
 from orchestrator.core.changes.inference import InferredLog, WriteInference
 from orchestrator.core.changes.window import AroundRevisions, Window, keys_to_look_up, segments_in_order
-from orchestrator.core.replay.histories import describe_unread_archives, group_by_history
-from orchestrator.core.replay.sources import WalSource
+from orchestrator.core.replay.histories import (
+    SegmentEnd,
+    adds_nothing,
+    describe_other_histories,
+    describe_unread_archives,
+    group_by_history,
+)
+from orchestrator.core.replay.sources import WalPlace, WalSource
 from orchestrator.errors import RefusedError, UsageError, suggest_command
 from orchestrator.etcd.history import ScratchFile
 from orchestrator.etcd.wal import WalError
@@ -163,3 +169,40 @@ async def infer_history(
             faults |= {str(source): problem for source, problem in sequence.problems.items()}
             next_start = math.inf if any(peer in sequence.used for peer in peers) else inference.index + 2
     raise RefusedError(f"no WAL can be read: {gap}")
+
+
+async def find_archives(wal: WalAccess, copies: Sequence[WalSource]) -> tuple[list[WalSource], list[str]]:
+    """Return the series that connect to these copies without a gap, and notes about all copies that are left out."""
+    others = [source for source in wal.sources if source not in copies]
+    unrelated = [source for source in others if source.kind is not WalPlace.ARCHIVE]
+    archives: list[WalSource] = []
+    notes = []
+    for series in sorted(others, key=lambda source: source.segments[-1].first_index, reverse=True):
+        if series in unrelated or adds_nothing(series, copies, wal.sources):
+            continue
+        try:
+            is_connected = await _is_continued(wal, series, [*copies, *archives])
+            if not is_connected and copies[0].kind is WalPlace.ARCHIVE:  # another master's archive may end later
+                is_connected = await _is_continued(wal, copies[0], [series])
+        except (WalError, UsageError) as error:
+            notes.append(f"the WAL in {series} was not read ({error})")
+        else:
+            (archives if is_connected else unrelated).append(series)
+    return archives, [*notes, *describe_other_histories(unrelated)]
+
+
+async def _is_continued(wal: WalAccess, series: WalSource, copies: Sequence[WalSource]) -> bool:
+    """Return whether a copy continues the series. Raises WalError or UsageError if its end cannot be read."""
+    wal.reporter.note(f"reading the end of {series}")
+    try:
+        end = await asyncio.to_thread(SegmentEnd.read, await wal.fetch(series, series.segments[-1]))
+    except WalError:
+        if len(series.segments) == 1:
+            raise
+        end = await asyncio.to_thread(SegmentEnd.read, await wal.fetch(series, series.segments[-2]))
+    for copy in copies:
+        if segment := end.segment_to_compare(copy):
+            with suppress(WalError):  # the reading of the history reports it
+                if await asyncio.to_thread(end.is_continued_by, segment, await wal.fetch(copy, segment)):
+                    return True
+    return False

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import logging
 import os
 import sys
 from collections.abc import Callable, Sequence
@@ -16,14 +17,13 @@ from pathlib import Path
 
 from orchestrator import __version__
 from orchestrator.adapters.build import build_id
+from orchestrator.adapters.clock import SystemClock
 from orchestrator.adapters.push_source import BytesSource
 from orchestrator.adapters.runs.journal import JOURNAL_FORMAT, FileJournal, read_journal
 from orchestrator.adapters.runs.local_command import run_local_command
-from orchestrator.app.runs.attempt_report import write_attempt_report
 from orchestrator.app.runs.evidence import collect_evidence
 from orchestrator.app.runs.extension import RunExtension
 from orchestrator.app.runs.history import lookup_run
-from orchestrator.app.runs.leaders import wait_for_leaders
 from orchestrator.app.runs.notify import notify
 from orchestrator.app.runs.outage import down_before_run
 from orchestrator.app.runs.push_sources import PushSources
@@ -38,7 +38,7 @@ from orchestrator.app.runs.served import (
 from orchestrator.app.runs.workers import RunWorkers
 from orchestrator.app.session.checking import verify_presumed_lost
 from orchestrator.app.session.cluster import Cluster
-from orchestrator.app.session.ids import laptop_name, new_attempt_name, open_journal
+from orchestrator.app.session.ids import laptop_name, local_run_directory, new_attempt_name, open_journal
 from orchestrator.app.session.member_hashes import MemberHasher
 from orchestrator.app.session.terminal import ask
 from orchestrator.core.inventory.declared import VolumesHook
@@ -47,14 +47,17 @@ from orchestrator.core.model.component import Component
 from orchestrator.core.model.hooks import PLAN_PATH_ENV, WHOLE_PLAN_FILE, LocalHook
 from orchestrator.core.model.outcome import ActionOutcome
 from orchestrator.core.model.plan import Pause, Plan, PlanKind, read_back_fault
+from orchestrator.core.model.proof import Proof
+from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.proof.api_check import ApiCheckResult
+from orchestrator.core.proof.api_queries import leader_queries
 from orchestrator.core.report.runs.health import unhealthy_error
 from orchestrator.core.report.runs.result import CompletedRun, next_command
 from orchestrator.core.runs.down import still_down
 from orchestrator.core.runs.result import RunResult
 from orchestrator.core.runs.timeline import Event, find_outage, merge_events, seconds_before
 from orchestrator.core.text import join_names, parse_rate, printable
-from orchestrator.core.timeouts import END_HEARTBEAT_S, SERVED_WAIT_S
+from orchestrator.core.timeouts import END_HEARTBEAT_S, LEADERS_POLL_S, LEADERS_WAIT_S, SERVED_WAIT_S
 from orchestrator.engine.coordinator import Coordinator
 from orchestrator.engine.hooks import HookRunner, RunLocalHook
 from orchestrator.engine.transfer import TransferManager
@@ -412,3 +415,40 @@ def local_hook_runner(directory: Path, attempt: str, clock: Clock) -> RunLocalHo
         return await run_local_command(hook.argv, env, hook.timeout_s, directory / f"{name}-{attempt}.log", clock)
 
     return run
+
+
+def write_attempt_report(plan: Plan, clock: SystemClock, end: CompletedRun | None = None) -> Path | None:
+    """Write the report at the end of an attempt, and return the path of its HTML page.
+
+    This never raises, because a failure to write the report must not affect the outcome of the run. It logs the
+    failure and returns None instead.
+    """
+    directory = local_run_directory(plan.inventory.cluster, plan.run)
+    try:
+        # The report's templates load only now, so that they delay no restore.
+        from orchestrator.app.runs.reports import write_report
+        from orchestrator.core.report.runs.stored_report import make_report
+
+        events = tuple(read_journal(directory))
+        return write_report(directory, make_report(plan, events, clock.now_utc(), clock.time(), end=end))
+    except Exception:
+        logging.getLogger(__name__).exception("cannot write the report of run %s", plan.run)
+        return None
+
+
+async def wait_for_leaders(cluster: Cluster, plan: Plan, proof: Proof | None) -> bool:
+    """Return whether both lead. If not, the run continues, and its final verification says what is wrong."""
+    queries = leader_queries(plan, proof)
+    hosts = [host for host in queries if host in cluster.remotes]
+    deadline_s = cluster.clock.monotonic() + LEADERS_WAIT_S
+    while hosts and not cluster.stop.requested and cluster.clock.monotonic() < deadline_s:
+        output = await cluster.query(hosts[0], queries[hosts[0]])
+        match output.text.strip():
+            case "yes":
+                return True
+            case "no":
+                cluster.reporter.waiting(PhaseName.API, {"cluster": "the controllers have not elected their leaders"})
+                await cluster.clock.sleep(LEADERS_POLL_S)
+            case _:  # another host may have a login
+                hosts.pop(0)
+    return False

@@ -8,16 +8,10 @@ from __future__ import annotations
 import asyncio
 import hashlib
 from collections import Counter
-from collections.abc import Collection, Mapping, Sequence
-from contextlib import suppress
-from dataclasses import dataclass, field, replace
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
 
-from orchestrator.adapters.runs.journal import read_journal
 from orchestrator.app.session.cluster import Cluster
-from orchestrator.app.session.ids import local_run_directory
-from orchestrator.app.session.refusals import refuse_blocked
-from orchestrator.app.session.session import Session
-from orchestrator.core.checks.cluster import check_left_out_masters
 from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.hosts.host_facts import Claim
 from orchestrator.core.hosts.parse_host import parse_claim
@@ -26,25 +20,21 @@ from orchestrator.core.model.call import Script
 from orchestrator.core.model.outcome import ActionRecord
 from orchestrator.core.model.packed_plan import MAX_PLAN_BYTES
 from orchestrator.core.model.plan import Plan, estimate_plan_memory, fits_in_memory, parse_plan
-from orchestrator.core.plans.reconcile import (
-    agreed_plan,
-    credible_records,
-    foreign_policy,
-    median_live_claim,
-    most_reported_plan,
-    open_runs,
+from orchestrator.core.plans.reconcile import median_live_claim, most_reported_plan, open_runs
+from orchestrator.core.runs.markers import (
+    attempt_number,
+    had_plan,
+    parse_action_records,
+    parse_attempts,
+    parse_hold,
+    parse_run,
 )
-from orchestrator.core.runs.late import allows_late_now, with_late_advice
-from orchestrator.core.runs.markers import attempt_number, parse_action_records, parse_attempts, parse_hold, parse_run
-from orchestrator.core.runs.past import had_plan
 from orchestrator.core.runs.timeline import Event, marker_events, sort_events
-from orchestrator.core.text import join_names, printable
+from orchestrator.core.text import printable
 from orchestrator.engine.observe import raise_if_unreachable, read_bytes
 from orchestrator.errors import (
     HaltedError,
     LockedError,
-    OrchestratorError,
-    UnreachableError,
     UsageError,
     suggest_command,
 )
@@ -175,88 +165,6 @@ class RunState:
         plan = most_reported_plan(await self.read_plans(cluster))
         assert plan is not None
         return plan
-
-
-@dataclass(frozen=True, slots=True)
-class LoadedRun:
-    """A run that has been loaded in order to resume or undo it.
-
-    Attributes:
-        cluster: The cluster, minus the masters that the plan leaves out.
-        is_ours: Whether this laptop has executed exactly this plan before.
-    """
-
-    cluster: Cluster
-    state: RunState
-    plan: Plan
-    is_ours: bool = False
-
-
-async def connect_for_run(session: Session, run: str | None) -> Cluster:
-    """Connect, without waiting for the hosts that this laptop has already left out of the run."""
-    cluster = await session.cluster(needs=())
-    needed = set(cluster.connections.silent)
-    # `load_run` raises the same error later, if it remains after the silent hosts have had their full time.
-    with suppress(OrchestratorError):
-        if needed and (state := await lookup_run(cluster, run)):
-            for name, plan in (await state.read_plans(cluster)).items():
-                if plan and state.plan_hashes[name] in executed_plan_hashes(plan):
-                    needed -= {host.name for host in (*plan.inventory.left_out, *plan.inventory.skipped)}
-    return await session.cluster(needs=needed)
-
-
-async def load_run(cluster: Cluster, run: str | None, *, resumes: bool = False) -> LoadedRun:
-    """Load a run and its plan. The masters that the operator or the plan leaves out are removed from the cluster.
-
-    ``resumes`` says that the command is `resume`. An error about unreachable masters may then suggest `resume --late`,
-    which continues the run and lets those masters catch up later.
-
-    Raises OrchestratorError if the masters have different plans, or if a required master is unreachable. It is also
-    raised if the operator leaves out a master that is not really lost.
-    """
-    state = await require_run(cluster, run)
-    plans = await state.read_plans(cluster)
-    readable = filter(None, plans.values())
-    already_left_out = {host.name for stored in readable for host in stored.inventory.left_out}
-    plan = agreed_plan(plans, [host.name for host in cluster.inventory.left_out])
-    is_ours = not executed_plan_hashes(plan).isdisjoint(state.plan_hashes.values())
-    if not is_ours:
-        refuse_foreign(cluster, plan)
-    await require_masters_lost(
-        cluster, [host.name for host in plan.inventory.left_out if host.name not in already_left_out]
-    )
-    cluster = cluster.leave_out([host.name for host in plan.inventory.left_out]).skip_workers(plan.inventory.skipped)
-    state = replace(state, records=credible_records(plan, state.records))
-    try:
-        cluster.require_masters_connected()
-    except UnreachableError as error:
-        unreachable = {host.name for host in cluster.inventory.hosts_to_stop} - cluster.remotes.keys()
-        late = unreachable | cluster.late if allows_late_now(plan, state.records) else ()
-        # The error suggests `check`, which suggests `status`, which suggests this command: a circle.
-        error.next_step = None
-        raise with_late_advice(error, plan, late, is_resumed=resumes) from None
-    return LoadedRun(cluster, state, plan, is_ours)
-
-
-def executed_plan_hashes(plan: Plan) -> set[str]:
-    """Return the sha256 of every version of the run's plan that this laptop has executed, according to its journal."""
-    events = read_journal(local_run_directory(plan.inventory.cluster, plan.run))
-    return {str(event.get("plan_sha256")) for event in events if event["kind"] == "attempt"}
-
-
-def refuse_foreign(cluster: Cluster, plan: Plan) -> None:
-    """Raise HaltedError if a plan from the hosts would run another volumes hook than the operator's inventory names."""
-    if foreign := foreign_policy(plan, cluster.inventory):
-        raise HaltedError(
-            f"the masters' plan of run {plan.run} has parts that are not from this program or from your inventory: "
-            f"{join_names(foreign)}; use the laptop that started the run, or its inventory"
-        )
-
-
-async def require_masters_lost(cluster: Cluster, names: Collection[str]) -> None:
-    """Raise RefusedError if one of these masters is reachable and has etcd data. Only a lost master may be left out."""
-    observation = await cluster.observe(names, afresh=True)
-    refuse_blocked(tuple(check_left_out_masters(cluster.inventory, observation.facts_by_host)))
 
 
 async def require_run(cluster: Cluster, run: str | None) -> RunState:

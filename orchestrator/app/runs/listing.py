@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
+import asyncio
 from asyncio import CancelledError, gather
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import replace
 
 from orchestrator.adapters.runs.journal import read_journal
 from orchestrator.app.diagnosis.clues import diagnose_control_plane
-from orchestrator.app.runs.exits import find_lasting_exits
 from orchestrator.app.runs.history import (
     RunState,
     build_run_state,
@@ -19,7 +19,6 @@ from orchestrator.app.runs.history import (
     require_run,
 )
 from orchestrator.app.runs.outage import down_in_cluster, down_in_run
-from orchestrator.app.runs.parked_pods import find_parked_after_runs, find_parked_pods
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.ids import local_run_directory
 from orchestrator.app.session.optional import Unavailable, optional
@@ -27,16 +26,21 @@ from orchestrator.app.session.session import Session
 from orchestrator.core import timeouts
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.step_name import PhaseName
-from orchestrator.core.plans.reconcile import credible_records
+from orchestrator.core.plans.steps import query_script
+from orchestrator.core.plans.trust import credible_records
+from orchestrator.core.proof.exits import explain_lasting_exit
 from orchestrator.core.report.runs.history import RunList
 from orchestrator.core.report.runs.status import RunStatus, summarize_status, with_exits
 from orchestrator.core.runs import past
-from orchestrator.core.runs.markers import has_phase_started
-from orchestrator.core.runs.past import ObservedRun, RunHistory
+from orchestrator.core.runs.late import next_phase
+from orchestrator.core.runs.markers import RecordsByHost, had_plan, has_phase_started
+from orchestrator.core.runs.parked_pods import PARKED_SCRIPT, describe_wait, planned_pods
+from orchestrator.core.runs.past import ObservedRun, PastRun, RunHistory
 from orchestrator.core.runs.result import StillParked
 from orchestrator.core.runs.status import is_released
 from orchestrator.core.runs.timeline import find_outage, merge_events
 from orchestrator.core.runs.workers import may_have_restarted_workers
+from orchestrator.engine.parked_pods import ParkedApi
 from orchestrator.errors import HaltedError
 
 RECENT_RUN_COUNT = 5
@@ -124,6 +128,41 @@ async def read_history(cluster: Cluster, limit: int | None = None) -> RunHistory
         except HaltedError as error:
             if state.plan_hashes:
                 unreadable[run] = error.message
-            elif past.had_plan(state.records):
+            elif had_plan(state.records):
                 unreadable[run] = f"the plan of run {run} is missing on every master"
     return RunHistory(past.past_runs(readable, unreadable), unreadable)
+
+
+async def find_lasting_exits(cluster: Cluster, plan: Plan, records: RecordsByHost) -> dict[str, str]:
+    """Return the complaint of each member that cannot start, by host, if the run is waiting for its members."""
+    if is_released(plan, records) or plan.phases[next_phase(plan, records)].name is not PhaseName.START:
+        return {}
+    scripts = {
+        host.name: query_script("observe/last_words.sh", {"state": host.paths.state, "run": plan.run})
+        for host in cluster.inventory.masters
+        if host.name in cluster.remotes
+    }
+    outputs = await asyncio.gather(*(cluster.query(host, script) for host, script in scripts.items()))
+    reasons = (explain_lasting_exit(output.text) for output in outputs)
+    return {host: reason for host, reason in zip(scripts, reasons, strict=True) if reason}
+
+
+async def find_parked_pods(cluster: Cluster, plan: Plan, *, is_open: bool) -> tuple[StillParked, ...]:
+    """Return the parked pods of a run that has started etcd. Without an answer, those of an open run all count."""
+    if not planned_pods(plan):
+        return ()
+    trusted = plan.model_copy(update={"files": {PARKED_SCRIPT: cluster.scripts[PARKED_SCRIPT]}})  # not a host's script
+    pods = await optional(ParkedApi(trusted, cluster.remotes).still_parked(), timeouts.ADVICE_S)
+    if pods is not None and not isinstance(pods, Unavailable):
+        return tuple(StillParked(pod, describe_wait(pod.rivals)) for pod in pods)
+    if not is_open:
+        return ()
+    return tuple(StillParked(pod, "it may be parked: no API server answers") for pod in planned_pods(plan))
+
+
+async def find_parked_after_runs(cluster: Cluster, runs: Sequence[PastRun]) -> tuple[StillParked, ...]:
+    """Return the pods that the restore in effect has left parked for a worker that was skipped."""
+    for run in runs:
+        if run.plan.kind.replaces_data and not run.undone_by:
+            return await find_parked_pods(cluster, run.plan, is_open=False)
+    return ()

@@ -11,7 +11,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 
 from orchestrator.adapters.runs.journal import is_abandoned
-from orchestrator.app.runs.history import LoadedRun, RunState, load_run, refuse_live_holder, require_run
+from orchestrator.app.runs.history import RunState, refuse_live_holder, require_run
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.ids import local_run_directory
 from orchestrator.app.session.refusals import refuse_claimed
@@ -50,7 +50,7 @@ async def find_predecessor(cluster: Cluster, run: str) -> Predecessor:
 
     Raises OrchestratorError if the run has no claim on any master.
     """
-    state = await _wait_until_abandoned(cluster, await require_run(cluster, run))
+    state = await wait_until_abandoned(cluster, await require_run(cluster, run))
     if not state.claims:
         raise RefusedError(f"run {run} holds no master: there is nothing to take over", suggest_command("status"))
     try:
@@ -100,16 +100,7 @@ def take_over_from(
     return plan.model_copy(update=changes)
 
 
-async def wait_for_stale_heartbeat(cluster: Cluster, loaded: LoadedRun) -> LoadedRun:
-    """Wait until no process is executing the run, and return the run's current state.
-
-    Raises LockedError if the executing process sends a heartbeat or ends the run in the meantime.
-    """
-    state = await _wait_until_abandoned(cluster, loaded.state)
-    return loaded if state is loaded.state else await load_run(cluster, state.run)
-
-
-async def _wait_until_abandoned(cluster: Cluster, state: RunState) -> RunState:
+async def wait_until_abandoned(cluster: Cluster, state: RunState) -> RunState:
     """Poll until the run's process has exited or its heartbeat is stale, and return the latest state.
 
     Raises LockedError.

@@ -6,8 +6,11 @@
 
 from __future__ import annotations
 
+import hashlib
+from contextlib import suppress
 from dataclasses import replace
 
+from orchestrator.adapters.objects.kubernetes_schema import read_schema
 from orchestrator.adapters.stores.directory import BackupDirectory
 from orchestrator.app.diagnosis.rivals import confirm_rivals
 from orchestrator.app.replay.wal import WalAccess
@@ -15,7 +18,6 @@ from orchestrator.app.salvage.advice import nothing_salvaged_error, refuse_if_st
 from orchestrator.app.salvage.bases import Bases
 from orchestrator.app.salvage.remains import find_remains
 from orchestrator.app.salvage.request import SalvageRequest
-from orchestrator.app.salvage.root_ca import RootCaReader
 from orchestrator.app.salvage.search import Search
 from orchestrator.app.session import refusals
 from orchestrator.app.session.cluster import Cluster
@@ -34,6 +36,11 @@ from orchestrator.core.replay.sources import is_within
 from orchestrator.core.report.backups.results import SalvageResult
 from orchestrator.engine.observe import Observation
 from orchestrator.errors import OrchestratorError
+from orchestrator.etcd.live import read_value
+from orchestrator.kubernetes.fields import ObjectError
+
+_KEY = b"/configmaps/kube-system/kube-root-ca.crt"
+"""The controller manager copies its `--root-ca-file` into this ConfigMap, byte for byte."""
 
 
 async def salvage(request: SalvageRequest, session: Session) -> SalvageResult:
@@ -107,3 +114,18 @@ async def _observe_masters(cluster: Cluster, request: SalvageRequest) -> Observa
         roster = Roster(cluster.inventory, observation.facts_by_host)
         enforce_guard(guard_salvage(roster, await confirm_rivals(cluster, roster), request.only_host))
     return observation
+
+
+class RootCaReader:
+    """Receives a snapshot's live keys. ``sha256`` stays empty if the ConfigMap is missing, encrypted or damaged."""
+
+    def __init__(self) -> None:
+        self.sha256 = ""
+
+    def add(self, user_key: bytes, pair: memoryview, _mod_revision: int) -> None:
+        if not user_key.endswith(_KEY):
+            return
+        with suppress(ObjectError, ValueError):
+            match read_schema().decode(read_value(pair)).value:
+                case {"data": {"ca.crt": str(certificate)}}:
+                    self.sha256 = hashlib.sha256(certificate.encode()).hexdigest()

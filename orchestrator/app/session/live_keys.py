@@ -1,4 +1,4 @@
-"""Read keys, values or Nodes from a running etcd member, page by page. This changes nothing on the hosts."""
+"""Read keys or values from a running etcd member, page by page. This changes nothing on the hosts."""
 
 from __future__ import annotations
 
@@ -14,12 +14,10 @@ from orchestrator.core.cost.live_keys import (
     read_key_page,
     value_page_query,
 )
-from orchestrator.core.hosts.discovery import MAX_NODES, NODE_BYTES, NODES_PER_PAGE, nodes_query, read_nodes
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.hosts.queries import NameBudget, read_response_body
+from orchestrator.core.hosts.queries import read_response_body
 from orchestrator.core.text import pluralize
 from orchestrator.etcd.members import ResponseError, parse_reads
-from orchestrator.kubernetes.nodes import Node
 
 _PROGRESS_INTERVAL_KEYS = 50_000
 _MAX_VALUES_BYTES = 512 << 20
@@ -84,17 +82,3 @@ async def read_live_values(
         if total_bytes > _MAX_VALUES_BYTES:
             raise ResponseError(f"they take more than {_MAX_VALUES_BYTES >> 20} MiB")
     return values
-
-
-async def read_live_nodes(cluster: Cluster, member: HostFacts) -> tuple[Node, ...]:
-    """Read the Kubernetes Nodes from an etcd member. Raises ResponseError if it does not respond or lists too many."""
-    nodes: list[Node] = []
-    after, names = "", NameBudget()
-    for _ in range(MAX_NODES // NODES_PER_PAGE):
-        page, after = read_nodes(await cluster.query(member.host, nodes_query(member, after)), after)
-        names.charge(repr(page), len(page) * NODE_BYTES)
-        nodes += page
-        if not after:
-            return tuple(nodes)
-        cluster.reporter.note(f"read {pluralize(len(nodes), 'Node')}")
-    raise ResponseError(f"there are more than {MAX_NODES:,} Nodes")

@@ -16,17 +16,16 @@ from orchestrator.adapters.stores.master import list_master_backups
 from orchestrator.adapters.stores.wal_archive import list_local_archive, list_master_archive
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.session import Session
-from orchestrator.app.sources.foreign import find_foreign_snapshots
 from orchestrator.app.sources.local_paths import resolve_local
-from orchestrator.app.sources.locations import master_connection, open_external_storage
+from orchestrator.app.sources.locations import master_connection, open_directory, open_external_storage
 from orchestrator.core.backups.catalog import (
     BackupPicker,
     StoredBackup,
     newer_faulty_backups,
     newest_good_backup,
-    wal_coverages,
+    strip_backup_suffix,
 )
-from orchestrator.core.backups.foreign import has_own_backups
+from orchestrator.core.backups.foreign import ListedFile, has_own_backups, possible_snapshots
 from orchestrator.core.backups.locations import (
     HostLocation,
     LatestScheduled,
@@ -37,18 +36,24 @@ from orchestrator.core.backups.locations import (
 )
 from orchestrator.core.backups.schedule_status import MasterSchedule, read_schedule
 from orchestrator.core.backups.schedules import backup_directory, schedule_file_paths
-from orchestrator.core.backups.wal_archive import WalCoverage
+from orchestrator.core.backups.wal_archive import WalCoverage, wal_coverages
 from orchestrator.core.plans.steps import query_script
 from orchestrator.core.text import format_utc, group_reasons, join_names, printable
-from orchestrator.errors import UsageError, suggest_command, suggest_retry
+from orchestrator.errors import OrchestratorError, UsageError, suggest_command, suggest_retry
 from orchestrator.formats import FormatError
-from orchestrator.ports import Reporter
+from orchestrator.ports import ReadableDirectory, Reporter
 
 _LOCAL_BACKUP_DIRECTORIES = (Path(), Path("backups"))
 """Where `check` and the documentation tell the operator to store backups."""
 
 Schedules = tuple[dict[str, MasterSchedule], dict[str, str]]
 """The result of ``query_schedules``."""
+
+_HEAD_BYTES = 1 << 20
+"""bzip2 yields nothing until it has a whole block, of up to 900 kB."""
+_MAX_FILES_READ = 100
+_ENOUGH_SNAPSHOTS = 2
+"""A second snapshot already means that the operator has to choose."""
 
 
 def find_local_backups(cluster_name: str) -> dict[Path, StoredBackup]:
@@ -268,3 +273,34 @@ async def query_schedules(cluster: Cluster) -> Schedules:
         except FormatError as error:
             failures[host.name] = f"its schedule is {error}"
     return schedules, failures
+
+
+async def find_foreign_snapshots(location: Location, cluster: Cluster | None) -> tuple[list[str], list[str]]:
+    """Return the names of the last modified snapshots, and of the files that may or may not contain one."""
+    snapshots: list[str] = []
+    undecided: list[str] = []
+    async with open_directory(location, cluster) as directory:
+        for number, file in enumerate(possible_snapshots(await directory.list_files())):
+            # A damaged `.db` counts too, so that an older file does not silently take its place.
+            answer = True if strip_backup_suffix(file.name) else None
+            if answer is None and number < _MAX_FILES_READ:
+                answer = await _is_snapshot(directory, file)
+            if answer:
+                snapshots.append(file.name)
+            elif answer is None:
+                undecided.append(file.name)
+            if len(snapshots) == _ENOUGH_SNAPSHOTS:
+                break
+    return snapshots, undecided
+
+
+async def _is_snapshot(directory: ReadableDirectory, file: ListedFile) -> bool | None:
+    from orchestrator.adapters.stores.codec import contains_snapshot
+
+    if not file.size_bytes:
+        return False
+    try:
+        head = await directory.read_head(file.name, min(file.size_bytes, _HEAD_BYTES))
+    except OrchestratorError:
+        return None
+    return contains_snapshot(head, is_whole=len(head) == file.size_bytes)

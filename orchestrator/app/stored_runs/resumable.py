@@ -10,14 +10,14 @@ from collections.abc import Collection
 
 from orchestrator import __version__
 from orchestrator.adapters.build import release_label
-from orchestrator.app.runs.history import LoadedRun, RunState, load_run
-from orchestrator.app.runs.takeover import wait_for_stale_heartbeat
+from orchestrator.app.runs.history import RunState
 from orchestrator.app.runs.workers import with_current_workers
 from orchestrator.app.session.cluster import Cluster
+from orchestrator.app.stored_runs.loading import LoadedRun, load_run, wait_for_stale_heartbeat
 from orchestrator.core.model.plan import Plan, PlanKind
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.plans.leave_out import refuse_minority
-from orchestrator.core.plans.reconcile import foreign_parts
+from orchestrator.core.plans.trust import foreign_parts
 from orchestrator.core.runs.late import late_masters, late_refusal_reason
 from orchestrator.core.runs.phases import last_started_phase
 from orchestrator.core.runs.status import is_released, masters_without_markers, missing_markers

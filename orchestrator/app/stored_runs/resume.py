@@ -1,4 +1,4 @@
-"""The commands `resume` and `restart-workers`, which continue a run from the state on its hosts."""
+"""The `resume` command, which continues a run from the state on its hosts."""
 
 from __future__ import annotations
 
@@ -6,13 +6,12 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from orchestrator.app.runs.execute import Attempt, RunOptions, run_plan
-from orchestrator.app.runs.history import connect_for_run
-from orchestrator.app.runs.workers import find_run_awaiting_workers, plan_workers, with_restart_policy
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.confirm import confirm_destroyed, confirm_plan
 from orchestrator.app.session.session import Session
 from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
 from orchestrator.app.stored_runs.extensions import extension_for
+from orchestrator.app.stored_runs.loading import connect_for_run
 from orchestrator.app.stored_runs.resumable import ended_before_replacement, prepare_resume
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.plans.workers import disrupts_more
@@ -36,10 +35,12 @@ async def resume(request: ResumeRequest, session: Session) -> CompletedRun:
     snapshot = await load_snapshot(request.snapshot, session) if request.snapshot else None
     cluster = await connect_for_run(session, request.run)
     await confirm_destroyed(session, cluster.inventory.left_out)
-    return await _resume(session, cluster, request.run, Attempt(request.options, snapshot.path if snapshot else None))
+    return await continue_run(
+        session, cluster, request.run, Attempt(request.options, snapshot.path if snapshot else None)
+    )
 
 
-async def _resume(session: Session, cluster: Cluster, run: str | None, attempt: Attempt) -> CompletedRun:
+async def continue_run(session: Session, cluster: Cluster, run: str | None, attempt: Attempt) -> CompletedRun:
     loaded, plan = await prepare_resume(cluster, run)
     state = loaded.state
     if ended_before_replacement(plan, state):
@@ -67,26 +68,3 @@ def _add_identity(error: OrchestratorError, plan: Plan, options: RunOptions) -> 
         return
     if Path(plan.identity_path).is_file():  # another laptop may not have it
         error.next_step = step.with_options(identity=plan.identity_path)
-
-
-@dataclass(frozen=True, slots=True)
-class RestartRequest:
-    """``policy`` replaces the restart policy of the inventory, unless it is empty."""
-
-    policy: str = ""
-    overrides: frozenset[str] = frozenset()
-
-
-async def restart_workers(request: RestartRequest, session: Session) -> CompletedRun:
-    """Resume the run that still has workers to restart, or else restart all workers."""
-    cluster = await session.cluster()
-    await confirm_destroyed(session, cluster.inventory.left_out)
-    unfinished = await find_run_awaiting_workers(cluster, request.policy)
-    cluster = with_restart_policy(cluster, request.policy)
-    if unfinished:
-        return await _resume(
-            session, cluster, unfinished.run, Attempt(needs_proven_api=False, overrides=request.overrides)
-        )
-    plan = await plan_workers(cluster, request.overrides)
-    await confirm_plan(session, plan)
-    return await run_plan(cluster, plan)

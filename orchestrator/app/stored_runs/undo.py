@@ -16,11 +16,10 @@ from typing import Literal
 from orchestrator.app.old_settings.preparation import require_kept_manifests, returning_manifests, staged_replacements
 from orchestrator.app.put_back.command import check_undo_put_back, plan_undo_put_back
 from orchestrator.app.runs.execute import Attempt, RunOptions, run_plan
-from orchestrator.app.runs.history import LoadedRun, load_run, lookup_run, require_run
+from orchestrator.app.runs.history import lookup_run, require_run
 from orchestrator.app.runs.listing import read_history
 from orchestrator.app.runs.outage import down_in_run
 from orchestrator.app.runs.stored_data import read_all_stored_data
-from orchestrator.app.runs.takeover import wait_for_stale_heartbeat
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.confirm import confirm_plan, preview_plan
 from orchestrator.app.session.host_pods import read_host_pods
@@ -29,8 +28,9 @@ from orchestrator.app.session.plan_header import assemble_plan
 from orchestrator.app.session.refusals import refuse_blocked
 from orchestrator.app.session.session import Session
 from orchestrator.app.stored_runs.leftovers import find_leftovers
+from orchestrator.app.stored_runs.loading import LoadedRun, load_run, wait_for_stale_heartbeat
 from orchestrator.core.checks import blockers
-from orchestrator.core.checks.start import (
+from orchestrator.core.checks.returning_files import (
     check_abort,
     check_all_can_start,
     check_returning_manifests,
@@ -45,7 +45,7 @@ from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.join.unlock import is_replacement, plan_unlock_replacement
 from orchestrator.core.plans.leave_out import drop_waits_without_quorum
 from orchestrator.core.plans.rebuild.undo import with_files_undone, with_planned_facts
-from orchestrator.core.plans.reconcile import credible_records
+from orchestrator.core.plans.trust import credible_records
 from orchestrator.core.plans.undo import abort, finish, rollback
 from orchestrator.core.plans.undo.finish import NothingLeftError
 from orchestrator.core.plans.undo.paths import with_planned_paths

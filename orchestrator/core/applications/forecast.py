@@ -11,8 +11,7 @@ from orchestrator.core.applications.cron_jobs import UNTIL_STOP_S, cron_job_harm
 from orchestrator.core.applications.jobs import job_harms
 from orchestrator.core.applications.nodes import node_harms, unwatched_stateful_sets
 from orchestrator.core.applications.parking import choose_parking
-from orchestrator.core.applications.pod_groups import PodGroups, Workload
-from orchestrator.core.applications.sidecars import find_sidecars
+from orchestrator.core.applications.pod_groups import PodGroup, PodGroups, Workload
 from orchestrator.core.applications.situation import Harm, Situation
 from orchestrator.core.applications.surroundings import deletion_harms, network_harms, webhook_harms
 from orchestrator.core.applications.volumes import newer_volumes, volume_harms
@@ -36,6 +35,7 @@ from orchestrator.core.model.parking import Parking
 from orchestrator.core.text import format_utc, join_names, pluralize
 from orchestrator.kubernetes.fields import ENCRYPTED_PREFIX
 from orchestrator.kubernetes.outline_store import OutlineStore
+from orchestrator.kubernetes.outlines import Outline
 from orchestrator.kubernetes.volumes import Volume
 
 _RANKS = {kind: rank for rank, kind in enumerate(EffectKind)}
@@ -201,3 +201,25 @@ def _gaps(situation: Situation, harms: Sequence[Harm]) -> Iterator[str]:
     if situation.stopped_s is None:
         end = format_utc(situation.now_s + UNTIL_STOP_S)
         yield f"what the cluster does after this plan, such as a CronJob's run after {end}"
+
+
+def find_sidecars(situation: Situation, groups: PodGroups) -> dict[str, str]:
+    """Return the sidecars' names, joined with commas, by the start of their pods' `NAMESPACE/NAME`."""
+    sidecars = {}
+    for workload, group in groups.by_workload.items():
+        containers = [container for spec in _specs(situation, workload, group) for container in spec.initContainers]
+        names = [container.name for container in containers if container.restartPolicy == "Always"]
+        if names:
+            sidecars[workload.name] = ",".join(dict.fromkeys(names))
+    return sidecars
+
+
+def _specs(situation: Situation, workload: Workload, group: PodGroup) -> Iterator[Outline]:
+    """Yield an older pod's spec, which has the sidecars that a webhook adds, and the template of the newer pods."""
+    for name in group.stored[:1]:
+        if pod := situation.snapshot.get("Pod", name):
+            yield pod.spec
+    if group.newer and workload.kind in SERVING_KINDS:
+        controller = situation.live_object(*workload) or situation.snapshot.get(*workload)
+        if controller:
+            yield controller.spec.template.spec

@@ -8,14 +8,13 @@ This module also chooses the members from which a new backup is taken, and check
 
 from __future__ import annotations
 
+import posixpath
 import re
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from datetime import datetime
-from itertools import pairwise
 from typing import TYPE_CHECKING
 
-from orchestrator.core.backups.wal_archive import WalArchive, WalCoverage
 from orchestrator.core.text import printable
 from orchestrator.core.timeouts import MAX_CLOCK_AHEAD_S
 from orchestrator.errors import NextStep, RefusedError, UsageError
@@ -35,9 +34,6 @@ _BACKUP_FILE = re.compile(r"(?P<name>.+?)\.db(\.zst|\.gz)?(\.age)?", re.DOTALL)
 """The name of a backup's file, which may be compressed, encrypted, or both."""
 MAX_METADATA_BYTES = 1 << 20
 """The size limit for reading a metadata file. The orchestrator never writes a larger one."""
-_MAX_GAP_S = 100 * 86400  # a longer gap between two backups suggests that the clock has jumped
-_FEWEST_KEYS = 100  # an API server creates more than this when it first starts
-_DAY_S = 24 * 60 * 60
 
 
 class FileFingerprint(Frozen):
@@ -209,16 +205,6 @@ def describe_stored_backup(file: str, size_bytes: int, metadata_text: bytes) -> 
     return StoredBackup(name, taken_at_s or 0.0, good, file, size_bytes, metadata, metadata_error)
 
 
-def wal_coverages(backups: Iterable[StoredBackup], archive: WalArchive) -> dict[str, WalCoverage]:
-    """Return how far the archive continues each good backup that has recorded its WAL segment, by file name."""
-    coverages = {
-        backup.file: archive.coverage(backup.name, int(backup.taken_at_s), metadata.wal_series, metadata.wal_segment)
-        for backup in backups
-        if backup.good and isinstance(metadata := backup.metadata, ScheduledBackupMetadata)
-    }
-    return {file: coverage for file, coverage in coverages.items() if coverage}
-
-
 def cluster_of_backup(file: str, metadata_text: bytes) -> str | None:
     """Return the cluster's name from a backup's metadata, or else from its file name."""
     backup = describe_stored_backup(file, 0, metadata_text)
@@ -279,7 +265,7 @@ def newest_good_backup(
             f"{newest.file} in {location} is dated in the future: set this machine's clock, or move that backup away",
             list_command,
         )
-    if other := next((backup for backup in good if _from_different_clusters(backup.metadata, newest.metadata)), None):
+    if other := next((backup for backup in good if from_different_clusters(backup.metadata, newest.metadata)), None):
         raise UsageError(
             f"two clusters named {cluster} have backups in {location}: {newest.name} and {other.name}; name the file",
             list_command,
@@ -294,7 +280,7 @@ def newer_faulty_backups(backups: Iterable[StoredBackup], chosen: StoredBackup |
     return tuple(sorted(faulty, key=lambda backup: backup.taken_at_s, reverse=True))
 
 
-def _from_different_clusters(
+def from_different_clusters(
     one: BackupMetadata | ScheduledBackupMetadata | None, other: BackupMetadata | ScheduledBackupMetadata | None
 ) -> bool:
     """Return whether two backups are certainly from different clusters.
@@ -314,72 +300,6 @@ def cluster_uid(metadata: BackupMetadata | ScheduledBackupMetadata | None) -> st
     if isinstance(metadata, BackupMetadata):
         return metadata.snapshot.kube_system_uid or ""
     return metadata.kube_system_uid if metadata else ""
-
-
-def has_replaced(
-    new: BackupMetadata | ScheduledBackupMetadata | None, old: BackupMetadata | ScheduledBackupMetadata | None
-) -> bool:
-    """Return whether the newer backup is of another cluster, or of an etcd that has lost the older one's data.
-
-    An emptied etcd has no UID to compare until an API server recreates kube-system. But neither has a cluster that
-    encrypts its namespaces, so the number of keys decides. A scheduled backup does not record that number.
-    """
-    if isinstance(new, ScheduledBackupMetadata) and cluster_uid(old) and not cluster_uid(new):
-        return True
-    if isinstance(new, BackupMetadata) and not cluster_uid(new):
-        if isinstance(old, BackupMetadata) and old.snapshot.live_keys > 10 * new.snapshot.live_keys:
-            return True
-        if cluster_uid(old) and new.snapshot.live_keys < _FEWEST_KEYS:
-            return True
-    return _from_different_clusters(new, old)
-
-
-def replaced_backup(backups: Iterable[StoredBackup], new: BackupMetadata) -> StoredBackup | None:
-    """Return the newest good backup of a cluster that the one in ``new`` has replaced, if there is one."""
-    replaced = (backup for backup in backups if backup.good and has_replaced(new, backup.metadata))
-    return max(replaced, key=lambda backup: backup.taken_at_s, default=None)
-
-
-def _count_successors(backup: StoredBackup, newer_backups: Iterable[StoredBackup]) -> int:
-    """Count the newer backups that can stand in for this one. Those of an etcd that was empty for a while cannot."""
-    return sum(not has_replaced(newer.metadata, backup.metadata) for newer in newer_backups)
-
-
-def backups_to_remove(
-    backups: Iterable[StoredBackup], *, max_count: int | None, max_age_days: float | None, now_s: float
-) -> tuple[str, ...]:
-    """Return the names of the backups that exceed ``max_count`` or are older than ``max_age_days``.
-
-    The newest good backup is never removed. The following backups are neither removed nor counted:
-
-    - Backups that are not good, because an operator should inspect them.
-    - Backups that come from a different cluster than the newest backup does. etcd may have started a new, empty cluster
-      on an empty disk, and the older backups then hold the real data.
-    - Backups that are dated in the future. If they were counted, they would displace the backup that was just taken.
-
-    If two consecutive backups are more than 100 days apart, the backups before that gap are not removed for their age.
-    Otherwise a clock that jumps a year ahead would make all backups look old.
-
-    ``templates/units/retention.sh`` applies the same rule on the masters.
-    """
-    good = sorted(
-        (backup for backup in backups if backup.good and backup.taken_at_s <= now_s),
-        key=lambda backup: backup.taken_at_s,
-        reverse=True,
-    )
-    good = [backup for backup in good if not has_replaced(good[0].metadata, backup.metadata)]
-    too_many = [
-        backup
-        for index, backup in enumerate(good)
-        if max_count is not None and _count_successors(backup, good[:index]) >= max_count
-    ]
-    gaps_s = (newer.taken_at_s - older.taken_at_s for newer, older in pairwise(good))
-    since_gap = good[: next((index for index, gap_s in enumerate(gaps_s, 1) if gap_s > _MAX_GAP_S), None)]
-    too_old = [
-        backup for backup in since_gap if max_age_days is not None and now_s - backup.taken_at_s > max_age_days * _DAY_S
-    ]
-    names = {backup.name for backup in (*too_many, *too_old)} - {backup.name for backup in good[:1]}
-    return tuple(sorted(names))
 
 
 def backup_candidates(roster: Roster) -> tuple[HostFacts, ...]:
@@ -483,3 +403,12 @@ Its arguments are the backups, the cluster's name, the location's name, the comm
 current time. If the newest backup is faulty, ``newest_good_backup`` falls back to an older one, whereas
 ``require_newest_good`` raises an error.
 """
+
+
+def archive_directory(address: str) -> str:
+    """Return the directory that contains the archive at ``address``, as a value for `--snapshot`.
+
+    That value selects the newest backup in the directory, which is the backup that was taken with the archive.
+    """
+    first = address.partition(f"{SECRETS_SUFFIX}, ")[0]  # a schedule saves one archive for each host
+    return f"{posixpath.dirname(first)}/"

@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-import posixpath
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
 from hashlib import sha256
 
-from orchestrator.core.backups.catalog import SECRETS_SUFFIX
 from orchestrator.core.backups.host_files import ArchiveMetadata, FileKind, HostFile
 from orchestrator.core.text import join_names, pluralize, printable
 
@@ -139,12 +137,3 @@ def file_state_rows(
 def paths_to_write(states: Mapping[str, FileState]) -> tuple[str, ...]:
     """Return the paths that must be written, each directory before its content."""
     return tuple(sorted(path for path, state in states.items() if state is not FileState.SAME))
-
-
-def archive_directory(address: str) -> str:
-    """Return the directory that contains the archive at ``address``, as a value for `--snapshot`.
-
-    That value selects the newest backup in the directory, which is the backup that was taken with the archive.
-    """
-    first = address.partition(f"{SECRETS_SUFFIX}, ")[0]  # a schedule saves one archive for each host
-    return f"{posixpath.dirname(first)}/"

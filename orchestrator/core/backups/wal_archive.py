@@ -13,10 +13,15 @@ import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
+from typing import TYPE_CHECKING
 
 from orchestrator.core.text import format_duration, format_size, format_utc, printable, to_int
 from orchestrator.core.timeouts import MAX_CLOCK_AHEAD_S
 from orchestrator.frozen import Frozen
+
+if TYPE_CHECKING:
+    pass
+from orchestrator.core.backups.catalog import ScheduledBackupMetadata, StoredBackup
 
 ARCHIVE_DIRECTORY = "wal"
 """The archive's name in a backup directory."""
@@ -232,3 +237,15 @@ def _base_coverage(archive: WalArchive, cluster: str, words: list[str]) -> WalCo
     except ValueError:
         return None
     return archive.coverage(backup, int(taken_at.timestamp()), series, segment)
+
+
+def wal_coverages(backups: Iterable[StoredBackup], archive: WalArchive) -> dict[str, WalCoverage]:
+    """Return how far the archive continues each good backup that has recorded its WAL segment, by file name."""
+    coverages = {}
+    for backup in backups:
+        metadata = backup.metadata
+        if not backup.good or not isinstance(metadata, ScheduledBackupMetadata):
+            continue
+        if coverage := archive.coverage(backup.name, int(backup.taken_at_s), metadata.wal_series, metadata.wal_segment):
+            coverages[backup.file] = coverage
+    return coverages

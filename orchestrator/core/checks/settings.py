@@ -9,10 +9,9 @@ from collections.abc import Collection, Iterator, Mapping
 
 from orchestrator.core.hosts.distro import Distro
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.inventory.inventory import Host, Inventory, Role
+from orchestrator.core.inventory.inventory import Inventory, Role
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, block, unchecked
-from orchestrator.core.settings.old_manifests import sole_pod
 from orchestrator.core.settings.snapshot import SnapshotSettings
 from orchestrator.core.settings.value import API_SERVER, KUBELET, host_settings
 from orchestrator.core.text import join_names, printable
@@ -26,7 +25,6 @@ CURED_BY_SETTINGS = (
     Check.TOOL,
 )
 """The blockers that may come from having other versions than the snapshot."""
-_EDIT_MANIFESTS = "put manifests of the old versions in place yourself, then restore without --with-settings"
 
 
 def check_kubernetes_version(host: str, data_version: str, server_version: str, remedy: str = "") -> Iterator[Finding]:
@@ -57,7 +55,9 @@ def check_snapshot_version(
     remedy = distro.settings_instructions
     if snapshot.pods and not remedy:
         remedy = "restore with --with-settings"
-    servers = {host.name: _version(facts_by_host.get(host.name), API_SERVER) for host in inventory.hosts_to_stop}
+    servers = {
+        host.name: component_version(facts_by_host.get(host.name), API_SERVER) for host in inventory.hosts_to_stop
+    }
     serving = {minor_version(server) for server in servers.values() if server}
     if serving == set(map(minor_version, snapshot.kubernetes_versions)):
         return  # these versions have served this very data together
@@ -87,7 +87,7 @@ def check_kubelet_versions(
         facts = facts_by_host.get(host.name)
         if facts and snapshot.is_external_etcd(host.node, facts):
             continue  # its kubelet talks to no API server
-        kubelet = _version(facts, KUBELET)
+        kubelet = component_version(facts, KUBELET)
         if kubelet and server:
             unknown.discard(host.node)
         elif host.role is Role.WORKER:
@@ -108,49 +108,14 @@ def should_restore_settings(recorded: tuple[str, ...], hosts: Collection[HostFac
     """
     if not recorded:
         return False
-    if not any(_is_newer(_version(facts, KUBELET), recorded[0]) for facts in hosts):
+    if not any(_is_newer(component_version(facts, KUBELET), recorded[0]) for facts in hosts):
         return True
-    return any(any(check_kubernetes_version(facts.host, recorded[-1], _version(facts, API_SERVER))) for facts in hosts)
+    return any(
+        any(check_kubernetes_version(facts.host, recorded[-1], component_version(facts, API_SERVER))) for facts in hosts
+    )
 
 
-def check_mirror_pods(snapshot: SnapshotSettings, host: Host, facts: HostFacts) -> Iterator[Finding]:
-    """Block `--with-settings` if a pod of this host has no mirror pod, and may have had another version."""
-    if snapshot.is_external_etcd(host.node, facts):
-        return  # its manifest stays, and `check_etcd_version` judges it
-    mirrors = snapshot.pods.get(host.node, ())
-    missing = []
-    for component in (pod.component for pod in facts.pods if pod.component):
-        has_old_version = _version(facts, component) in snapshot.versions_of(component)
-        if not has_old_version and sole_pod(mirrors, component) is None:
-            missing.append(component)
-    if missing:
-        what = f"the snapshot has no readable mirror pod of {join_names(missing)} for the Node {host.node}"
-        yield block(Check.OLD_SETTINGS, host.name, what, _EDIT_MANIFESTS)
-
-
-def check_same_place(today: HostFacts, restored: HostFacts) -> Iterator[Finding]:
-    """Block old manifests that would move etcd or the API server. A run stops and starts them at the same place."""
-    old = _places(restored)
-    for name, value in _places(today).items():
-        if old.get(name, value) != value:
-            what = f"{name} was {old[name] or 'not set'} in the snapshot, but is {value or 'not set'} today"
-            yield block(Check.OLD_SETTINGS, today.host, printable(what), _EDIT_MANIFESTS)
-
-
-def _places(facts: HostFacts) -> dict[str, str]:
-    places = {}
-    if etcd := facts.member.config:
-        places["etcd's name"] = etcd.member
-        places["etcd's peer URL"] = etcd.peer_urls
-        places["etcd's client URL"] = etcd.client_url
-        places["etcd's data"] = etcd.member_path
-        places["etcd's WAL directory"] = etcd.wal_dir
-    if facts.api.is_installed:
-        places["the API server's port"] = str(facts.api.port)
-    return places
-
-
-def _version(facts: HostFacts | None, component: str) -> str:
+def component_version(facts: HostFacts | None, component: str) -> str:
     return host_settings(facts).component(component).version if facts else ""
 
 

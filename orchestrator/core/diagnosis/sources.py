@@ -6,7 +6,8 @@ import math
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from orchestrator.core.backups.catalog import BackupMetadata, StoredBackup, cluster_uid, has_replaced
+from orchestrator.core.backups.catalog import BackupMetadata, StoredBackup, cluster_uid
+from orchestrator.core.backups.retention import has_replaced
 from orchestrator.core.checks.settings import should_restore_settings
 from orchestrator.core.diagnosis.clues import Clues
 from orchestrator.core.diagnosis.lineage import may_continue

@@ -2,20 +2,18 @@
 
 from __future__ import annotations
 
-from typing import Any, Literal
+from typing import Literal
 
 from pydantic import Field
 
 from orchestrator.core.health.result import ApplicationHealth
-from orchestrator.core.hosts.host_facts import Claim
 from orchestrator.core.model.applications import Effect
 from orchestrator.core.model.component import StillDown
 from orchestrator.core.model.cost import Cost
-from orchestrator.core.model.plan import Plan, PlanKind
+from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.proof.api_check import ApiCheckResult
 from orchestrator.core.proof.evidence import Evidence
-from orchestrator.core.runs.status import ProgressState
 from orchestrator.frozen import Document, Frozen, HashNumber
 
 
@@ -151,119 +149,3 @@ class ResultDocument(Document):
     to_check: tuple[Effect, ...] = ()
     held_back: tuple[SuggestedCommand, ...] = ()
     down: StillDown = Field(default_factory=dict)
-
-
-class PhaseStatus(Frozen):
-    """The progress of one phase of a run, with the hosts grouped by state.
-
-    Attributes:
-        state: The state of the phase as a whole.
-        done: The hosts that have completed the phase.
-        running: The hosts on which a step of the phase is running.
-        in_doubt: The hosts on which a step failed or died, so that its effect is unknown.
-        left: The hosts that still have to run steps of the phase.
-        reasons: An explanation for each host that has started the phase but not completed it.
-    """
-
-    phase: PhaseName
-    state: ProgressState
-    stand: ProgressState = Field(description="Another name of `state`.")
-    done: tuple[str, ...]
-    running: tuple[str, ...]
-    in_doubt: tuple[str, ...]
-    left: tuple[str, ...]
-    reasons: dict[str, str]
-
-
-class StatusDocument(Document):
-    """The status of a run.
-
-    Attributes:
-        is_open: Whether the run still has work to do.
-        sentence: A summary in one sentence.
-        ways: The commands that the operator can run next, each with an explanation.
-        undone_by: The run that has undone this one, if any.
-        silent: The unreachable hosts.
-        holders: The claims, by host. A claim reserves a host for one run. Its ``silent_s`` is the time since the last
-            heartbeat of the process that holds the claim, or null if that process has exited.
-        history: The events in this laptop's journal.
-        parked_pods: The pods that are parked, or may be if no API server answers.
-    """
-
-    kind: Literal["status"] = "status"
-    cluster: str
-    run: str
-    plan_sha256: str
-    is_open: bool
-    sentence: str
-    ways: tuple[SuggestedCommand, ...]
-    undone_by: str
-    silent: tuple[str, ...]
-    holders: dict[str, Claim]
-    phases: tuple[PhaseStatus, ...]
-    history: tuple[dict[str, Any], ...]
-    parked_pods: tuple[ParkedPodEntry, ...] = ()
-    down: StillDown = Field(default_factory=dict)
-
-
-class RunEntry(Frozen):
-    """One entry in a list of runs.
-
-    Attributes:
-        undoes: The run that this run undoes, finishes or takes over, if any.
-        outcome: How the run ended, in a few words.
-        stopped_in: The phase that the run did not complete. It is empty if the run is complete.
-        undone_by: The run that has undone this one, if any.
-        finished_by: The run that has deleted the old etcd data that this run kept, if any.
-        can: The commands that still apply: `rollback` undoes the run, and `finish` deletes the old data.
-    """
-
-    run: str
-    kind: PlanKind
-    made_at_utc: str
-    plan_sha256: str
-    undoes: str
-    outcome: str
-    stopped_in: str
-    undone_by: str
-    finished_by: str
-    can: tuple[str, ...]
-
-
-class RunsDocument(Document):
-    """The runs that are recorded on the masters, newest first. ``silent`` lists the unreachable hosts."""
-
-    kind: Literal["runs"] = "runs"
-    cluster: str
-    runs: tuple[RunEntry, ...]
-    unreadable: dict[str, str] = Field(default_factory=dict, description="Why a run cannot be read, by its id.")
-    silent: tuple[str, ...]
-    down: StillDown = Field(default_factory=dict)
-    diagnosis: str = Field("", description="Only from `status`: the verdict of `check`, without comparing the data.")
-    parked_pods: tuple[ParkedPodEntry, ...] = Field((), description="Only from `status`: what a restore has left.")
-
-
-class InitDocument(Document):
-    """A summary of the inventory that `init` has written.
-
-    Attributes:
-        etcd: A description of what starts etcd, if ``distribution`` does not imply it.
-        hosts: The address of each host, by group and host name.
-        silent: The unreachable hosts, each with the reason.
-        unknown: Sentences that describe what `init` could not read from etcd.
-        left_out: If `init` imported a file, such as an Ansible inventory, notes on the parts that it omitted.
-        distribution_guessed: Whether ``distribution`` is only a guess.
-        volumes: The policy that was chosen for persistent volumes.
-    """
-
-    kind: Literal["init"] = "init"
-    path: str
-    cluster: str
-    distribution: str
-    etcd: str = ""
-    hosts: dict[str, dict[str, str]]
-    silent: dict[str, str]
-    unknown: tuple[str, ...]
-    left_out: tuple[str, ...] = ()
-    distribution_guessed: bool = False
-    volumes: str = "none"

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from typing import Literal
 
 from orchestrator.core.inventory.draft import Draft
-from orchestrator.core.report.documents import InitDocument
 from orchestrator.core.report.output import Lines, Suggesting, Summary
 from orchestrator.core.text import group_reasons, join_names
 from orchestrator.errors import suggest_command
+from orchestrator.frozen import Document
 
 
 @dataclass(frozen=True)
@@ -65,3 +66,29 @@ class InitResult(Summary, Suggesting):
             left_out=draft.left_out,
             distribution_guessed=bool(draft.guess),
         )
+
+
+class InitDocument(Document):
+    """A summary of the inventory that `init` has written.
+
+    Attributes:
+        etcd: A description of what starts etcd, if ``distribution`` does not imply it.
+        hosts: The address of each host, by group and host name.
+        silent: The unreachable hosts, each with the reason.
+        unknown: Sentences that describe what `init` could not read from etcd.
+        left_out: If `init` imported a file, such as an Ansible inventory, notes on the parts that it omitted.
+        distribution_guessed: Whether ``distribution`` is only a guess.
+        volumes: The policy that was chosen for persistent volumes.
+    """
+
+    kind: Literal["init"] = "init"
+    path: str
+    cluster: str
+    distribution: str
+    etcd: str = ""
+    hosts: dict[str, dict[str, str]]
+    silent: dict[str, str]
+    unknown: tuple[str, ...]
+    left_out: tuple[str, ...] = ()
+    distribution_guessed: bool = False
+    volumes: str = "none"

@@ -232,3 +232,12 @@ def begun(records: Iterable[ActionRecord]) -> list[ActionRecord]:
 def has_phase_started(records: RecordsByHost, phase: PhaseName) -> bool:
     """Return whether any step of the phase has started on any host."""
     return any(step_phase(record.step) is phase for record in begun(all_records(records)))
+
+
+def had_plan(records: RecordsByHost) -> bool:
+    """Return whether the markers show that a step of a plan has started.
+
+    The backup, salvage and rehearsal commands also leave markers, but have no plan.
+    """
+    phases = {*PhaseName} - {PhaseName.STAGE}  # a salvage also runs a stage step, to get an etcd binary
+    return any(record.step.partition(".")[0] in phases for record in all_records(records))

@@ -53,15 +53,6 @@ class RunHistory:
     unreadable: Mapping[str, str] = field(default_factory=dict)
 
 
-def had_plan(records: RecordsByHost) -> bool:
-    """Return whether the markers show that a step of a plan has started.
-
-    The backup, salvage and rehearsal commands also leave markers, but have no plan.
-    """
-    phases = {*PhaseName} - {PhaseName.STAGE}  # a salvage also runs a stage step, to get an etcd binary
-    return any(record.step.partition(".")[0] in phases for record in all_records(records))
-
-
 def past_runs(observed: Sequence[ObservedRun], unreadable: Collection[str] = ()) -> tuple[PastRun, ...]:
     """Work out what can still be done with each run. The runs are given and returned newest first.
 

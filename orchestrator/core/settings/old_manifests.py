@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 import hashlib
+import posixpath
 from collections.abc import Sequence
 from dataclasses import dataclass
 
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent, StaticPod
+from orchestrator.core.hosts.start_requirements import qualified_image_name
 from orchestrator.core.model.settings import Origin
+from orchestrator.etcd.versions import image_version
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,3 +43,19 @@ def runs_as_unit(facts: HostFacts, component: ControlPlaneComponent) -> bool:
 def manifests_sha256(facts: HostFacts) -> str:
     texts = sorted(pod.text for pod in facts.pods if pod.component)
     return hashlib.sha256("\0".join(texts).encode()).hexdigest()
+
+
+def old_image(present: str, recorded: str, running: str) -> str:
+    """Return the image that ran. A webhook may have given the ``recorded`` one another registry, or a digest."""
+    if running and qualified_image_name(running) == qualified_image_name(recorded):
+        return recorded
+    # A runtime reports any one of an image's names, so its answer may differ without a webhook too.
+    if present == recorded:
+        return present
+    if not image_version(recorded):
+        return running if image_version(running) else recorded
+    return next(image for image in (present, running, recorded) if _name_and_tag(image) == _name_and_tag(recorded))
+
+
+def _name_and_tag(image: str) -> str:
+    return posixpath.basename(image.partition("@")[0])

@@ -5,13 +5,11 @@ The rest, such as limits and the pull policy, may be the work of admission, and 
 
 from __future__ import annotations
 
-import posixpath
 import re
 from collections.abc import Iterable
 from typing import Any
 
-from orchestrator.core.hosts.start_requirements import qualified_image_name
-from orchestrator.etcd.versions import image_version
+from orchestrator.core.settings.old_manifests import old_image
 from orchestrator.kubernetes.mirror_pods import MirrorPod, entries
 
 Tree = dict[str, Any]
@@ -33,22 +31,6 @@ def revert_manifest(manifest: Tree | None, mirror: MirrorPod, main: str) -> Tree
             containers.append(_revert_container(container, old, mirror))
     spec = manifest["spec"] | {"containers": containers}
     return manifest | {"spec": _with(spec, {"volumes": _volumes(spec, recorded)})}
-
-
-def old_image(present: str, recorded: str, running: str) -> str:
-    """Return the image that ran. A webhook may have given the ``recorded`` one another registry, or a digest."""
-    if running and qualified_image_name(running) == qualified_image_name(recorded):
-        return recorded
-    # A runtime reports any one of an image's names, so its answer may differ without a webhook too.
-    if present == recorded:
-        return present
-    if not image_version(recorded):
-        return running if image_version(running) else recorded
-    return next(image for image in (present, running, recorded) if _name_and_tag(image) == _name_and_tag(recorded))
-
-
-def _name_and_tag(image: str) -> str:
-    return posixpath.basename(image.partition("@")[0])
 
 
 def _bare_manifest(mirror: MirrorPod) -> Tree:

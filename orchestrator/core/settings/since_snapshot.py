@@ -12,8 +12,7 @@ from orchestrator.core.inventory.inventory import Host, Inventory, Role
 from orchestrator.core.model.settings import WHOLE_CONTROL_PLANE, Aspect, PlannedSettings
 from orchestrator.core.settings.compare import Comparison, compare
 from orchestrator.core.settings.describe import describe_uncompared
-from orchestrator.core.settings.old_manifests import manifests_sha256, runs_as_unit
-from orchestrator.core.settings.revert import old_image
+from orchestrator.core.settings.old_manifests import manifests_sha256, old_image, runs_as_unit
 from orchestrator.core.settings.snapshot import SnapshotSettings, sorted_versions
 from orchestrator.core.settings.value import API_SERVER, ETCD, KUBELET, ComponentSettings, MasterSettings, host_settings
 from orchestrator.core.text import join_names

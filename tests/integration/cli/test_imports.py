@@ -14,6 +14,15 @@ from pathlib import Path
 import pytest
 
 HEAVY = {"asyncio", "asyncssh", "jinja2", "pydantic", "rich", "tenacity", "yaml"}
+OTHER_RESTORES = (
+    *("app.old_settings", "app.put_back", "app.stored_runs", "core.plans.undo"),
+    *(
+        f"{layer}.{feature}"
+        for layer in ("app", "distros", "core.plans", "core.checks", "core.hosts")
+        for feature in ("rebuild", "join")
+    ),
+)
+MAX_RESTORE_LINES = 46_000
 SNAPSHOT = str(Path(__file__).parents[2] / "fuzz/corpus/kubernetes.db")
 _RUN = """
 import sys
@@ -85,6 +94,7 @@ def test_a_plain_restore_starts_with_its_engine_and_no_other_feature(tmp_path: P
     assert {"asyncssh", "orchestrator.engine.coordinator", "orchestrator.core.proof.judges"} <= modules
     assert not modules & {"jinja2", "nacl"}
     assert not ours(modules, "core.diagnosis", "app.objects", "core.objects", "core.rehearsal", "app.runs.reports")
+    assert not ours(modules, *OTHER_RESTORES)
     # These parse the options, and let the plan say what `--at end` would save.
     assert ours(modules, "app.backups.", "app.salvage.", "app.replay.", "core.replay.") == {
         "app.salvage.request",
@@ -95,6 +105,17 @@ def test_a_plain_restore_starts_with_its_engine_and_no_other_feature(tmp_path: P
         "core.replay.point",
         "core.replay.sources",
     }
+
+
+def test_the_use_case_of_a_restore_does_not_grow() -> None:
+    """SSH, the inventory's parser and the command line come on top. Cut a dependency before you raise the bound."""
+    program = (
+        "import sys, orchestrator.app.restore.commands\n"
+        "for name, module in sys.modules.items():\n"
+        "    if name.startswith('orchestrator'): print(module.__file__)"
+    )
+    paths = subprocess.check_output([sys.executable, "-c", program], text=True).splitlines()
+    assert sum(len(Path(path).read_text().splitlines()) for path in paths) < MAX_RESTORE_LINES
 
 
 def test_fleet_verifies_local_backups_without_loading_ssh(tmp_path: Path) -> None:

@@ -16,7 +16,8 @@ from harness import snapshots
 from harness.programs import CONDA_VERSIONS
 from harness.snapshots import EVERY_VERSION, INSTALLED_VERSION, Member, Tools, base64_of, call, put, tools_of
 from orchestrator.adapters.replay.files import write_parts
-from orchestrator.adapters.stores.snapshot_file import map_file, open_snapshot, verify_snapshot
+from orchestrator.adapters.stores.snapshot_file import map_file, open_snapshot
+from orchestrator.adapters.stores.verification import verify_snapshot
 from orchestrator.etcd import keyspace
 from orchestrator.etcd.amend import amend
 from orchestrator.etcd.members import parse_hash_kv

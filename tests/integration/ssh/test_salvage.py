@@ -16,7 +16,8 @@ from harness.snapshots import Member, Tools
 from harness.sshd import Sshd
 from orchestrator.adapters.screen.reporters import QuietReporter
 from orchestrator.adapters.stores.directory import BackupDirectory
-from orchestrator.adapters.stores.snapshot_file import open_snapshot, verify_snapshot
+from orchestrator.adapters.stores.snapshot_file import open_snapshot
+from orchestrator.adapters.stores.verification import verify_snapshot
 from orchestrator.app.replay.hint import describe_at_end, list_own_wals
 from orchestrator.app.salvage.command import salvage
 from orchestrator.app.salvage.request import SalvageRequest

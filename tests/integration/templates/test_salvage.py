@@ -8,7 +8,8 @@ import pytest
 
 from harness import snapshots
 from harness.snapshots import Tools
-from orchestrator.adapters.stores.snapshot_file import open_snapshot, verify_snapshot
+from orchestrator.adapters.stores.snapshot_file import open_snapshot
+from orchestrator.adapters.stores.verification import verify_snapshot
 from orchestrator.etcd.wal import WalError, read_wal_end
 from tests.integration.templates.host import WITHOUT_APPLETS, FakeHost
 from tests.integration.templates.salvage import MEMBER, salvage

@@ -13,7 +13,7 @@ from harness.wal import segment_name
 from orchestrator.adapters.stores.directory import list_local_backups
 from orchestrator.adapters.stores.wal_archive import list_local_archive
 from orchestrator.adapters.templates import read_templates
-from orchestrator.core.backups.catalog import backups_to_remove
+from orchestrator.core.backups.retention import backups_to_remove
 from orchestrator.core.backups.wal_archive import parse_archive
 from orchestrator.core.hosts.host_facts import ApiServerFacts
 from orchestrator.core.hosts.parse_member import _encryption_keys, parse_live_member

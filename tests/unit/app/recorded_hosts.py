@@ -8,8 +8,8 @@ from dataclasses import dataclass
 from typing import cast
 
 from orchestrator.adapters.clock import SystemClock
-from orchestrator.app.runs.history import LoadedRun, load_run
 from orchestrator.app.session.cluster import Cluster
+from orchestrator.app.stored_runs.loading import LoadedRun, load_run
 from orchestrator.core.model.outcome import MAX_OUTPUT_BYTES, Command, Failure, Output
 from orchestrator.core.model.plan import Plan
 from orchestrator.distros import KUBLR

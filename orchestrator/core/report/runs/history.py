@@ -4,10 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
+from typing import Literal
+
+from pydantic import Field
 
 from orchestrator.core.diagnosis.advice import Diagnosis
+from orchestrator.core.model.component import StillDown
 from orchestrator.core.model.plan import PlanKind
-from orchestrator.core.report.documents import RunEntry, RunsDocument
+from orchestrator.core.report.documents import ParkedPodEntry
 from orchestrator.core.report.error import down_json
 from orchestrator.core.report.output import Suggesting
 from orchestrator.core.report.plan.overview import describe_set_aside, phase_number
@@ -18,6 +22,7 @@ from orchestrator.core.runs.result import StillParked
 from orchestrator.core.runs.timeline import to_unix_time
 from orchestrator.core.text import format_duration
 from orchestrator.errors import Render, suggest_command
+from orchestrator.frozen import Document, Frozen
 
 HEADINGS = ("run", "kind", "when", "outcome")
 """The header row of the table of runs."""
@@ -129,3 +134,40 @@ def run_json(run: PastRun) -> RunEntry:
         finished_by=run.finished_by,
         can=run.commands,
     )
+
+
+class RunEntry(Frozen):
+    """One entry in a list of runs.
+
+    Attributes:
+        undoes: The run that this run undoes, finishes or takes over, if any.
+        outcome: How the run ended, in a few words.
+        stopped_in: The phase that the run did not complete. It is empty if the run is complete.
+        undone_by: The run that has undone this one, if any.
+        finished_by: The run that has deleted the old etcd data that this run kept, if any.
+        can: The commands that still apply: `rollback` undoes the run, and `finish` deletes the old data.
+    """
+
+    run: str
+    kind: PlanKind
+    made_at_utc: str
+    plan_sha256: str
+    undoes: str
+    outcome: str
+    stopped_in: str
+    undone_by: str
+    finished_by: str
+    can: tuple[str, ...]
+
+
+class RunsDocument(Document):
+    """The runs that are recorded on the masters, newest first. ``silent`` lists the unreachable hosts."""
+
+    kind: Literal["runs"] = "runs"
+    cluster: str
+    runs: tuple[RunEntry, ...]
+    unreadable: dict[str, str] = Field(default_factory=dict, description="Why a run cannot be read, by its id.")
+    silent: tuple[str, ...]
+    down: StillDown = Field(default_factory=dict)
+    diagnosis: str = Field("", description="Only from `status`: the verdict of `check`, without comparing the data.")
+    parked_pods: tuple[ParkedPodEntry, ...] = Field((), description="Only from `status`: what a restore has left.")

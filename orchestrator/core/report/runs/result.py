@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
-from orchestrator.core.backups.host_changes import archive_directory
+from orchestrator.core.backups.catalog import archive_directory
 from orchestrator.core.health.result import ApplicationHealth
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.plan import Plan, PlanKind

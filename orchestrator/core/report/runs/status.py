@@ -4,12 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from typing import Any
+from typing import Any, Literal
+
+from pydantic import Field
 
 from orchestrator.core.hosts.host_facts import Claim
+from orchestrator.core.model.component import StillDown
 from orchestrator.core.model.plan import Plan, PlanKind
 from orchestrator.core.model.step_name import PhaseName, step_name, step_phase
-from orchestrator.core.report.documents import PhaseStatus, StatusDocument, SuggestedCommand
+from orchestrator.core.report.documents import ParkedPodEntry, SuggestedCommand
 from orchestrator.core.report.error import down_json
 from orchestrator.core.report.output import Suggesting
 from orchestrator.core.report.plan.overview import describe_phase
@@ -24,6 +27,7 @@ from orchestrator.core.runs.timeline import Outage
 from orchestrator.core.runs.way_out import take_over_command, way_out_command
 from orchestrator.core.text import format_duration, group_reasons, join_names, pluralize, printable
 from orchestrator.errors import NextStep, suggest_command
+from orchestrator.frozen import Document, Frozen
 
 
 @dataclass(frozen=True, slots=True)
@@ -263,3 +267,56 @@ def _phase_status(phase_state: PhaseState) -> PhaseStatus:
         left=phase_state.hosts[ProgressState.LEFT],
         reasons=dict(phase_state.reasons),
     )
+
+
+class PhaseStatus(Frozen):
+    """The progress of one phase of a run, with the hosts grouped by state.
+
+    Attributes:
+        state: The state of the phase as a whole.
+        done: The hosts that have completed the phase.
+        running: The hosts on which a step of the phase is running.
+        in_doubt: The hosts on which a step failed or died, so that its effect is unknown.
+        left: The hosts that still have to run steps of the phase.
+        reasons: An explanation for each host that has started the phase but not completed it.
+    """
+
+    phase: PhaseName
+    state: ProgressState
+    stand: ProgressState = Field(description="Another name of `state`.")
+    done: tuple[str, ...]
+    running: tuple[str, ...]
+    in_doubt: tuple[str, ...]
+    left: tuple[str, ...]
+    reasons: dict[str, str]
+
+
+class StatusDocument(Document):
+    """The status of a run.
+
+    Attributes:
+        is_open: Whether the run still has work to do.
+        sentence: A summary in one sentence.
+        ways: The commands that the operator can run next, each with an explanation.
+        undone_by: The run that has undone this one, if any.
+        silent: The unreachable hosts.
+        holders: The claims, by host. A claim reserves a host for one run. Its ``silent_s`` is the time since the last
+            heartbeat of the process that holds the claim, or null if that process has exited.
+        history: The events in this laptop's journal.
+        parked_pods: The pods that are parked, or may be if no API server answers.
+    """
+
+    kind: Literal["status"] = "status"
+    cluster: str
+    run: str
+    plan_sha256: str
+    is_open: bool
+    sentence: str
+    ways: tuple[SuggestedCommand, ...]
+    undone_by: str
+    silent: tuple[str, ...]
+    holders: dict[str, Claim]
+    phases: tuple[PhaseStatus, ...]
+    history: tuple[dict[str, Any], ...]
+    parked_pods: tuple[ParkedPodEntry, ...] = ()
+    down: StillDown = Field(default_factory=dict)

@@ -2,7 +2,7 @@
 
 import pytest
 
-from orchestrator.app.fleet.advice import name_commands
+from orchestrator.app.fleet.dispatch import name_commands
 from orchestrator.cli.fleet import single_cluster_options
 from orchestrator.core.checks.hosts import UNREACHABLE_REMEDY
 

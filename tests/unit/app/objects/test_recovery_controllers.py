@@ -4,7 +4,7 @@ import asyncio
 from types import SimpleNamespace
 
 from harness.next_steps import render_after
-from orchestrator.app.objects.recovery_controllers import find_endangered
+from orchestrator.app.objects.recover import find_endangered
 from orchestrator.core.objects.deletions import Deletions, danger_error
 from orchestrator.core.objects.recovery import RecoveryAction, RecoveryItem, RecoveryPlan
 from orchestrator.kubernetes.registry import ObjectKey

@@ -12,7 +12,7 @@ import pytest
 
 from orchestrator.adapters.clock import SystemClock
 from orchestrator.adapters.screen.reporters import QuietReporter
-from orchestrator.app.runs.leaders import wait_for_leaders
+from orchestrator.app.runs.execute import wait_for_leaders
 from orchestrator.app.runs.served import ControlPlaneCheck, query_api_servers
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.core.model.outcome import Command, Failure, Output

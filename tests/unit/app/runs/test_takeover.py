@@ -8,9 +8,9 @@ import pytest
 
 from orchestrator.adapters.clock import SystemClock
 from orchestrator.adapters.screen.reporters import QuietReporter
-from orchestrator.app.runs.history import LoadedRun, require_run
-from orchestrator.app.runs.takeover import wait_for_stale_heartbeat
+from orchestrator.app.runs.history import require_run
 from orchestrator.app.session.cluster import Cluster
+from orchestrator.app.stored_runs.loading import LoadedRun, wait_for_stale_heartbeat
 from orchestrator.distros import KUBLR
 from orchestrator.errors import LockedError
 from orchestrator.ports import Connections, Remote

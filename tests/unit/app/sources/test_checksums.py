@@ -10,7 +10,7 @@ import pytest
 from orchestrator.adapters.screen.reporters import QuietReporter
 from orchestrator.app.session.session import Session
 from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
-from orchestrator.app.sources.checksums import verify_local_checksum
+from orchestrator.app.sources.fetch import verify_local_checksum
 from orchestrator.errors import RefusedError
 
 SUM, OTHER = hashlib.sha256(b"data").hexdigest(), "0" * 64

@@ -17,7 +17,6 @@ from orchestrator.core.backups.catalog import (
     ScheduledBackupMetadata,
     StoredBackup,
     backup_candidates,
-    backups_to_remove,
     describe_backup,
     describe_stored_backup,
     format_metadata,
@@ -27,6 +26,7 @@ from orchestrator.core.backups.catalog import (
     newest_good_backup,
 )
 from orchestrator.core.backups.foreign import has_own_backups
+from orchestrator.core.backups.retention import backups_to_remove
 from orchestrator.core.checks.backup_metadata import check_changes_since_backup
 from orchestrator.core.model.finding import Severity
 from orchestrator.core.report.backups.results import BackupList, BackupResult, backup_rows, describe_backup_checks

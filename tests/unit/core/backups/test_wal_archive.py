@@ -11,7 +11,7 @@ from orchestrator.core.backups.monitoring import nagios_result, prometheus_metri
 from orchestrator.core.backups.schedule_status import backup_statuses, read_schedule, status_lines
 from orchestrator.core.backups.schedules import ScheduleSettings, render_schedule_files
 from orchestrator.core.backups.wal_archive import WalGap, WalStatus, read_wal_status
-from orchestrator.core.checks.backup_metadata import check_wal_archives
+from orchestrator.core.diagnosis.wal_archives import check_wal_archives
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.finding import Severity
 from orchestrator.core.plans.schedule import SchedulePlanner

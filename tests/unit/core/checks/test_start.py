@@ -5,13 +5,13 @@ from dataclasses import replace
 import pytest
 
 from orchestrator.core.checks import blockers
-from orchestrator.core.checks.start import (
+from orchestrator.core.checks.returning_files import (
     check_abort,
     check_all_can_start,
-    check_can_start,
     check_changed_settings,
     check_returning_manifests,
 )
+from orchestrator.core.checks.start import check_can_start
 from orchestrator.core.hosts.host_facts import ApiServerFacts
 from orchestrator.core.hosts.stored_data import StoredData
 from orchestrator.core.hosts.trust import StartRequirements, Trust

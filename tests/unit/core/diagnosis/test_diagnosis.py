@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from orchestrator.core.backups.catalog import backups_to_remove, replaced_backup
+from orchestrator.core.backups.retention import backups_to_remove, replaced_backup
 from orchestrator.core.backups.schedule_status import MasterSchedule
 from orchestrator.core.checks.health import skipped_comparison_finding
 from orchestrator.core.checks.join.member import check_join

@@ -13,7 +13,7 @@ from orchestrator.core.model.packed_plan import MAX_PLAIN_HOSTS, PACKED_KEY
 from orchestrator.core.model.plan import fits_in_memory, parse_plan, read_back_fault
 from orchestrator.core.model.step_name import StepName
 from orchestrator.core.plans.leave_out import leave_out
-from orchestrator.core.plans.reconcile import agreed_plan
+from orchestrator.core.plans.trust import agreed_plan
 from orchestrator.formats import FormatError
 from orchestrator.frozen import canonical_json
 from orchestrator.parse_limit import estimate_model_memory

@@ -12,14 +12,8 @@ from orchestrator.core.model.outcome import ActionRecord, ActionState
 from orchestrator.core.model.plan import Phase, Plan, Step
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.plans.leave_out import leave_out
-from orchestrator.core.plans.reconcile import (
-    agreed_plan,
-    credible_records,
-    foreign_parts,
-    median_live_claim,
-    most_reported_plan,
-    open_runs,
-)
+from orchestrator.core.plans.reconcile import median_live_claim, most_reported_plan, open_runs
+from orchestrator.core.plans.trust import agreed_plan, credible_records, foreign_parts
 from orchestrator.errors import HaltedError
 from tests.support.builders import inventory, plan, scripts
 

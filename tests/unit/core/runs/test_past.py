@@ -17,15 +17,8 @@ from orchestrator.core.report.runs.history import (
     kept_data_lines,
     run_rows,
 )
-from orchestrator.core.runs.markers import parse_action_records
-from orchestrator.core.runs.past import (
-    ObservedRun,
-    RunHistory,
-    describe_kept_runs,
-    had_plan,
-    past_runs,
-    runs_finished_with,
-)
+from orchestrator.core.runs.markers import had_plan, parse_action_records
+from orchestrator.core.runs.past import ObservedRun, RunHistory, describe_kept_runs, past_runs, runs_finished_with
 from orchestrator.core.runs.timeline import to_unix_time
 from tests.support import builders
 

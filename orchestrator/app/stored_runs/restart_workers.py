@@ -1,0 +1,157 @@
+"""The `restart-workers` command, which continues the run that awaits its workers, or else plans one of its own."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
+
+from orchestrator.app.runs.execute import Attempt, run_plan
+from orchestrator.app.runs.history import RunState, refuse_live_holder, require_run
+from orchestrator.app.session import checking, refusals
+from orchestrator.app.session.cluster import Cluster
+from orchestrator.app.session.confirm import confirm_destroyed, confirm_plan
+from orchestrator.app.session.ids import laptop_name, new_run_id
+from orchestrator.app.session.live_nodes import read_live_nodes
+from orchestrator.app.session.plan_header import assemble_plan, no_outage_estimate
+from orchestrator.app.session.session import Session
+from orchestrator.app.stored_runs.loading import load_run
+from orchestrator.app.stored_runs.resume import continue_run
+from orchestrator.core.cost.live_keys import newest_serving_member
+from orchestrator.core.hosts.completion import complete_inventory, is_node_name_known
+from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.inventory.declared import Restart
+from orchestrator.core.model.call import Script
+from orchestrator.core.model.check_name import Check
+from orchestrator.core.model.finding import Finding, apply_overrides, sort_findings
+from orchestrator.core.model.plan import Phase, Plan, PlanKind, Query
+from orchestrator.core.model.step_name import PhaseName
+from orchestrator.core.plans.restart_time import estimate_restart_s, estimate_workers_s
+from orchestrator.core.plans.summary import CLEAN_UP_S
+from orchestrator.core.plans.workers import (
+    plan_worker_restart,
+)
+from orchestrator.core.report.runs.result import CompletedRun
+from orchestrator.core.runs.api_access import access_finding, judge_access
+from orchestrator.core.runs.way_out import KEEP_RUNNING
+from orchestrator.core.text import with_advice
+from orchestrator.errors import (
+    LockedError,
+    RefusedError,
+    UsageError,
+    suggest_command,
+)
+from orchestrator.etcd.members import ResponseError
+
+
+@dataclass(frozen=True, slots=True)
+class RestartRequest:
+    """``policy`` replaces the restart policy of the inventory, unless it is empty."""
+
+    policy: str = ""
+    overrides: frozenset[str] = frozenset()
+
+
+async def restart_workers(request: RestartRequest, session: Session) -> CompletedRun:
+    """Resume the run that still has workers to restart, or else restart all workers."""
+    cluster = await session.cluster()
+    await confirm_destroyed(session, cluster.inventory.left_out)
+    unfinished = await find_run_awaiting_workers(cluster, request.policy)
+    cluster = with_restart_policy(cluster, request.policy)
+    if unfinished:
+        return await continue_run(
+            session, cluster, unfinished.run, Attempt(needs_proven_api=False, overrides=request.overrides)
+        )
+    plan = await plan_workers(cluster, request.overrides)
+    await confirm_plan(session, plan)
+    return await run_plan(cluster, plan)
+
+
+def with_restart_policy(cluster: Cluster, policy: str) -> Cluster:
+    """Return the cluster with the given restart policy, or unchanged if ``policy`` is empty. Raises UsageError."""
+    if not policy:
+        return cluster
+    choices = [restart.value for restart in Restart if restart is not Restart.NONE]
+    if policy not in choices:
+        raise UsageError(f"unknown restart {policy} (expected {', '.join(choices)})")
+    return replace(cluster, inventory=cluster.inventory.with_restart(Restart(policy)))
+
+
+async def plan_workers(cluster: Cluster, overrides: frozenset[str] = frozenset()) -> Plan:
+    """Build a plan that only restarts the workers. Raises RefusedError if their pods might not start again."""
+    overrides |= {Check.QUORUM_HEALTHY, Check.VOLUMES_POLICY, Check.STATE_IN_MEMORY}  # no master stops
+    preflight = await checking.run_preflight(cluster, None, overrides, checking.method_without_tool(cluster))
+    refusals.refuse_claimed(preflight.observation)
+    refusals.refuse_blocked(preflight.findings)
+    run = new_run_id(cluster.clock)
+    facts_by_host = preflight.observation.facts_by_host
+    await _resolve_node_names(cluster, facts_by_host)
+    phases = plan_worker_restart(cluster.inventory, facts_by_host, cluster.distro, run, laptop_name())
+    access = [apply_overrides(finding, overrides) for finding in await _check_api_access(cluster, phases)]
+    try:
+        refusals.refuse_blocked(access)
+    except RefusedError as error:
+        raise RefusedError(with_advice(error.message, KEEP_RUNNING), suggest_command("check")) from None
+    findings = sort_findings((*preflight.findings, *access))
+    estimate = no_outage_estimate(CLEAN_UP_S + estimate_workers_s(cluster.inventory, facts_by_host))
+    estimate = estimate.model_copy(update={"restart_s": estimate_restart_s(cluster.inventory, facts_by_host)})
+    return assemble_plan(cluster, PlanKind.WORKERS, run, facts_by_host, phases, estimate, findings=findings)
+
+
+async def _check_api_access(cluster: Cluster, phases: Sequence[Phase]) -> list[Finding]:
+    """Ask every host that would restart. A silent one has its own finding, and is asked before its batch."""
+
+    async def check(query: Query) -> Finding | None:
+        assert isinstance(query.call, Script)
+        output = await cluster.query_briefly(query.host, query.call)
+        if output.failure:
+            return None
+        fault = judge_access(output)
+        return access_finding(query.host, fault) if fault else None
+
+    (restart,) = (phase for phase in phases if phase.name is PhaseName.WORKERS)
+    connected = (step for step in restart.steps if step.host in cluster.remotes)
+    queries = [step.requires.looks[0] for step in connected if step.requires]
+    return list(filter(None, await asyncio.gather(*map(check, queries))))
+
+
+async def _resolve_node_names(cluster: Cluster, facts_by_host: Mapping[str, HostFacts]) -> None:
+    """Complete the inventory with the Node name of each worker whose kubelet configuration does not give that name.
+
+    The names are found by matching the workers with the Nodes of the live cluster.
+    """
+    workers = [host for host in cluster.inventory.workers if host.name in facts_by_host]
+    member = newest_serving_member(facts_by_host)
+    if member is None or all(is_node_name_known(host, facts_by_host[host.name]) for host in workers):
+        return
+    try:
+        nodes = await read_live_nodes(cluster, member)
+    except ResponseError as error:
+        cluster.reporter.note(f"cannot read the Nodes ({error}): using the workers' names from the inventory instead")
+        return
+    cluster.inventory = complete_inventory(
+        cluster.inventory, facts_by_host, {node.name: node.address for node in nodes}
+    )
+
+
+async def find_run_awaiting_workers(cluster: Cluster, policy: str) -> RunState | None:
+    """Return the unfinished run that has yet to restart its workers, or None if there is no unfinished run.
+
+    Raises LockedError if a process is still executing the run, if the run has not started etcd yet, or if it is a
+    `restart-workers` with another restart policy than ``policy``.
+    """
+    try:
+        state = await require_run(cluster, None)
+    except UsageError:
+        return None
+    refuse_live_holder(state)
+    plan = (await load_run(cluster, state.run)).plan
+    started_steps = {record.step for records in state.records.values() for record in records}
+    start_phase = plan.phase(PhaseName.START)
+    if start_phase and not any(step.name in started_steps for step in start_phase.steps):
+        raise LockedError(f"run {plan.run} has not reached its workers yet", suggest_command("resume", plan.run))
+    planned = plan.inventory.policies.workers.restart.value
+    if plan.kind is PlanKind.WORKERS and policy not in ("", planned):
+        message = f"run {plan.run} is unfinished, and restarts the workers with `--restart {planned}`, not {policy}"
+        raise LockedError(message, suggest_command("resume", plan.run))
+    return state

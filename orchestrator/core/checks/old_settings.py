@@ -1,0 +1,53 @@
+"""Check that `--with-settings` can put the manifests of a snapshot back."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from orchestrator.core.checks.settings import component_version
+from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.inventory.inventory import Host
+from orchestrator.core.model.check_name import Check
+from orchestrator.core.model.finding import Finding, block
+from orchestrator.core.settings.old_manifests import sole_pod
+from orchestrator.core.settings.snapshot import SnapshotSettings
+from orchestrator.core.text import join_names, printable
+
+_EDIT_MANIFESTS = "put manifests of the old versions in place yourself, then restore without --with-settings"
+
+
+def check_mirror_pods(snapshot: SnapshotSettings, host: Host, facts: HostFacts) -> Iterator[Finding]:
+    """Block `--with-settings` if a pod of this host has no mirror pod, and may have had another version."""
+    if snapshot.is_external_etcd(host.node, facts):
+        return  # its manifest stays, and `check_etcd_version` judges it
+    mirrors = snapshot.pods.get(host.node, ())
+    missing = []
+    for component in (pod.component for pod in facts.pods if pod.component):
+        has_old_version = component_version(facts, component) in snapshot.versions_of(component)
+        if not has_old_version and sole_pod(mirrors, component) is None:
+            missing.append(component)
+    if missing:
+        what = f"the snapshot has no readable mirror pod of {join_names(missing)} for the Node {host.node}"
+        yield block(Check.OLD_SETTINGS, host.name, what, _EDIT_MANIFESTS)
+
+
+def check_same_place(today: HostFacts, restored: HostFacts) -> Iterator[Finding]:
+    """Block old manifests that would move etcd or the API server. A run stops and starts them at the same place."""
+    old = _places(restored)
+    for name, value in _places(today).items():
+        if old.get(name, value) != value:
+            what = f"{name} was {old[name] or 'not set'} in the snapshot, but is {value or 'not set'} today"
+            yield block(Check.OLD_SETTINGS, today.host, printable(what), _EDIT_MANIFESTS)
+
+
+def _places(facts: HostFacts) -> dict[str, str]:
+    places = {}
+    if etcd := facts.member.config:
+        places["etcd's name"] = etcd.member
+        places["etcd's peer URL"] = etcd.peer_urls
+        places["etcd's client URL"] = etcd.client_url
+        places["etcd's data"] = etcd.member_path
+        places["etcd's WAL directory"] = etcd.wal_dir
+    if facts.api.is_installed:
+        places["the API server's port"] = str(facts.api.port)
+    return places
