@@ -9,7 +9,7 @@ import pytest
 
 from orchestrator.app.runs import history
 from orchestrator.app.runs.history import RunState
-from orchestrator.app.stored_runs import resumable
+from orchestrator.app.stored_runs import loading, resumable
 from orchestrator.core.inventory.declared import Volumes
 from orchestrator.core.model.outcome import Output, ProbeVerdict
 from orchestrator.core.model.plan import Judge, Plan, Probe
@@ -126,8 +126,8 @@ def trust_first_plan(patch: Patch) -> None:
     def first_plan(plans: Mapping[str, Plan | None], without: Collection[str]) -> Plan:
         return next(plan for _, plan in sorted(plans.items()) if plan)
 
-    patch.setattr(history, "agreed_plan", first_plan)
-    patch.setattr(history, "refuse_foreign", lambda cluster, plan: None)
+    patch.setattr(loading, "agreed_plan", first_plan)
+    patch.setattr(loading, "refuse_foreign", lambda cluster, plan: None)
     patch.setattr(resumable, "foreign_parts", lambda *_: ())
 
 
@@ -196,7 +196,7 @@ def end_any_heartbeat(patch: Patch) -> None:
 
 
 def trust_workers_about_masters(patch: Patch) -> None:
-    patch.setattr(history, "credible_records", lambda plan, records: dict(records))
+    patch.setattr(loading, "credible_records", lambda plan, records: dict(records))
 
 
 BYZANTINE_MUTATIONS = {

@@ -13,7 +13,7 @@ from dataclasses import dataclass, replace
 import pytest
 
 from orchestrator.app.runs import history, takeover
-from orchestrator.app.stored_runs import resumable
+from orchestrator.app.stored_runs import loading, resumable
 from orchestrator.core.inventory.declared import HookPlace, Restart, Volumes
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.hooks import BEGUN_SUFFIX, Hook, LocalHook
@@ -449,8 +449,8 @@ def trust_plan_with_most_left_out(patch: Patch) -> None:
     def smallest_plan(plans: dict[str, Plan | None], without: Sequence[str]) -> Plan:
         return max((plan for plan in plans.values() if plan), key=lambda plan: len(plan.inventory.left_out))
 
-    patch.setattr(history, "agreed_plan", smallest_plan)
-    patch.setattr(history, "refuse_foreign", lambda cluster, plan: None)
+    patch.setattr(loading, "agreed_plan", smallest_plan)
+    patch.setattr(loading, "refuse_foreign", lambda cluster, plan: None)
     patch.setattr(resumable, "foreign_parts", lambda *_: ())
 
 

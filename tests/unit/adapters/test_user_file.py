@@ -22,7 +22,7 @@ OTHER_READERS = {
     *("adapters/push_source.py", "adapters/replay/segments.py", "adapters/stores/age.py", "adapters/stores/codec.py"),
     *("adapters/stores/directory.py", "adapters/stores/file_type.py", "adapters/stores/objects.py"),
     *("adapters/stores/sftp.py", "adapters/stores/snapshot_file.py", "adapters/stores/wal_archive.py"),
-    *("app/replay/real_etcd.py", "app/restore/checks.py", "app/snapshots.py", "app/sources/checksums.py"),
+    *("app/replay/real_etcd.py", "app/restore/checks.py", "app/snapshots.py", "app/sources/fetch.py"),
     # They read the program's own files.
     *("adapters/build.py", "adapters/objects/kubectl.py", "adapters/objects/kubernetes_schema.py"),
     *("adapters/rehearsal/etcd.py", "adapters/runs/journal.py", "adapters/runs/local_command.py"),

@@ -13,6 +13,7 @@ from orchestrator.app.session.snapshot_settings import SettingsReader
 from orchestrator.app.sources.archives import Archive
 from orchestrator.core.backups.host_files import FileKind, HostFile
 from orchestrator.core.checks import settings as checks
+from orchestrator.core.checks.old_settings import check_mirror_pods, check_same_place
 from orchestrator.core.hosts.kubelet import Kubelet
 from orchestrator.core.inventory.inventory import Role
 from orchestrator.core.model.plan import PlanKind
@@ -140,12 +141,12 @@ def test_checks_see_the_old_manifest_in_place_of_a_broken_one():
 
 @pytest.mark.parametrize("change", [{"ADDRESS": "10.30.0.99"}, {"HOST": "cp-9"}, {"DATA": "/mnt/etcd"}])
 def test_old_manifest_must_not_move_etcd(change):
-    findings = checks.check_same_place(read(), read({"etcd.yaml": manifest(**change)}))
+    findings = check_same_place(read(), read({"etcd.yaml": manifest(**change)}))
     assert {finding.name for finding in findings} == {"old-settings"}
 
 
 def test_upgraded_master_without_mirror_pods_blocks():
-    (finding,) = checks.check_mirror_pods(snapshot_of({"cp-1": "1.33.4"}), host(), running("1.34.3")["cp-2"])
+    (finding,) = check_mirror_pods(snapshot_of({"cp-1": "1.33.4"}), host(), running("1.34.3")["cp-2"])
     assert "no readable mirror pod of kube-apiserver" in finding.what
 
 
@@ -182,7 +183,7 @@ def test_pod_of_an_external_etcd_blocks_nothing_and_is_left_to_the_operator():
     facts = KUBEADM.read_host(host(), pod_facts({"etcd.yaml": manifest()}) | {"units": RUNNING}, 0)
     facts = replace(facts, kubelet=Kubelet(version="1.34.3"))
     snapshot = SnapshotSettings(pods={"api-1": BEFORE.pods["cp-2"][:1]}, etcd_version="3.4.0")
-    assert not list(checks.check_mirror_pods(snapshot, host(), facts))
+    assert not list(check_mirror_pods(snapshot, host(), facts))
     assert not list(checks.check_kubelet_versions(snapshot, INVENTORY, {"cp-2": facts}, "1.33.4"))
     settings = compare_with_snapshot(snapshot, INVENTORY, {"cp-2": facts}, KUBEADM)
     assert "install that first" in settings.manual_change
