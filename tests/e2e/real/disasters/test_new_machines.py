@@ -19,7 +19,6 @@ from harness.laptop import Laptop
 from harness.real import balancer
 from harness.real.applications import WORKER, Applications, manifests
 from harness.real.applications.logs import Logs
-from harness.real.build import programs
 from harness.real.cluster import RealCluster
 from harness.real.hosts import log_progress
 from harness.real.kubeadm import point_endpoint
@@ -53,8 +52,8 @@ def test_the_uploaded_copy_rebuilds_the_masters_on_other_machines(scene: Scene, 
         start_application(first)
         webhooks = add_webhook(first)
         schedule_and_upload(scene, laptop, recipient, copy)
-        for command in (("backup", "status", "-i", first.inventory), ("rehearse", *source, *etcd_option(first))):
-            foreseen = laptop.json(*command)["rebuild"]
+        for command in (("backup", "status"), ("rehearse", *source, "--on", "master-3")):
+            foreseen = laptop.json(*command, "-i", first.inventory)["rebuild"]
             assert foreseen["is_possible"], foreseen
             assert not foreseen["same_addresses_only"]
 
@@ -124,10 +123,6 @@ def rebuild_one_master(scene: Scene, laptop: Laptop, source: tuple[str | Path, .
     assert "kubeadm issues new certificates for alder" in " ".join((ended.err + ended.out).split())
     assert scene.real.objects("nodes").keys() == {"/alder", f"/{WORKER}"}
     return scene
-
-
-def etcd_option(real: RealCluster) -> tuple[str, Path]:
-    return "--etcd", programs(real.versions)["etcd"].parent
 
 
 def assert_no_restart_without_api(scene: Scene, laptop: Laptop) -> None:
