@@ -269,7 +269,8 @@ async def _editable_custom_objects(live: LiveApi, written: ObjectsByKey) -> tupl
     definitions = await objects_at(live, CRDS, "/apis/apiextensions.k8s.io/v1/customresourcedefinitions")
     editable: dict[ObjectKey, Object] = {}
     for crd, definition in noting_failure(CRDS, definitions).items():
-        if namespaces := {namespace for namespace, rule in rules if covers(rule, definition)}:
+        namespaces = {namespace for namespace, rule in rules if covers(rule, definition)}
+        if namespaces:
             objects = noting_failure(crd.name, await objects_of(live, definition))
             editable |= {key: value for key, value in objects.items() if namespaces & {"", key.namespace}}
     return editable, unlisted

@@ -86,7 +86,11 @@ def unseen_rivals(snapshot: OutlineStore, created: Collection[str], host_pods: I
     if not unseen:
         return []
     exclusive = {name for name, deployment in snapshot.items("Deployment") if _is_exclusive(deployment)}
-    return [name for name in unseen if _has_ordinal(name) or belongs_to_any(name, exclusive)]
+
+    def may_be_rival(name: str) -> bool:
+        return _has_ordinal(name) or belongs_to_any(name, exclusive)
+
+    return list(filter(may_be_rival, unseen))
 
 
 def _has_ordinal(pod_name: str) -> bool:

@@ -265,7 +265,8 @@ def newest_good_backup(
             f"{newest.file} in {location} is dated in the future: set this machine's clock, or move that backup away",
             list_command,
         )
-    if other := next((backup for backup in good if from_different_clusters(backup.metadata, newest.metadata)), None):
+    others = (backup for backup in good if from_different_clusters(backup.metadata, newest.metadata))
+    if other := next(others, None):
         raise UsageError(
             f"two clusters named {cluster} have backups in {location}: {newest.name} and {other.name}; name the file",
             list_command,

@@ -2,12 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-from itertools import pairwise
-from typing import TYPE_CHECKING
+from collections.abc import Iterable, Iterator, Sequence
 
-if TYPE_CHECKING:
-    pass
 from orchestrator.core.backups.catalog import (
     BackupMetadata,
     ScheduledBackupMetadata,
@@ -41,7 +37,8 @@ def has_replaced(
 
 def replaced_backup(backups: Iterable[StoredBackup], new: BackupMetadata) -> StoredBackup | None:
     """Return the newest good backup of a cluster that the one in ``new`` has replaced, if there is one."""
-    replaced = (backup for backup in backups if backup.good and has_replaced(new, backup.metadata))
+    good = (backup for backup in backups if backup.good)
+    replaced = (backup for backup in good if has_replaced(new, backup.metadata))
     return max(replaced, key=lambda backup: backup.taken_at_s, default=None)
 
 
@@ -67,21 +64,32 @@ def backups_to_remove(
 
     ``templates/units/retention.sh`` applies the same rule on the masters.
     """
-    good = sorted(
-        (backup for backup in backups if backup.good and backup.taken_at_s <= now_s),
-        key=lambda backup: backup.taken_at_s,
-        reverse=True,
-    )
-    good = [backup for backup in good if not has_replaced(good[0].metadata, backup.metadata)]
-    too_many = [
-        backup
-        for index, backup in enumerate(good)
-        if max_count is not None and _count_successors(backup, good[:index]) >= max_count
-    ]
-    gaps_s = (newer.taken_at_s - older.taken_at_s for newer, older in pairwise(good))
-    since_gap = good[: next((index for index, gap_s in enumerate(gaps_s, 1) if gap_s > _MAX_GAP_S), None)]
-    too_old = [
-        backup for backup in since_gap if max_age_days is not None and now_s - backup.taken_at_s > max_age_days * _DAY_S
-    ]
-    names = {backup.name for backup in (*too_many, *too_old)} - {backup.name for backup in good[:1]}
-    return tuple(sorted(names))
+    good = [backup for backup in backups if backup.good]
+    past = [backup for backup in good if backup.taken_at_s <= now_s]
+    if not past:
+        return ()
+    past.sort(key=lambda backup: backup.taken_at_s, reverse=True)
+    counted = [backup for backup in past if not has_replaced(past[0].metadata, backup.metadata)]
+    expired: set[str] = set()
+    if max_count is not None:
+        expired.update(_beyond_count(counted, max_count))
+    if max_age_days is not None:
+        expired.update(_beyond_age(counted, max_age_days * _DAY_S, now_s))
+    expired.difference_update(backup.name for backup in counted[:1])
+    return tuple(sorted(expired))
+
+
+def _beyond_count(newest_first: Sequence[StoredBackup], max_count: int) -> Iterator[str]:
+    for index, backup in enumerate(newest_first):
+        if _count_successors(backup, newest_first[:index]) >= max_count:
+            yield backup.name
+
+
+def _beyond_age(newest_first: Sequence[StoredBackup], max_age_s: float, now_s: float) -> Iterator[str]:
+    newer = None
+    for backup in newest_first:
+        if newer is not None and newer.taken_at_s - backup.taken_at_s > _MAX_GAP_S:
+            return
+        if now_s - backup.taken_at_s > max_age_s:
+            yield backup.name
+        newer = backup

@@ -13,15 +13,11 @@ import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
-from typing import TYPE_CHECKING
 
+from orchestrator.core.backups.catalog import ScheduledBackupMetadata, StoredBackup
 from orchestrator.core.text import format_duration, format_size, format_utc, printable, to_int
 from orchestrator.core.timeouts import MAX_CLOCK_AHEAD_S
 from orchestrator.frozen import Frozen
-
-if TYPE_CHECKING:
-    pass
-from orchestrator.core.backups.catalog import ScheduledBackupMetadata, StoredBackup
 
 ARCHIVE_DIRECTORY = "wal"
 """The archive's name in a backup directory."""

@@ -14,7 +14,7 @@ from orchestrator.core.model.finding import Finding, block, on_hosts, unchecked,
 from orchestrator.core.model.rebuild import Move, ServingPair, Successor
 from orchestrator.core.text import join_names, one_line, printable, shell_line
 
-ONLY_KUBEADM_MOVES = "only masters that kubeadm has set up together with their etcd can move"
+ONLY_KUBEADM_MOVES = "other addresses need masters on which kubeadm also set up etcd"
 _OLD_PLACES = "give the machines the old names and addresses"
 _WHEN_WRITTEN = "once the commit phase has written the files; if the run has halted by then, `resume` it"
 
@@ -82,6 +82,8 @@ def check_configuration(host: str, objection: str) -> Iterator[Finding]:
 
 def find_move_obstacle(masters: Iterable[LostMaster], minor: int) -> str | None:
     """Return why machines with other names or addresses could not take the masters' place."""
+    if not minor:
+        return "whether other addresses would do is unknown: the API server's image shows no version"
     for master in masters:
         for finding in _check_authorities(master.host, master, minor, is_renamed=True):
             return f"for {master.host}, {finding.what}"

@@ -14,6 +14,7 @@ from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.session import Session
 from orchestrator.core.backups.host_files import ArchiveMetadata, FileKind, HostFile
 from orchestrator.core.checks import blockers
+from orchestrator.core.checks.rebuild.move import find_move_obstacle
 from orchestrator.core.hosts.join.kubeadm import OWN_CERTIFICATES
 from tests.support import builders
 from tests.support.age_keys import CORPUS, make_age_key
@@ -120,13 +121,18 @@ async def test_expired_certificates_that_kubeadm_can_issue_are_a_warning(backup)
 
 
 @pytest.mark.parametrize(
-    ("lacking", "reason"), [(f"{PKI}/ca.key", "lacks ca.key"), ("/var/lib/kubelet/kubeadm-flags.env", "only masters")]
+    ("lacking", "reason"),
+    [(f"{PKI}/ca.key", "lacks ca.key"), ("/var/lib/kubelet/kubeadm-flags.env", "kubeadm also set up etcd")],
 )
 async def test_masters_that_cannot_get_new_certificates_need_their_old_addresses(backup, lacking, reason):
     backup.save({lacking: None})
     trial = await backup.rehearse()
     assert trial.is_possible, blocked_by(trial)
     assert reason in trial.same_addresses_only
+
+
+def test_an_unknown_version_is_not_taken_for_an_old_one():
+    assert "unknown" in find_move_obstacle((), 0)
 
 
 async def test_a_master_without_files_blocks_where_no_other_can_be_its_model(backup):
