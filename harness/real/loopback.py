@@ -81,6 +81,11 @@ class ControlPlane:
                 process.kill()
                 process.wait()
 
+    def begin_api_shutdown(self) -> None:
+        """With `--shutdown-delay-duration`, the API server goes on serving for that long, but is not ready."""
+        _, api_server, _ = self._processes
+        api_server.terminate()
+
     def _start_etcd(self) -> None:
         client, peer = (f"http://127.0.0.1:{port}" for port in (self.etcd_port, self._peer_port))
         self._start(

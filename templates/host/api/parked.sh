@@ -14,6 +14,9 @@ list_parked() (
     # resourceVersion=0 is served from the API server's cache, while etcd would have to read every pod.
     list=$(api_request "/api/v1/pods?fieldSelector=spec.schedulerName%3D$scheduler,spec.nodeName%3D&resourceVersion=0" --fail) || exit 1
     echo "$list" | grep -oE '"uid": ?"[0-9a-f-]{36}' | cut -d '"' -f 4
+    # A server that starts refuses an anonymous request too, until it has loaded its roles.
+    if needs_login; then ready=$(readyz_with_login); fi
+    if [ "$ready" != ok ] && ! needs_login; then echo unready; fi
 )
 send() { # METHOD PATH BODY: prints the HTTP status, and then the API server's message.
     response=$(api_request "$2" --request "$1" --header 'Content-Type: application/json' --data "$3" --write-out '\n%{http_code}')
@@ -55,6 +58,5 @@ if [ $# -gt 0 ]; then
     release_with_either "$@"
 else
     list_parked || exit 0
-    if [ "$ready" != ok ] && ! needs_login; then echo unready; fi
 fi
 echo end

@@ -6,6 +6,7 @@ import json
 import os
 import subprocess
 import time
+from functools import partial
 
 import pytest
 
@@ -36,18 +37,22 @@ def plane(tmp_path_factory, programs):
 
 
 @pytest.fixture
-def ask(plane, tmp_path):
-    host = FakeHost(tmp_path / "host", SHELLS["dash"]).prepare()
+def host(tmp_path):
+    return FakeHost(tmp_path / "host", SHELLS["dash"]).prepare()
 
-    def ask(*pods, **values):
-        access = {"port": plane.port, "addresses": "127.0.0.1", "private": host.folder, "kubeconfig": plane.kubeconfig}
-        items = tuple(map(release_item, pods))
-        output = host.look_bytes(PARKED_SCRIPT, **access | values, scheduler=SCHEDULER, pods=items)
-        *lines, last = output.decode().splitlines()
-        assert last == "end"
-        return lines
 
-    return ask
+@pytest.fixture
+def ask(host, plane):
+    return partial(run_script, host, plane)
+
+
+def run_script(host, plane, *pods, **values):
+    access = {"port": plane.port, "addresses": "127.0.0.1", "private": host.folder, "kubeconfig": plane.kubeconfig}
+    items = tuple(map(release_item, pods))
+    output = host.look_bytes(PARKED_SCRIPT, **access | values, scheduler=SCHEDULER, pods=items)
+    *lines, last = output.decode().splitlines()
+    assert last == "end"
+    return lines
 
 
 def park(plane, name, node):
@@ -107,3 +112,12 @@ def test_a_webhook_that_refuses_the_binding_is_named(plane, ask):
         eventually(lambda: "gone.example.com" in refusals([missing], ask(missing))["none"])
     finally:
         plane.kubectl("delete", "validatingwebhookconfiguration", "gone")
+
+
+def test_a_server_that_refuses_anonymous_requests_is_not_taken_for_ready(host, programs, tmp_path):
+    with ControlPlane(tmp_path, programs, "--anonymous-auth=false", "--shutdown-delay-duration=5m") as plane:
+        assert run_script(host, plane) == []
+
+        plane.begin_api_shutdown()
+
+        eventually(lambda: run_script(host, plane) == ["unready"])
