@@ -30,6 +30,7 @@ def test_resume_continues_after_laptop_crash_in_every_phase(scene: Scene, thorou
     run = max(truth.runs(lab))
 
     moved = scene.backup.path.rename(tmp_path / "second.db")
+    scene.backup = replace(scene.backup, path=moved)
     assert_other_laptop_waits_and_needs_snapshot(scene, run)
     second.laptop.crash_at("resolve.hosts acting", *scene.resuming(), "--snapshot", moved)
     scene.laptop.crash_at("down.unit.docker acting", *scene.resuming())
