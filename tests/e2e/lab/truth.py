@@ -169,8 +169,7 @@ def leaked_secrets(lab: Lab, homes: Iterable[Path], *more: str) -> list[str]:
     """Return the locations that expose a secret: the sudo password, a private key, or one of ``more``.
 
     The search covers what the product writes on laptops and hosts, the hosts' logs, and the command lines and
-    environments of processes. It skips what the masters copy from etcd, which may contain secrets: databases, and
-    the record of replaced pods.
+    environments of processes. It skips the hosts' database copies, which may contain secrets.
     """
     secrets = [(lab.folder / "sudo-password").read_text().strip(), "PRIVATE KEY", *more]
     leaks = [
@@ -181,8 +180,10 @@ def leaked_secrets(lab: Lab, homes: Iterable[Path], *more: str) -> list[str]:
         for secret in secrets
         if secret.encode() in path.read_bytes()
     ]
-    texts = f"find {STATE} -type f ! -name '*.db' ! -name replaced -exec cat {{}} +; journalctl --no-pager -q"
-    texts += "; cat /proc/[0-9]*/cmdline /proc/[0-9]*/environ"
+    texts = f"find {STATE} -type f ! -name '*.db' ! -name replaced -exec cat {{}} +"
+    # The record of replaced pods is compressed if the host has gzip.
+    texts += f'; for path in {STATE}/*/replaced; do gzip -dc "$path" || cat "$path"; done'
+    texts += "; journalctl --no-pager -q; cat /proc/[0-9]*/cmdline /proc/[0-9]*/environ"
     for host in HOSTS:
         text = lab.exec(host.name, ["sh", "-c", f"{{ {texts}; }} 2>/dev/null | tr '\\0' ' '; true"])
         leaks += [f"{host.name} shows {secret!r}" for secret in secrets if secret in text]
