@@ -75,7 +75,8 @@ class Coordinator:
         confirm_pause: Asks the operator, if one is present, whether to continue after a pause.
         transfers: Distributes a file from host to host. If it is None, the laptop pushes to each host separately.
         wait_for_leaders: Waits a while for the controllers to lead, and returns whether they do.
-        prove_api: Checks the API servers before any worker restarts, and returns an error if none should.
+        prove_api: Checks the API servers, except those of the late masters, and returns an error if no worker should
+            restart.
         before_outage: Is called before the first service stops.
         late: The masters that the operator has chosen to skip in this attempt. A later attempt restores them.
         overrides: The checks before a worker's restart that the operator has overridden for this attempt.
@@ -99,7 +100,7 @@ class Coordinator:
     transfers: TransferManager | None = None
     hasher: SnapshotHasher | None = None
     wait_for_leaders: Callable[[Proof | None], Awaitable[bool]] | None = None
-    prove_api: Callable[[Proof | None], Awaitable[OrchestratorError | None]] | None = None
+    prove_api: Callable[[Proof | None, frozenset[str]], Awaitable[OrchestratorError | None]] | None = None
     before_outage: Callable[[], None] | None = None
     late: frozenset[str] = frozenset()
     overrides: frozenset[str] = frozenset()
@@ -157,6 +158,7 @@ class Coordinator:
         except LockedError:
             raise
         except OrchestratorError as error:
+            self.result.has_late_master = bool(self._stragglers.hosts)
             if not isinstance(error, InterruptedRunError):
                 await self._fence.raise_if_fenced()
             await self._pod_steps.after_failure()
@@ -205,14 +207,14 @@ class Coordinator:
                 await self._run_workers_phase(phase)
                 continue
             await self._pod_steps.before(phase)
-            await self._parked.before(phase)
+            await self._parked.before(phase, self._stragglers.hosts)
             await self._run_without_late(phase)
         self._stragglers.require_none_late()
         return self.result
 
     async def _run_workers_phase(self, phase: Phase) -> None:
         """Prove the API, and then restart the workers. Held kubelets and parked pods are released meanwhile."""
-        await self._parked.before(phase)
+        await self._parked.before(phase, self._stragglers.hosts)
         proving = asyncio.ensure_future(self._prove_api())
         examining = asyncio.ensure_future(self._examine_workers(phase))
         try:
@@ -220,8 +222,7 @@ class Coordinator:
             unproven = await proving
             self._raise_if_stop_requested()
             if unproven and phase.steps:
-                # With a late master, the attempt ends without a result, which would call every member proven.
-                self.result.are_restarts_withheld = not self._stragglers.hosts
+                self.result.are_restarts_withheld = True
                 self.result.next_step = unproven.next_step
                 raise unproven
             plan = await examining
@@ -234,7 +235,7 @@ class Coordinator:
         await self._run_without_late(phase)
 
     async def _prove_api(self) -> OrchestratorError | None:
-        return await self.prove_api(self.result.proof) if self.prove_api else None
+        return await self.prove_api(self.result.proof, self._stragglers.hosts) if self.prove_api else None
 
     async def _examine_workers(self, phase: Phase) -> Plan | None:
         """Plan the restarts of a resumed run again. It has not asked the workers, so that the masters need not wait."""

@@ -49,6 +49,10 @@ class ParkedApi:
     def __post_init__(self) -> None:
         self._queries = [query for query in planned_queries(self.plan, PARKED_SCRIPT) if query.host in self.remotes]
 
+    def avoid(self, late: Collection[str]) -> None:
+        """Stop asking the late masters. An old API server may answer from its cache, in which no pod is parked."""
+        self._queries = [query for query in self._queries if query.host not in late]
+
     async def still_parked(self) -> list[ParkedPod] | None:
         """Return the plan's pods that are parked, or None if no API server answers."""
         lines = await self._ask(())
@@ -82,12 +86,12 @@ class ParkedApi:
 
 @dataclass(slots=True)
 class ParkedPods:
-    """The releases of one attempt."""
+    """The releases of one attempt. ``uncontacted`` are the masters that the operator has named as late."""
 
     plan: Plan
     remotes: Mapping[str, Remote]
     workers: Workers
-    late: Collection[str]
+    uncontacted: Collection[str]
     clock: Clock
     reporter: Reporter
     stop: StopState
@@ -103,12 +107,13 @@ class ParkedPods:
     _has_news: asyncio.Event = field(default_factory=asyncio.Event)
 
     def __post_init__(self) -> None:
-        self._api = ParkedApi(self.plan, {name: self.remotes[name] for name in self.remotes.keys() - self.late})
+        self._api = ParkedApi(self.plan, self.remotes)
         self._parked = {pod.uid: pod for pod in planned_pods(self.plan)}
         self._destroyed = {host.name for host in self.plan.inventory.left_out}
 
-    async def before(self, phase: Phase) -> None:
+    async def before(self, phase: Phase, late: Collection[str]) -> None:
         """Begin when the API servers start. Keep the run open while `resume` could release another pod."""
+        self._api.avoid(late)
         if self._parked and self._task is None and is_serving_phase(self.plan, phase):
             self._task = asyncio.ensure_future(self._release_all())
         if phase.name is not PhaseName.RELEASE or self._task is None:
@@ -167,7 +172,7 @@ class ParkedPods:
     def _unasked_hosts(self) -> set[str]:
         inventory = self.plan.inventory
         hosts = {host.name for host in inventory.hosts}
-        asked = {host.name for host in (*inventory.hosts_to_stop, *inventory.workers)}.difference(self.late)
+        asked = {host.name for host in (*inventory.hosts_to_stop, *inventory.workers)}.difference(self.uncontacted)
         return (hosts - asked) | self._silent_hosts
 
     def _rivals(self, pod: ParkedPod) -> list[Rival]:

@@ -130,7 +130,12 @@ async def record_replaced_pods(world: World, host: SimHost, call: ScriptCall) ->
 
 
 async def list_or_release_parked(world: World, host: SimHost, call: ScriptCall) -> int:
-    if not (world.api_ready(host) and host.api and host.api.port_is_open):
+    if not (host.pods_run and host.api and host.api.port_is_open):
+        return 0
+    if not world.has_quorum(host):
+        if host.log != RESTORED and not call.args:  # an API server that was never stopped lists from its cache
+            call.print_line("unready")
+            call.print_line("end")
         return 0
     records = world.pod_records
     parked = records.parked if host.log == RESTORED else set()

@@ -19,6 +19,7 @@ from tests.sim.conftest import Sampler
 from tests.sim.faults import CallRecord, Fault, FaultKind, Faults
 from tests.sim.host import VendorBehaviour
 from tests.sim.laptop import LaptopSession, parked_in_status, restore, resume
+from tests.sim.random_scenarios import with_late_master
 from tests.sim.scenario import ScenarioResult, run_scenario
 from tests.sim.undo_scenario import run_undo_scenario
 from tests.sim.world import World
@@ -57,8 +58,8 @@ def in_world(story: Callable[[World], Awaitable[None]], inventory: Inventory = I
     run_in_virtual_time(main())
 
 
-async def begin(world: World) -> LaptopSession:
-    return await restore(world, make_plan(world.inventory, RUN, manual=True, parks=True))
+async def begin(world: World, faults: Faults | None = None) -> LaptopSession:
+    return await restore(world, make_plan(world.inventory, RUN, manual=True, parks=True), faults)
 
 
 @pytest.mark.parametrize("restart", Restart)
@@ -140,6 +141,21 @@ def test_a_refused_release_keeps_the_run_open_and_says_why() -> None:
         assert (await resume(world, RUN)).is_done
 
     in_world(story)
+
+
+@pytest.mark.parametrize("refuses_bindings", [False, True])
+def test_the_old_api_server_of_a_late_master_is_not_believed(refuses_bindings: bool) -> None:
+    faults = {first_call("stop.unit.kublr"): Fault(FaultKind.FULL)}
+
+    async def story(world: World) -> None:
+        world.pod_records.refuses_bindings = refuses_bindings
+        session = await begin(world, faults)
+        assert session.error
+        assert "master-1" in session.error.down
+        assert world.pod_records.parked == ({"db-old"} if refuses_bindings else set())
+        assert await parked_in_status(world, RUN) == world.pod_records.parked
+
+    in_world(story, with_late_master(INVENTORY))
 
 
 def test_the_pod_starts_within_seconds_of_its_rivals_end() -> None:

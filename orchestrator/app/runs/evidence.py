@@ -80,7 +80,8 @@ async def recount_objects(cluster: Cluster, plan: Plan, evidence: Evidence) -> E
 
 async def _observe_masters(cluster: Cluster, plan: Plan) -> dict[str, HostFacts]:
     planned = replace(cluster, inventory=plan.inventory)
-    observation = await planned.observe([host.name for host in plan.inventory.masters], afresh=True)
+    restored = [host.name for host in plan.inventory.masters if host.name not in cluster.late]
+    observation = await planned.observe(restored, afresh=True)
     return {name: facts for name, facts in observation.facts_by_host.items() if facts.member.config}
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from asyncio import CancelledError, gather
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress
 from dataclasses import replace
 
@@ -32,7 +32,7 @@ from orchestrator.core.proof.exits import explain_lasting_exit
 from orchestrator.core.report.runs.history import RunList
 from orchestrator.core.report.runs.status import RunStatus, summarize_status, with_exits
 from orchestrator.core.runs import past
-from orchestrator.core.runs.late import next_phase
+from orchestrator.core.runs.late import late_masters, next_phase
 from orchestrator.core.runs.markers import RecordsByHost, had_plan, has_phase_started
 from orchestrator.core.runs.parked_pods import PARKED_SCRIPT, describe_wait, planned_pods
 from orchestrator.core.runs.past import ObservedRun, PastRun, RunHistory
@@ -80,7 +80,8 @@ async def read_status(run: str | None, session: Session) -> RunStatus | RunList:
 async def parked_in_run(cluster: Cluster, state: RunState, plan: Plan) -> tuple[StillParked, ...]:
     if state.undone_by or not has_phase_started(state.records, PhaseName.START):
         return ()
-    return await find_parked_pods(cluster, plan, is_open=not is_released(plan, state.records))
+    late = late_masters(plan, state.records)
+    return await find_parked_pods(cluster, plan, late, is_open=not is_released(plan, state.records))
 
 
 async def watch_status(run: str | None, session: Session, show: Callable[[RunStatus | RunList], None]) -> None:
@@ -147,12 +148,16 @@ async def find_lasting_exits(cluster: Cluster, plan: Plan, records: RecordsByHos
     return {host: reason for host, reason in zip(scripts, reasons, strict=True) if reason}
 
 
-async def find_parked_pods(cluster: Cluster, plan: Plan, *, is_open: bool) -> tuple[StillParked, ...]:
+async def find_parked_pods(
+    cluster: Cluster, plan: Plan, late: Collection[str] = (), *, is_open: bool
+) -> tuple[StillParked, ...]:
     """Return the parked pods of a run that has started etcd. Without an answer, those of an open run all count."""
     if not planned_pods(plan):
         return ()
     trusted = plan.model_copy(update={"files": {PARKED_SCRIPT: cluster.scripts[PARKED_SCRIPT]}})  # not a host's script
-    pods = await optional(ParkedApi(trusted, cluster.remotes).still_parked(), timeouts.ADVICE_S)
+    api = ParkedApi(trusted, cluster.remotes)
+    api.avoid(late)
+    pods = await optional(api.still_parked(), timeouts.ADVICE_S)
     if pods is not None and not isinstance(pods, Unavailable):
         return tuple(StillParked(pod, describe_wait(pod.rivals)) for pod in pods)
     if not is_open:

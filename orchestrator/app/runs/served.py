@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from orchestrator.app.runs.evidence import count_objects, recount_objects
 from orchestrator.app.session.cluster import Cluster
@@ -57,14 +57,15 @@ class ControlPlaneCheck:
     plan: Plan
     result: ApiCheckResult | None = None
 
-    async def run(self, proof: Proof | None) -> UnprovenError | None:
+    async def run(self, proof: Proof | None, late: frozenset[str]) -> UnprovenError | None:
         """Say that the control plane is back, or return the error for a run that then restarts no worker."""
-        scripts = {host: without_watch(script) for host, script in _queries(self.cluster, self.plan).items()}
+        cluster = replace(self.cluster, late=late)
+        scripts = {host: without_watch(script) for host, script in _queries(cluster, self.plan).items()}
         if not scripts:
             return None
-        reporter = self.cluster.reporter
+        reporter = cluster.reporter
         reporter.phase(VERIFY_LABEL, "etcd is proven; asking the API servers what they serve", tuple(scripts))
-        self.result = await self._poll(scripts, proof)
+        self.result = await self._poll(cluster, scripts, proof)
         if error := api_error(self.result):
             advice = "no worker is restarted until `resume` finds the API working; `restart-workers` needs only /readyz"
             return UnprovenError(with_advice(error.message, advice), suggest_resume(self.plan.run))
@@ -74,8 +75,7 @@ class ControlPlaneCheck:
             reporter.note("the control plane is back, as far as /readyz shows")
         return None
 
-    async def _poll(self, scripts: Mapping[str, Script], proof: Proof | None) -> ApiCheckResult:
-        cluster = self.cluster
+    async def _poll(self, cluster: Cluster, scripts: Mapping[str, Script], proof: Proof | None) -> ApiCheckResult:
         began_s = cluster.clock.monotonic()
         while True:
             responses = [response.without_nodes() for response in await _query_all(cluster, scripts)]
@@ -89,8 +89,8 @@ class ControlPlaneCheck:
 
 
 def _queries(cluster: Cluster, plan: Plan) -> dict[str, Script]:
-    known = cluster.connections.hosts
-    return {host: script for host, script in api_server_queries(plan).items() if host in known}
+    asked = set(cluster.connections.hosts) - cluster.late
+    return {host: script for host, script in api_server_queries(plan).items() if host in asked}
 
 
 def _show_failures(cluster: Cluster, failures: Sequence[ApiFailure]) -> None:

@@ -97,6 +97,7 @@ class RunResult:
         unstopped_hosts: The hosts on which the newer pods could not be stopped before the API servers started.
         unreleased_hosts: The hosts on which kubelet could not be started, in case it was held.
         are_restarts_withheld: Whether no worker was restarted, because the API servers failed their check.
+        has_late_master: Whether the attempt has gone on without a master, which the proof therefore does not cover.
         next_step: The command to suggest if workers are not restarted, or pods are still parked.
         down: The components that are still down, by host.
         stopped_at_s: When the run began to stop the first service.
@@ -117,6 +118,7 @@ class RunResult:
     unreleased_hosts: tuple[str, ...] = ()
     parked_pods: tuple[StillParked, ...] = ()
     are_restarts_withheld: bool = False
+    has_late_master: bool = False
     next_step: NextStep | None = None
     down: Mapping[str, Sequence[str]] = field(default_factory=dict)
     stopped_at_s: float | None = None
@@ -131,6 +133,8 @@ class RunResult:
     @property
     def has_only_leftovers(self) -> bool:
         """Whether etcd is proven, and the attempt has left only workers or parked pods."""
+        if self.has_late_master:
+            return False
         if self.are_restarts_withheld or (self.parked_pods and self.next_step):
             return True
         return bool(self.failed_workers and self.proof)

@@ -151,7 +151,7 @@ def test_restarted_worker_is_not_called_unreleased(cluster):
 
 
 def test_no_worker_restarts_before_the_api_is_proven(cluster):
-    cluster.prove_api = lambda _: asyncio.sleep(7)
+    cluster.prove_api = lambda *_: asyncio.sleep(7)
     cluster.run(rolling(5))
     assert set(cluster.starts(RESTART).values()) == {7}
 

@@ -5,16 +5,17 @@ from __future__ import annotations
 import asyncio
 from itertools import chain, repeat
 from types import SimpleNamespace
+from unittest.mock import AsyncMock
 
 import pytest
 
 from orchestrator.core.runs.late import late_marker
 from orchestrator.engine.stragglers import Stragglers
-from orchestrator.errors import HaltedError
+from orchestrator.errors import HaltedError, UnprovenError
 from tests.sim.cluster import RUN, make_plan
 from tests.sim.random_scenarios import with_late_master
 from tests.support import builders
-from tests.support.scripted_hosts import FAILED, LOST, MASTERS, SILENT, phase, steps
+from tests.support.scripted_hosts import FAILED, LOST, MASTERS, SILENT, WORKERS, phase, steps
 
 PLACE = "commit.place"
 LIFT = "start.lift"
@@ -94,3 +95,13 @@ def test_run_halts_if_the_late_master_cannot_be_recorded(cluster):
     cluster.hosts["master-3"].outcomes[PLACE] = FAILED
     cluster.hosts["master-2"].outcomes[late_marker("master-3")] = LOST
     assert not started_masters(cluster)
+
+
+def test_api_is_proven_without_the_late_master_and_a_failure_gives_no_result(cluster):
+    cluster.plan = cluster.plan.model_copy(update={"inventory": with_late_master(cluster.plan.inventory)})
+    cluster.hosts["master-3"].outcomes[PLACE] = FAILED
+    cluster.prove_api = AsyncMock(return_value=UnprovenError("the API is not"))
+    with pytest.raises(UnprovenError):
+        cluster.run(phase(steps(PLACE), by_quorum=True), phase(steps("workers.restart", WORKERS)))
+    cluster.prove_api.assert_awaited_once_with(None, {"master-3"})
+    assert not cluster.result.has_only_leftovers  # a result would call every member proven

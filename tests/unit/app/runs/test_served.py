@@ -145,7 +145,7 @@ def test_control_plane_is_back_at_once_although_a_node_is_not_ready() -> None:
     fakes = Fakes(StartingHost(ready_at=1000))
     cluster = replace(fakes.cluster(), reporter=(reporter := Mock()))
 
-    assert asyncio.run(ControlPlaneCheck(cluster, plan()).run(None)) is None
+    assert asyncio.run(ControlPlaneCheck(cluster, plan()).run(None, frozenset())) is None
     reporter.note.assert_called_once_with("the control plane is back")
     assert fakes.clock.now == 0
     assert fakes.host.watch_count == 0
@@ -155,7 +155,7 @@ def test_control_plane_is_not_back_while_a_controller_is_missing() -> None:
     fakes = Fakes(StartingHost(leads_at=1000))
     cluster = replace(fakes.cluster(), reporter=(reporter := Mock()))
 
-    error = asyncio.run(ControlPlaneCheck(cluster, plan()).run(None))
+    error = asyncio.run(ControlPlaneCheck(cluster, plan()).run(None, frozenset()))
 
     assert error is not None
     assert error.exit_code == 20
@@ -163,3 +163,11 @@ def test_control_plane_is_not_back_while_a_controller_is_missing() -> None:
     assert error.next_step is not None
     assert error.next_step.command == "resume"
     reporter.note.assert_not_called()
+
+
+def test_late_master_is_not_asked() -> None:
+    late = StartingHost()
+    cluster = replace(Fakes().cluster(), connections=connections({"master-1": StartingHost(), "master-2": late}))
+
+    assert asyncio.run(ControlPlaneCheck(cluster, plan()).run(None, frozenset({"master-2"}))) is None
+    assert late.query_count == 0
