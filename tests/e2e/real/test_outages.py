@@ -107,8 +107,14 @@ def test_full_database_is_freed_with_the_containers_etcdctl(real: RealCluster, o
 
 
 def test_api_servers_that_refuse_their_probes_are_not_fine(real: RealCluster, operator: Operator) -> None:
-    with mishaps.flag_on_all_masters(real, "kube-apiserver", "--anonymous-auth=false"):
+    def shows_on_all_masters() -> bool:
         operator.check_until("what-is-the-cause", "probe failed with statuscode: 401")
+        services = operator.report["state"]["services"]
+        return {service["works"] for service in services if service["kind"] == "pods"} == {False}
+
+    with mishaps.flag_on_all_masters(real, "kube-apiserver", "--anonymous-auth=false"):
+        # The kubelets report one by one. A flag is no suspect while a master that seems to work has it too.
+        wait(shows_on_all_masters, "failing pods on all masters", SHOWS_WITHIN_S)
         assert "has --anonymous-auth=false" in json.dumps(operator.report)
     operator.assert_recovered()
 
