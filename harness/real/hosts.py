@@ -7,7 +7,8 @@ import shutil
 import subprocess
 import sys
 import time
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -196,6 +197,16 @@ class Machines:
         """Return whether every host's container is running."""
         names = run(["docker", "ps", "--format", "{{.Names}}"]).split()
         return all(self.container(host.name) in names for host in self.hosts.all)
+
+    @contextmanager
+    def half_of_the_cpus(self, host: str) -> Iterator[None]:
+        """During the block, let the host weigh as much as all others together. What it does not use stays theirs."""
+        shares = _CPU_SHARES * (len(self.hosts.all) - 1)
+        run(["docker", "update", f"--cpu-shares={shares}", self.container(host)])
+        try:
+            yield
+        finally:
+            run(["docker", "update", f"--cpu-shares={_CPU_SHARES}", self.container(host)])
 
     def kill(self, host: str) -> None:
         """Cut the host's power."""

@@ -43,9 +43,11 @@ UNAVOIDABLE = {
 @pytest.fixture(scope="module")
 def apps(real):
     apps = Applications(real, flush_s=25)
-    apps.deploy()
-    yield apps
-    apps.remove()
+    # A real worker shares no CPU with the masters. Here, their start can delay its pods by more than the judges allow.
+    with real.machines.half_of_the_cpus(WORKER):
+        apps.deploy()
+        yield apps
+        apps.remove()
 
 
 @pytest.fixture(scope="module")
