@@ -50,8 +50,10 @@ def _assert_only_stale_reads(scene: Scene, late: str, api_pid: str) -> None:
         cached = real.kubectl("get", f"--raw=/api/v1/namespaces/{NAMESPACE}/configmaps?resourceVersion=0", host=late)
     except LabError as error:
         # Kubernetes 1.34 refuses once its cache has lost the watch. After 80 seconds of failed liveness probes, the
-        # kubelet replaces the API server. The new one cannot read the roles, so it forbids everything.
-        assert "storage is (re)initializing" in str(error) or _api_server_pid(scene, late) != api_pid
+        # kubelet replaces the API server. The old one closes its port well before it exits. The new one cannot read the
+        # roles, so it forbids everything.
+        is_refused = "storage is (re)initializing" in str(error) or "was refused" in str(error)
+        assert is_refused or _api_server_pid(scene, late) != api_pid
     else:
         assert {item["metadata"]["name"] for item in json.loads(cached)["items"]} == scene.later.keys()
     with pytest.raises(LabError):
