@@ -80,11 +80,11 @@ types: $(VENV_READY)
 	.venv/bin/mypy
 
 # Two halves are faster than xdist, whose workers each collect all tests and report every one.
-FIRST_HALF := $(addprefix tests/unit/core/,backups changes checks hosts inventory objects plans replay report)
+FIRST_HALF := $(addprefix tests/unit/core/,backups changes checks diagnosis hosts inventory objects plans replay report)
 unit: unit-first unit-second
 
 unit-first: $(VENV_READY)
-	$(PYTEST) $(FIRST_HALF)
+	$(PYTEST) -m 'not full' $(FIRST_HALF)
 
 unit-second: $(VENV_READY)
 	$(PYTEST) -m 'not full' $(addprefix --ignore=,$(FIRST_HALF)) tests/unit
