@@ -49,7 +49,14 @@ def assert_resumed(scene, run):
 
 @pytest.mark.parametrize(
     ("commit", "options"),
-    [("9e0ddb8e", ()), ("d9c50ed9", ("-v",)), ("4a61db1a", ("-v",)), ("755818dc", ("-v",)), ("876a0ad1", ("-v",))],
+    [
+        ("9e0ddb8e", ()),
+        ("d9c50ed9", ("-v",)),
+        ("4a61db1a", ("-v",)),
+        ("755818dc", ("-v",)),
+        ("876a0ad1", ("-v",)),
+        ("fafd7955", ("-v",)),
+    ],
 )
 def test_run_of_a_numbered_release_is_resumed_and_finished(scene, commit, options):
     assert_resumed(scene, abandoned_run(scene, commit, "keep.copy acting", *options))
