@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator
 from typing import Annotated, Any, Literal
 
 from pydantic import BaseModel, ConfigDict, PlainSerializer
@@ -36,11 +35,3 @@ class Document(Frozen):
     """
 
     format: Literal[1] = 1
-
-
-def document_types(base: type[Document] = Document) -> Iterator[tuple[str, type[Document]]]:
-    """Yield the kind and the class of every document type that has been imported."""
-    if "kind" in base.model_fields:
-        yield str(base.model_fields["kind"].default), base
-    for subclass in base.__subclasses__():
-        yield from document_types(subclass)

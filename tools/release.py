@@ -28,7 +28,7 @@ def surface() -> set[str]:
     """Return one line for each thing that a user's script can depend on."""
     source = "\n".join(path.read_text() for path in Path(errors.__file__).parent.rglob("*.py"))
     lines = set(command_lines(load_all_commands(), "orchestrator"))
-    lines |= {f"exit {error.exit_code}" for error in _subclasses(errors.OrchestratorError)}
+    lines |= {f"exit {error.exit_code}" for error in with_subclasses(errors.OrchestratorError)}
     lines |= {f"env {name}" for name in re.findall(r"\bORCHESTRATOR_[A-Z0-9_]*[A-Z0-9]", source)}
     checks = (ROOT / "docs/reference/checks.md").read_text()  # a test keeps the page complete
     lines |= {f"check {name}" for name in re.findall(r"^\| `([a-z0-9-]+)` \|", checks, re.MULTILINE)}
@@ -87,8 +87,8 @@ def _walk(node: Any, definitions: dict[str, Any], path: str, *, with_enum_values
         yield from _walk(child, definitions, child_path, with_enum_values=with_enum_values)
 
 
-def _subclasses(base: type) -> list[Any]:
-    return [base, *(cls for child in base.__subclasses__() for cls in _subclasses(child))]
+def with_subclasses(base: type) -> list[Any]:
+    return [base, *(cls for child in base.__subclasses__() for cls in with_subclasses(child))]
 
 
 def _metrics() -> list[str]:

@@ -9,19 +9,62 @@ from typing import Any
 from pydantic import BaseModel
 from pydantic.json_schema import GenerateJsonSchema
 
-from orchestrator.core.backups import inspection  # noqa: F401 - defines documents
 from orchestrator.core.backups.catalog import BackupMetadata
+from orchestrator.core.backups.inspection import Inspection, VerificationDocument
 from orchestrator.core.inventory.fleet import FleetFile
 from orchestrator.core.inventory.schema import DIALECT, inventory_schema, with_distribution_names
 from orchestrator.core.model.plan import Plan
-from orchestrator.core.report import documents, error, fleet, replay  # noqa: F401 - they define documents
-from orchestrator.core.report.backups import documents as backup_documents  # noqa: F401 - they define documents
-from orchestrator.core.report.changes import writes as changes  # noqa: F401 - they define documents
-from orchestrator.core.report.check import result as check  # noqa: F401 - they define documents
-from orchestrator.core.report.objects import contents as objects  # noqa: F401 - they define documents
-from orchestrator.core.report.runs import stored_report as run_report  # noqa: F401 - they define documents
+from orchestrator.core.report.backups.documents import (
+    BackupDocument,
+    BackupListDocument,
+    BackupStatusDocument,
+    PutBackDocument,
+    SalvageDocument,
+    ScheduleDocument,
+)
+from orchestrator.core.report.backups.rehearsal import RehearsalDocument
+from orchestrator.core.report.changes.writes import ChangesDocument
+from orchestrator.core.report.check.result import CheckDocument
+from orchestrator.core.report.documents import PlanDocument, ResultDocument
+from orchestrator.core.report.error import ErrorDocument
+from orchestrator.core.report.fleet import FleetDocument
+from orchestrator.core.report.init_result import InitDocument
+from orchestrator.core.report.objects.contents import DiffDocument, ObjectsDocument, ResourcesDocument
+from orchestrator.core.report.objects.recovery import RecoveryDocument
+from orchestrator.core.report.replay import ReplayDocument
+from orchestrator.core.report.runs.history import RunsDocument
+from orchestrator.core.report.runs.status import StatusDocument
+from orchestrator.core.report.runs.stored_report import RunReport
 from orchestrator.distros import DISTROS
-from orchestrator.frozen import document_types
+from orchestrator.frozen import Document
+
+DOCUMENTS: dict[str, type[Document]] = {
+    "backup": BackupDocument,
+    "backup-list": BackupListDocument,
+    "backup-status": BackupStatusDocument,
+    "changes": ChangesDocument,
+    "check": CheckDocument,
+    "error": ErrorDocument,
+    "fleet": FleetDocument,
+    "init": InitDocument,
+    "plan": PlanDocument,
+    "put-back": PutBackDocument,
+    "recovery": RecoveryDocument,
+    "rehearsal": RehearsalDocument,
+    "report": RunReport,
+    "result": ResultDocument,
+    "runs": RunsDocument,
+    "salvage": SalvageDocument,
+    "schedule": ScheduleDocument,
+    "snapshot": Inspection,
+    "snapshot-diff": DiffDocument,
+    "snapshot-objects": ObjectsDocument,
+    "snapshot-replay": ReplayDocument,
+    "snapshot-resources": ResourcesDocument,
+    "status": StatusDocument,
+    "verification": VerificationDocument,
+}
+"""Every document that a command prints, by its ``kind``."""
 
 PUBLISHED_NAMES = {
     "ApiCheckResult": "Served",
@@ -60,7 +103,7 @@ class _PublishedSchema(GenerateJsonSchema):
 
 def schemas() -> dict[str, Callable[[], dict[str, Any]]]:
     """Return a mapping from each schema's name to a function that builds the schema."""
-    models: dict[str, type[BaseModel]] = {"saved-plan": Plan, "backup-facts": BackupMetadata, **dict(document_types())}
+    models: dict[str, type[BaseModel]] = {"saved-plan": Plan, "backup-facts": BackupMetadata, **DOCUMENTS}
     return {
         "inventory": lambda: inventory_schema(DISTROS),
         "fleet-file": lambda: {**DIALECT, **FleetFile.model_json_schema(), "title": "orchestrator fleet-file"},

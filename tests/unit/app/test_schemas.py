@@ -1,6 +1,12 @@
-"""Users' tools may refer to a schema's definitions by name, so renaming a class must not rename its definition."""
+"""The published schemas."""
 
-from orchestrator.app.schemas import schemas
+import pkgutil
+from importlib import import_module
+
+from orchestrator import app, core
+from orchestrator.app.schemas import DOCUMENTS, schemas
+from orchestrator.frozen import Document
+from tools.release import with_subclasses
 
 RELEASED_DEFINITIONS = """
 ApiAnswers ApiFailure ApiRehearsal Archived Attempt BackupFacts BackupStatus Bump ChangedObject Changes Claim
@@ -15,7 +21,16 @@ ToolFile Trailer Units Verdict VerificationStatus Volume VolumeClaim Volumes Vol
 
 
 def test_definitions_keep_their_released_names():
+    """Users' tools may refer to definitions by name, so renaming a class must not rename its definition."""
     titles = {
         name: body.get("title", name) for build in schemas().values() for name, body in build().get("$defs", {}).items()
     }
     assert [name for name in RELEASED_DEFINITIONS.split() if titles.get(name) != name] == []
+
+
+def test_table_lists_every_document_under_its_kind():
+    for layer in (app, core):
+        for module in pkgutil.walk_packages(layer.__path__, f"{layer.__name__}."):
+            import_module(module.name)
+    printed = [model for model in with_subclasses(Document) if "kind" in model.model_fields]
+    assert {model.model_fields["kind"].default: model for model in printed} == DOCUMENTS
