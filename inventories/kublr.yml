@@ -39,6 +39,7 @@ policies:
   pods:
     grace_limit_s: 600       # a stopping pod is killed after this many seconds, whatever its grace period
     ready_timeout_s: 120     # how long the next batch of workers waits for the pods of the last one
+    park: true               # false edits no pod in the snapshot's copy; replacement pods then stop in the outage
     stop_for_volumes: false  # true stops every pod with a persistent volume before the volumes' pause or hook
   # A restore raises the revision, so that every watching client relists. `auto` raises it by 1000000000, or past an
   # earlier bump. You can also set a number, or `off`.

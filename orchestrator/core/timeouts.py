@@ -94,6 +94,10 @@ PARKED_POLL_S = 1.0
 UNREADY_API_S = 30.0
 """How long the run leaves the workers alone while an API server answers, but is not ready. kubelet does not wait."""
 
+RELEASE_S = 150.0
+"""Releasing parked pods. Admission webhooks may hang until the API server's own timeout, so `api/parked.sh` allows a
+request 65 s. It may try two kubeconfigs."""
+
 RELEASE_RETRY_S = 5.0
 """The pause before the run repeats a release that the API server has refused."""
 

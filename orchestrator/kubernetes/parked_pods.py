@@ -25,6 +25,14 @@ def is_parked(pod: Outline) -> bool:
     return pod.spec.schedulerName == SCHEDULER and not pod.spec.nodeName
 
 
+def is_recreated(deployment: Outline) -> bool:
+    return bool(deployment.spec.strategy.type == "Recreate")
+
+
+def runs_once(pod: Outline) -> bool:
+    return pod.spec.restartPolicy in ("Never", "OnFailure")
+
+
 def has_ended(pod: Outline) -> bool:
     return pod.status.phase in ("Succeeded", "Failed")
 

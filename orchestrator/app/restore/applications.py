@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import re
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 from itertools import chain
 
@@ -13,11 +13,11 @@ from orchestrator.app.restore.cost import DetailedCost
 from orchestrator.app.runs.live_objects import LargeDatabaseError, read_from_disks
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.live_keys import read_live_values
-from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.optional import Unavailable, optional
 from orchestrator.app.session.snapshot_scan import SnapshotScan
 from orchestrator.core import timeouts
 from orchestrator.core.applications.configuration import rewritten_sources
+from orchestrator.core.applications.earlier_restore import may_be_restored, pods_to_verify, with_earlier_restore
 from orchestrator.core.applications.forecast import ApplicationForecast, forecast_applications, no_forecast
 from orchestrator.core.applications.parking import unseen_rivals
 from orchestrator.core.applications.situation import Situation
@@ -27,6 +27,7 @@ from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.pods import HostPod
 from orchestrator.core.inventory.declared import Restart, Volumes
 from orchestrator.core.model.cost import ChangeKind
+from orchestrator.core.model.parking import Parking
 from orchestrator.core.plans.services import managed_units
 from orchestrator.errors import RefusedError, suggest_retry
 from orchestrator.etcd.members import ResponseError
@@ -78,7 +79,7 @@ async def _gather_situation(
     own = {name: facts for name, facts in masters.items() if not is_of_other_cluster(facts, scan.facts)}
     skipped_database = False
     try:
-        live, note = await _read_live(cluster, checked.source, scan, own, costing, host_pods, protects=protects)
+        live, note = await _read_live(cluster, checked, own, costing, host_pods, protects=protects)
     except ResponseError as error:
         live = None
         note = str(error)
@@ -96,7 +97,7 @@ async def _gather_situation(
     move = checked.prepared.move
     # A new machine may take the name of a Node that the run deletes.
     replaced_masters = set(move.gone_nodes if move else ()).difference(host.node for host in cluster.inventory.hosts)
-    return Situation(
+    situation = Situation(
         snapshot=scan.outlines,
         now_s=now_s,
         live=live,
@@ -111,7 +112,20 @@ async def _gather_situation(
         stops_for_volumes=policies.pods.stop_for_volumes and policies.volumes not in (None, Volumes.NONE),
         stopped_s=stopped_at_latest(own, master_count, now_s),
         changed_resources=_changed_resources(scan, costing),
+        may_be_restored=_may_be_restored(checked, costing),
+        inherited=checked.predecessor.parking if checked.predecessor else Parking(),
     )
+    return with_earlier_restore(situation, costing.cost, _open_restore(checked))
+
+
+def _open_restore(checked: CheckedRestore) -> str | None:
+    if checked.predecessor and checked.predecessor.may_have_replaced_data:
+        return checked.predecessor.run
+    return None
+
+
+def _may_be_restored(checked: CheckedRestore, costing: DetailedCost) -> bool:
+    return bool(_open_restore(checked)) or may_be_restored(checked.masters.values(), checked.scan.facts, costing.cost)
 
 
 def _needs_keys(scan: SnapshotScan, live: OutlineStore) -> bool:
@@ -134,8 +148,7 @@ def _restarted_nodes(cluster: Cluster) -> set[str]:
 
 async def _read_live(
     cluster: Cluster,
-    source: ReadableSnapshot,
-    scan: SnapshotScan,
+    checked: CheckedRestore,
     masters: Mapping[str, HostFacts],
     costing: DetailedCost,
     host_pods: Mapping[str, Sequence[HostPod]],
@@ -143,8 +156,10 @@ async def _read_live(
     protects: bool,
 ) -> tuple[OutlineStore, str]:
     """Return today's objects, and why they may lack the last writes. Raises ResponseError."""
+    source = checked.source
+    scan = checked.scan
     if member := masters.get(costing.cost.compared_with):
-        live = await _read_changes(cluster, member, scan.outlines, costing, chain(*host_pods.values()))
+        live = await _read_changes(cluster, member, checked, costing, list(chain(*host_pods.values())))
         # A member without any Namespace has started empty, and knows nothing of the applications.
         if live.names("Namespace") or not scan.outlines.names("Namespace"):
             return live, "" if member.member.has_quorum else f"{member.host} has no quorum, and may lack them"
@@ -163,21 +178,26 @@ async def _read_live(
 
 
 async def _read_changes(
-    cluster: Cluster, member: HostFacts, snapshot: OutlineStore, costing: DetailedCost, host_pods: Iterable[HostPod]
+    cluster: Cluster, member: HostFacts, checked: CheckedRestore, costing: DetailedCost, host_pods: Sequence[HostPod]
 ) -> OutlineStore:
     if costing.outlined_changes is None:
         raise ResponseError(f"{member.host} has too many newer objects")
+    snapshot = checked.scan.outlines
     values: dict[bytes, bytes | None] = {}
     wanted = []
-    created_pods = {}
+    other_pods = {}
     for key, change in costing.outlined_changes.items():
         if change is ChangeKind.DELETED:
             values[key] = None
         elif _is_worth_reading(snapshot.prefix, key, change):
             wanted.append(key)
-        elif change is ChangeKind.CREATED and (place := parse_key(snapshot.prefix, key)).resource == "pods":
-            created_pods[place.full_name] = key
-    wanted += [created_pods[name] for name in unseen_rivals(snapshot, created_pods, host_pods)]
+        elif (place := parse_key(snapshot.prefix, key)).resource == "pods":
+            other_pods[place.full_name] = key
+    created = other_pods.keys() - snapshot.names("Pod")
+    names = set(unseen_rivals(snapshot, created, host_pods))
+    if _may_be_restored(checked, costing):
+        names.update(pods_to_verify(snapshot, other_pods, host_pods))
+    wanted += [other_pods[name] for name in sorted(names)]
     try:
         values |= await read_live_values(cluster, member, wanted, costing.cost.live_revision)
     except ResponseError as error:

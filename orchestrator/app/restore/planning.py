@@ -34,7 +34,7 @@ from orchestrator.core.model.finding import Finding
 from orchestrator.core.model.plan import Plan, PlanKind
 from orchestrator.core.plans.manual import cluster_token
 from orchestrator.core.plans.master import build_masters
-from orchestrator.core.plans.parking import releasing_hosts
+from orchestrator.core.plans.parking import can_park
 from orchestrator.core.plans.pods import complete_parking
 from orchestrator.core.plans.restore import RestorePlanner, make_strategy
 from orchestrator.core.plans.summary import (
@@ -90,10 +90,8 @@ async def _plan_checked(checked: CheckedRestore, session: Session) -> PlannedRes
     facts_by_host = checked.preflight.observation.facts_by_host
     method = restore_method(checked.strategy, checked.tool)
     bump_by = bump_amount(cluster.inventory, facts_by_host, method, scan.facts)
-    can_park = bool(bump_by and releasing_hosts(cluster.inventory, facts_by_host))
-    forecast = await forecast_restore(
-        cluster, checked, costing, host_pods, protects=request.protects, can_park=can_park
-    )
+    parks = can_park(cluster.inventory, facts_by_host, bump_by)
+    forecast = await forecast_restore(cluster, checked, costing, host_pods, protects=request.protects, can_park=parks)
     volumes = (*scan.contents.volumes, *forecast.newer_volumes)
     pods = PodCensus(host_pods, forecast.known_by_node, volumes, forecast.sidecars)
     if forecast.parking and not request.is_for_runbook:

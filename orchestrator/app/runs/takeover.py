@@ -16,11 +16,14 @@ from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.ids import local_run_directory
 from orchestrator.app.session.refusals import refuse_claimed
 from orchestrator.core.hosts.host_facts import STALE_HEARTBEAT_S, HostFacts
+from orchestrator.core.model.parking import Parking
 from orchestrator.core.model.plan import Plan
+from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.plans.master import build_masters
 from orchestrator.core.plans.pods import releases_after, with_kubelet_releases
 from orchestrator.core.plans.reconcile import median_live_claim
 from orchestrator.core.plans.take_over import with_take_over
+from orchestrator.core.runs.markers import has_phase_started
 from orchestrator.core.scripts import scripts_used_by
 from orchestrator.core.text import with_advice
 from orchestrator.engine.observe import Observation
@@ -43,6 +46,21 @@ class Predecessor:
 
     run: str
     plan: Plan | None
+    has_started_etcd: bool
+
+    @property
+    def may_have_replaced_data(self) -> bool:
+        if self.plan is None:
+            return True
+        if self.plan.undoes:  # the run before it may have started etcd
+            return True
+        return self.plan.kind.replaces_data and self.has_started_etcd
+
+    @property
+    def parking(self) -> Parking:
+        if self.plan and self.plan.parking:
+            return self.plan.parking
+        return Parking()
 
 
 async def find_predecessor(cluster: Cluster, run: str) -> Predecessor:
@@ -53,10 +71,11 @@ async def find_predecessor(cluster: Cluster, run: str) -> Predecessor:
     state = await wait_until_abandoned(cluster, await require_run(cluster, run))
     if not state.claims:
         raise RefusedError(f"run {run} holds no master: there is nothing to take over", suggest_command("status"))
+    has_started_etcd = has_phase_started(state.records, PhaseName.START)
     try:
-        return Predecessor(run, await state.read_likely_plan(cluster))
+        return Predecessor(run, await state.read_likely_plan(cluster), has_started_etcd)
     except HaltedError:
-        return Predecessor(run, None)
+        return Predecessor(run, None, has_started_etcd)
 
 
 async def refuse_open_run(cluster: Cluster, observation: Observation, taken_over: str) -> None:

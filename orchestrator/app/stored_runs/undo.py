@@ -49,7 +49,7 @@ from orchestrator.core.plans.trust import credible_records
 from orchestrator.core.plans.undo import abort, finish, rollback
 from orchestrator.core.plans.undo.finish import NothingLeftError
 from orchestrator.core.plans.undo.paths import with_planned_paths
-from orchestrator.core.plans.undo.pods import rollback_census
+from orchestrator.core.plans.undo.pods import rollback_census, undo_parking
 from orchestrator.core.plans.undo.target import UndoTarget, describe_undo_loss, estimate_undo
 from orchestrator.core.report.plan.overview import PlanPreview
 from orchestrator.core.report.runs.result import CompletedRun
@@ -383,6 +383,7 @@ async def _build_plan(
     )
     if not kind.reverts_a_run:
         return undo
+    undo = undo.model_copy(update={"parking": undo_parking(plan, phases, undo.parking)})
     if os.path.isfile(plan.identity_path):  # noqa: ASYNC240, PTH113 - another laptop may not have the file
         undo = undo.model_copy(update={"identity_path": plan.identity_path})
     if undone.needs_restore_after(kind):

@@ -7,16 +7,20 @@ does not wait for another host, nor does it delay a pod for another of the same 
 
 A pod is parked only on evidence that it was replaced. One that still runs would be ended by its kubelet. If a pod has a
 rival and cannot be parked, the run stops that rival during the outage (see `core.plans.pods`).
+
+Where the hosts and the live objects disagree about a pod, the hosts are right (see `earlier_restore`).
 """
 
 from __future__ import annotations
 
 import hashlib
+import re
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass, field
 
+from orchestrator.core.applications.earlier_restore import recreated_deployments, unbound_running_pods
 from orchestrator.core.applications.pod_groups import PodGroup, PodGroups, Workload
 from orchestrator.core.applications.situation import Harm, Situation
 from orchestrator.core.hosts.pods import HostPod, belongs_to_any
@@ -26,15 +30,29 @@ from orchestrator.core.text import join_names
 from orchestrator.kubernetes.fields import ENCRYPTED_PREFIX, ObjectError
 from orchestrator.kubernetes.outline_store import OutlineStore
 from orchestrator.kubernetes.outlines import Outline, is_terminating
-from orchestrator.kubernetes.parked_pods import has_ended, has_identity, has_lasting_volume, is_parked
+from orchestrator.kubernetes.parked_pods import (
+    SCHEDULER,
+    has_ended,
+    has_identity,
+    has_lasting_volume,
+    is_parked,
+    is_recreated,
+    runs_once,
+)
 from orchestrator.kubernetes.volumes import read_volume
 
 _DEFAULT_GRACE_S = 30
+_UID = re.compile(r"[0-9a-z-]*")
 
 
 @dataclass(frozen=True, slots=True)
 class _NewerPod:
-    """A pod that the snapshot does not bind to its Node. ``node`` is empty if it has none yet."""
+    """A pod that the snapshot does not bind to its Node.
+
+    Attributes:
+        uid: Empty if an earlier run only suspected that the Node has such a pod.
+        node: Empty if it has none yet.
+    """
 
     uid: str
     name: str
@@ -52,6 +70,9 @@ class ParkingChoice:
     stopping: dict[str, set[str]] = field(default_factory=lambda: defaultdict(set))
     unplaced: set[str] = field(default_factory=set)
     recreated: Collection[str] = ()
+    unbound: Collection[str] = ()
+    parked_before: tuple[ParkedPod, ...] = ()
+    unscheduled: Collection[str] = ()
     grace_s: int = 0
     harms: list[Harm] = field(default_factory=list)
 
@@ -63,6 +84,9 @@ class ParkingChoice:
             stopping={host: tuple(sorted(uids)) for host, uids in sorted(self.stopping.items())},
             recreated=tuple(sorted(self.recreated)),
             unplaced=tuple(sorted(self.unplaced)),
+            unbound=tuple(self.unbound),
+            parked_before=self.parked_before,
+            unscheduled=tuple(sorted(self.unscheduled)),
         )
 
 
@@ -74,7 +98,9 @@ def choose_parking(situation: Situation, groups: PodGroups, removed: Collection[
             if name not in removed:
                 chooser.consider(name, workload, group)
         chooser.consider_missing(workload, group)
+        chooser.report_duplicates(workload, group)
     chooser.consider_unknown_pods()
+    chooser.report_unscheduled_pods(removed)
     chooser.name_unprotected_workloads()
     return chooser.choice
 
@@ -99,11 +125,7 @@ def _has_ordinal(pod_name: str) -> bool:
 
 
 def _is_exclusive(deployment: Outline) -> bool:
-    return _is_recreated(deployment) or has_lasting_volume(deployment.spec.template)
-
-
-def _is_recreated(deployment: Outline) -> bool:
-    return bool(deployment.spec.strategy.type == "Recreate")
+    return is_recreated(deployment) or has_lasting_volume(deployment.spec.template)
 
 
 class _NewerPods:
@@ -113,7 +135,9 @@ class _NewerPods:
         self.by_name: dict[str, set[_NewerPod]] = defaultdict(set)
         self.by_workload: dict[Workload, set[_NewerPod]] = defaultdict(set)
         self.by_volume: dict[str, set[_NewerPod]] = defaultdict(set)
-        for pod in (*_on_hosts(situation, groups), *_in_live_data(situation, groups)):
+        # A pod that only restored objects show may have ended long ago.
+        self.confirmed = {*_on_hosts(situation, groups), *_inherited(situation, groups)}
+        for pod in (*self.confirmed, *_in_live_data(situation, groups)):
             self.by_name[pod.name].add(pod)
             self.by_workload[pod.workload].add(pod)
             for volume in pod.volumes:
@@ -125,7 +149,7 @@ def _on_hosts(situation: Situation, groups: PodGroups) -> Iterator[_NewerPod]:
     for workload, group in groups.by_workload.items():
         for pod in group.newer:
             yield _host_pod(pod, groups.running[pod.uid], workload)
-    if situation.has_current_objects:
+    if situation.has_current_objects and not situation.may_be_restored:
         return
     # A pod between two crashes has no container, but it has its volumes, and starts again.
     for node, pods in situation.pods_by_node.items():
@@ -139,12 +163,46 @@ def _host_pod(pod: HostPod, node: str, workload: Workload) -> _NewerPod:
     return _NewerPod(pod.uid, f"{pod.namespace}/{pod.name}", node, workload, frozenset(pod.volumes), pod.grace_s)
 
 
+def _inherited(situation: Situation, groups: PodGroups) -> Iterator[_NewerPod]:
+    """Yield the pods for which the open run still waits. Their hosts may be unreachable, or still have their mounts."""
+    if not situation.inherited.pods:
+        return
+    node_by_host = {host: node for node, host in situation.hosts_by_node.items()}
+    volume_by_claim = _volumes_by_claim(situation.snapshot)
+    for parked in situation.inherited.pods:
+        if parked.uid in groups.running or _is_released(situation, parked):
+            continue
+        stored = situation.snapshot.get("Pod", parked.name)
+        is_same_pod = stored is not None and stored.metadata.uid == parked.uid
+        volumes = _volumes_of(parked.name, stored, volume_by_claim) if stored else frozenset()
+        workload = groups.workload_of_name(parked.name)
+        for rival in parked.rivals:
+            node = node_by_host.get(rival.host)
+            if node is None or not _UID.fullmatch(rival.uid):  # that plan was read from a host, and is untrusted
+                continue
+            if rival.uid:  # another snapshot may have the replacement pod itself
+                is_awaited = rival.uid not in groups.known_by_node.get(node, ())
+            else:
+                is_awaited = is_same_pod and node not in situation.pods_by_node
+            if is_awaited:
+                yield _NewerPod(rival.uid, parked.name, node, workload, volumes, situation.inherited.grace_s)
+
+
+def _is_released(situation: Situation, parked: ParkedPod) -> bool:
+    live = situation.live_object("Pod", parked.name)
+    if live is None or live.metadata.uid != parked.uid:
+        return False
+    return live.spec.schedulerName == SCHEDULER and not is_parked(live)
+
+
 def _in_live_data(situation: Situation, groups: PodGroups) -> Iterator[_NewerPod]:
     """Yield the newer pods that no host runs: they are on a host that has not answered, or are yet to start."""
     live = situation.live
     if live is None:
         return
     running = {f"{pod.namespace}/{pod.name}" for pod in situation.running_pods()}
+    if situation.may_be_restored:  # the running pod of that name may be another pod
+        running.clear()
     known = {(node, uid) for node, uids in groups.known_by_node.items() for uid in uids}
     volume_by_claim = _volumes_by_claim(live)
     for name in live.names("Pod"):
@@ -152,6 +210,8 @@ def _in_live_data(situation: Situation, groups: PodGroups) -> Iterator[_NewerPod
             continue
         pod = live.get("Pod", name)
         if pod is None or has_ended(pod) or (pod.spec.nodeName, pod.metadata.uid) in known:
+            continue
+        if groups.running.get(pod.metadata.uid) == pod.spec.nodeName:
             continue
         volumes = _volumes_of(name, pod, volume_by_claim)
         yield _NewerPod(pod.metadata.uid, name, pod.spec.nodeName, groups.workload_of(name, pod), volumes)
@@ -179,8 +239,12 @@ class _Chooser:
         self._omitted_nodes = situation.omitted_nodes()
         self._silent_workers = sorted(set(situation.workers).difference(situation.pods_by_node))
         self._exposed: dict[Workload, set[str]] = defaultdict(set)  # the Nodes on which the run must stop its pods
-        recreated = {name for name, deployment in self._snapshot.items("Deployment") if _is_recreated(deployment)}
-        self.choice = ParkingChoice(recreated=recreated)
+        self._parked_before = {pod.uid for pod in situation.parked_before}
+        self.choice = ParkingChoice(
+            recreated=recreated_deployments(self._snapshot),
+            unbound=unbound_running_pods(situation),
+            parked_before=situation.parked_before,
+        )
 
     def candidates(self, group: PodGroup) -> Iterator[str]:
         """Yield the pods that may have been replaced. Most are not, and decoding them all again would take seconds."""
@@ -188,8 +252,22 @@ class _Chooser:
         for name in group.unknown:
             if name in self._groups.unbound or name.partition("/")[0] in self._newer.namespaces:
                 yield name
-        # A pod without a Node may have got one since. The scheduler would choose again.
-        yield from (name for name in group.kept if name in self._groups.unbound)
+        for name in group.kept:
+            # A pod without a Node may have got one since. The scheduler would choose again.
+            if name in self._groups.unbound or self._is_only_an_object(name):
+                yield name
+
+    def _is_only_an_object(self, name: str) -> bool:
+        """Return whether the hosts contradict the live objects, which still have this pod."""
+        if name not in self._groups.idle and name not in self._newer.by_name:
+            return False
+        pod = self._snapshot.get("Pod", name)
+        if pod is None or pod.metadata.uid in self._groups.running:
+            return False
+        if name in self._newer.by_name or pod.metadata.uid not in self._on_hosts:
+            return True
+        # Only its logs are left. Without an earlier restore, that means that it has crashed or finished.
+        return self._situation.may_be_restored and not runs_once(pod)
 
     def consider(self, name: str, workload: Workload, group: PodGroup) -> None:
         """Decide about one pod of the snapshot."""
@@ -198,8 +276,9 @@ class _Chooser:
             return
         volumes = _volumes_of(name, pod, self._volume_by_claim)
         rivals = self._reachable(workload, self._find_rivals(name, pod, workload, volumes))
-        is_replaced = name in group.gone or any(rival.name == name for rival in rivals)
-        suspects = self._suspected_workers(pod, rivals) if is_replaced else []
+        has_stopped = name in group.gone or name in self._groups.idle
+        is_replaced = has_stopped or any(rival.name == name for rival in rivals)
+        suspects = self._suspected_workers(pod, rivals) if is_replaced or is_parked(pod) else []
         if not (rivals or suspects or is_parked(pod)):
             return
         if (is_replaced or is_parked(pod)) and self._can_park(name, pod, workload):
@@ -240,6 +319,27 @@ class _Chooser:
                     self.choice.stopping[self._host(node)].add(pod.uid)
         if self._snapshot.is_all_unreadable("Pod"):
             self._stop((), self._situation.workers)
+
+    def report_duplicates(self, workload: Workload, group: PodGroup) -> None:
+        """Report the pods that an earlier restore has started beside their replacements. It is too late to park."""
+        for newer in group.newer:
+            name = f"{newer.namespace}/{newer.name}"
+            if not newer.is_stateful or name not in group.kept:
+                continue
+            pod = self._snapshot.get("Pod", name)
+            if pod and pod.metadata.uid in self._groups.running:
+                host = self._host(self._groups.running[newer.uid])
+                what = f"already runs {name} twice; the replacement pod on {host} will be stopped"
+                self.choice.harms.append(Harm(EffectKind.RUNS_TWICE, str(workload), what))
+                self.choice.stopping[host].add(newer.uid)
+
+    def report_unscheduled_pods(self, removed: Collection[str]) -> None:
+        """Report the pods that may take a parked pod's resources, because the scheduler does not count that pod."""
+        if not any(pod.node for pod in self.choice.pods):
+            return
+        active = {name for group in self._groups.by_workload.values() for name in group.stored}
+        parked = {pod.name for pod in self.choice.pods}
+        self.choice.unscheduled = (self._groups.unbound & active).difference(parked, removed)
 
     def name_unprotected_workloads(self) -> None:
         """Record the pods that only a worker which has not answered could have kept from running twice."""
@@ -284,7 +384,7 @@ class _Chooser:
     def _reachable(self, workload: Workload, rivals: Iterable[_NewerPod]) -> list[_NewerPod]:
         """Return the rivals whose end the run can see, and record the others."""
         reachable = []
-        for rival in sorted(rivals, key=lambda pod: pod.uid):
+        for rival in sorted(rivals, key=lambda pod: (pod.uid, pod.node, sorted(pod.volumes))):
             if not rival.node:
                 self.choice.unplaced.add(rival.uid)
             elif rival.node in self._omitted_nodes:
@@ -301,8 +401,16 @@ class _Chooser:
 
     def _suspected_workers(self, pod: Outline, rivals: Collection[_NewerPod]) -> list[str]:
         """Return the silent workers, if nothing else shows where the pod's successor is."""
+        situation = self._situation
+        if not self._newer.confirmed.isdisjoint(rivals):
+            return []
+        if situation.live and not situation.may_be_restored:
+            return []
+        if pod.metadata.uid in self._parked_before:  # a completed run leaves a pod parked only for a skipped worker
+            skipped = filter(self._is_listed, situation.lost_nodes)
+            return sorted({*self._silent_workers, *skipped})
         may_be_crashing = pod.metadata.uid in self._on_hosts
-        if rivals or may_be_crashing or self._situation.live or pod.spec.restartPolicy in ("Never", "OnFailure"):
+        if may_be_crashing or runs_once(pod):
             return []
         return self._silent_workers
 
@@ -315,8 +423,7 @@ class _Chooser:
         if is_terminating(pod) or workload.kind == "DaemonSet":
             return False
         # From the container that is left, kubelet reports that such a pod has finished. Parked, it would run again.
-        runs_once = pod.spec.restartPolicy in ("Never", "OnFailure")
-        return not (runs_once and pod.spec.nodeName and pod.metadata.uid in self._on_hosts)
+        return not (runs_once(pod) and pod.spec.nodeName and pod.metadata.uid in self._on_hosts)
 
     def _park(
         self, name: str, pod: Outline, rivals: list[_NewerPod], suspects: Iterable[str], volumes: frozenset[str]
@@ -326,10 +433,11 @@ class _Chooser:
         others = [rival for rival in rivals if (rival.uid, rival.node) != (uid, node)]
         awaited = [Rival(host=self._host(worker)) for worker in suspects]
         for rival in others:
-            mounts = () if rival.node == node else self._mount_names(volumes & rival.volumes)
+            has_other_mounts = bool(rival.uid) and rival.node != node
+            mounts = self._mount_names(volumes & rival.volumes) if has_other_mounts else ()
             awaited.append(Rival(host=self._host(rival.node), uid=rival.uid, mounts=mounts))
             self.choice.grace_s = max(self.choice.grace_s, rival.grace_s)
-        self.choice.pods.append(ParkedPod(name=name, uid=uid, node=node, rivals=tuple(awaited)))
+        self.choice.pods.append(ParkedPod(name=name, uid=uid, node=node, rivals=tuple(dict.fromkeys(awaited))))
 
     def _next_node(self, pod: Outline, rivals: list[_NewerPod]) -> str:
         """Return the pod's old Node, or nothing if its controller has to make it anew."""
@@ -357,7 +465,9 @@ class _Chooser:
     def _stop(self, rivals: Iterable[_NewerPod], nodes: Iterable[str]) -> None:
         for rival in rivals:
             if self._is_listed(rival.node):
-                self.choice.stopping[self._host(rival.node)].add(rival.uid)
+                uids = self.choice.stopping[self._host(rival.node)]
+                if rival.uid:
+                    uids.add(rival.uid)
                 self._exposed[rival.workload].add(rival.node)
         for node in nodes:
             self.choice.stopping.setdefault(self._host(node), set())

@@ -71,6 +71,7 @@ class PodGroups:
         doubtful_by_node: The running pods that have the name of an unreadable pod. They are neither known nor newer.
         running: The Node of each pod that runs on a host which has answered, by UID.
         unbound: The pods that have no Node in the snapshot.
+        idle: The pods that do not run on their host, which has responded.
     """
 
     def __init__(self, situation: Situation) -> None:
@@ -78,7 +79,9 @@ class PodGroups:
         self.known_by_node: dict[str, list[str]] = defaultdict(list)
         self.doubtful_by_node: dict[str, list[HostPod]] = defaultdict(list)
         self.unbound: set[str] = set()
+        self.idle: set[str] = set()
         self._situation = situation
+        self._parked_before = {pod.uid for pod in situation.parked_before}
         self.running: dict[str, str] = {}
         for node, pods in situation.pods_by_node.items():
             self.running.update((pod.uid, node) for pod in pods if pod.containers)
@@ -104,8 +107,10 @@ class PodGroups:
         return self._controller("Pod", name, pod)
 
     def workload_of_host_pod(self, pod: HostPod) -> Workload:
+        return self.workload_of_name(f"{pod.namespace}/{pod.name}")
+
+    def workload_of_name(self, name: str) -> Workload:
         """Prefer the snapshot's pod of that name: whoever owns it, the newer pod has taken its place."""
-        name = f"{pod.namespace}/{pod.name}"
         if namesake := self._situation.snapshot.get("Pod", name) or self._situation.live_object("Pod", name):
             return self.workload_of(name, namesake)
         return self._workload_by_name(name)
@@ -121,6 +126,8 @@ class PodGroups:
         is_mirror_pod = workload.kind == "Node"
         if is_mirror_pod or pod.status.phase in ("Succeeded", "Failed"):
             return
+        if node in self._situation.pods_by_node and uid not in self.running:
+            self.idle.add(name)
         group = self.by_workload[workload]
         match self._still_exists(name, uid, node):
             case True:
@@ -134,15 +141,21 @@ class PodGroups:
         live = self._situation.live
         if uid in self.running:
             return bool(node)  # a pod that was placed after the snapshot is placed again
+        if uid in self._parked_before:
+            return False
         has_answered = node in self._situation.pods_by_node
         if live is None:
             return False if has_answered else None
         if has_answered and uid not in self._on_hosts and not self._situation.has_current_objects:
             return False
-        if live.shares(self._situation.snapshot, "Pod", name):
-            return True
-        today = live.get("Pod", name)
-        return today is not None and today.metadata.uid == uid
+        if not live.shares(self._situation.snapshot, "Pod", name):
+            today = live.get("Pod", name)
+            if today is None or today.metadata.uid != uid:
+                return False
+        is_unobserved = bool(node) and not has_answered
+        if is_unobserved and self._situation.may_be_restored:  # that restore may have recreated only the object
+            return None
+        return True
 
     def _controller(self, kind: str, name: str, outline: Outline) -> Workload:
         for owner in outline.metadata.ownerReferences:

@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 
 from orchestrator.core.hosts.pods import HostPod
 from orchestrator.core.model.applications import EffectKind, ProtectiveWrite
+from orchestrator.core.model.parking import ParkedPod, Parking
 from orchestrator.kubernetes.outline_store import OutlineStore
 from orchestrator.kubernetes.outlines import Outline
 
@@ -31,6 +32,10 @@ class Situation:
         stops_for_volumes: Whether the run stops every pod that has a volume.
         stopped_s: When the controllers stopped working at the latest, or None if they may still work.
         changed_resources: The resources and foreign key prefixes that may differ from the snapshot's.
+        may_be_restored: Whether an earlier restore may have replaced the live data. Then ``live`` does not show which
+            pods run, even if it is current.
+        inherited: The parking of the open run that this restore takes over.
+        parked_before: The pods that are parked in the live data. Without ``live``, the pods that may be parked.
     """
 
     snapshot: OutlineStore
@@ -48,6 +53,9 @@ class Situation:
     stops_for_volumes: bool = False
     stopped_s: float | None = None
     changed_resources: Collection[str] = ()
+    may_be_restored: bool = False
+    inherited: Parking = field(default_factory=Parking)
+    parked_before: tuple[ParkedPod, ...] = ()
 
     @property
     def has_current_objects(self) -> bool:

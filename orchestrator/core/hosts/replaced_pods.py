@@ -11,7 +11,7 @@ from base64 import b64encode
 from collections import defaultdict
 from collections.abc import Collection, Iterable
 
-from orchestrator.core.hosts.pods import belongs_to_any
+from orchestrator.core.hosts.pods import HostPod, belongs_to_any
 from orchestrator.core.hosts.queries import read_range
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.parking import Parking
@@ -72,12 +72,16 @@ def _by_node(parking: Parking, pairs: Iterable[KeyValue]) -> dict[str, list[str]
         if not is_new or uid in planned:
             continue
         name = "/".join(pair.key.decode(errors="replace").split("/")[-2:])
-        if pod.spec.nodeName and _must_not_run_twice(name, pod, recreated):
+        if pod.spec.nodeName and _is_exclusive(name, pod, recreated):
             uids[pod.spec.nodeName].append(uid)
     return uids
 
 
-def _must_not_run_twice(name: str, pod: Outline, recreated: Collection[str]) -> bool:
+def _is_exclusive(name: str, pod: Outline, recreated: Collection[str]) -> bool:
     if has_ended(pod):
         return False
     return has_identity(pod) or has_lasting_volume(pod) or belongs_to_any(name, recreated)
+
+
+def must_not_run_twice(pod: HostPod, recreated: Collection[str]) -> bool:
+    return pod.is_stateful or belongs_to_any(f"{pod.namespace}/{pod.name}", recreated)

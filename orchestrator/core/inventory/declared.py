@@ -200,6 +200,11 @@ class PodPolicy(_Model):
     ready_timeout_s: Seconds = Field(
         120, description="Seconds to wait for the pods of restarted workers, before the next batch starts anyway."
     )
+    park: Boolean = Field(
+        True,
+        description="Whether a restore parks replaced pods, by editing them in a copy of the snapshot. If false, their "
+        "replacement pods stop during the outage. The revision bump is not affected.",
+    )
     stop_for_volumes: Boolean = Field(
         False, description="Whether every pod with a persistent volume stops before the volumes' pause or hook."
     )

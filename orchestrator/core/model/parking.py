@@ -49,6 +49,11 @@ class Parking(Frozen):
         unplaced: The UIDs of the newer pods that must not run twice, and had no Node yet.
         pods_by_host: The first digits of the UIDs of the pods that each host had. A rollback lets those run.
         sidecars: For a rollback too: the workloads' sidecars, joined with commas, by `NAMESPACE/NAME`.
+        unbound: The UIDs of the running pods that the replaced data may lack, because that data came from an earlier
+            restore. A rollback stops them.
+        parked_before: The pods that an earlier restore had left parked in the replaced data. In the plan of an undo,
+            these are the pods that the undo cannot release.
+        unscheduled: The snapshot's pods without a Node, which the scheduler may give a parked pod's resources.
     """
 
     pods: tuple[ParkedPod, ...] = ()
@@ -60,6 +65,9 @@ class Parking(Frozen):
     unplaced: tuple[str, ...] = ()
     pods_by_host: dict[str, str] = Field(default_factory=dict)
     sidecars: dict[str, str] = Field(default_factory=dict)
+    unbound: tuple[str, ...] = ()
+    parked_before: tuple[ParkedPod, ...] = ()
+    unscheduled: tuple[str, ...] = ()
 
     @property
     def writes(self) -> tuple[ProtectiveWrite, ...]:

@@ -24,6 +24,12 @@ from orchestrator.core.runs.parked_pods import GONE_SCRIPT, PARKED_SCRIPT
 from orchestrator.kubernetes.parked_pods import SCHEDULER
 
 
+def can_park(inventory: Inventory, facts_by_host: Mapping[str, HostFacts], bump_by: int) -> bool:
+    if not inventory.policies.pods.park:
+        return False
+    return bool(bump_by and releasing_hosts(inventory, facts_by_host))
+
+
 def releasing_hosts(inventory: Inventory, facts_by_host: Mapping[str, HostFacts]) -> list[Host]:
     """Return the hosts that have an API server, and a login that may bind pods. Without one, no pod is parked."""
     return [host for host in inventory.hosts_to_stop if _can_release(host, facts_by_host[host.name])]
@@ -87,7 +93,7 @@ class ParkingPlanner:
                 "scheduler_kubeconfig": own_kubeconfig(facts, ControlPlaneComponent.SCHEDULER),
                 "scheduler": SCHEDULER,
             }
-            yield Query(host=host.name, call=query_script(PARKED_SCRIPT, values))
+            yield Query(host=host.name, call=query_script(PARKED_SCRIPT, values, timeout_s=timeouts.RELEASE_S))
 
     def _gone_queries(self, parking: Parking) -> Iterator[Query]:
         names = {rival.host for pod in parking.pods for rival in pod.rivals}

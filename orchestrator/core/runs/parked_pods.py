@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterable, Sequence
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.outcome import Output
 from orchestrator.core.model.parking import ParkedPod, Rival
-from orchestrator.core.model.plan import Plan, Query
+from orchestrator.core.model.plan import Phase, Plan, Query
 from orchestrator.core.runs.progress import suggest_resume
 from orchestrator.core.runs.result import StillParked
 from orchestrator.core.text import join_names, one_per_line, truncate_list, with_advice
@@ -26,6 +26,18 @@ def planned_pods(plan: Plan) -> tuple[ParkedPod, ...]:
 def planned_queries(plan: Plan, file: str) -> list[Query]:
     queries = [query for phase in plan.phases for query in phase.queries]
     return [query for query in queries if _runs_file(query, file)]
+
+
+def can_release(phases: Iterable[Phase]) -> bool:
+    return any(_runs_file(query, PARKED_SCRIPT) for phase in phases for query in phase.queries)
+
+
+def left_parked(plan: Plan) -> tuple[StillParked, ...]:
+    """Return the pods that are parked in the data to which an undo returns, if the undo cannot release them."""
+    if plan.parking is None or not plan.kind.reverts_a_run:
+        return ()
+    reason = f"an earlier restore parked it, and this {plan.kind} cannot verify that its replacement pod has terminated"
+    return tuple(StillParked(pod, reason) for pod in plan.parking.parked_before)
 
 
 def _runs_file(query: Query, file: str) -> bool:
@@ -69,6 +81,8 @@ def refusals(pods: Sequence[ParkedPod], lines: Iterable[str]) -> dict[str, str]:
         answer = answers.get(pod.uid, "")
         if not answer or answer.startswith("000"):
             reasons[pod.uid] = "no API server has answered the request to release it"
+        elif answer.startswith("504"):
+            reasons[pod.uid] = f"its release timed out; check the admission webhooks for pods/binding: {answer}"
         elif not answer.startswith("2"):
             reasons[pod.uid] = f"the API server refuses to release it: {answer}"
     return reasons

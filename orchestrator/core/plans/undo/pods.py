@@ -1,17 +1,23 @@
-"""Which pods a rollback must stop. It parks none, because it starts etcd on the old data exactly as that was."""
+"""Which pods a rollback must stop. It parks none, because it starts etcd on the old data exactly as that was.
+
+But if the old data came from an earlier restore, it may have parked pods. The rollback releases those.
+"""
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.hosts.pods import HostPod, PodCensus, belongs_to_any
+from orchestrator.core.hosts.pods import HostPod, PodCensus
+from orchestrator.core.hosts.replaced_pods import must_not_run_twice
 from orchestrator.core.inventory.inventory import Inventory
-from orchestrator.core.model.parking import Parking
-from orchestrator.core.model.plan import Plan
+from orchestrator.core.model.parking import ParkedPod, Parking, Rival
+from orchestrator.core.model.plan import Phase, Plan
 from orchestrator.core.plans.pod_hints import UID_DIGITS
 from orchestrator.core.plans.pods import complete_parking
+from orchestrator.core.runs.parked_pods import can_release
 
 
 def rollback_census(
@@ -30,6 +36,7 @@ def rollback_census(
     if restore.parking is None:  # every worker has recorded its own pods
         return PodCensus(pods_by_host, volumes=restore.volumes)
     recreated = set(restore.parking.recreated)
+    unbound = set(restore.parking.unbound)
     known_by_node = {}
     stopping: dict[str, tuple[str, ...]] = {}
     for host in (*inventory.hosts_to_stop, *inventory.workers):
@@ -38,17 +45,48 @@ def rollback_census(
             continue
         pods = pods_by_host[host.name]
         found = restore.parking.pods_by_host.get(host.name, "").split()
-        known = {pod.uid for pod in pods if pod.uid[:UID_DIGITS] in found}
-        exclusive = {pod.uid for pod in pods if _must_not_run_twice(pod, recreated)}
+        known = {pod.uid for pod in pods if pod.uid[:UID_DIGITS] in found} - unbound
+        exclusive = {pod.uid for pod in pods if must_not_run_twice(pod, recreated)}
         if has_replaced_pods:
             known -= exclusive
         known_by_node[host.node] = sorted(known)
         if newer := exclusive - known:
             stopping[host.name] = tuple(sorted(newer))
     census = PodCensus(pods_by_host, known_by_node, restore.volumes, restore.parking.sidecars)
-    parking = Parking(stopping=stopping, recreated=restore.parking.recreated)
+    parked = _with_awaited_hosts(restore.parking.parked_before, inventory, pods_by_host, stopping)
+    parking = Parking(pods=parked, stopping=stopping, recreated=restore.parking.recreated)
     return replace(census, parking=complete_parking(parking, inventory, facts_by_host, census))
 
 
-def _must_not_run_twice(pod: HostPod, recreated: set[str]) -> bool:
-    return pod.is_stateful or belongs_to_any(f"{pod.namespace}/{pod.name}", recreated)
+def _with_awaited_hosts(
+    parked: Sequence[ParkedPod],
+    inventory: Inventory,
+    pods_by_host: Mapping[str, Sequence[HostPod]],
+    stopping: Mapping[str, Sequence[str]],
+) -> tuple[ParkedPod, ...]:
+    """Make each pod wait for the hosts that may run its replacement: a pod that stops in the same namespace.
+
+    Each host finds its newer pods itself. A UID would not do, because a pod that stops out of doubt may start again.
+    """
+    hosts = (*inventory.hosts_to_stop, *inventory.workers, *inventory.skipped)
+    unobserved = {host.name for host in hosts}.difference(pods_by_host)
+    released = {(pod.uid, pod.node) for pod in parked}
+    hosts_by_namespace = defaultdict(set)
+    for host, uids in stopping.items():
+        for pod in pods_by_host.get(host, ()):
+            if pod.uid in uids and (pod.uid, inventory.host(host).node) not in released:
+                hosts_by_namespace[pod.namespace].add(host)
+
+    def with_hosts(pod: ParkedPod) -> ParkedPod:
+        awaited = unobserved | hosts_by_namespace[pod.name.partition("/")[0]]
+        return pod.model_copy(update={"rivals": tuple(Rival(host=host) for host in sorted(awaited))})
+
+    return tuple(map(with_hosts, parked))
+
+
+def undo_parking(undone: Plan, phases: Sequence[Phase], parking: Parking | None) -> Parking | None:
+    """Return the parking of an abort or a rollback. If it cannot release the old data's parked pods, it lists them."""
+    parked = undone.parking.parked_before if undone.parking else ()
+    if not parked or can_release(phases):
+        return parking
+    return (parking or Parking()).model_copy(update={"pods": (), "parked_before": parked})

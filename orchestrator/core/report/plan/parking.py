@@ -9,14 +9,40 @@ from orchestrator.core.model.parking import ParkedPod
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.report.documents import ParkedPodEntry
 from orchestrator.core.report.output import Lines
-from orchestrator.core.runs.parked_pods import planned_pods
+from orchestrator.core.runs.parked_pods import left_parked, planned_pods
 from orchestrator.core.runs.result import StillParked
 from orchestrator.core.text import MAX_LISTED, agree, join_names, printable, shell_line
+from orchestrator.kubernetes.parked_pods import SCHEDULER
 
 
 def planned_lines(plan: Plan, *, shows_all: bool) -> Lines:
     """Return what the plan says about the pods that it parks."""
-    pods = planned_pods(plan)
+    lines = list(_parked_lines(planned_pods(plan), shows_all=shows_all))
+    if plan.parking and plan.parking.unscheduled:
+        names = join_names(plan.parking.unscheduled)
+        risk = "they may take a parked pod's resources on its Node, and kubelet would then reject the parked pod"
+        lines.append(("", f"warning: the snapshot has unscheduled pods ({names}); {risk}"))
+    if left := [entry.pod.name for entry in left_parked(plan)]:
+        lines.append(("parked", f"{join_names(left)} will stay parked; the result will list the release commands"))
+    return tuple(lines)
+
+
+def released_lines(plan: Plan, parked: Sequence[StillParked]) -> Lines:
+    """Advise recreating the released pods, because a pod's scheduler name is immutable."""
+    waiting = {entry.pod.uid for entry in parked}
+    bound = [pod for pod in planned_pods(plan) if pod.node]
+    names = [pod.name for pod in bound if pod.uid not in waiting]
+    if not names:
+        return ()
+    advice = f"recreate {agree(len(names), 'this pod', 'these pods')} when convenient"
+    reason = f"a released pod keeps the scheduler name {SCHEDULER}, so a copy that Velero restores would stay Pending"
+    return (
+        ("released", f"{join_names(names)}: {advice}; {reason}"),
+        ("", f"kubectl get pods -A --field-selector spec.schedulerName={SCHEDULER}"),
+    )
+
+
+def _parked_lines(pods: Sequence[ParkedPod], *, shows_all: bool) -> Lines:
     if not pods:
         return ()
     if shows_all:

@@ -27,7 +27,7 @@ from orchestrator.core.report.plan.overview import (
     restarted_workers,
     sets_timers,
 )
-from orchestrator.core.report.plan.parking import parked_entries, still_parked_lines
+from orchestrator.core.report.plan.parking import parked_entries, released_lines, still_parked_lines
 from orchestrator.core.report.plan.settings import version_lines
 from orchestrator.core.report.runs.api_check import api_check_lines
 from orchestrator.core.report.runs.down import DOWN_LABEL, down_lines
@@ -125,6 +125,7 @@ class CompletedRun(Summary, Suggesting):
             lines.append(("left out", _describe_left_out(plan)))
         lines += [(DOWN_LABEL, line) for line in down_lines(result.down)]
         lines += [("static pods", line) for line in group_reasons(self.static_pods)]
+        lines += released_lines(plan, result.parked_pods)
         lines += _held_back_lines(plan)
         lines += check_lines(plan)
         lines += health_lines(self.health) if self.health else ()

@@ -241,3 +241,10 @@ def test_the_plan_names_a_pod_that_a_silent_worker_leaves_unprotected(pods_by_no
     warnings = [effect.what for effect in effects if "(no answer)" in effect.what]
     expected = f"may run twice: a newer pod may be on {host} (no answer), and the older pod is not parked"
     assert warnings == ([expected] if host else [])
+
+
+@pytest.mark.parametrize(("newer", "expected"), [([NEW_DB], ("shop/waiting",)), ([], ())])
+def test_unscheduled_pods_matter_only_if_a_pod_is_parked(newer, expected):
+    failed = with_fields(pod("failed", node=""), "status", phase="Failed")
+
+    assert parking([*DB, pod("waiting", node=""), failed], {"w1": [], "w2": newer}).unscheduled == expected

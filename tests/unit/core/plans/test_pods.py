@@ -8,16 +8,19 @@ import pytest
 
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.pods import HostPod, PodCensus
-from orchestrator.core.inventory.declared import PodPolicy, Restart, Volumes
+from orchestrator.core.inventory.declared import Paths, PodPolicy, Restart, Volumes
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.parking import ParkedPod, Parking, Rival
 from orchestrator.core.model.plan import Phase, Plan
 from orchestrator.core.model.step_name import PhaseName, StepName
+from orchestrator.core.plans.parking import can_park
 from orchestrator.core.plans.pod_hints import PodHints
 from orchestrator.core.plans.pods import complete_parking, estimate_pod_wait_s, releases_after, with_kubelet_releases
 from orchestrator.core.plans.undo.pods import rollback_census
 from orchestrator.core.plans.workers import workers_phase
+from orchestrator.core.report.plan.parking import planned_lines, released_lines
 from orchestrator.core.runs.pod_steps import pod_steps
+from orchestrator.core.runs.result import StillParked
 from orchestrator.distros import KUBLR
 from orchestrator.kubernetes.volumes import Volume
 from tests.support import builders
@@ -124,3 +127,38 @@ def test_a_host_is_told_only_of_its_own_volumes_and_sidecars() -> None:
         "host_volumes": "disk=/disk",
         "sidecars": "shop/db=proxy,logs",
     }
+
+
+PARKED = ParkedPod(name="shop/db-0", uid="old", node="worker-2")
+
+
+def test_a_rollback_to_restored_data_stops_the_pods_that_only_the_hosts_knew() -> None:
+    inventory = builders.inventory()
+    before = Parking(unbound=(NEWER.uid,), parked_before=(PARKED,))
+    parking = complete_parking(before, inventory, builders.masters(), CENSUS)
+    restore = builders.plan().model_copy(update={"parking": parking})
+    pods = {**dict.fromkeys(restore.masters, ()), **CENSUS.by_host}
+    census = rollback_census(restore, inventory, builders.masters(), pods, has_replaced_pods=False)
+    assert census.parking
+    assert census.parking.stopping == {"worker-1": (NEWER.uid,), "worker-2": ()}
+    assert census.parking.pods[0].rivals == (Rival(host="worker-1"), Rival(host="worker-2"))
+
+
+@pytest.mark.parametrize("park", [True, False])
+def test_the_inventory_can_turn_parking_off(park: bool) -> None:
+    logins = ((Paths().kubeconfig, ""),)
+    masters = builders.masters().items()
+    views = {name: replace(view, needs=replace(view.needs, logins=logins)) for name, view in masters}
+    assert can_park(with_policy(PodPolicy(park=park)), views, bump_by=1000) == park
+
+
+def test_the_plan_warns_of_unscheduled_pods() -> None:
+    plan = builders.plan().model_copy(update={"parking": Parking(pods=(PARKED,), unscheduled=("shop/big",))})
+    assert "unscheduled pods (shop/big)" in planned_lines(plan, shows_all=False)[-1][1]
+
+
+def test_the_result_advises_recreating_only_the_pods_that_were_bound() -> None:
+    deleted = ParkedPod(name="shop/db-1", uid="other", node="")
+    plan = builders.plan().model_copy(update={"parking": Parking(pods=(PARKED, deleted))})
+    assert released_lines(plan, ())[0][1].startswith("shop/db-0: recreate this pod")
+    assert released_lines(plan, [StillParked(PARKED, "it waits")]) == ()

@@ -1,0 +1,103 @@
+"""Recognize live objects that come from an earlier restore, whether a run or the operator has made it.
+
+Such objects describe the pods of that restore's snapshot. The hosts run other pods until each kubelet has relisted,
+which may never happen without a revision bump, or on a worker that is cut off.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator
+from dataclasses import replace
+
+from orchestrator.core.applications.situation import Situation
+from orchestrator.core.hosts.history import was_placed_later
+from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.hosts.pods import HostPod, belongs_to_any
+from orchestrator.core.hosts.replaced_pods import must_not_run_twice
+from orchestrator.core.model.cost import Cost
+from orchestrator.core.model.parking import ParkedPod
+from orchestrator.etcd.snapshot import SnapshotFacts
+from orchestrator.kubernetes.outline_store import OutlineStore
+from orchestrator.kubernetes.parked_pods import SCHEDULER, has_lasting_volume, is_parked, is_recreated
+
+
+def may_be_restored(masters: Iterable[HostFacts], snapshot: SnapshotFacts, cost: Cost) -> bool:
+    """Return whether the live data may have been replaced since the snapshot. A join replaces only one member's."""
+    if not cost.one_history:
+        return True
+    with_data = [facts for facts in masters if facts.volume.data_placed_s]
+    return bool(with_data) and all(was_placed_later(facts, snapshot) for facts in with_data)
+
+
+def pods_to_verify(snapshot: OutlineStore, written: Iterable[str], host_pods: Collection[HostPod]) -> Iterator[str]:
+    """Yield the written pods that must not run twice. Only their objects show whether they agree with the hosts."""
+    recreated = recreated_deployments(snapshot)
+    stateful = {f"{pod.namespace}/{pod.name}" for pod in host_pods if pod.is_stateful}
+    running = {f"{pod.namespace}/{pod.name}" for pod in host_pods if pod.containers}
+    for name in written:
+        if name in stateful or belongs_to_any(name, recreated):
+            yield name
+        elif name not in running:
+            stored = snapshot.get("Pod", name)
+            if stored is None or has_lasting_volume(stored):
+                yield name
+
+
+def recreated_deployments(store: OutlineStore) -> set[str]:
+    return {name for name, deployment in store.items("Deployment") if is_recreated(deployment)}
+
+
+def with_earlier_restore(situation: Situation, cost: Cost, open_run: str | None) -> Situation:
+    """Add what an earlier restore has left. ``open_run`` is an unfinished run that may have replaced the data."""
+    situation = replace(situation, parked_before=tuple(_parked_before(situation)))
+    if situation.parked_before:
+        situation = replace(situation, may_be_restored=True)
+    if situation.live is None or not situation.may_be_restored:
+        return situation
+    return replace(situation, live_note=_describe_lag(situation, cost, open_run) or situation.live_note)
+
+
+def _describe_lag(situation: Situation, cost: Cost, open_run: str | None) -> str | None:
+    if open_run:
+        return f"the live objects come from the unfinished run {open_run}"
+    if situation.parked_before:
+        return "the live objects come from an earlier restore, whose pods are still parked"
+    if unbound_running_pods(situation):
+        return "the live objects come from an earlier restore, and the hosts still run other pods"
+    is_compared = bool(cost.compared_with) and cost.one_history
+    if is_compared and "leases" not in situation.changed_resources:
+        return "the live objects come from an earlier restore, and no kubelet has reported since"
+    return None
+
+
+def _parked_before(situation: Situation) -> Iterator[ParkedPod]:
+    live = situation.live
+    if live is None:
+        running = {pod.uid for pod in situation.running_pods()}
+        for parked in situation.inherited.pods:
+            if situation.may_be_restored and parked.uid not in running:
+                yield parked.model_copy(update={"rivals": ()})
+        return
+    scheduler = SCHEDULER.encode()
+    for name in live.names("Pod"):
+        if scheduler not in live.value("Pod", name):  # decoding every pod would take seconds
+            continue
+        pod = live.get("Pod", name)
+        if pod and is_parked(pod):
+            yield ParkedPod(name=name, uid=pod.metadata.uid, node=pod.status.nominatedNodeName)
+
+
+def unbound_running_pods(situation: Situation) -> list[str]:
+    """Return the UIDs of the running pods that must not run twice, unless the live objects bind them to their hosts."""
+    if not situation.may_be_restored:
+        return []
+    recreated = recreated_deployments(situation.snapshot)
+    uids = []
+    for node, pods in situation.pods_by_node.items():
+        for pod in pods:
+            if not pod.containers or not must_not_run_twice(pod, recreated):
+                continue
+            live = situation.live_object("Pod", f"{pod.namespace}/{pod.name}")
+            if live is None or (live.metadata.uid, live.spec.nodeName) != (pod.uid, node):
+                uids.append(pod.uid)
+    return sorted(uids)
