@@ -76,7 +76,7 @@ async def get_objects(request: GetRequest, session: Session) -> Export:
     with interruptible():
         objects = reading.decode_objects(stored, keys.known, secrets=request.show_secrets)
         if request.for_apply:
-            objects = reading.prepare_for_apply(objects, is_named=bool(queries[0].name))
+            objects = reading.prepare_for_apply(objects, store, keys.known, is_named=bool(queries[0].name))
         return _export(list(objects), request.output_format, session)
 
 

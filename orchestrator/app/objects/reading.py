@@ -13,9 +13,10 @@ from orchestrator.adapters.screen.layout import print_warning
 from orchestrator.adapters.screen.reporters import stderr_console
 from orchestrator.adapters.stores.snapshot_file import index_keys, open_snapshot
 from orchestrator.app.session.local_snapshot import reading_progress
-from orchestrator.core.objects.recovery import CRDS, NAMESPACES, creation_sort_key
+from orchestrator.core.objects.recovery import CRDS, NAMESPACES, ObjectsByKey, creation_sort_key
 from orchestrator.core.objects.resource_names import resolve_kinds
 from orchestrator.core.objects.sanitize import MASKED_VALUE, manifest_for_apply, mask_secret
+from orchestrator.core.objects.schedulers import controller_key, was_parked, with_own_scheduler
 from orchestrator.core.objects.skip_rules import objects_to_skip
 from orchestrator.core.text import pluralize, with_advice
 from orchestrator.errors import RefusedError, UsageError
@@ -151,7 +152,25 @@ def decode_objects(stored: list[StoredObject], keys: EncryptionKeys, *, secrets:
         yield SnapshotObject(entry.key, value, unknown)
 
 
-def prepare_for_apply(objects: Iterable[SnapshotObject], *, is_named: bool) -> Iterator[SnapshotObject]:
+def restore_schedulers(values: ObjectsByKey, store: ObjectStore, keys: EncryptionKeys) -> ObjectsByKey:
+    """Return the objects. Each pod that was parked gets its own scheduler again, if the snapshot shows it."""
+    pods = {key: value for key, value in values.items() if was_parked(value)}
+    if not pods:
+        return values
+    owners = {key: controller_key(pod, key.namespace) for key, pod in pods.items()}
+    queries = {ObjectQuery(*owner) for owner in owners.values() if owner}
+    decoded = decode_objects(list(store.find(*queries)), keys, secrets=False)
+    controllers = {controller.key: controller.value for controller in decoded if not controller.fault}
+    restored = dict(values)
+    for key, owner in owners.items():
+        controller = controllers.get(owner) if owner else None
+        restored[key] = with_own_scheduler(pods[key], controller)
+    return restored
+
+
+def prepare_for_apply(
+    objects: Iterable[SnapshotObject], store: ObjectStore, keys: EncryptionKeys, *, is_named: bool
+) -> Iterator[SnapshotObject]:
     """Yield the objects in a form for `kubectl apply`, without the fields that the cluster has added.
 
     Objects that the cluster would recreate by itself are skipped, unless ``is_named`` says that the operator requested
@@ -160,8 +179,9 @@ def prepare_for_apply(objects: Iterable[SnapshotObject], *, is_named: bool) -> I
     objects = tuple(objects)
     readable = {decoded.key: decoded.value for decoded in objects if not decoded.fault}
     skips = {} if is_named else objects_to_skip(readable)
+    values = restore_schedulers(readable, store, keys)
     for decoded in objects:
         if decoded.fault:
             yield decoded
         elif decoded.key not in skips:
-            yield SnapshotObject(decoded.key, manifest_for_apply(decoded.value), decoded.unknown)
+            yield SnapshotObject(decoded.key, manifest_for_apply(values[decoded.key]), decoded.unknown)

@@ -246,6 +246,8 @@ class _RecoveryPlanner:
         self._record_edited(values)
         whole = {key: self.stored[key] for key in values if key not in self.edited}
         unchanged = await self.live.unchanged_by(whole, self.responses)
+        missing = {key: value for key, value in whole.items() if self.responses[key].status == _NOT_FOUND.status}
+        whole |= self.source.restore_schedulers(missing)
         items = []
         for key in values:
             if key in self.edited:
@@ -253,7 +255,7 @@ class _RecoveryPlanner:
             elif key in unchanged:
                 item = RecoveryItem(key, RecoveryAction.SAME)
             else:
-                item = self._plan_whole(key, parent_objects.get(ObjectKey(CRDS, "", key.resource)))
+                item = self._plan_whole(key, whole[key], parent_objects.get(ObjectKey(CRDS, "", key.resource)))
             if key in self._targets:
                 item = guard_doubtful_write(item, self._targets[key])
             uid = self.stored[key]["metadata"].get("uid", "")
@@ -266,8 +268,9 @@ class _RecoveryPlanner:
             if key in keys and target.steps and live_uid(self.responses[key]):
                 self.edited[key] = EditedObject(key, target, self.responses[key].body, owner_uids)
 
-    def _plan_whole(self, key: ObjectKey, definition: Mapping[str, Any] | None) -> RecoveryItem:
-        value = self.stored[key]
+    def _plan_whole(
+        self, key: ObjectKey, value: Mapping[str, Any], definition: Mapping[str, Any] | None
+    ) -> RecoveryItem:
         live = self.responses[key]
         target = self._targets.get(key)
         with_status = definition is not None and has_inline_status(definition, value["apiVersion"])

@@ -142,6 +142,9 @@ class RecoverySource:
         named = frozenset(key for key in values if {ObjectQuery(*key), ObjectQuery(key.resource, "", key.name)} & exact)
         return Selection(values, named, tuple(unreadable))
 
+    def restore_schedulers(self, values: ObjectsByKey) -> ObjectsByKey:
+        return reading.restore_schedulers(values, self.store, self._keys or NO_KEYS)
+
     async def _keys_for(self, stored: list[StoredObject]) -> EncryptionKeys:
         """Return the encryption keys, fetching them on first need, and record which of the objects are encrypted."""
         encrypted = {entry.key for entry in stored if encryption_key_name(entry.value)}

@@ -18,6 +18,7 @@ from orchestrator.core.objects.sanitize import (
     manifest_for_create,
     system_annotations,
 )
+from orchestrator.core.objects.schedulers import with_live_scheduler
 from orchestrator.core.objects.volumes import is_retained, reserved_claim
 from orchestrator.kubernetes.registry import ObjectKey
 
@@ -50,7 +51,7 @@ def has_same_content(one: Mapping[str, Json] | None, other: Mapping[str, Json] |
 
 
 def _compare(key: ObjectKey, value: Mapping[str, Json], live: Mapping[str, Json], *, replaces: bool) -> RecoveryItem:
-    desired = manifest_for_apply(value)
+    desired = manifest_for_apply(with_live_scheduler(value, live))
     metadata = live["metadata"]
     if metadata.get("deletionTimestamp"):
         return RecoveryItem(key, RecoveryAction.CONFLICT, BEING_DELETED_REASON)
@@ -129,4 +130,4 @@ def _replacement(desired: Mapping[str, Json], live: Mapping[str, Json]) -> dict[
         tokens = [secret for secret in secrets if is_generated_token(secret.get("name", ""), name)]
         if tokens:
             body["secrets"] = [*desired.get("secrets", ()), *tokens]
-    return body
+    return with_live_scheduler(body, live)

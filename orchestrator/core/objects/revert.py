@@ -18,6 +18,7 @@ from orchestrator.core.objects.sanitize import (
     manifest_for_create,
     system_annotations,
 )
+from orchestrator.core.objects.schedulers import with_live_scheduler
 from orchestrator.core.objects.served_versions import convert_crd_to_v1
 from orchestrator.core.objects.shapes import Shape
 from orchestrator.core.objects.three_way import FieldRevert, field_reverts, revert
@@ -183,9 +184,11 @@ def _without_steps(steps: Sequence[Step], shape: Shape) -> tuple[Object, list[Fi
     """Return the content after the last step with all steps reverted, and what that loses of writes between them."""
     content = _content(steps[-1][1])
     lost: list[FieldRevert] = []
-    for step in reversed(steps):
-        is_recreated = step[0]["metadata"].get("uid") != step[1]["metadata"].get("uid")
-        old, new = map(manifest_for_create, step) if is_recreated else step  # what the cluster assigned stays
+    for old, new in reversed(steps):
+        is_recreated = old["metadata"].get("uid") != new["metadata"].get("uid")
+        if is_recreated:  # what the cluster assigned stays
+            old = manifest_for_create(with_live_scheduler(old, new))
+            new = manifest_for_create(new)
         merge = revert(_content(old), _content(new), content, shape)
         content = merge.value
         if merge.conflicts:

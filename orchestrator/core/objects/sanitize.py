@@ -8,6 +8,7 @@ from typing import Any
 
 from orchestrator.core.objects.differences import diff_fields
 from orchestrator.core.objects.served_versions import convert_crd_to_v1
+from orchestrator.kubernetes import parked_pods
 
 Json = Any
 
@@ -172,6 +173,8 @@ def _clean_pod_spec(spec: Mapping[str, Json]) -> dict[str, Json]:
     mounts = [mount for container in containers for mount in _mounts(container)]
     token_volumes = {mount["name"] for mount in mounts if mount["mountPath"] == _ACCOUNT_MOUNT_PATH}
     cleaned = _without(spec, "nodeName", "priority", "ephemeralContainers")
+    if spec.get("schedulerName") == parked_pods.SCHEDULER:  # no scheduler has this name; see `schedulers`
+        cleaned["schedulerName"] = "default-scheduler"
     volumes = spec.get("volumes") or ()
     cleaned = _with_list(cleaned, "volumes", [volume for volume in volumes if volume["name"] not in token_volumes])
     for field in ("initContainers", "containers"):

@@ -88,6 +88,25 @@ def test_namespace_comes_before_its_objects(path: Path) -> None:
     assert "warning: 2 Secrets left out" in result.err
 
 
+def test_pod_that_was_parked_gets_the_scheduler_of_its_controller(tmp_path: Path) -> None:
+    kind = {"apiVersion": "apps/v1", "kind": "StatefulSet"}
+    controller = {**kind, "metadata": {"name": "db"}, "spec": {"template": {"spec": {"schedulerName": "stork"}}}}
+    owner = {**kind, "name": "db", "uid": "1", "controller": True}
+    metadata = {"name": "db-0", "namespace": "shop", "ownerReferences": [owner]}
+    pod = {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": {"schedulerName": "orchestrator-parked"}}
+    path = tmp_path / "backup.db"
+    (member,) = snapshots.members("etcd0")
+    with snapshots.running(member, tmp_path / "data"):
+        snapshots.put(member, "/registry/namespaces/shop", object_bytes("v1", "Namespace", "", "shop", ""))
+        snapshots.put(member, "/registry/statefulsets/shop/db", json.dumps(controller).encode())
+        snapshots.put(member, "/registry/pods/shop/db-0", json.dumps(pod).encode())
+        snapshots.save(member, path)
+
+    assert "schedulerName: orchestrator-parked" in orchestrator("get", path, "pod/db-0").out
+    assert "schedulerName: stork" in orchestrator("get", path, "pod/db-0", "--for-apply").out
+    assert "schedulerName: stork" in recover(path, "pod/db-0", "-o", "yaml").out
+
+
 def test_unknown_fields_are_kept_as_comments(path: Path) -> None:
     result = orchestrator("get", path, "cm/flags", "--quiet")
     assert result.out.startswith('# unknown field 77: ["b2xk"]\napiVersion: v1\n')

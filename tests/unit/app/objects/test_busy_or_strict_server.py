@@ -28,7 +28,7 @@ async def test_refusal_in_another_namespace_counts_as_not_checked():
             return ApiResponse(403, {"message": "violates PodSecurity"})
         return ApiResponse(404 if request.method == "GET" else 201)
 
-    source = AsyncMock(unknown_fields={}, encrypted=set(), store=Mock(counts={}))
+    source = AsyncMock(unknown_fields={}, encrypted=set(), store=Mock(counts={}), restore_schedulers=dict)
     source.select.return_value = Selection({POD: STORED[POD]}, frozenset({POD}), ())
     source.read_supporting.side_effect = lambda keys: {key: STORED[key] for key in keys if key in STORED}
     source.read_all_supporting.return_value = {}

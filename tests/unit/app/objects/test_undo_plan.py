@@ -19,7 +19,7 @@ async def plan_deleted(key, selection, live_specs):
             return ApiResponse(200, {"metadata": {"uid": "1"}, "spec": spec})
         return ApiResponse(404 if request.method == "GET" else 201)
 
-    source = AsyncMock(unknown_fields={}, encrypted=set(), store=Mock(counts={}))
+    source = AsyncMock(unknown_fields={}, encrypted=set(), store=Mock(counts={}), restore_schedulers=dict)
     source.select.return_value = selection
     source.read_supporting.return_value = {}
     source.read_all_supporting.return_value = {}
@@ -34,6 +34,14 @@ async def test_node_is_a_conflict_until_it_is_named(is_named, action):
     values = {key: {"apiVersion": "v1", "kind": "Node", "metadata": {"name": "w1"}}}
     item = await plan_deleted(key, Selection(values, frozenset(values if is_named else ()), ()), {})
     assert item.action is action
+
+
+async def test_pod_that_was_parked_is_recreated_for_a_scheduler_that_exists():
+    key = ObjectKey("pods", "shop", "db")
+    spec = {"schedulerName": "orchestrator-parked", "nodeName": "w1"}
+    pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "db"}, "spec": spec}
+    item = await plan_deleted(key, Selection({key: pod}, frozenset(), ()), {})
+    assert item.value["spec"] == {"schedulerName": "default-scheduler"}
 
 
 @pytest.mark.parametrize(
