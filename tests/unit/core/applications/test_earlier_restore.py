@@ -12,8 +12,8 @@ from orchestrator.core.model.cost import Cost
 from orchestrator.core.model.parking import ParkedPod, Parking, Rival
 from orchestrator.kubernetes.parked_pods import SCHEDULER
 from tests.support import builders
+from tests.unit.core.applications.moved_pods import CLAIMED, DB, HOSTS, NEW_DB, deployment, successor_on, with_fields
 from tests.unit.core.applications.objects import running, situation, store
-from tests.unit.core.applications.test_parking import CLAIMED, DB, HOSTS, NEW_DB, deployment, successor_on, with_fields
 
 RELEASED = [*DB[:-1], with_fields(DB[-1], "spec", schedulerName=SCHEDULER)]
 PARKED = [*DB[:-1], with_fields(with_fields(RELEASED[-1], "spec", nodeName=""), "status", nominatedNodeName="w1")]

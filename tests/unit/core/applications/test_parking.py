@@ -12,24 +12,17 @@ from orchestrator.core.applications.writes import new_values
 from orchestrator.core.hosts.pods import HostPod, belongs_to_any
 from orchestrator.core.model.parking import ParkedPod, Rival
 from orchestrator.kubernetes.parked_pods import SCHEDULER
+from tests.unit.core.applications.moved_pods import (
+    CLAIMED,
+    DB,
+    HOSTS,
+    NEW_DB,
+    NODES,
+    deployment,
+    successor_on,
+    with_fields,
+)
 from tests.unit.core.applications.objects import DELETING, pod, running, situation, store, stored, volume, workload
-
-HOSTS = {"w1": "host-1", "w2": "host-2"}
-NODES = [stored("Node", name) for name in HOSTS]
-CLAIMED = [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]
-DB = [*NODES, workload("StatefulSet", "db"), pod("db-0", "StatefulSet db")]
-NEW_DB = running("db-0", "new", has_identity=True, grace_s=90)
-
-
-def with_fields(stored_object, part, **fields):
-    kind, name, content = stored_object
-    return kind, name, {**content, part: {**content[part], **fields}}
-
-
-def deployment(name, strategy="RollingUpdate", replicas=1, **pod_spec):
-    controller = with_fields(workload("Deployment", name, replicas), "spec", strategy={"type": strategy})
-    replica_set = stored("ReplicaSet", f"shop/{name}-bbbbbb", owner=f"Deployment {name}")
-    return [*NODES, controller, replica_set, pod(f"{name}-bbbbbb-bbbbb", f"ReplicaSet {name}-bbbbbb", **pod_spec)]
 
 
 def forecast(snapshot, pods_by_node, live=None, **fields):
@@ -105,10 +98,6 @@ def test_a_successor_between_two_crashes_is_a_rival():
     (parked,) = parking(DB, {"w1": [], "w2": [HostPod("new", "shop", "db-0")]}).pods
 
     assert parked.rivals == (Rival(host="host-2", uid="new"),)
-
-
-def successor_on(node):
-    return [*DB[:-1], with_fields(pod("db-0", "StatefulSet db", node=node), "metadata", uid="new")]
 
 
 @pytest.mark.parametrize(("live", "uid"), [(successor_on("w2"), "new"), (None, "")])
