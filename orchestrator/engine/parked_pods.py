@@ -22,6 +22,7 @@ from orchestrator.core.runs.parked_pods import (
     RELEASES_PER_CALL,
     complete_lines,
     describe_wait,
+    left_parked,
     parked_error,
     planned_pods,
     planned_queries,
@@ -114,6 +115,8 @@ class ParkedPods:
     async def before(self, phase: Phase, late: Collection[str]) -> None:
         """Begin when the API servers start. Keep the run open while `resume` could release another pod."""
         self._api.avoid(late)
+        if phase.name is PhaseName.RELEASE and self._task is None:
+            self.result.parked_pods = left_parked(self.plan)
         if self._parked and self._task is None and is_serving_phase(self.plan, phase):
             self._task = asyncio.ensure_future(self._release_all())
         if phase.name is not PhaseName.RELEASE or self._task is None:
@@ -130,6 +133,8 @@ class ParkedPods:
             return
         if self._serving_since_s is not None:
             await self._finish(self._task)
+        elif self.result.has_only_leftovers:  # a result is printed, and must not report these pods as released
+            self._record_parked()
         if names := [pod.name for pod in self._parked.values()]:
             self.reporter.note(f"warning: these pods stay parked until the run is resumed: {join_names(names)}")
 
@@ -146,6 +151,9 @@ class ParkedPods:
             task.result()
         if self._parked and not self.stop.requested:
             await self._refresh()  # the operator may have released some
+        self._record_parked()
+
+    def _record_parked(self) -> None:
         unasked = self._unasked_hosts()
         self.result.parked_pods = tuple(StillParked(pod, self._describe(pod, unasked)) for pod in self._parked.values())
 
@@ -159,10 +167,19 @@ class ParkedPods:
         if names := self._awaited_names():
             limit = format_duration(deadline_s - now_s)
             self.reporter.note(f"waiting up to {limit} to release the parked pods: {join_names(names)}")
-        while self._awaited_names() and self.clock.monotonic() < deadline_s:
+        while self._awaited_names():
+            if self.clock.monotonic() >= deadline_s and not self._has_untried_release():
+                return
             if task.done() or self.stop.requested:
                 return
             await asyncio.wait((task,), timeout=timeouts.PARKED_POLL_S)
+
+    def _has_untried_release(self) -> bool:
+        """Slow webhooks may delay each call by half a minute. Every free pod still gets one complete request."""
+        if self._serving_since_s is None:
+            return False
+        untried = [pod for pod in self._parked.values() if pod.uid not in self._refusals]
+        return any(not self._rivals(pod) for pod in untried)
 
     def _awaited_names(self) -> list[str]:
         silent = self._unasked_hosts()

@@ -129,7 +129,7 @@ def make_plan(
     )
     census = PodCensus(known_by_node=BOUND[RESTORED])
     if parks:
-        views = {name: _with_login(view) for name, view in views.items()}
+        views = {name: with_login(view) for name, view in views.items()}
         census = replace(census, parking=complete_parking(PARKING, inventory, views, census))
     phases = RestorePlanner(inventory, views, KUBLR, restore_strategy, run, laptop, pods=census).phases()
     return Plan(
@@ -152,7 +152,7 @@ def make_plan(
     )
 
 
-def _with_login(view: HostFacts) -> HostFacts:
+def with_login(view: HostFacts) -> HostFacts:
     """Add what parking needs: a kubeconfig, and a member that answers clients."""
     needs = replace(view.needs, logins=((Paths().kubeconfig, ""),))
     return builders.altered(

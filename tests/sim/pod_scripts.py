@@ -138,7 +138,9 @@ async def list_or_release_parked(world: World, host: SimHost, call: ScriptCall) 
             call.print_line("end")
         return 0
     records = world.pod_records
-    parked = records.parked if host.log == RESTORED else set()
+    parked = records.parked if host.log == RESTORED else records.parked_before
+    if call.args and records.binding_s:
+        await asyncio.sleep(records.binding_s)
     for uid in () if call.args else parked:
         call.print_line(uid)
     for item in call.args:
@@ -147,7 +149,7 @@ async def list_or_release_parked(world: World, host: SimHost, call: ScriptCall) 
             call.print_line(f"{uid} 500 failed calling webhook")
             continue
         call.print_line(f"{uid} {201 if uid in parked else 409}")
-        if uid in parked and any("db-new" in worker.pods.mounted for worker in world.workers):
+        if uid in records.parked and any("db-new" in worker.pods.mounted for worker in world.workers):
             world.checker.report_violation(f"{uid} is released while its rival is mounted")
         parked.discard(uid)
     call.print_line("end")

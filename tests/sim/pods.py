@@ -27,11 +27,15 @@ class PodRecords:
         parked: The pods that have no Node in the restored data.
         was_ledger_replaced: Whether `ledger` has moved to worker-1 after the plan.
         refuses_bindings: Whether a webhook does.
+        parked_before: The pods that an earlier restore has left parked in the old data.
+        binding_s: How long hanging webhooks delay a release.
     """
 
     parked: set[str] = field(default_factory=set)
     was_ledger_replaced: bool = False
     refuses_bindings: bool = False
+    parked_before: set[str] = field(default_factory=set)
+    binding_s: int = 0
 
     def bound(self, log: str, host: str) -> set[str]:
         pods = BOUND.get(log, {}).get(host, set())

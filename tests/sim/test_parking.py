@@ -11,14 +11,16 @@ import pytest
 
 from orchestrator.core.inventory.declared import Restart
 from orchestrator.core.inventory.inventory import Inventory
+from orchestrator.core.model.parking import ParkedPod
+from orchestrator.core.model.plan import Plan, PlanKind
 from orchestrator.engine import pod_steps
 from orchestrator.engine.parked_pods import ParkedPods
 from tests.sim.clock import run_in_virtual_time
-from tests.sim.cluster import RUN, make_plan, make_world
+from tests.sim.cluster import PARKING, RUN, SimDistro, make_plan, make_world, with_login
 from tests.sim.conftest import Sampler
 from tests.sim.faults import CallRecord, Fault, FaultKind, Faults
 from tests.sim.host import VendorBehaviour
-from tests.sim.laptop import LaptopSession, parked_in_status, restore, resume
+from tests.sim.laptop import LaptopSession, parked_in_status, restore, resume, undo_run
 from tests.sim.random_scenarios import with_late_master
 from tests.sim.scenario import ScenarioResult, run_scenario
 from tests.sim.undo_scenario import run_undo_scenario
@@ -179,3 +181,50 @@ def test_a_release_that_does_not_wait_is_a_violation(monkeypatch: pytest.MonkeyP
 def test_a_run_that_overlooks_a_replaced_pod_is_a_violation(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(pod_steps, "replaced_pods", lambda *_: {})
     assert "ledger runs beside ledger-2" in run({}, REPLACES).violations
+
+
+def plan_with(**changes: object) -> Plan:
+    plan = make_plan(INVENTORY, RUN, manual=True, parks=True)
+    assert plan.parking
+    return plan.model_copy(update={"parking": plan.parking.model_copy(update=changes)})
+
+
+def test_hanging_webhooks_do_not_leave_a_pod_untried() -> None:
+    (database,) = PARKING.pods
+    pods = (database, *(database.model_copy(update={"uid": f"pod-{number}"}) for number in range(300)))
+
+    async def story(world: World) -> None:
+        world.pod_records.parked = {pod.uid for pod in pods}
+        world.pod_records.binding_s = 30
+        assert (await restore(world, plan_with(pods=pods))).is_done
+        assert world.pod_records.parked == set()
+
+    in_world(story)
+
+
+EARLIER = ParkedPod(name="shop/queue-0", uid="queue", node="worker-2")
+
+
+def test_a_rollback_releases_the_pods_that_an_earlier_restore_parked(monkeypatch: pytest.MonkeyPatch) -> None:
+    read_host = SimDistro.read_host
+    monkeypatch.setattr(SimDistro, "read_host", lambda *arguments: with_login(read_host(*arguments)))
+
+    async def story(world: World) -> None:
+        world.pod_records.parked_before = {EARLIER.uid}
+        await restore(world, plan_with(parked_before=(EARLIER,)))
+        assert (await undo_run(world, PlanKind.ROLLBACK, RUN)).is_done
+        assert world.pod_records.parked_before == set()
+
+    in_world(story)
+
+
+def test_an_abort_lists_the_pods_that_an_earlier_restore_parked() -> None:
+    faults = {first_call("down.replaced"): Fault(FaultKind.LOST)}
+
+    async def story(world: World) -> None:
+        await restore(world, plan_with(parked_before=(EARLIER,)), faults)
+        result = (await undo_run(world, PlanKind.ABORT, RUN)).result
+        assert result
+        assert [entry.pod for entry in result.parked_pods] == [EARLIER]
+
+    in_world(story)

@@ -19,7 +19,9 @@ list_parked() (
     if [ "$ready" != ok ] && ! needs_login; then echo unready; fi
 )
 send() { # METHOD PATH BODY: prints the HTTP status, and then the API server's message.
-    response=$(api_request "$2" --request "$1" --header 'Content-Type: application/json' --data "$3" --write-out '\n%{http_code}')
+    # Each admission webhook may hang for 30 s before it is ignored. The API server itself gives up within 60 s.
+    response=$(api_request "$2" --max-time 65 --request "$1" --header 'Content-Type: application/json' \
+        --data "$3" --write-out '\n%{http_code}')
     status=$(echo "$response" | tail -n 1)
     message=$(echo "$response" | sed -nE 's/.*"message": ?"(([^"\\]|\\.)*)".*"code".*/\1/p' | cut -c 1-300)
     echo "$status $message"

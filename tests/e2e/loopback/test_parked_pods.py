@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import json
 import os
+import socket
 import subprocess
 import time
+from contextlib import contextmanager
 from functools import partial
 
 import pytest
@@ -97,21 +99,50 @@ def test_the_printed_command_releases_the_pod(plane, programs, name, node, expec
     assert node_of(plane, name) == expected
 
 
-def test_a_webhook_that_refuses_the_binding_is_named(plane, ask):
-    webhook = {
-        "name": "gone.example.com",
-        "clientConfig": {"url": f"https://127.0.0.1:{free_ports(1)[0]}"},
+def webhook(name, port, **fields):
+    return {
+        "name": f"{name}.example.com",
+        "clientConfig": {"url": f"https://127.0.0.1:{port}"},
         "rules": [{"apiGroups": [""], "apiVersions": ["*"], "operations": ["CREATE"], "resources": ["pods/binding"]}],
         "sideEffects": "None",
         "admissionReviewVersions": ["v1"],
+        **fields,
     }
-    kind = {"apiVersion": "admissionregistration.k8s.io/v1", "kind": "ValidatingWebhookConfiguration"}
-    plane.kubectl("create", "-f-", stdin=json.dumps({**kind, "metadata": {"name": "gone"}, "webhooks": [webhook]}))
-    missing = ParkedPod(name="shop/missing", uid="none", node="worker-1")
+
+
+@contextmanager
+def registered(plane, *webhooks):
+    kind = {"apiVersion": "admissionregistration.k8s.io/v1", "kind": "MutatingWebhookConfiguration"}
+    plane.kubectl("create", "-f-", stdin=json.dumps({**kind, "metadata": {"name": "gone"}, "webhooks": webhooks}))
     try:
-        eventually(lambda: "gone.example.com" in refusals([missing], ask(missing))["none"])
+        yield
     finally:
-        plane.kubectl("delete", "validatingwebhookconfiguration", "gone")
+        plane.kubectl("delete", "mutatingwebhookconfiguration", "gone")
+
+
+def test_a_webhook_that_refuses_the_binding_is_named(plane, ask):
+    missing = ParkedPod(name="shop/missing", uid="none", node="worker-1")
+    with registered(plane, webhook("gone", free_ports(1)[0])):
+        eventually(lambda: "gone.example.com" in refusals([missing], ask(missing))["none"])
+
+
+@pytest.mark.parametrize(("count", "refusal"), [(3, None), (4, "check the admission webhooks")])
+def test_the_script_outwaits_hanging_webhooks(plane, ask, count, refusal):
+    """Mutating webhooks run in turn, for 10 s each. The API server allows the whole request 34 s."""
+    pod = park(plane, f"slow-{count}", "worker-1")
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        port = listener.getsockname()[1]
+        webhooks = [webhook(f"hangs-{number}", port, failurePolicy="Ignore") for number in range(count)]
+        with registered(plane, *webhooks):
+            time.sleep(2)  # the API server does not report when it has loaded them
+            began_s = time.monotonic()
+            reasons = refusals([pod], ask(pod))
+
+    assert time.monotonic() - began_s >= 30
+    if refusal:
+        assert refusal in reasons[pod.uid]
+    else:
+        assert reasons == {}
 
 
 def test_a_server_that_refuses_anonymous_requests_is_not_taken_for_ready(host, programs, tmp_path):
