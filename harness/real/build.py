@@ -6,6 +6,7 @@ Kubernetes comes from conda-forge and etcd from Debian. Go builds the versions t
 from __future__ import annotations
 
 import fcntl
+import json
 import os
 import shutil
 import sys
@@ -26,6 +27,7 @@ _PACKAGES = ("kubernetes-server", "kubernetes-node", "kubernetes-client")
 _ALL_IN_ONE = "kubernetes"
 """The single binary that Go builds for all of KUBERNETES. It dispatches on the name that it is invoked by."""
 _VERSION = "k8s.io/component-base/version"
+_GO_ENVIRONMENT = {"CGO_ENABLED": "0", "GOTOOLCHAIN": "local", "GOFLAGS": "-buildvcs=false", "GOWORK": "off"}
 
 
 class NoBuildError(LabError):
@@ -71,6 +73,7 @@ class Source:
     """A Go package whose binary is installed under each of ``names``.
 
     ``version`` selects the .mod file, and is empty for a module without requirements.
+    ``dropped_imports`` are left out of the build. They need a package that is one main.go at the root of its module.
     """
 
     names: tuple[str, ...]
@@ -78,6 +81,8 @@ class Source:
     version: str
     package: str
     linked: str = ""
+    flags: tuple[str, ...] = ()
+    dropped_imports: tuple[str, ...] = ()
 
     @property
     def folder(self) -> Path:
@@ -89,6 +94,7 @@ class Source:
         folder = SOURCES / self.module
         files = [*sorted(folder.rglob("*.go")), folder / f"{self.version}.mod", folder / f"{self.version}.sum"]
         parts = [path.read_bytes() for path in files if path.exists()]
+        parts += [option.encode() for option in self.flags + self.dropped_imports]
         return sha256(b"\0".join([*parts, self.package.encode(), self.linked.encode()])).hexdigest()[:12]
 
 
@@ -111,22 +117,23 @@ def _etcd_sources(version: str) -> tuple[Source, ...]:
 
 def programs(versions: Versions) -> dict[str, Path]:
     """Return the path of each binary by name, after getting those that the cache lacks. Raises LabError."""
-    return _build_missing(_sources(versions)) | build_etcd(versions.etcd)
+    return build_missing(_sources(versions)) | build_etcd(versions.etcd)
 
 
 def build_kubernetes(versions: Versions) -> dict[str, Path]:
     """Like ``programs``, but only for the Kubernetes binaries."""
-    return _build_missing(_sources(versions)[:1])
+    return build_missing(_sources(versions)[:1])
 
 
 def build_etcd(version: str) -> dict[str, Path]:
     """Like ``programs``, but only for etcd, etcdctl and etcdutl."""
     if version in DEBIAN_SUITES:
         return {name: packaged_etcd(version) / name for name in ETCD_PROGRAMS}
-    return _build_missing(_etcd_sources(version))
+    return build_missing(_etcd_sources(version))
 
 
-def _build_missing(sources: tuple[Source, ...]) -> dict[str, Path]:
+def build_missing(sources: tuple[Source, ...]) -> dict[str, Path]:
+    """Like ``programs``, but for any sources."""
     _PROGRAMS.mkdir(parents=True, exist_ok=True)
     for source in sources:
         if not source.folder.exists():
@@ -168,13 +175,13 @@ def _compile(source: Source, folder: Path) -> None:
         raise NoBuildError(f"building {source.names[0]} needs Go 1.26 or newer on PATH")
     name = source.names[0] if len(source.names) == 1 else _ALL_IN_ONE
     _log(f"building {' '.join(filter(None, (*source.names, source.version)))} from Go modules, once")
-    environment = {"CGO_ENABLED": "0", "GOTOOLCHAIN": "local", "GOFLAGS": "-buildvcs=false", "GOWORK": "off"}
     requirements = [f"-modfile={source.version}.mod"] if source.version else []
-    flags = ["-trimpath", "-ldflags", f"-s -w {source.linked}"]
+    flags = ["-trimpath", "-ldflags", f"-s -w {source.linked}", *source.flags]
     command = ["nice", "-n", "5", "go", "build", "-C", str(SOURCES / source.module), *requirements, *flags]
     try:
         target = folder / "bin" / name
-        run([*command, "-o", str(target), source.package], environment=environment, within_s=BUILD_WITHIN_S)
+        package = _write_reduced_main(source, folder) if source.dropped_imports else source.package
+        run([*command, "-o", str(target), package], environment=_GO_ENVIRONMENT, within_s=BUILD_WITHIN_S)
     except LabError as error:
         reason = "\n".join(str(error).splitlines()[:6])
         raise NoBuildError(
@@ -183,6 +190,23 @@ def _compile(source: Source, folder: Path) -> None:
         ) from error
     for link in set(source.names) - {name}:
         (folder / "bin" / link).symlink_to(name)
+
+
+def module_folder(source: Source, module: str) -> Path:
+    """Return where Go's cache has the version of ``module`` that the source pins. Download it if necessary."""
+    command = ["go", "-C", str(SOURCES / source.module), "mod", "download", f"-modfile={source.version}.mod"]
+    return Path(json.loads(run([*command, "-json", module], environment=_GO_ENVIRONMENT))["Dir"])
+
+
+def _write_reduced_main(source: Source, folder: Path) -> str:
+    """Write the package's main.go without the dropped imports, and return its path."""
+    text = (module_folder(source, source.package) / "main.go").read_text()
+    for package in source.dropped_imports:
+        text = text.replace(f'_ "{package}"', "")
+    folder.mkdir(exist_ok=True)
+    main = folder / "main.go"
+    main.write_text(text)
+    return str(main)
 
 
 def _log(text: str) -> None:
