@@ -18,6 +18,7 @@ import yaml
 from harness.commands import LabError, each, run, wait
 from harness.lab.hosts import Host
 from harness.real import hybrid, kubeadm, kublr
+from harness.real.addons.install import LAYOUT as ADDONS
 from harness.real.build import Versions, programs
 from harness.real.hosts import ENDPOINT, TIMEOUT_S, Hosts, Machines, log_progress, raise_inotify
 from harness.real.images import build_host_image, pod_images
@@ -38,11 +39,15 @@ class RealCluster:
 
     @classmethod
     def from_environment(cls) -> RealCluster:
-        """Return the cluster selected by LAYOUT, KUBERNETES, ETCD, REAL and REAL_SUBNET."""
+        """Return the cluster selected by LAYOUT, ADDONS, KUBERNETES, ETCD, REAL and REAL_SUBNET."""
         name = os.environ.get("LAYOUT") or kubeadm.LAYOUT.name
         if name not in LAYOUTS:
             raise LabError(f"unknown layout: {name} (known: {', '.join(LAYOUTS)})")
         layout = LAYOUTS[name]
+        if os.environ.get("ADDONS") == "yes":
+            if layout is not kubeadm.LAYOUT:
+                raise LabError(f"ADDONS=yes needs the layout kubeadm, not {name}")
+            layout = ADDONS
         return cls(Machines.from_environment(layout.hosts), Versions.from_environment(), layout)
 
     @property

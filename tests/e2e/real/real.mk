@@ -2,7 +2,8 @@
 # micromamba, or else built from Go modules. LAYOUT selects the cluster's layout (kubeadm, kublr, hybrid, hybrid-apart,
 # hybrid-docker). KUBERNETES and ETCD select its versions (`newest` or `oldest` for a pair). Set REAL and REAL_SUBNET
 # to run a second cluster next to the default.
-REAL_CHOICE = LAYOUT=$(LAYOUT) KUBERNETES=$(KUBERNETES) ETCD=$(ETCD)
+# ADDONS=yes gives kubeadm one master and three workers, with kube-proxy, flannel, CoreDNS and CloudNativePG.
+REAL_CHOICE = LAYOUT=$(LAYOUT) ADDONS=$(ADDONS) KUBERNETES=$(KUBERNETES) ETCD=$(ETCD)
 
 .PHONY: real-up real-down real-chaos real-soak real-qemu
 real-up real-down: $(VENV_READY)
