@@ -20,7 +20,7 @@ Test (see tests/README.md; PYTHON= chooses the Python):
 Try:
   make demo            a small cluster on this machine, damaged, restored and rolled forward; no root, no Docker
   make lab-up          Kublr with stand-ins, in Docker; lab-reset, lab-down
-  make real-up         real Kubernetes in Docker: LAYOUT=kublr, KUBERNETES=newest; real-down
+  make real-up         real Kubernetes in Docker: LAYOUT=kublr, KUBERNETES=newest, ADDONS=yes; real-down
 Soak:
   make simulate        random crashes on simulated hosts: RUNS=1000; simulate-all has a fault at every point
   make test-shells     every host script with dash, bash and busybox
@@ -140,8 +140,8 @@ e2e-kublr e2e-kubeadm: $(VENV_READY)
 		$(PYTEST) $(SLOWEST) tests/e2e/real/stories/test_$(@:e2e-%=%).py
 
 .PHONY: e2e-full full-other-linux full-loopback full-lab full-cgroup2
-.PHONY: full-kubeadm full-upgrade full-kublr full-external-etcd
-STAGES := full-lab full-cgroup2 full-kubeadm full-upgrade full-kublr full-external-etcd full-loopback full-other-linux
+.PHONY: full-addons full-kubeadm full-upgrade full-kublr full-external-etcd
+STAGES := full-lab full-cgroup2 full-kubeadm full-addons full-upgrade full-kublr full-external-etcd full-loopback full-other-linux
 e2e-full:
 	@sh tests/e2e/prepare.sh full
 	@sh .ci/stages e2e-images $(STAGES)
@@ -166,6 +166,9 @@ full-cgroup2: programs lab-images
 
 full-kublr: $(VENV_READY)
 	LAYOUT=kublr $(PYTEST) $(SLOWEST) tests/e2e/real/kublr tests/e2e/real/test_init.py
+
+full-addons: $(VENV_READY)
+	ADDONS=yes $(PYTEST) $(SLOWEST) tests/e2e/real/addons
 
 full-upgrade: $(VENV_READY)
 	LAYOUT=kubeadm KUBERNETES=oldest $(PYTEST) $(SLOWEST) tests/e2e/real/upgrade

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from typing import Annotated, Any, Literal
+from typing import Annotated, Literal
 
 from pydantic import BaseModel, ConfigDict, PlainSerializer
 
@@ -20,7 +20,7 @@ def canonical_json(model: BaseModel) -> str:
     return canonical_text(model.model_dump(mode="json"))
 
 
-def canonical_text(value: dict[str, Any]) -> str:
+def canonical_text(value: object) -> str:
     return json.dumps(value, sort_keys=True, separators=(",", ":"), ensure_ascii=True)
 
 

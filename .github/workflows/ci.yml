@@ -61,6 +61,7 @@ jobs:
           - full-lab
           - full-cgroup2
           - full-kubeadm
+          - full-addons
           - full-upgrade
           - full-kublr
           - full-external-etcd

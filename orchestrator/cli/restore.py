@@ -15,7 +15,9 @@ if TYPE_CHECKING:
 
 commands = typer.Typer()
 Salvage = Annotated[bool, typer.Option("--salvage", help="Use the newest data that is left on the masters.")]
-Protect = Annotated[bool, typer.Option("--protect", help="Keep disks and newer Nodes, and repeat no Job.")]
+Protect = Annotated[
+    bool, typer.Option("--protect", help="Keep PVs, newer Nodes and database primaries; do not rerun Jobs.")
+]
 WithSecrets = Annotated[bool, typer.Option("--with-secrets", help="Also rebuild masters that have lost their files.")]
 WithSettings = Annotated[bool, typer.Option("--with-settings", help="Also put back the manifests, to undo an upgrade.")]
 

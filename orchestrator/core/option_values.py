@@ -21,6 +21,7 @@ OVERRIDABLE = (
     "kubelet-down",
     "kubelet-newer",
     "kubernetes-version",
+    "leader-changed",
     "member-healthy",
     "member-refuses",
     "missing-file",

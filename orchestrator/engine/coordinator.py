@@ -78,6 +78,7 @@ class Coordinator:
         prove_api: Checks the API servers, except those of the late masters, and returns an error if no worker should
             restart.
         before_outage: Is called before the first service stops.
+        after_api_stop: Is called while only etcd runs, and raises an error if the plan is no longer safe.
         late: The masters that the operator has chosen to skip in this attempt. A later attempt restores them.
         overrides: The checks before a worker's restart that the operator has overridden for this attempt.
         stop: A request to start no more steps, set by a signal or a full disk.
@@ -102,6 +103,7 @@ class Coordinator:
     wait_for_leaders: Callable[[Proof | None], Awaitable[bool]] | None = None
     prove_api: Callable[[Proof | None, frozenset[str]], Awaitable[OrchestratorError | None]] | None = None
     before_outage: Callable[[], None] | None = None
+    after_api_stop: Callable[[], Awaitable[None]] | None = None
     late: frozenset[str] = frozenset()
     overrides: frozenset[str] = frozenset()
     stop: StopState = field(default_factory=StopState)
@@ -209,6 +211,8 @@ class Coordinator:
             await self._pod_steps.before(phase)
             await self._parked.before(phase, self._stragglers.hosts)
             await self._run_without_late(phase)
+            if self.after_api_stop and phase.name is PhaseName.STOP:
+                await self.after_api_stop()
         self._stragglers.require_none_late()
         return self.result
 

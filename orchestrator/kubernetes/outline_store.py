@@ -10,10 +10,12 @@ from functools import cache, partial
 from orchestrator.etcd.keyspace import REVISION_BYTES, Keyspace, user_key
 from orchestrator.etcd.live import read_value
 from orchestrator.kubernetes.fields import ENCRYPTED_PREFIX, Decrypt, ObjectError, without_keys
-from orchestrator.kubernetes.outlines import CUSTOM, KINDS, Outline, read_outline
+from orchestrator.kubernetes.outlines import CUSTOM, KINDS, RECORD_KINDS, Outline, read_outline
 from orchestrator.kubernetes.registry import parse_key
 
-_DIRECTORIES = {kind: resource for resource, kind in KINDS.items()}
+_KINDS = KINDS | RECORD_KINDS
+# A custom resource is stored under GROUP/PLURAL.
+_DIRECTORIES = {kind: "/".join(reversed(resource.split(".", 1))) for resource, kind in _KINDS.items()}
 _DIRECTORIES |= {"Node": "minions", "Endpoints": "services/endpoints"}
 _DELETION_MARK = re.compile(b"deletionTimestamp")
 
@@ -46,9 +48,9 @@ class OutlineStore:
         for etcd_key, value in values.items():
             key = parse_key(self.prefix, etcd_key)
             if value is None:
-                changed._stored[KINDS[key.resource]].pop(key.full_name, None)
+                changed._stored[_KINDS[key.resource]].pop(key.full_name, None)
             else:
-                changed.put(KINDS[key.resource], key.full_name, value)
+                changed.put(_KINDS[key.resource], key.full_name, value)
         return changed
 
     def names(self, kind: str) -> Collection[str]:
@@ -95,7 +97,7 @@ class OutlineStore:
 
 
 def index_outlines(keys: Keyspace, prefix: bytes) -> OutlineStore:
-    """Index a snapshot's objects. Of the custom resources, take only those that may be terminating."""
+    """Index a snapshot's objects. Of other custom resources, take only those that may be terminating."""
 
     def read_pair(ordinal: int) -> memoryview:
         return keys.buffer[keys.starts[ordinal] + REVISION_BYTES : keys.ends[ordinal]]
@@ -106,8 +108,8 @@ def index_outlines(keys: Keyspace, prefix: bytes) -> OutlineStore:
         pair = read_pair(ordinal)
         directory, slash, raw_name = user_key(pair).rpartition(b"/")
         place = parse_directory(directory + slash)
-        if place.resource in KINDS:
-            store.put(KINDS[place.resource], place.full_name + raw_name.decode(errors="replace"), ordinal)
-        elif "." in place.resource and _DELETION_MARK.search(pair):
+        if place.resource in _KINDS:
+            store.put(_KINDS[place.resource], place.full_name + raw_name.decode(errors="replace"), ordinal)
+        if "." in place.resource and _DELETION_MARK.search(pair):
             store.put(CUSTOM, f"{place.resource} {place.full_name}{raw_name.decode(errors='replace')}", ordinal)
     return store

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import json
 from base64 import b64decode
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from datetime import UTC, datetime
 from functools import cache
 from typing import Any
@@ -45,12 +45,23 @@ KINDS = {
     "volumeattachments": "VolumeAttachment",
 }
 """The kinds that have an outline, by resource."""
+RECORD_KINDS = {
+    "leases": "Lease",
+    "clusters.postgresql.cnpg.io": "PostgresCluster",
+    "mariadbs.k8s.mariadb.com": "MariaDB",
+    "replicas.longhorn.io": "LonghornReplica",
+    "virtualmachineinstances.kubevirt.io": "VirtualMachineInstance",
+}
+"""Further kinds, in which applications record their leaders. Their live objects are read only by name."""
 VIEWS = {
+    "ConfigMapMetadata": "ConfigMap",
     "CronJobUses": "CronJob",
     "DaemonSetUses": "DaemonSet",
     "DeploymentUses": "Deployment",
+    "EndpointsMetadata": "Endpoints",
     "NodeImages": "Node",
     "PodImages": "Pod",
+    "PodMetadata": "Pod",
     "PodUses": "Pod",
     "StatefulSetUses": "StatefulSet",
 }
@@ -157,8 +168,26 @@ _MESSAGES = {
     "AllKeys": f"1 {_INLINED} Name",
     "Name": "1 name string",
     "Key": "1 key string",
+    "LabeledMeta": "11 labels []TextEntry, 12 annotations []TextEntry, 13 ownerReferences []Owner",
+    "ConfigMapMetadata": "1 metadata LabeledMeta",
+    "EndpointsMetadata": "1 metadata LabeledMeta",
+    "PodMetadata": "1 metadata LabeledMeta",
+    "Lease": "2 spec LeaseSpec",
+    "LeaseSpec": "1 holderIdentity string",
+    # Custom resources are never stored as protobuf, so their field numbers are arbitrary.
+    "PostgresCluster": "1 metadata LabeledMeta, 2 spec PostgresSpec, 3 status PostgresStatus",
+    "PostgresSpec": "1 failoverDelay int32",
+    "PostgresStatus": "1 currentPrimary string, 2 targetPrimary string, 3 timelineID int64, 4 instanceNames []string",
+    "MariaDB": "2 spec MariaDBSpec, 3 status MariaDBStatus",
+    "MariaDBSpec": "1 replication Switch",
+    "Switch": "1 enabled bool",
+    "MariaDBStatus": "1 currentPrimaryPodIndex int32",
+    "LonghornReplica": "2 spec LonghornReplicaSpec",
+    "LonghornReplicaSpec": "1 healthyAt string, 2 failedAt string",
+    "VirtualMachineInstance": "3 status Placement",
+    "Placement": "1 nodeName string",
 }
-_ENVELOPES = {f"Stored{kind}": f"2 raw {kind}" for kind in (*KINDS.values(), *VIEWS, CUSTOM)}
+_ENVELOPES = {f"Stored{kind}": f"2 raw {kind}" for kind in (*KINDS.values(), *RECORD_KINDS.values(), *VIEWS, CUSTOM)}
 _CLASSES = message_classes(_MESSAGES | _ENVELOPES)
 _MESSAGES_OF_0_6 = {
     "Owner": "1 kind string, 3 name string, 4 uid string, 6 controller bool",
@@ -205,6 +234,10 @@ def as_document(outline: Outline) -> dict[str, Any]:
         elif value.seconds:
             document[field.name] = f"{datetime.fromtimestamp(value.seconds, UTC):%Y-%m-%dT%H:%M:%SZ}"
     return document
+
+
+def as_mapping(entries: Iterable[Outline]) -> dict[str, str]:
+    return {entry.key: entry.value for entry in entries}
 
 
 def qualified_kind(kind: str, api_version: str) -> str:
@@ -269,9 +302,12 @@ def _set_field(outline: Outline, field: Any, value: Any) -> None:
         current[:] = value
     elif field.message_type is None:
         setattr(outline, field.name, value)
-    elif field.message_type.name in ("TextEntry", "BytesEntry"):
+    elif field.message_type.name == "TextEntry":
+        merged = _merge_documents(as_mapping(current), value)
+        _set_field(outline, field, [{"key": key, "value": text} for key, text in merged.items()])
+    elif field.message_type.name == "BytesEntry":
         for key, text in value.items():
-            current.add(key=key, value=b64decode(text or "") if field.message_type.name == "BytesEntry" else text)
+            current.add(key=key, value=b64decode(text or ""))
     elif field.message_type.name == "Time":
         current.seconds = int(datetime.fromisoformat(value).timestamp())
     else:

@@ -46,7 +46,7 @@ def test_documented_exit_codes_match_errors() -> None:
 # --- Checks ---------------------------------------------------------------------------------------------
 
 FINDING_SOURCES = (
-    *("core/checks/", "core/diagnosis/", "distros/", "app/"),
+    *("core/checks/", "core/diagnosis/", "core/leaders/", "distros/", "app/"),
     *("core/plans/undo/rollback.py", "core/runs/api_access.py"),
 )
 SNAPSHOT_READER_CHECKS = {"unhashed"}

@@ -112,7 +112,7 @@ async def _gather_situation(
         stops_for_volumes=policies.pods.stop_for_volumes and policies.volumes not in (None, Volumes.NONE),
         stopped_s=stopped_at_latest(own, master_count, now_s),
         changed_resources=_changed_resources(scan, costing),
-        may_be_restored=_may_be_restored(checked, costing),
+        may_be_restored=is_after_restore(checked, costing),
         inherited=checked.predecessor.parking if checked.predecessor else Parking(),
     )
     return with_earlier_restore(situation, costing.cost, _open_restore(checked))
@@ -124,7 +124,7 @@ def _open_restore(checked: CheckedRestore) -> str | None:
     return None
 
 
-def _may_be_restored(checked: CheckedRestore, costing: DetailedCost) -> bool:
+def is_after_restore(checked: CheckedRestore, costing: DetailedCost) -> bool:
     return bool(_open_restore(checked)) or may_be_restored(checked.masters.values(), checked.scan.facts, costing.cost)
 
 
@@ -195,7 +195,7 @@ async def _read_changes(
             other_pods[place.full_name] = key
     created = other_pods.keys() - snapshot.names("Pod")
     names = set(unseen_rivals(snapshot, created, host_pods))
-    if _may_be_restored(checked, costing):
+    if is_after_restore(checked, costing):
         names.update(pods_to_verify(snapshot, other_pods, host_pods))
     wanted += [other_pods[name] for name in sorted(names)]
     try:

@@ -10,6 +10,7 @@ from pathlib import Path
 from orchestrator.app.restore.applications import forecast_restore
 from orchestrator.app.restore.checks import CheckedRestore, check_restore
 from orchestrator.app.restore.cost import DetailedCost, compute_cost, count_copy
+from orchestrator.app.restore.leaders import forecast_leaders, refuse_endangered
 from orchestrator.app.restore.relay_links import discover_links_and_pods
 from orchestrator.app.restore.request import PlanRequest
 from orchestrator.app.runs.snapshot_copy import SentSnapshot, write_copy
@@ -77,6 +78,7 @@ class _Groundwork:
     pods: PodCensus
     cost: Cost
     forecast: ApplicationForecast
+    findings: Sequence[Finding]
 
 
 async def _plan_checked(checked: CheckedRestore, session: Session) -> PlannedRestore:
@@ -92,13 +94,16 @@ async def _plan_checked(checked: CheckedRestore, session: Session) -> PlannedRes
     bump_by = bump_amount(cluster.inventory, facts_by_host, method, scan.facts)
     parks = can_park(cluster.inventory, facts_by_host, bump_by)
     forecast = await forecast_restore(cluster, checked, costing, host_pods, protects=request.protects, can_park=parks)
+    forecast = await forecast_leaders(cluster, checked, costing, host_pods, forecast)
+    findings = refuse_endangered(forecast.applications.leaders or (), request.overrides)
     volumes = (*scan.contents.volumes, *forecast.newer_volumes)
     pods = PodCensus(host_pods, forecast.known_by_node, volumes, forecast.sidecars)
     if forecast.parking and not request.is_for_runbook:
         pods = replace(pods, parking=complete_parking(forecast.parking, cluster.inventory, facts_by_host, pods))
     writes = (*forecast.writes, *(pods.parking.writes if pods.parking else ()))
     sent, bump = await _prepare_file(session, checked, writes, forecast.live, bump_by)
-    plan = _plan_restore(cluster, checked, _Groundwork(sent, bump, relay, pods, costing.cost, forecast))
+    findings += check_other_machines(cluster.inventory, sent.contents, checked.prepared.move)
+    plan = _plan_restore(cluster, checked, _Groundwork(sent, bump, relay, pods, costing.cost, forecast, findings))
     if checked.predecessor:
         plan = take_over_from(checked.predecessor, plan, cluster, facts_by_host)
     return PlannedRestore(PlanPreview(plan, costing.rows, lists_objects=request.lists_objects), sent.path, checked)
@@ -198,7 +203,7 @@ def _plan_restore(cluster: Cluster, checked: CheckedRestore, work: _Groundwork) 
         snapshot_path=source.address,
         copied_from=checked.scan.facts if is_copy else None,
         replay=source.replay,
-        findings=_findings(checked, check_other_machines(inventory, sent.contents, checked.prepared.move)),
+        findings=_findings(checked, work.findings),
         lost=(*_lost_data(checked, work), *left_out_warnings(inventory, strategy, members)),
         cost=count_copy(work.cost, sent.contents) if is_copy else work.cost,
         applications=work.forecast.applications,

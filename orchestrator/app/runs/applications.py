@@ -8,11 +8,13 @@ from dataclasses import replace
 from functools import partial
 from urllib.parse import quote
 
+from orchestrator.app.runs.databases import find_database_problems
 from orchestrator.app.runs.restored_api import PAGE_SIZE, RestoredApi
 from orchestrator.app.runs.webhooks import check_webhooks
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.host_pods import read_container_ids
 from orchestrator.app.session.optional import log_failure
+from orchestrator.core.health.databases import with_databases
 from orchestrator.core.health.lists import ListError
 from orchestrator.core.health.result import ApplicationHealth, FailingWebhook
 from orchestrator.core.health.statuses import (
@@ -115,7 +117,7 @@ class _Wait:
             now_s = self.clock.monotonic()
             if PodOutlook.STARTING in outlooks:
                 last_starting_s = now_s
-            elif PodOutlook.BLOCKED not in outlooks:
+            elif PodOutlook.BLOCKED not in outlooks and PodOutlook.UNREPORTED not in outlooks:
                 return
             deadline_s = min(self.began_s + LIMIT_S, last_starting_s + PATIENCE_S)
             if now_s >= deadline_s or self.cluster.stop.requested:
@@ -164,7 +166,9 @@ class _Wait:
         hosts = Hosts(dict(self.containers), frozenset(self.served.silent_nodes), restored_s, now_s)
         await self._ask_hosts(unconfirmed_nodes(expected, pods, hosts))
         hosts = replace(hosts, containers=self.containers)
-        self.shortfalls = find_shortfalls(expected, live, pods, hosts, doubts_about(ready_workloads(self.plan)))
+        shortfalls = find_shortfalls(expected, live, pods, hosts, doubts_about(ready_workloads(self.plan)))
+        problems = await find_database_problems(self.api, expected, hosts)
+        self.shortfalls = with_databases(shortfalls, expected, problems)
         self.total = total
 
     async def _read_pods_of(self, workloads: Sequence[LiveWorkload]) -> list[LivePod]:

@@ -24,6 +24,7 @@ from orchestrator.adapters.runs.local_command import run_local_command
 from orchestrator.app.runs.evidence import collect_evidence
 from orchestrator.app.runs.extension import RunExtension
 from orchestrator.app.runs.history import lookup_run
+from orchestrator.app.runs.leaders import halt_on_changed_leaders, refuse_changed_leaders
 from orchestrator.app.runs.notify import notify
 from orchestrator.app.runs.outage import down_before_run
 from orchestrator.app.runs.push_sources import PushSources
@@ -130,6 +131,7 @@ async def run_plan(cluster: Cluster, plan: Plan, attempt: Attempt | None = None)
     attempt = attempt or Attempt()
     if attempt.stored is None:  # a stored plan has just been read back
         _refuse_unreadable(plan)
+        await refuse_changed_leaders(cluster, plan)
     await verify_presumed_lost(cluster, plan)
     extension = attempt.extension(cluster, plan, attempt.snapshot, attempt.options.identity)
     try:
@@ -210,6 +212,7 @@ async def _run_attempt(cluster: Cluster, plan: Plan, attempt: Attempt, extension
         wait_for_leaders=lambda proof: wait_for_leaders(cluster, plan, proof),
         prove_api=check.run if attempt.needs_proven_api else None,
         before_outage=attempt.before_outage,
+        after_api_stop=lambda: halt_on_changed_leaders(cluster, plan),
         late=cluster.late,
         overrides=attempt.overrides,
         stop=cluster.stop,

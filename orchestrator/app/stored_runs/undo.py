@@ -27,6 +27,7 @@ from orchestrator.app.session.ids import laptop_name, new_attempt_name, new_run_
 from orchestrator.app.session.plan_header import assemble_plan
 from orchestrator.app.session.refusals import refuse_blocked
 from orchestrator.app.session.session import Session
+from orchestrator.app.stored_runs.applications import forecast_rollback
 from orchestrator.app.stored_runs.leftovers import find_leftovers
 from orchestrator.app.stored_runs.loading import LoadedRun, load_run, wait_for_stale_heartbeat
 from orchestrator.core.checks import blockers
@@ -389,7 +390,7 @@ async def _build_plan(
     if undone.needs_restore_after(kind):
         return with_choices_of(plan, undo)
     if kind is PlanKind.ROLLBACK and plan.applications and not undo.leaves_no_quorum:
-        undo = undo.model_copy(update={"applications": plan.applications.after_rollback()})
+        undo = undo.model_copy(update={"applications": await forecast_rollback(cluster, plan, facts_by_host, pods)})
     return with_overrides_of(plan, undo)
 
 

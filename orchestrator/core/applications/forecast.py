@@ -10,6 +10,7 @@ from orchestrator.core.applications.configuration import older_configuration
 from orchestrator.core.applications.cron_jobs import UNTIL_STOP_S, cron_job_harms
 from orchestrator.core.applications.jobs import job_harms
 from orchestrator.core.applications.nodes import node_harms, unwatched_stateful_sets
+from orchestrator.core.applications.operators import operator_harms
 from orchestrator.core.applications.parking import choose_parking
 from orchestrator.core.applications.pod_groups import PodGroup, PodGroups, Workload
 from orchestrator.core.applications.situation import Harm, Situation
@@ -22,7 +23,7 @@ from orchestrator.core.applications.workloads import (
     ready_workloads,
     workload_harms,
 )
-from orchestrator.core.applications.writes import REMOVALS, WRITTEN_KINDS, old_value
+from orchestrator.core.applications.writes import WRITTEN_KINDS, edits_encrypted_value
 from orchestrator.core.model.applications import (
     Applications,
     Effect,
@@ -33,7 +34,6 @@ from orchestrator.core.model.applications import (
 )
 from orchestrator.core.model.parking import Parking
 from orchestrator.core.text import format_utc, join_names, pluralize
-from orchestrator.kubernetes.fields import ENCRYPTED_PREFIX
 from orchestrator.kubernetes.outline_store import OutlineStore
 from orchestrator.kubernetes.outlines import Outline
 from orchestrator.kubernetes.volumes import Volume
@@ -74,6 +74,7 @@ def forecast_applications(situation: Situation, *, protects: bool) -> Applicatio
     groups = PodGroups(situation)
     doubts = older_configuration(situation, groups)
     harms = [
+        *operator_harms(situation, groups),
         *volume_harms(situation),
         *deletion_harms(situation),
         *job_harms(situation, groups),
@@ -146,9 +147,7 @@ def _ready_today(situation: Situation, in_snapshot: Readiness) -> tuple[ReadyWor
 
 
 def _is_encrypted(situation: Situation, harm: Harm) -> bool:
-    """Return whether a write would edit an encrypted value. Its plaintext must not reach the masters' disks."""
-    edits = [write for write in harm.writes if write.kind not in REMOVALS]
-    return any(old_value(edit, situation.snapshot, situation.live).startswith(ENCRYPTED_PREFIX) for edit in edits)
+    return edits_encrypted_value(harm.writes, situation.snapshot, situation.live)
 
 
 def _restored_pods(

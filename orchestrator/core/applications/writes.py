@@ -6,8 +6,10 @@ import json
 from collections.abc import Iterable
 
 from orchestrator.core.model.applications import ProtectiveWrite, WriteKind
+from orchestrator.frozen import canonical_text
+from orchestrator.kubernetes.fields import ENCRYPTED_PREFIX
 from orchestrator.kubernetes.outline_store import OutlineStore
-from orchestrator.kubernetes.outlines import Outline, Patch, as_document, patch_object, read_outline
+from orchestrator.kubernetes.outlines import VIEWS, Outline, Patch, as_document, patch_object, read_outline
 from orchestrator.kubernetes.parked_pods import parked_pod
 
 WRITTEN_KINDS = {
@@ -43,10 +45,26 @@ _CARRIED_OVER = {
 """A live object loses what keeps changing, and what could get it deleted in a cluster that lacks its owner."""
 
 
+def patch_write(kind: WriteKind, outline: str, name: str, patch: Patch) -> ProtectiveWrite:
+    return ProtectiveWrite(kind=kind, name=name, outline=outline, argument=canonical_text(patch))
+
+
+def written_kind(write: ProtectiveWrite) -> str:
+    if write.outline:
+        return VIEWS.get(write.outline, write.outline)
+    return WRITTEN_KINDS[write.kind]
+
+
+def edits_encrypted_value(writes: Iterable[ProtectiveWrite], snapshot: OutlineStore, live: OutlineStore | None) -> bool:
+    """Such writes are never made, because the plaintext must not reach the masters' disks."""
+    edits = [write for write in writes if write.kind not in REMOVALS]
+    return any(old_value(edit, snapshot, live).startswith(ENCRYPTED_PREFIX) for edit in edits)
+
+
 def old_value(write: ProtectiveWrite, snapshot: OutlineStore, live: OutlineStore | None) -> bytes:
     source = live if write.is_from_live else snapshot
     assert source is not None
-    return source.value(WRITTEN_KINDS[write.kind], write.name)
+    return source.value(written_kind(write), write.name)
 
 
 def new_values(
@@ -58,13 +76,15 @@ def new_values(
     """
     values: dict[bytes, bytes | None] = {}
     for write in writes:
-        key = snapshot.etcd_key(WRITTEN_KINDS[write.kind], write.name)
+        key = snapshot.etcd_key(written_kind(write), write.name)
         value = values[key] if key in values and not write.is_from_live else old_value(write, snapshot, live)
         values[key] = None if value is None or write.kind in REMOVALS else _edit(write, value)
     return values
 
 
 def _edit(write: ProtectiveWrite, value: bytes) -> bytes:
+    if write.outline:
+        return patch_object(write.outline, value, json.loads(write.argument))
     kind = WRITTEN_KINDS[write.kind]
     if write.kind is WriteKind.PARK_POD:
         return parked_pod(value, write.argument)

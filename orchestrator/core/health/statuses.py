@@ -75,13 +75,13 @@ def read_workload(kind: str, value: Object) -> LiveWorkload:
         key=WorkloadName(kind, str(value["metadata"]["namespace"]), name_of(value)),
         desired=int(desired),
         selector=selector_text(spec["selector"]),
-        failure=_message(_condition(value, "ReplicaFailure", "True")),
+        failure=_message(find_condition(value, "ReplicaFailure", "True")),
     )
 
 
 def read_pod(value: Object) -> LivePod:
     status = value["status"]
-    ready = _condition(value, "Ready", "True")
+    ready = find_condition(value, "Ready", "True")
     containers = (*status.get("initContainerStatuses", ()), *status.get("containerStatuses", ()))
     has_ended = status.get("phase") in ("Succeeded", "Failed")  # its controller replaces it
     node = str(value["spec"].get("nodeName", ""))
@@ -91,8 +91,8 @@ def read_pod(value: Object) -> LivePod:
         node=node,
         is_parked=not node and value["spec"].get("schedulerName") == SCHEDULER,
         is_terminating="deletionTimestamp" in value["metadata"],
-        ready_s=_seconds(ready.get("lastTransitionTime")) if ready else None,
-        unscheduled=_message(_condition(value, "PodScheduled", "False")),
+        ready_s=unix_time(ready.get("lastTransitionTime")) if ready else None,
+        unscheduled=_message(find_condition(value, "PodScheduled", "False")),
         containers=tuple(map(_read_container, containers)),
     )
 
@@ -119,7 +119,7 @@ def _read_container(status: Object) -> LiveContainer:
     return LiveContainer(
         name=str(status["name"]),
         id=status.get("containerID", "").rpartition("/")[2],
-        started_s=_seconds(running["startedAt"]) if running else None,
+        started_s=unix_time(running["startedAt"]) if running else None,
         restarts=int(status["restartCount"]),
         crash=_last_crash(status),
         obstacle=obstacle,
@@ -137,12 +137,12 @@ def _last_crash(status: Object) -> Crash | None:
         cause = f"exit code {int(end['exitCode'])}"
     else:
         return None
-    finished_s = _seconds(end.get("finishedAt"))
-    started_s = _seconds(end.get("startedAt")) or finished_s  # a program that cannot be executed never starts
+    finished_s = unix_time(end.get("finishedAt"))
+    started_s = unix_time(end.get("startedAt")) or finished_s  # a program that cannot be executed never starts
     return Crash(started_s, finished_s - started_s, cause)
 
 
-def _condition(value: Object, kind: str, status: str) -> Object:
+def find_condition(value: Object, kind: str, status: str) -> Object:
     conditions = value["status"].get("conditions", ())
     return next((one for one in conditions if one["type"] == kind and one["status"] == status), {})
 
@@ -151,5 +151,5 @@ def _message(condition: Object) -> str | None:
     return quote_message(condition["message"]) if "message" in condition else None
 
 
-def _seconds(time: str | None) -> float:
+def unix_time(time: str | None) -> float:
     return datetime.fromisoformat(time).timestamp() if time else 0

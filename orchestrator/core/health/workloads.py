@@ -17,7 +17,7 @@ from orchestrator.core.model.applications import ReadyWorkload
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.text import pluralize
 
-_STEADY_S = 15
+STEADY_S = 15
 """How long a container must have run. Without a readiness probe, it is ready from each start until it crashes."""
 _SHORT_RUN_S = 120
 """A container that has crashed within this time must also outlive that run."""
@@ -30,6 +30,7 @@ class PodOutlook(IntEnum):
     LOST = auto()  # waiting does not help
     BLOCKED = auto()  # it needs something else, which another workload may provide
     STARTING = auto()
+    UNREPORTED = auto()  # its database may be ready, but the owner has not said so yet
     UNKNOWN = auto()
     BACK = auto()
 
@@ -141,7 +142,7 @@ def summarize(total: int, shortfalls: Iterable[Shortfall]) -> ApplicationHealth:
     not_back = []
     unconfirmed = []
     for shortfall in shortfalls:
-        if shortfall.outlooks == {PodOutlook.UNKNOWN}:
+        if shortfall.outlooks <= {PodOutlook.UNKNOWN, PodOutlook.UNREPORTED}:
             unconfirmed.append(shortfall.workload)
         else:
             not_back.append(shortfall.workload)
@@ -200,7 +201,7 @@ def _judge_running_pod(pod: LivePod, started_by_id: Mapping[str, float], hosts: 
     started_s = max(started_by_id.values())
     if on_host is None and max(started_s, pod.ready_s) < hosts.restored_s:
         return PodOutlook.UNKNOWN, f"may have an old status, and {pod.node} could not be asked"
-    if hosts.now_s - started_s < _STEADY_S:
+    if hosts.now_s - started_s < STEADY_S:
         return PodOutlook.STARTING, "has only just started"
     return PodOutlook.BACK, "is ready"
 
@@ -229,4 +230,4 @@ def _has_recovered(container: LiveContainer, hosts: Hosts) -> bool:
         return False
     if container.crash.lasted_s > _SHORT_RUN_S or container.crash.started_s < hosts.restored_s < container.started_s:
         return True  # many controllers exit while the API is away
-    return hosts.now_s - container.started_s >= container.crash.lasted_s + _STEADY_S
+    return hosts.now_s - container.started_s >= container.crash.lasted_s + STEADY_S

@@ -4,12 +4,17 @@ from __future__ import annotations
 
 from enum import StrEnum
 
+from orchestrator.core.model.leaders import Leader
 from orchestrator.frozen import Frozen
 
 
 class EffectKind(StrEnum):
-    """What happens to an application. What cannot be undone comes first."""
+    """What happens to an application. Leaders come first, and then what cannot be undone."""
 
+    LEADER_CHANGED = "leader-changed"
+    LEADER_UNKNOWN = "leader-unknown"
+    LEADER_UNCHANGED = "leader-unchanged"
+    REPLICATED_DATA = "replicated-data"
     DISK_DELETED = "disk-deleted"
     NAMESPACE_DELETED = "namespace-deleted"
     DELETION_RESUMES = "deletion-resumes"
@@ -75,6 +80,7 @@ class Applications(Frozen):
         ready: The workloads that had ready pods in the snapshot.
         ready_before: The same for the live data, to which a rollback returns. None if it was not read.
         needs_protection: Whether the plan lacks `--protect`, and that option would help.
+        leaders: The applications that record their leader in etcd. Null if the plan did not look for them.
     """
 
     effects: tuple[Effect, ...] = ()
@@ -84,13 +90,15 @@ class Applications(Frozen):
     ready: tuple[ReadyWorkload, ...] = ()
     ready_before: tuple[ReadyWorkload, ...] | None = None
     needs_protection: bool = False
+    leaders: tuple[Leader, ...] | None = None
 
     def after_rollback(self) -> Applications:
         """Return what holds for the rollback. The Jobs whose pods the restore has stopped come back with it."""
         stopped = (EffectKind.CUT_OFF, EffectKind.FALSE_SUCCESS)
         subjects = dict.fromkeys(effect.subject for effect in self.effects if effect.kind in stopped)
         what = "may have been interrupted by the restore, and may then count as Complete without having finished"
-        effects = [Effect(kind=EffectKind.FALSE_SUCCESS, subject=subject, what=what) for subject in subjects]
+        effects = [effect for effect in self.effects if effect.kind is EffectKind.REPLICATED_DATA]
+        effects += [Effect(kind=EffectKind.FALSE_SUCCESS, subject=subject, what=what) for subject in subjects]
         return Applications(effects=tuple(effects), ready_before=self.ready_before)
 
 
@@ -111,6 +119,9 @@ class WriteKind(StrEnum):
     REMOVE_ATTACHMENT = "remove-attachment"
     MARK_ATTACHED = "mark-attached"
     MARK_DETACHED = "mark-detached"
+    KEEP_LEADER = "keep-leader"
+    DELAY_FAILOVER = "delay-failover"
+    FENCE_DATABASE = "fence-database"
 
 
 class ProtectiveWrite(Frozen):
@@ -125,6 +136,7 @@ class ProtectiveWrite(Frozen):
         is_from_live: Whether the object comes from the live data instead of the snapshot.
         old_policy: The reclaim policy that a volume would have without this write.
         is_done: Whether the skipped run of a CronJob is known to have finished.
+        outline: If set, ``argument`` is a JSON merge patch for this kind of object, or for this view of a kind.
     """
 
     kind: WriteKind
@@ -133,6 +145,7 @@ class ProtectiveWrite(Frozen):
     is_from_live: bool = False
     old_policy: str = ""
     is_done: bool = False
+    outline: str = ""
 
 
 class Protection(Frozen):

@@ -58,6 +58,7 @@ class Check(StrEnum):
     KUBELET_DOWN = "kubelet-down"
     KUBELET_NEWER = "kubelet-newer"
     KUBERNETES_VERSION = "kubernetes-version"
+    LEADER_CHANGED = "leader-changed"
     LEARNER = "learner"
     LEFT_OUT = "left-out"
     LIVE_ALARM = "live-alarm"

@@ -22,6 +22,7 @@ from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.cost import Cost
 from orchestrator.core.model.finding import Finding
 from orchestrator.core.model.hooks import PLAN_PATH_ENV, WHOLE_PLAN_FILE, Hook, LocalHook, command_line
+from orchestrator.core.model.leaders import Leader
 from orchestrator.core.model.newcomer import Newcomer
 from orchestrator.core.model.outcome import Command
 from orchestrator.core.model.packed_plan import (
@@ -51,7 +52,7 @@ from orchestrator.frozen import Frozen, canonical_json, canonical_text
 from orchestrator.kubernetes.volumes import Volume
 from orchestrator.parse_limit import estimate_model_memory, longest_text_within
 
-PLAN_FORMAT = 8
+PLAN_FORMAT = 9
 """The format number of the plans that this release writes.
 
 Format 2 adds the host role `skipped` and the steps `commit.disarm`, `api.wait` and `api.controllers`.
@@ -64,6 +65,7 @@ run would leave the pods parked.
 Format 7 adds ``host_volumes``, and packs the plan of a large cluster (see `core.model.packed_plan`).
 Format 8 adds to ``rebuild`` how balancers, kubeconfigs and kubelet's settings are adapted, and which static pods must
 run. An older release would derive other files from the archive. It also adds ``identity_path``.
+Format 9 adds the applications' leaders, with their effects and writes. An older release would not check them again.
 """
 _FIRST_PACKED_FORMAT = 7
 ALL_HOST_VOLUMES = "*"
@@ -599,8 +601,14 @@ class Plan(Frozen):
     def writes(self) -> tuple[ProtectiveWrite, ...]:
         """The changes to objects that the copy of the snapshot has, in their order."""
         protective = self.protection.writes if self.protection else ()
-        parking = self.parking.writes if self.parking else ()
+        parking = self.parking.writes if self.parking and self.snapshot else ()  # a rollback only releases pods
         return (*protective, *parking)
+
+    @property
+    def leaders(self) -> tuple[Leader, ...]:
+        if self.applications is None:
+            return ()
+        return self.applications.leaders or ()
 
     @property
     def raises_revision(self) -> bool:

@@ -6,6 +6,8 @@ import json
 from collections import Counter
 from collections.abc import Sequence
 
+from orchestrator.core.applications.writes import written_kind
+from orchestrator.core.leaders.wording import EFFECT_KINDS, leader_commands
 from orchestrator.core.model.applications import Applications, Effect, EffectKind, ProtectiveWrite, WriteKind
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.report.output import Lines
@@ -15,6 +17,7 @@ from orchestrator.core.text import pluralize, printable, shell_line
 MAX_SHOWN_EFFECTS = 10
 _MINOR = (EffectKind.RETURNS, EffectKind.SOME_REPLICAS_STOP)
 _TO_CHECK = (
+    EffectKind.REPLICATED_DATA,
     EffectKind.RUNS_TWICE,
     EffectKind.CUT_OFF,
     EffectKind.FALSE_SUCCESS,
@@ -23,6 +26,9 @@ _TO_CHECK = (
     EffectKind.NODE_RESTRICTIONS,
 )
 _WRITES = {
+    WriteKind.KEEP_LEADER: "{kind} {name} is updated for the current primary",
+    WriteKind.DELAY_FAILOVER: "{kind} {name} delays a failover, so that the primary's pod can start",
+    WriteKind.FENCE_DATABASE: "{kind} {name} is updated, so that no instance becomes the primary",
     WriteKind.RETAIN_VOLUME: "volume {name} is kept, with `Retain`",
     WriteKind.RESERVE_VOLUME: "volume {name} is reserved for claim {argument}, with `Retain`",
     WriteKind.KEEP_ATTACHMENT: "volume {argument} gets today's attachment",
@@ -43,7 +49,7 @@ _WRITES = {
 
 def effect_lines(plan: Plan) -> tuple[str, ...]:
     """Return every effect, every write of `--protect`, and what is unknown."""
-    if plan.applications is None or plan.is_undo:
+    if plan.applications is None:
         return ()
     lines = [*map(_describe_effect, plan.applications.effects), *plan.applications.unknown]
     lines += [f"--protect: {line}" for line in (*write_lines(plan), *_gap_lines(plan))]
@@ -53,13 +59,15 @@ def effect_lines(plan: Plan) -> tuple[str, ...]:
 def application_lines(plan: Plan, *, shows_all: bool) -> Lines:
     """Return the plan's summary of the applications, with the worst effects or with all."""
     applications = plan.applications
-    if applications is None or plan.is_undo:
+    if applications is None:
         return ()
     shown = applications.effects if shows_all else _worst(applications.effects)
     texts = [_describe_effect(effect) for effect in shown]
     if hidden_count := len(applications.effects) - len(shown):
         texts.append(f"and {hidden_count:,} more, which --diff lists")
     texts += applications.unknown
+    if plan.is_undo:
+        return tuple(("" if number else "applications", text) for number, text in enumerate(texts))
     lines = [("applications", _headline(applications)), *(("", text) for text in texts)]
     if plan.protection:
         count = len(plan.protection.writes)
@@ -86,7 +94,8 @@ def _worst(effects: Sequence[Effect]) -> list[Effect]:
     for index, effect in enumerate(effects):
         turns.append((effect.kind in _MINOR, seen[effect.kind], index))
         seen[effect.kind] += 1
-    chosen = [index for _, _, index in sorted(turns)[:MAX_SHOWN_EFFECTS]]
+    chosen = {index for _, _, index in sorted(turns)[:MAX_SHOWN_EFFECTS]}
+    chosen.update(index for index, effect in enumerate(effects) if effect.kind in EFFECT_KINDS.values())
     return [effects[index] for index in sorted(chosen)]
 
 
@@ -97,7 +106,9 @@ def _describe_effect(effect: Effect) -> str:
 
 
 def _gap_lines(plan: Plan) -> list[str]:
-    return [f"cannot protect {gap}" for gap in plan.protection.gaps] if plan.protection else []
+    if plan.protection is None or plan.is_undo:
+        return []
+    return [f"cannot protect {gap}" for gap in plan.protection.gaps]
 
 
 def write_lines(plan: Plan) -> tuple[str, ...]:
@@ -112,7 +123,7 @@ def _describe_write(write: ProtectiveWrite) -> str:
     if write.kind is WriteKind.KEEP_INDEXES:
         count = json.loads(write.argument)["succeeded"]
         return f"Job {write.name} gets today's completed indexes, {count:,} in all"
-    return _WRITES[write.kind].format(name=write.name, argument=write.argument)
+    return _WRITES[write.kind].format(kind=written_kind(write), name=write.name, argument=write.argument)
 
 
 def effects_to_check(plan: Plan) -> tuple[Effect, ...]:
@@ -132,9 +143,9 @@ def check_lines(plan: Plan) -> Lines:
 
 def release_lines(plan: Plan) -> tuple[tuple[str, str], ...]:
     """Return a sentence and a command for each object that `--protect` has held back."""
-    if plan.protection is None or plan.is_undo:
-        return ()
-    releases = filter(None, map(_release, plan.protection.writes))
+    releases = list(leader_commands(plan.leaders))
+    if plan.protection and not plan.is_undo:
+        releases += filter(None, map(_release, plan.protection.writes))
     return tuple((printable(sentence), printable(command)) for sentence, command in releases)
 
 

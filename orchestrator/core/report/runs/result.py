@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 
 from orchestrator.core.backups.catalog import archive_directory
 from orchestrator.core.health.result import ApplicationHealth
+from orchestrator.core.leaders.wording import leader_commands
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.plan import Plan, PlanKind
 from orchestrator.core.model.proof import Proof, RestoredState
@@ -185,10 +186,12 @@ def _missed_host_lines(result: RunResult) -> Lines:
 def _held_back_lines(plan: Plan) -> Lines:
     releases = release_lines(plan)
     lines = []
-    for sentence, command in releases[:MAX_LISTED]:
+    # A fenced database is down until the operator acts, so its commands are never left to the report.
+    limit = MAX_LISTED + len(list(leader_commands(plan.leaders)))
+    for sentence, command in releases[:limit]:
         lines += [("held back", sentence), ("", command)]
-    if len(releases) > MAX_LISTED:
-        lines.append(("held back", f"and {len(releases) - MAX_LISTED:,} more, which the report lists"))
+    if len(releases) > limit:
+        lines.append(("held back", f"and {len(releases) - limit:,} more, which the report lists"))
     return tuple(lines)
 
 

@@ -24,6 +24,7 @@ from orchestrator.core.model.applications import (
     ReadyWorkload,
     WriteKind,
 )
+from orchestrator.core.model.leaders import Leader
 from orchestrator.core.model.outcome import Failure, Output
 from orchestrator.core.model.plan import PlanKind
 from orchestrator.core.proof.api_check import ApiCheckResult
@@ -86,6 +87,7 @@ class World:
         self.now_s = 0
         self.desired = {"web": 1}
         self.paths = []
+        self.others_at = lambda now_s: {}
         self.containers = [REAL]
         self.container_queries = 0
         self.largest_page = 1000
@@ -121,7 +123,7 @@ class World:
         if path.endswith("/pods"):
             return self.pods_at(self.now_s)
         if not path.endswith("/deployments"):
-            return []
+            return self.others_at(self.now_s).get(path.rpartition("/")[2], [])
         return [
             {
                 "metadata": {"namespace": "shop", "name": name},
@@ -286,3 +288,58 @@ def test_result_and_report_name_what_needs_attention(world):
     page = render_report(read_templates(), HTML_TEMPLATE, make_report(plan, (), at(0), 0, end=run))
     assert 'class="verdict open"' in page
     assert "Job shop/&lt;mail&gt; runs again" in page
+
+
+def database_health(world, others_at, system="CloudNativePG", kind="PostgresCluster"):
+    world.others_at = others_at
+    leader = Leader(system=system, kind=kind, name="shop/web", workloads=("Deployment/web",))
+    return world.wait(lambda _: [pod()], plan_with(ready=ready("web"), leaders=(leader,)))
+
+
+def postgres_cluster(is_ready, since_s, annotations=()):
+    condition = {"type": "Ready", "status": str(is_ready), "lastTransitionTime": at(since_s)}
+    return {"metadata": {"annotations": dict(annotations)}, "status": {"conditions": [condition]}}
+
+
+def test_a_databases_restored_condition_confirms_nothing(world):
+    lease = {"spec": {"acquireTime": at(-900), "renewTime": at(-300)}}
+
+    health = database_health(world, lambda _: {"clusters": [postgres_cluster(True, -900)], "leases": [lease]})
+
+    assert len(health.unconfirmed) == health.total == 1
+
+
+def test_a_databases_condition_counts_once_its_operator_has_worked(world):
+    def others_at(now_s):
+        lease = {"spec": {"acquireTime": at(0), "renewTime": at(now_s)}}
+        return {"clusters": [postgres_cluster(True, -900)], "leases": [lease]}
+
+    health = database_health(world, others_at)
+
+    assert health.is_healthy
+    assert health.waited_s >= 15
+
+
+def test_the_wait_outlasts_a_failover_with_ready_pods(world):
+    health = database_health(world, lambda now_s: {"clusters": [postgres_cluster(now_s >= 90, 0)]})
+
+    assert health.is_healthy
+    assert health.waited_s >= 90
+
+
+def test_a_fenced_database_is_not_waited_for(world):
+    fenced = postgres_cluster(True, -900, {"cnpg.io/fencedInstances": '["*"]'})
+
+    health = database_health(world, lambda _: {"clusters": [fenced]})
+
+    assert len(health.not_back) == 1
+    assert health.waited_s == 0
+
+
+@pytest.mark.parametrize(("renewed_s", "is_healthy"), [(-300, False), (0, True)])
+def test_patroni_is_ready_once_its_leader_renews_the_lock(world, renewed_s, is_healthy):
+    lock = {"metadata": {"annotations": {"leader": "web-0", "renewTime": at(renewed_s)}}}
+
+    health = database_health(world, lambda _: {"endpoints": [lock]}, "Patroni", "Endpoints")
+
+    assert health.is_healthy is is_healthy

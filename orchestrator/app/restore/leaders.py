@@ -1,0 +1,57 @@
+"""Add the applications' leaders to a restore's forecast. Unlike the rest of the forecast, this is never skipped."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+
+from orchestrator.app.restore.applications import is_after_restore
+from orchestrator.app.restore.checks import CheckedRestore
+from orchestrator.app.restore.cost import DetailedCost
+from orchestrator.app.runs.leaders import gather_evidence, load_keys_if_needed
+from orchestrator.app.session.cluster import Cluster
+from orchestrator.app.session.refusals import describe_blockers
+from orchestrator.core.applications.forecast import ApplicationForecast
+from orchestrator.core.checks import blockers
+from orchestrator.core.cost.live_keys import is_only_behind
+from orchestrator.core.hosts.history import is_of_other_cluster
+from orchestrator.core.hosts.pods import HostPod
+from orchestrator.core.inventory.declared import Volumes
+from orchestrator.core.leaders.protection import LeaderPlanner, check_leaders, endangered
+from orchestrator.core.leaders.table import find_leaders
+from orchestrator.core.leaders.wording import is_preventable
+from orchestrator.core.model.finding import Finding, apply_overrides
+from orchestrator.core.model.leaders import Leader
+from orchestrator.errors import RefusedError, suggest_retry
+
+
+async def forecast_leaders(
+    cluster: Cluster,
+    checked: CheckedRestore,
+    costing: DetailedCost,
+    host_pods: Mapping[str, Sequence[HostPod]],
+    forecast: ApplicationForecast,
+) -> ApplicationForecast:
+    scan = checked.scan
+    snapshot = scan.outlines
+    await load_keys_if_needed(cluster, snapshot, find_leaders(snapshot))
+    leaders = find_leaders(snapshot)  # the keys may have made more of them readable
+    own = [facts for facts in checked.masters.values() if not is_of_other_cluster(facts, scan.facts)]
+    masters = [facts for facts in own if not is_only_behind(facts, scan.facts)]
+    evidence = await gather_evidence(cluster, leaders, scan.contents.prefix, masters, host_pods, snapshot.names("Pod"))
+    if evidence.live is None and not costing.cost.compared_with:  # the forecast may have read a master's disk
+        evidence = replace(evidence, live=forecast.live)
+    if is_after_restore(checked, costing):
+        evidence = replace(evidence, is_current=False)
+    reverts_volumes = cluster.inventory.policies.volumes not in (None, Volumes.NONE)
+    planner = LeaderPlanner(snapshot, evidence, checked.prepared.request.protects, reverts_volumes)
+    return planner.add_to(forecast, leaders)
+
+
+def refuse_endangered(leaders: Sequence[Leader], overrides: frozenset[str]) -> list[Finding]:
+    """Raise RefusedError, or return the overridden findings."""
+    findings = [apply_overrides(finding, overrides) for finding in check_leaders(leaders)]
+    if not blockers(findings):
+        return findings
+    would_help = all(map(is_preventable, endangered(leaders)))
+    raise RefusedError(describe_blockers(findings), suggest_retry(protect=True) if would_help else None)

@@ -1,0 +1,107 @@
+"""Gather the evidence about the applications' leaders, and check it again during a run. This changes nothing."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Collection, Iterable, Mapping, Sequence
+
+from orchestrator.app.session.cluster import Cluster
+from orchestrator.app.session.live_keys import read_live_values
+from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.hosts.pods import HostPod
+from orchestrator.core.hosts.postgres import PostgresServer, parse_servers
+from orchestrator.core.leaders.evidence import LeaderEvidence, instance_pods
+from orchestrator.core.leaders.protection import changed_since_plan, leaders_to_recheck
+from orchestrator.core.leaders.table import record_objects
+from orchestrator.core.model.call import Script
+from orchestrator.core.model.leaders import Leader
+from orchestrator.core.model.plan import Plan
+from orchestrator.core.runs.choices import restore_choices
+from orchestrator.core.text import join_names
+from orchestrator.core.timeouts import QUERY_S
+from orchestrator.errors import HaltedError, NextStep, NotConfirmedError, suggest_command
+from orchestrator.etcd.members import ResponseError
+from orchestrator.kubernetes.fields import ENCRYPTED_PREFIX, without_keys
+from orchestrator.kubernetes.outline_store import OutlineStore
+
+
+async def gather_evidence(
+    cluster: Cluster,
+    leaders: Sequence[Leader],
+    prefix: str,
+    masters: Iterable[HostFacts],
+    host_pods: Mapping[str, Sequence[HostPod]],
+    stored_pods: Collection[str] = (),
+) -> LeaderEvidence:
+    pods = instance_pods(leaders, host_pods, stored_pods)
+    uids = {pod.uid for group in pods.values() for pod in group}
+    servers: dict[str, PostgresServer] = {}
+
+    async def query(host: str) -> None:
+        running = uids.intersection(pod.uid for pod in host_pods[host] if pod.containers)
+        if running:
+            output = await cluster.query_briefly(host, Script(file="observe/postgres.sh", timeout_s=QUERY_S))
+            servers.update((uid, server) for uid, server in parse_servers(output.text).items() if uid in running)
+
+    await asyncio.gather(*map(query, host_pods))
+    live, has_quorum = await _read_records(cluster, leaders, prefix, masters)
+    return LeaderEvidence(live, has_quorum, pods, servers)
+
+
+async def load_keys_if_needed(cluster: Cluster, store: OutlineStore, leaders: Sequence[Leader]) -> None:
+    is_encrypted = any(store.value(*place).startswith(ENCRYPTED_PREFIX) for place in record_objects(leaders))
+    if is_encrypted and store.decrypt is without_keys:
+        from orchestrator.app.session.encryption_keys import collect_master_keys
+
+        store.decrypt = (await collect_master_keys(cluster)).decrypt
+
+
+async def _read_records(
+    cluster: Cluster, leaders: Sequence[Leader], prefix: str, masters: Iterable[HostFacts]
+) -> tuple[OutlineStore | None, bool]:
+    """Return the records from the newest member that responds, and whether that member has a quorum."""
+    empty = OutlineStore(prefix.encode())
+    keys = [empty.etcd_key(*place) for place in record_objects(leaders)]
+    for facts in sorted(masters, key=lambda facts: (facts.member.has_quorum, facts.member.revision), reverse=True):
+        member = facts.member
+        if not (member.config and member.live and member.live.answers_clients):
+            continue
+        try:
+            live = empty.with_changes(await read_live_values(cluster, facts, keys))
+        except ResponseError:
+            continue
+        await load_keys_if_needed(cluster, live, leaders)
+        return live, member.has_quorum
+    return None, False
+
+
+async def refuse_changed_leaders(cluster: Cluster, plan: Plan) -> None:
+    """Raise NotConfirmedError after a failover while the plan waited for its confirmation."""
+    if problem := await _recheck(cluster, plan):
+        raise NotConfirmedError(f"{problem}; nothing was changed", _plan_again(plan), is_lasting=False)
+
+
+async def halt_on_changed_leaders(cluster: Cluster, plan: Plan) -> None:
+    """Raise HaltedError after a later failover. With the API servers stopped, no record can change any more."""
+    if problem := await _recheck(cluster, plan):
+        advice = "etcd's data is intact: continue with a new plan, or run `abort` to restart the API servers"
+        raise HaltedError(f"{problem}; {advice}", _plan_again(plan).with_options(take_over=plan.run))
+
+
+def _plan_again(plan: Plan) -> NextStep:
+    return suggest_command("restore", **restore_choices(plan)).with_options(protect=True)
+
+
+async def _recheck(cluster: Cluster, plan: Plan) -> str | None:
+    leaders = leaders_to_recheck(plan)
+    if not leaders or plan.cost is None:
+        return None
+    names = [name for name in plan.masters if name not in cluster.late]
+    observation = await cluster.observe(names, all_must_answer=False)
+    live, _ = await _read_records(cluster, leaders, plan.cost.prefix, observation.facts_by_host.values())
+    if live is None:
+        return "no etcd member responds, so a failover of the applications since the plan cannot be ruled out"
+    if changed := changed_since_plan(leaders, live):
+        subjects = join_names([leader.subject for leader in changed])
+        return f"the leader of {subjects} has changed since the plan, so this plan could lose committed writes"
+    return None

@@ -1,0 +1,103 @@
+"""CloudNativePG records its primary in the Cluster's status, in a Lease, and in the labels that `-rw` selects.
+
+A primary shuts down if the status or the Lease names another pod. It then runs pg_rewind against that pod, without
+checking which of them is ahead (internal/management/controller/instance_startup.go).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from orchestrator.core.applications.writes import patch_write
+from orchestrator.core.leaders.system import FAILOVER_DELAY_S, LeaderRecord, PostgresSystem
+from orchestrator.core.model.applications import ProtectiveWrite, WriteKind
+from orchestrator.core.model.leaders import Leader, SystemName
+from orchestrator.core.text import shell_line
+from orchestrator.frozen import canonical_text
+from orchestrator.kubernetes.outline_store import OutlineStore
+from orchestrator.kubernetes.outlines import as_mapping
+
+FENCE_ANNOTATION = "cnpg.io/fencedInstances"
+ALL_INSTANCES = '["*"]'
+_KIND = "PostgresCluster"
+_NO_TARGET = "pending"
+"""The operator's own marker for a failover without a candidate. While it is set, no former primary is rewound."""
+_POSITION_SCRIPT = (
+    'cd "$PGDATA" && role=primary && if [ -e standby.signal ]; then role=replica; fi && '
+    'echo "$POD_NAME $role timeline" $((0x$(ls pg_wal | grep -E "^[0-9A-F]{24}$" | tail -n 1 | cut -c 1-8))) '
+    '$(pg_controldata | grep "Minimum recovery ending location")'
+)
+
+
+class CloudNativePG(PostgresSystem):
+    name = SystemName.CLOUDNATIVE_PG
+
+    def find(self, store: OutlineStore) -> Iterator[Leader]:
+        for name in store.names(_KIND):
+            cluster = store.get(_KIND, name)
+            instances = tuple(sorted(cluster.status.instanceNames)) if cluster else ()
+            workload = f"Cluster/{name.partition('/')[2]}"
+            yield Leader(system=self.name, kind=_KIND, name=name, instances=instances, workloads=(workload,))
+
+    def read(self, store: OutlineStore, leader: Leader) -> LeaderRecord | None:
+        cluster = store.get(_KIND, leader.name)
+        if cluster is None:
+            return None
+        status = cluster.status
+        fenced = as_mapping(cluster.metadata.annotations).get(FENCE_ANNOTATION)
+        return LeaderRecord(
+            leader=status.currentPrimary if status.currentPrimary == status.targetPrimary else "",
+            timeline=status.timelineID,
+            is_fenced=fenced == ALL_INSTANCES and status.targetPrimary == _NO_TARGET,
+            failover_delay_s=cluster.spec.failoverDelay,
+        )
+
+    def keep(self, snapshot: OutlineStore, leader: Leader, timeline: int) -> Iterator[ProtectiveWrite]:
+        status = {"currentPrimary": leader.actual, "targetPrimary": leader.actual, "timelineID": timeline}
+        yield patch_write(WriteKind.KEEP_LEADER, _KIND, leader.name, {"status": status})
+        if leader.name in snapshot.names("Lease"):  # older releases have none
+            yield patch_write(WriteKind.KEEP_LEADER, "Lease", leader.name, {"spec": {"holderIdentity": leader.actual}})
+        for instance in leader.instances:
+            pod = f"{leader.namespace}/{instance}"
+            role = "primary" if instance == leader.actual else "replica"
+            labels = {"cnpg.io/instanceRole": role, "role": role}
+            if pod in snapshot.names("Pod"):
+                yield patch_write(WriteKind.KEEP_LEADER, "PodMetadata", pod, {"metadata": {"labels": labels}})
+
+    def delay_failover(self, leader: Leader) -> ProtectiveWrite:
+        patch = {"spec": {"failoverDelay": FAILOVER_DELAY_S}, "status": {"currentPrimaryFailingSinceTimestamp": None}}
+        return patch_write(WriteKind.DELAY_FAILOVER, _KIND, leader.name, patch)
+
+    def fence(self, snapshot: OutlineStore, leader: Leader) -> Iterator[ProtectiveWrite]:
+        metadata = {"annotations": {FENCE_ANNOTATION: ALL_INSTANCES}}
+        patch = {"metadata": metadata, "status": {"targetPrimary": _NO_TARGET}}
+        yield patch_write(WriteKind.FENCE_DATABASE, _KIND, leader.name, patch)
+
+    def compare_advice(self, leader: Leader) -> tuple[str, str]:
+        rule = "Choose the highest timeline; on that timeline, the primary, or else the highest location"
+        kubectl = shell_line(("kubectl", "-n", leader.namespace, "exec", "-c", "postgres"))
+        script = shell_line(("sh", "-c", _POSITION_SCRIPT))
+        return rule, f'for pod in {shell_line(leader.instances)}; do {kubectl} "$pod" -- {script}; done'
+
+    def promote_command(self, leader: Leader, instance: str) -> str:
+        status = canonical_text({"status": {"currentPrimary": instance, "targetPrimary": instance}})
+        others = canonical_text([name for name in leader.instances if name != instance])
+        wait = ("kubectl", "-n", leader.namespace, "wait", f"pod/{instance}", "--for=condition=Ready", "--timeout=10m")
+        # A replica that started before the primary could be elected in its place.
+        commands = (
+            _on_cluster(leader, "patch", "--subresource=status", "--type=merge", "-p", status),
+            _on_cluster(leader, "annotate", "--overwrite", f"{FENCE_ANNOTATION}={others}"),
+            shell_line(wait),
+            _on_cluster(leader, "annotate", f"{FENCE_ANNOTATION}-"),
+        )
+        return " && ".join(commands)
+
+
+def reset_delay_command(leader: Leader) -> str:
+    patch = canonical_text({"spec": {"failoverDelay": leader.old_failover_delay_s}})
+    return _on_cluster(leader, "patch", "--type=merge", "-p", patch)
+
+
+def _on_cluster(leader: Leader, verb: str, *arguments: str) -> str:
+    cluster = f"clusters.postgresql.cnpg.io/{leader.short_name}"
+    return shell_line(("kubectl", "-n", leader.namespace, verb, cluster, *arguments))

@@ -1,0 +1,122 @@
+"""Find the actual leader from the live objects and from the servers that the hosts run.
+
+The live objects can be outdated: a member without a quorum may lag, and an earlier restore has reverted them.
+PostgreSQL's timelines reveal that, because every promotion starts a higher timeline, which the replicas follow.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass, field
+
+from orchestrator.core.hosts.pods import HostPod
+from orchestrator.core.hosts.postgres import PostgresServer, ServerRole
+from orchestrator.core.leaders.system import LeaderRecord
+from orchestrator.core.leaders.table import read_record
+from orchestrator.core.model.leaders import Leader, LeaderState
+from orchestrator.kubernetes.outline_store import OutlineStore
+
+_Servers = Mapping[str, PostgresServer | None]
+"""A database's servers by instance. None means that no host shows a running server."""
+
+
+@dataclass(frozen=True, slots=True)
+class LeaderEvidence:
+    """What is known apart from the data that the run restores.
+
+    Attributes:
+        is_current: Whether ``live`` certainly has the last writes of the cluster.
+        pods: The pods on the hosts, by ``Leader.subject``.
+        servers: By the pod's UID.
+    """
+
+    live: OutlineStore | None = None
+    is_current: bool = False
+    pods: Mapping[str, Sequence[HostPod]] = field(default_factory=dict)
+    servers: Mapping[str, PostgresServer] = field(default_factory=dict)
+
+    def servers_of(self, leader: Leader) -> _Servers:
+        pods = self.pods.get(leader.subject, ())
+        names = [*leader.instances, *(pod.name for pod in pods)]
+        running = {pod.name: self.servers[pod.uid] for pod in pods if pod.uid in self.servers}
+        return {name: running.get(name) for name in names}
+
+    def timeline_of(self, leader: Leader) -> int:
+        live = read_record(self.live, leader)
+        return max(_highest_timeline(self.servers_of(leader)), live.timeline if live else 0)
+
+
+def instance_pods(
+    leaders: Sequence[Leader], host_pods: Mapping[str, Sequence[HostPod]], stored_pods: Collection[str]
+) -> dict[str, list[HostPod]]:
+    """Return each database's pods. An instance that was added after the snapshot differs only in its number."""
+    leaders_by_stem: dict[tuple[str, str], set[Leader]] = defaultdict(set)
+    for leader in leaders:
+        for instance in leader.instances:
+            leaders_by_stem[leader.namespace, _stem(instance)].add(leader)
+    found = defaultdict(list)
+    for pods in host_pods.values():
+        for pod in pods:
+            for leader in leaders_by_stem.get((pod.namespace, _stem(pod.name)), ()):
+                if pod.name in leader.instances or f"{pod.namespace}/{pod.name}" not in stored_pods:
+                    found[leader.subject].append(pod)
+    return found
+
+
+def _stem(name: str) -> str:
+    return name.rstrip("0123456789")
+
+
+def compare_leader(leader: Leader, restored: LeaderRecord | None, evidence: LeaderEvidence) -> Leader:
+    """Return the leader with its state. ``restored`` is the record that the run puts in place."""
+    restored = restored or LeaderRecord("")
+    live = read_record(evidence.live, leader)
+    servers = evidence.servers_of(leader)
+    if live and live.leader and _is_confirmed(live, servers, is_current=evidence.is_current):
+        actual: str | None = live.leader
+    else:
+        actual = _leader_on_hosts(live or restored, servers)
+    if actual:
+        has_changed = actual != restored.leader
+    else:
+        is_promoted = 0 < restored.timeline < evidence.timeline_of(leader)
+        has_changed = is_promoted or (live is not None and live.leader not in ("", restored.leader))
+    state = LeaderState.UNKNOWN
+    if restored.leader and has_changed:
+        state = LeaderState.CHANGED
+    elif restored.leader and actual:
+        state = LeaderState.UNCHANGED
+    names = {"restored": restored.leader or None, "recorded": live.leader if live else None, "actual": actual}
+    return leader.model_copy(update={"state": state, **names})
+
+
+def _is_confirmed(live: LeaderRecord, servers: _Servers, *, is_current: bool) -> bool:
+    own = servers.get(live.leader)
+    timeline = max(live.timeline, own.timeline if own else 0)  # the record's timeline lags a promotion
+    others = [server for name, server in servers.items() if server and name != live.leader]
+    for other in others:
+        if other.timeline > timeline or (other.timeline == timeline and other.role is ServerRole.PRIMARY):
+            return False
+    if is_current:
+        return True
+    return own is not None and own.role is not ServerRole.REPLICA and own.timeline == live.timeline
+
+
+def _leader_on_hosts(record: LeaderRecord, servers: _Servers) -> str | None:
+    timeline = max(_highest_timeline(servers), record.timeline)
+    newest = {name: server for name, server in servers.items() if server and server.timeline == timeline}
+    for role in (ServerRole.PRIMARY, ServerRole.SOURCE):
+        if names := [name for name, server in newest.items() if server.role is role]:
+            return names[0] if len(names) == 1 else None
+    if record.leader not in servers:
+        return None
+    # If every other instance is still a standby on the record's timeline, none of them has been promoted.
+    others = [server for name, server in servers.items() if name != record.leader]
+    if all(server and server.timeline <= record.timeline for server in others):
+        return record.leader
+    return None
+
+
+def _highest_timeline(servers: _Servers) -> int:
+    return max((server.timeline for server in servers.values() if server), default=0)

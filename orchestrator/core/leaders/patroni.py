@@ -1,0 +1,146 @@
+"""Patroni records its leader in annotations, on the Endpoints `SCOPE` or on the ConfigMap `SCOPE-leader`.
+
+Each member times the lock from when it first sees it (dcs/kubernetes.py), so a restored lock is valid, and its holder
+promotes itself. An election is no remedy: it ignores the members that have not started yet, and by default it compares
+WAL positions without their timelines (ha.py).
+"""
+
+from __future__ import annotations
+
+import re
+from collections import defaultdict
+from collections.abc import Collection, Iterator, Mapping
+
+from orchestrator.core.applications.writes import patch_write
+from orchestrator.core.leaders.system import FAILOVER_DELAY_S, LeaderRecord, PostgresSystem
+from orchestrator.core.model.applications import ProtectiveWrite, WriteKind
+from orchestrator.core.model.leaders import Leader, SystemName
+from orchestrator.core.text import shell_line
+from orchestrator.kubernetes.outline_store import OutlineStore
+from orchestrator.kubernetes.outlines import Outline, as_mapping
+
+FENCE_HOLDER = "orchestrator-fenced"
+"""While a member that does not exist holds the lock, all members run as read-only replicas."""
+RESOURCES = {"Endpoints": "endpoints", "ConfigMap": "configmaps"}
+_FENCE_TTL_S = 10 * 365 * 86400
+_ENDED_TIMELINE = re.compile(r"\[\s*([0-9]{1,9})\s*,")
+
+
+def lock_name(kind: str, scope: str) -> str:
+    return scope if kind == "Endpoints" else f"{scope}-leader"
+
+
+class Patroni(PostgresSystem):
+    name = SystemName.PATRONI
+
+    def find(self, store: OutlineStore) -> Iterator[Leader]:
+        scopes = list(_find_scopes(store))
+        pods_by_namespace = _patroni_pods(store, {scope.partition("/")[0] for _, scope, _ in scopes})
+        for kind, scope, labels in scopes:
+            pods = pods_by_namespace[scope.partition("/")[0]]
+            members = {name: pod for name, pod in pods.items() if _is_member(pod, labels)}
+            owners = [owner for pod in members.values() for owner in pod.metadata.ownerReferences]
+            workloads = sorted({f"{owner.kind}/{owner.name}" for owner in owners})
+            instances = tuple(sorted(members))
+            yield Leader(system=self.name, kind=kind, name=scope, instances=instances, workloads=tuple(workloads))
+
+    def record_names(self, leader: Leader) -> tuple[str, ...]:
+        return lock_name(leader.kind, leader.name), f"{leader.name}-config"
+
+    def read(self, store: OutlineStore, leader: Leader) -> LeaderRecord | None:
+        lock, config = (_annotations(store, leader.kind, name) for name in self.record_names(leader))
+        if lock is None or config is None:
+            return None
+        ended = _ENDED_TIMELINE.findall(config.get("history", ""))
+        timeline = max(map(int, ended), default=0) + 1
+        if lock.get("leader") == FENCE_HOLDER:
+            return LeaderRecord("", timeline, is_fenced=True)
+        return LeaderRecord(lock.get("leader", ""), timeline)
+
+    def keep(self, snapshot: OutlineStore, leader: Leader, timeline: int) -> Iterator[ProtectiveWrite]:
+        return _hand_lock_over(WriteKind.KEEP_LEADER, snapshot, leader, {"leader": leader.actual})
+
+    def delay_failover(self, leader: Leader) -> ProtectiveWrite:
+        # The leader writes its usual TTL again when it renews the lock.
+        lock = lock_name(leader.kind, leader.name)
+        return _annotate(WriteKind.DELAY_FAILOVER, leader.kind, lock, {"ttl": str(FAILOVER_DELAY_S)})
+
+    def fence(self, snapshot: OutlineStore, leader: Leader) -> Iterator[ProtectiveWrite]:
+        lock = {"leader": FENCE_HOLDER, "ttl": str(_FENCE_TTL_S)}
+        yield from _hand_lock_over(WriteKind.FENCE_DATABASE, snapshot, leader, lock)
+        # The operator compares the positions that the members report, and must not see those of the snapshot.
+        for instance in leader.instances:
+            pod = f"{leader.namespace}/{instance}"
+            yield _annotate(WriteKind.FENCE_DATABASE, "Pod", pod, {"status": '{"state":"unknown"}'})
+
+    def compare_advice(self, leader: Leader) -> tuple[str, str]:
+        rule = "Choose the highest timeline; on that timeline, the highest xlog_location"
+        columns = "custom-columns=POD:.metadata.name,POSITION:.metadata.annotations.status"
+        pods = [f"pod/{instance}" for instance in leader.instances]
+        return rule, shell_line(("kubectl", "-n", leader.namespace, "get", *pods, "-o", columns))
+
+    def promote_command(self, leader: Leader, instance: str) -> str:
+        lock = f"{RESOURCES[leader.kind]}/{lock_name(leader.kind, leader.short_name)}"
+        return shell_line(("kubectl", "-n", leader.namespace, "annotate", "--overwrite", lock, f"leader={instance}"))
+
+
+def _find_scopes(store: OutlineStore) -> Iterator[tuple[str, str, Mapping[str, str]]]:
+    """Yield the kind, the scope and the labels of each database."""
+    for kind in RESOURCES:
+        names = store.names(kind)
+        for name in names:
+            scope = name.removesuffix("-config")
+            if scope == name or lock_name(kind, scope) not in names:
+                continue
+            config = store.get(kind, name, f"{kind}Metadata")
+            if config is None:
+                yield kind, scope, {}
+            elif "initialize" in as_mapping(config.metadata.annotations):
+                yield kind, scope, as_mapping(config.metadata.labels)
+
+
+def _patroni_pods(store: OutlineStore, namespaces: Collection[str]) -> Mapping[str, Mapping[str, Outline]]:
+    pods: dict[str, dict[str, Outline]] = defaultdict(dict)
+    for full_name in store.names("Pod"):
+        namespace, _, name = full_name.partition("/")
+        pod = store.get("Pod", full_name, "PodMetadata") if namespace in namespaces else None
+        if pod and _may_run_patroni(pod):
+            pods[namespace][name] = pod
+    return pods
+
+
+def _may_run_patroni(pod: Outline) -> bool:
+    """Poolers and backup Jobs share some of the labels. A member that is still starting has no status yet."""
+    has_status = "status" in as_mapping(pod.metadata.annotations)
+    return has_status or any(owner.kind == "StatefulSet" for owner in pod.metadata.ownerReferences)
+
+
+def _is_member(pod: Outline, scope_labels: Mapping[str, str]) -> bool:
+    """Patroni gives its objects the labels by which it selects its pods, but an operator may add others."""
+    labels = as_mapping(pod.metadata.labels)
+    required = set(scope_labels)
+    if "status" in as_mapping(pod.metadata.annotations):
+        required &= labels.keys()
+    return bool(required) and all(labels.get(key) == scope_labels[key] for key in required)
+
+
+def _hand_lock_over(
+    write: WriteKind, snapshot: OutlineStore, leader: Leader, lock: Mapping[str, str | None]
+) -> Iterator[ProtectiveWrite]:
+    name = lock_name(leader.kind, leader.name)
+    yield _annotate(write, leader.kind, name, lock)
+    if leader.kind == "Endpoints":  # it has the old leader's address
+        yield patch_write(write, "Endpoints", name, {"subsets": None})
+    # If the lock expires, the members that this object names are trusted to have every commit.
+    sync = f"{leader.name}-sync"
+    if "leader" in (_annotations(snapshot, leader.kind, sync) or {}):
+        yield _annotate(write, leader.kind, sync, {"leader": lock["leader"], "sync_standby": None, "quorum": None})
+
+
+def _annotations(store: OutlineStore, kind: str, name: str) -> Mapping[str, str] | None:
+    outline = store.get(kind, name, f"{kind}Metadata")
+    return as_mapping(outline.metadata.annotations) if outline else None
+
+
+def _annotate(write: WriteKind, kind: str, name: str, annotations: Mapping[str, str | None]) -> ProtectiveWrite:
+    return patch_write(write, f"{kind}Metadata", name, {"metadata": {"annotations": annotations}})

@@ -1,0 +1,74 @@
+"""What a restore must know about a system that records its leader in etcd."""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from orchestrator.core.model.applications import ProtectiveWrite
+from orchestrator.core.model.leaders import Leader, SystemName
+from orchestrator.kubernetes.outline_store import OutlineStore
+
+FAILOVER_DELAY_S = 600
+"""How long no replica is promoted while the leader's pod is recreated. It covers kubelet's relist and the shutdown."""
+
+
+@dataclass(frozen=True, slots=True)
+class LeaderRecord:
+    """What one state of etcd says about a leader.
+
+    Attributes:
+        leader: Empty if there is none, as during an election.
+        timeline: PostgreSQL's timeline, which every promotion raises.
+        is_fenced: Whether an earlier restore has fenced the database.
+        failover_delay_s: The user's setting, if the system has one.
+    """
+
+    leader: str
+    timeline: int = 0
+    is_fenced: bool = False
+    failover_delay_s: int | None = None
+
+
+class System(ABC):
+    """``noun`` is the system's word for what it records, and ``risk`` is what an outdated record can cause."""
+
+    name: SystemName
+    noun = "primary"
+    risk = "a stale replica can be promoted, which loses committed writes"
+
+    @abstractmethod
+    def find(self, store: OutlineStore) -> Iterator[Leader]:
+        """Yield the system's databases, including those whose record is unreadable."""
+
+    @abstractmethod
+    def read(self, store: OutlineStore, leader: Leader) -> LeaderRecord | None:
+        """Return None if the record is missing or unreadable."""
+
+    def record_names(self, leader: Leader) -> tuple[str, ...]:
+        """Return the objects that ``read`` needs."""
+        return (leader.name,)
+
+
+class PostgresSystem(System):
+    """A system that `--protect` writes for. Add one only after it has run in the lab."""
+
+    @abstractmethod
+    def keep(self, snapshot: OutlineStore, leader: Leader, timeline: int) -> Iterator[ProtectiveWrite]:
+        """Record the actual leader."""
+
+    @abstractmethod
+    def delay_failover(self, leader: Leader) -> ProtectiveWrite: ...
+
+    @abstractmethod
+    def fence(self, snapshot: OutlineStore, leader: Leader) -> Iterator[ProtectiveWrite]:
+        """Prevent every promotion and every rewind."""
+
+    @abstractmethod
+    def compare_advice(self, leader: Leader) -> tuple[str, str]:
+        """Return how to choose among fenced instances, and the command that shows their positions."""
+
+    @abstractmethod
+    def promote_command(self, leader: Leader, instance: str) -> str:
+        """Return the command that makes an instance the primary, and lifts the fence."""

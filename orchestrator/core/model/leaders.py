@@ -1,0 +1,74 @@
+"""What a plan stores about the applications that record their leader in etcd."""
+
+from __future__ import annotations
+
+from enum import StrEnum
+
+from orchestrator.frozen import Frozen
+
+
+class SystemName(StrEnum):
+    CLOUDNATIVE_PG = "CloudNativePG"
+    PATRONI = "Patroni"
+    MARIADB = "MariaDB"
+    LONGHORN = "Longhorn"
+    ROOK = "Rook"
+    KUBEVIRT = "KubeVirt"
+
+
+class LeaderState(StrEnum):
+    """How the actual leader compares with the leader in the data that the run restores."""
+
+    CHANGED = "changed"
+    UNKNOWN = "unknown"
+    UNCHANGED = "unchanged"
+
+
+class LeaderAction(StrEnum):
+    """What the run does about a leader. `reverted` means that the volumes are reverted together with the record."""
+
+    NONE = "none"
+    KEPT = "kept"
+    FENCED = "fenced"
+    REVERTED = "reverted"
+
+
+class Leader(Frozen):
+    """The leader of one database. For storage and virtual machines, it is their record of where the newest data is.
+
+    Attributes:
+        kind: The kind of the object with the record.
+        name: The database, as `NAMESPACE/NAME`.
+        restored: The leader in the data that the run restores, without the writes of `--protect`.
+        recorded: The leader in the live objects. It is empty during an election, and null if it was not read.
+        actual: The leader according to the hosts and the live objects, or null if they do not show it.
+        instances: The names of the database's pods in the snapshot.
+        workloads: The controllers of those pods, as `KIND/NAME`.
+        obstacle: Why `--protect` cannot keep the actual leader, for people.
+        old_failover_delay_s: The snapshot's `spec.failoverDelay`, if `--protect` has raised it.
+    """
+
+    system: SystemName
+    kind: str
+    name: str
+    state: LeaderState = LeaderState.UNKNOWN
+    action: LeaderAction = LeaderAction.NONE
+    restored: str | None = None
+    recorded: str | None = None
+    actual: str | None = None
+    instances: tuple[str, ...] = ()
+    workloads: tuple[str, ...] = ()
+    obstacle: str | None = None
+    old_failover_delay_s: int | None = None
+
+    @property
+    def namespace(self) -> str:
+        return self.name.partition("/")[0]
+
+    @property
+    def short_name(self) -> str:
+        return self.name.partition("/")[2]
+
+    @property
+    def subject(self) -> str:
+        return f"{self.system} {self.name}"

@@ -1,0 +1,177 @@
+"""No restore loses an insert that a replicated database has acknowledged. All tests share the same databases."""
+
+import json
+import time
+
+import pytest
+
+from harness.commands import each
+from harness.real.addons.clients import Clients
+from harness.real.addons.databases import CloudNativePG, Patroni
+from harness.real.addons.faults import mark_unready, operator_stopped, power_off, power_on
+from harness.real.addons.install import MASTER, WORKERS
+from harness.real.addons.objects import kubectl
+from harness.real.scene import Scene
+from tests.e2e.real.addons.user import User
+
+HEALTHY = ("--override", "quorum-healthy")
+DOOMED, *SURVIVORS = WORKERS
+HEAD_START_S = 30
+POSTGRES = 'labels."io.kubernetes.container.name"==postgres'
+
+
+@pytest.fixture(scope="module")
+def databases(real):
+    """The last database has no instance on the worker that fails."""
+    databases = (
+        CloudNativePG(real, "orders", 3),
+        CloudNativePG(real, "stock", 2),
+        Patroni(real, "billing", 3),
+        Patroni(real, "mail", 2, use_endpoints=False),
+        CloudNativePG(real, "steady", 2, tuple(SURVIVORS)),
+    )
+    each(databases, lambda database: database.create())
+    yield databases
+    each(databases, lambda database: database.delete())
+
+
+@pytest.fixture
+def clients(real, databases):
+    clients = Clients(real)
+    clients.start(*databases)
+    yield clients
+    clients.stop()
+
+
+@pytest.fixture
+def user(real, laptop):
+    return User(real, laptop)
+
+
+def assert_no_loss(clients, databases):
+    clients.wait_served(*databases)
+    print("acknowledged:", {database.name: len(clients.acknowledged_inserts(database)) for database in databases})
+    lost = {database.name: len(clients.lost_inserts(database)) for database in databases}
+    assert not any(lost.values()), lost
+
+
+def start_times(database):
+    return [database.sql("SELECT pg_postmaster_start_time()", pod) for pod in database.pods]
+
+
+def primaries(databases):
+    return [database.primary() for database in databases]
+
+
+def move_primary_to_doomed_worker(database):
+    first = database.pods[0]
+    for _ in range(4):  # Patroni promotes only a synchronous standby
+        if database.primary() != first:
+            database.switchover(first if first in database.synchronous_standbys() else None)
+    assert database.primary() == first
+
+
+def fail_over_and_destroy_etcd(user, clients, databases):
+    """Return the options that restore a backup from before the failover."""
+    real = user.real
+    each(databases, move_primary_to_doomed_worker)
+    options = user.back_up()
+    power_off(real, DOOMED)
+    mark_unready(real, DOOMED)
+    each(databases, lambda database: database.wait_failover(database.pods[0]))
+    clients.wait_served(*databases, workers=SURVIVORS)
+    real.damage_database(MASTER)
+    power_on(real, DOOMED)
+    return options
+
+
+def restore_with_late_operator(user, arguments):
+    """The stale primary wins the race: its pod starts while the operator cannot hold an election."""
+    with user.laptop.start(*arguments, "--json") as process:
+        with operator_stopped(user.real):
+            process.until(" workers: ")
+            for pod in ("orders-1", "stock-1"):
+                running = f"ctr -n k8s.io tasks list -q | grep -qFf- /tmp/ids-{pod}"
+                ids = f"""ctr -n k8s.io containers list -q 'labels."io.kubernetes.pod.name"=={pod},{POSTGRES}'"""
+                script = ["sh", "-c", f"sleep 1; {ids} >/tmp/ids-{pod}; {running}"]
+                user.real.wait(lambda script=script: user.real.machines.succeeds(DOOMED, script), f"start of {pod}")
+            time.sleep(HEAD_START_S)
+        ended = process.end()
+    assert ended.code == 0, ended
+    return json.loads(ended.out)
+
+
+def test_a_failover_survives_the_loss_of_etcd(user, clients, databases):
+    *changing, steady = databases
+    steady_since = start_times(steady)
+    options = fail_over_and_destroy_etcd(user, clients, changing)
+
+    refused = user.laptop.run("restore", *options, *user.confirmation)
+    assert refused.code == 3, refused
+    result = restore_with_late_operator(user, user.next_arguments(refused))
+
+    # Once Patroni has demoted a primary without replicas, nothing shows that it was the leader.
+    assert user.release(result, databases) <= {"mail"}
+    assert_no_loss(clients, databases)
+    assert start_times(steady) == steady_since
+
+
+def test_a_switchover_is_kept_without_a_second_failover(user, clients, databases):
+    *changing, steady = databases
+    options = user.back_up()
+    each(changing, lambda database: database.switchover())
+    expected = primaries(databases)
+    undisturbed = (*changing[:2], steady)  # Patroni restarts its primary in any outage of the API
+    running_since = list(map(start_times, undisturbed))
+
+    refused = user.laptop.run("restore", *options, *HEALTHY, *user.confirmation)
+    assert refused.code == 3, refused
+    result = user.follow(refused)
+
+    assert result["healthy"], result["applications"]
+    assert result["held_back"] == []
+    assert primaries(databases) == expected
+    assert list(map(start_times, undisturbed)) == running_since
+    assert_no_loss(clients, databases)
+
+    changing[0].switchover()
+    rollback = user.laptop.json("rollback", "-i", user.real.inventory, "--dry-run")
+    leaders = rollback["plan"]["applications"]["leaders"]
+    assert [leader["name"] for leader in leaders if leader["state"] != "unchanged"] == ["apps/orders"]
+
+
+def test_a_failover_after_the_plan_is_kept_although_the_new_primarys_pod_is_recreated(user, clients, databases):
+    _, stock, _, mail, _ = databases
+    saved = user.laptop.home / "plan.json"
+    options = user.back_up()
+    for database in (stock, mail):
+        kubectl(user.real, "delete", "pod", *database.synchronous_standbys())
+    each((stock, mail), lambda database: database.wait_healthy())
+    user.laptop.json("plan", *options, *HEALTHY, "--protect", "-o", saved)
+    mail.switchover()
+
+    stale = user.laptop.run("apply", saved, *user.confirmation)
+    assert stale.code == 5, stale
+    Scene(user.real).abandon_in("safeguard", user.laptop, *user.next_arguments(stale))
+    stock.switchover()
+    expected = primaries(databases)
+    halted = user.laptop.run("resume", "-i", user.real.inventory, *user.confirmation)
+    assert halted.code == 10, halted
+    result = user.follow(halted)
+
+    assert not user.release(result, databases)
+    assert primaries(databases) == expected
+    assert stock.cluster()["spec"].get("failoverDelay", 0) == 0
+    assert_no_loss(clients, databases)
+
+
+def test_without_any_evidence_the_databases_are_fenced_and_the_printed_commands_release_them(user, clients, databases):
+    options = fail_over_and_destroy_etcd(user, clients, databases[:-1])
+    each(SURVIVORS, lambda worker: power_off(user.real, worker))
+    each(SURVIVORS, lambda worker: power_on(user.real, worker))
+
+    result = restore_with_late_operator(user, ("restore", *options, "--protect", *user.confirmation))
+
+    assert result["healthy"] is False
+    assert user.release(result, databases) == {database.name for database in databases}
+    assert_no_loss(clients, databases)

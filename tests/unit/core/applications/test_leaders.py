@@ -1,0 +1,283 @@
+import json
+
+import pytest
+
+from orchestrator.core.applications.forecast import ApplicationForecast, forecast_applications
+from orchestrator.core.applications.writes import new_values
+from orchestrator.core.hosts.postgres import PostgresServer, ServerRole
+from orchestrator.core.leaders.evidence import LeaderEvidence, instance_pods
+from orchestrator.core.leaders.protection import (
+    LeaderPlanner,
+    changed_since_plan,
+    endangered,
+    leaders_after_rollback,
+)
+from orchestrator.core.leaders.table import find_leaders, read_record
+from orchestrator.core.leaders.wording import leader_commands
+from orchestrator.core.model.applications import Applications, EffectKind, WriteKind
+from tests.unit.core.applications.objects import pod, running, situation, store, stored, volume
+
+INSTANCES = ("db-1", "db-2", "db-3")
+LABELS = {"application": "patroni", "cluster-name": "db"}
+
+
+def instance(name, owner, **metadata):
+    spec = {"nodeName": "w1", "volumes": [{"persistentVolumeClaim": {"claimName": name}}]}
+    status = {"conditions": [{"type": "Ready", "status": "True"}]}
+    return [stored("Pod", f"shop/{name}", spec, status, owner=owner, **metadata), volume(f"pv-{name}", name)]
+
+
+def cloudnative_pg(primary="db-1", timeline=1, instances=INSTANCES):
+    status = {"currentPrimary": primary, "targetPrimary": primary, "timelineID": timeline, "instanceNames": instances}
+    objects = [
+        stored("PostgresCluster", "shop/db", {"instances": len(instances)}, status),
+        stored("Lease", "shop/db", {"holderIdentity": primary}),
+    ]
+    for name in instances:
+        objects += instance(name, "Cluster.postgresql.cnpg.io db", labels={"app": "db"})
+    return objects
+
+
+def patroni(primary="db-1", timeline=1, instances=INSTANCES):
+    history = json.dumps([[ended, 500, "no recovery target specified"] for ended in range(1, timeline)])
+    objects = [
+        stored("ConfigMap", "shop/db-config", labels=LABELS, annotations={"initialize": "7", "history": history}),
+        stored("ConfigMap", "shop/db-leader", annotations={"leader": primary, "ttl": "30"}),
+        stored("ConfigMap", "shop/db-sync", annotations={"leader": primary, "sync_standby": "db-3"}),
+    ]
+    for name in instances:
+        objects += instance(name, "StatefulSet db", labels=LABELS, annotations={"status": "{}"})
+    return objects
+
+
+def evidence(snapshot, servers="", live=None, is_current=True, pods=None):
+    """``servers`` has a word for each instance: ROLE@TIMELINE, or `-` if no host runs it."""
+    found = {}
+    for number, word in enumerate(servers.split(), 1):
+        role, _, timeline = word.partition("@")
+        if timeline:
+            found[f"shop/db-{number}"] = PostgresServer(ServerRole(role), int(timeline))
+    pods = pods or [running(uid.removeprefix("shop/")) for uid in found]
+    by_leader = instance_pods(find_leaders(snapshot), {"w1": pods}, snapshot.names("Pod"))
+    return LeaderEvidence(live and store(live), is_current, by_leader, found)
+
+
+def decide(objects, *arguments, protects=True, reverts_volumes=False, **fields):
+    """Return the only leader, the writes, and the copy of the snapshot."""
+    snapshot = store(objects) if isinstance(objects, list) else objects
+    planner = LeaderPlanner(snapshot, evidence(snapshot, *arguments, **fields), protects, reverts_volumes)
+    forecast = planner.add_to(ApplicationForecast(Applications(), {}), find_leaders(snapshot))
+    (leader,) = forecast.applications.leaders
+    assert [effect.kind for effect in forecast.applications.effects] == [f"leader-{leader.state}"]
+    return leader, forecast.writes, snapshot.with_changes(new_values(forecast.writes, snapshot, None))
+
+
+@pytest.fixture(params=[cloudnative_pg, patroni])
+def database(request):
+    return request.param
+
+
+@pytest.mark.parametrize(
+    ("servers", "state", "primary"),
+    [
+        ("primary@1 replica@1 replica@1", "unchanged", "db-1"),
+        ("primary@1 - replica@1", "unchanged", "db-1"),
+        ("source@1 replica@1 -", "unchanged", "db-1"),
+        ("- replica@1 replica@1", "unchanged", "db-1"),
+        ("primary@3 replica@3 replica@3", "unchanged", "db-1"),
+        ("- primary@2 replica@2", "changed", "db-2"),
+        ("- source@2 replica@2", "changed", "db-2"),
+        ("primary@1 primary@2 -", "changed", "db-2"),
+        ("primary@1 - replica@2", "changed", None),
+        ("- primary@2 primary@2", "changed", None),
+        ("- detached@2 -", "changed", None),
+        ("detached@1 - -", "unknown", None),
+        ("- - replica@1", "unknown", None),
+        ("- - -", "unknown", None),
+    ],
+)
+def test_without_live_objects_the_hosts_show_the_primary_or_it_is_fenced(database, servers, state, primary):
+    leader, writes, copy = decide(database(), servers)
+
+    assert leader.state == state
+    assert bool(writes) == (state != "unchanged")
+    assert read_record(copy, leader).leader == (primary or "")
+    assert read_record(copy, leader).is_fenced == (primary is None)
+    assert not endangered([leader])
+
+
+@pytest.mark.parametrize(
+    ("servers", "is_current", "primary"),
+    [
+        ("- - -", True, "db-2"),
+        ("primary@1 - -", True, "db-2"),
+        ("- - primary@3", True, "db-3"),
+        ("replica@3 - -", True, None),
+        ("- detached@2 -", False, "db-2"),
+        ("primary@1 - -", False, None),
+        ("- - -", False, None),
+    ],
+)
+def test_live_objects_count_only_as_far_as_the_hosts_allow(database, servers, is_current, primary):
+    leader, _, _ = decide(database(), servers, database("db-2", 2), is_current)
+
+    assert leader.state == "changed"
+    assert leader.actual == primary
+
+
+def test_only_the_records_of_the_primary_are_patched():
+    _, _, copy = decide(cloudnative_pg(), live=cloudnative_pg("db-2", 2, INSTANCES[:2]))
+
+    assert json.loads(copy.value("PostgresCluster", "shop/db")) == json.loads(
+        json.dumps(cloudnative_pg("db-2", 2)[0][2])
+    )
+    assert copy.get("Lease", "shop/db").spec.holderIdentity == "db-2"
+    labels = json.loads(copy.value("Pod", "shop/db-2"))["metadata"]["labels"]
+    assert labels == {"app": "db", "role": "primary", "cnpg.io/instanceRole": "primary"}
+
+
+def test_patroni_does_not_trust_the_snapshots_synchronous_standby():
+    _, _, copy = decide(patroni(), live=patroni("db-2", 2))
+
+    assert json.loads(copy.value("ConfigMap", "shop/db-sync"))["metadata"]["annotations"] == {"leader": "db-2"}
+
+
+def test_patronis_neighbours_are_not_its_instances():
+    other = instance("db-7", "StatefulSet x", labels=LABELS | {"cluster-name": "x"}, annotations={"status": "{}"})
+    repository = instance("db-repo-0", "StatefulSet db-repo", labels={"cluster-name": "db"})
+    pods = [running("db-7", uid="shop/db-1")]
+
+    leader, _, _ = decide(patroni() + other + repository, "primary@9", pods=pods)
+
+    assert leader.instances == INSTANCES
+    assert leader.actual is None
+
+
+@pytest.mark.parametrize(("servers", "is_refused"), [("- primary@2 -", True), ("- - -", False)])
+def test_without_protection_only_a_known_change_refuses(database, servers, is_refused):
+    leader, writes, _ = decide(database(), servers, protects=False)
+
+    assert not writes
+    assert bool(endangered([leader])) is is_refused
+
+
+def test_reverted_volumes_keep_the_snapshots_primary(database):
+    leader, writes, _ = decide(database(), "- primary@2 -", reverts_volumes=True)
+
+    assert not writes
+    assert not endangered([leader])
+
+
+def test_a_single_instance_is_never_fenced(database):
+    leader, writes, _ = decide(database(instances=("db-1",)))
+
+    assert leader.state == "unchanged"
+    assert not writes
+
+
+def test_a_primary_that_the_snapshot_lacks_cannot_be_kept(database):
+    leader, _, copy = decide(database(), "replica@2 replica@2 replica@2 primary@2")
+
+    assert endangered([leader])
+    assert read_record(copy, leader).is_fenced
+
+
+def test_a_primary_on_a_newer_volume_cannot_be_kept(database):
+    pods = [running("db-2", uid="newer", volumes=("pv-newer",))]
+
+    leader, _, _ = decide(database(), live=database("db-2", 2), pods=pods)
+
+    assert endangered([leader])
+
+
+def test_no_replica_is_promoted_while_the_primarys_pod_is_recreated(database):
+    pods = [running("db-1", uid="newer", volumes=("pv-db-1",))]
+
+    _, writes, _ = decide(database(), live=database(), pods=pods)
+
+    assert [write.kind for write in writes] == [WriteKind.DELAY_FAILOVER]
+
+
+def test_an_encrypted_record_is_compared_but_not_written(database):
+    snapshot = store(database())
+    prefix = b"k8s:enc:aescbc:v1:key:"
+    snapshot.decrypt = lambda value, _: value.removeprefix(prefix)
+    for kind, name, _ in database()[:2]:
+        snapshot.put(kind, name, prefix + snapshot.value(kind, name))
+
+    leader, writes, _ = decide(snapshot, "- primary@2 -")
+
+    assert not writes
+    assert endangered([leader])
+
+
+def test_an_unreadable_record_is_unknown():
+    leader, writes, _ = decide([("PostgresCluster", "shop/db", b"k8s:enc:kms:v2:x")])
+
+    assert leader.state == "unknown"
+    assert not writes
+
+
+def test_restoring_a_fenced_copy_repeats_the_commands(database):
+    first, _, copy = decide(database())
+
+    second, _, _ = decide(copy, protects=False)
+
+    assert len(list(leader_commands([first]))) == 1 + len(INSTANCES)
+    assert list(leader_commands([second])) == list(leader_commands([first]))
+
+
+def mariadb(index):
+    return stored("MariaDB", "shop/db", {"replication": {"enabled": True}}, {"currentPrimaryPodIndex": index})
+
+
+def longhorn(failures):
+    return stored("LonghornReplica", "shop/r", {"healthyAt": "2030", "failedAt": "2031" * failures})
+
+
+def rook(number):
+    return "ConfigMap", "shop/rook-ceph-mon-endpoints", {"data": {"data": f"a=mon-{number}:6789"}}
+
+
+def kubevirt(number):
+    return stored("VirtualMachineInstance", "shop/vm", status={"nodeName": f"w{number}"})
+
+
+@pytest.mark.parametrize("record", [mariadb, longhorn, rook, kubevirt])
+def test_other_known_systems_are_compared_but_never_written(record):
+    for live, state in (([record(0)], "unchanged"), ([record(1)], "changed"), (None, "unknown")):
+        leader, writes, _ = decide([record(0)], live=live)
+
+        assert leader.state == state
+        assert not writes
+        assert bool(endangered([leader])) == (state == "changed")
+
+
+def test_unknown_operators_share_one_warning():
+    spec = {"volumes": [{"persistentVolumeClaim": {"claimName": "data"}}], "restartPolicy": "Always"}
+    objects = [stored("StatefulSet", "shop/redis", owner="Redis.example.com cache")]
+    for owner in ("StatefulSet redis", "PodSet.example.com kafka", "StatefulSet plain"):
+        objects += [pod(f"{owner.split()[1]}-{number}", owner, **spec) for number in range(2)]
+    objects.append(pod("alone-0", "PodSet.example.com alone", **spec))
+
+    (effect,) = forecast_applications(situation(objects), protects=False).applications.effects
+
+    assert effect.kind is EffectKind.REPLICATED_DATA
+    assert effect.subject == "PodSet shop/kafka, Redis shop/cache"
+
+
+def test_a_failover_after_the_plan_is_noticed(database):
+    leader, _, _ = decide(database(), live=database("db-2", 2))
+
+    assert not changed_since_plan([leader], store(database("db-2", 2)))
+    assert changed_since_plan([leader], store(database("db-1", 3)))
+    assert changed_since_plan([leader], store(database("", 2)))
+
+
+@pytest.mark.parametrize(("primary", "state"), [("db-2", "unchanged"), ("db-1", "changed")])
+def test_a_rollback_compares_with_the_primary_before_the_restore(database, primary, state):
+    leader, _, copy = decide(database(), live=database("db-2", 2))
+
+    (compared,) = leaders_after_rollback([leader], evidence(copy, live=database(primary, 3)))
+
+    assert compared.state == state
