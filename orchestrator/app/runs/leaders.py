@@ -15,8 +15,8 @@ from orchestrator.core.leaders.protection import changed_since_plan, leaders_to_
 from orchestrator.core.leaders.table import record_objects
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.leaders import Leader
-from orchestrator.core.model.plan import Plan
-from orchestrator.core.runs.choices import restore_choices
+from orchestrator.core.model.plan import Plan, PlanKind
+from orchestrator.core.runs.choices import absent_hosts, restore_choices
 from orchestrator.core.text import join_names
 from orchestrator.core.timeouts import QUERY_S
 from orchestrator.errors import HaltedError, NextStep, NotConfirmedError, suggest_command
@@ -77,31 +77,49 @@ async def _read_records(
 
 async def refuse_changed_leaders(cluster: Cluster, plan: Plan) -> None:
     """Raise NotConfirmedError after a failover while the plan waited for its confirmation."""
-    if problem := await _recheck(cluster, plan):
-        raise NotConfirmedError(f"{problem}; nothing was changed", _plan_again(plan), is_lasting=False)
+    has_looked = plan.applications is not None and plan.applications.leaders is not None
+    if plan.kind is PlanKind.RESTORE and not has_looked:
+        cluster.reporter.note("warning: this plan has not checked whether a database has failed over; a new plan does")
+    changed = await _recheck(cluster, plan)
+    if changed != []:
+        raise NotConfirmedError(f"{_describe(changed)}; nothing was changed", _plan_again(plan), is_lasting=False)
 
 
 async def halt_on_changed_leaders(cluster: Cluster, plan: Plan) -> None:
     """Raise HaltedError after a later failover. With the API servers stopped, no record can change any more."""
-    if problem := await _recheck(cluster, plan):
-        advice = "etcd's data is intact: continue with a new plan, or run `abort` to restart the API servers"
-        raise HaltedError(f"{problem}; {advice}", _plan_again(plan).with_options(take_over=plan.run))
+    changed = await _recheck(cluster, plan)
+    if changed == []:
+        return
+    if any(leader.obstacle for leader in changed or ()):
+        advice = "`abort` restarts the API servers; a restore with --override leader-changed accepts the risk"
+        next_step = suggest_command("abort", plan.run, without=absent_hosts(plan))
+    else:
+        advice = "continue with a new plan, or run `abort` to restart the API servers"
+        next_step = _plan_again(plan).with_options(take_over=plan.run)
+    raise HaltedError(f"{_describe(changed)}; etcd's data is intact: {advice}", next_step)
 
 
 def _plan_again(plan: Plan) -> NextStep:
     return suggest_command("restore", **restore_choices(plan)).with_options(protect=True)
 
 
-async def _recheck(cluster: Cluster, plan: Plan) -> str | None:
+def _describe(changed: Sequence[Leader] | None) -> str:
+    if changed is None:
+        return "no etcd member responds, so a failover of the applications since the plan cannot be ruled out"
+    subjects = join_names([leader.subject for leader in changed])
+    return f"the leader of {subjects} has changed since the plan, so this plan could lose committed writes"
+
+
+async def _recheck(cluster: Cluster, plan: Plan) -> list[Leader] | None:
+    """Return the leaders that have changed since the plan, or None if that is unknown."""
     leaders = leaders_to_recheck(plan)
     if not leaders or plan.cost is None:
-        return None
+        return []
     names = [name for name in plan.masters if name not in cluster.late]
     observation = await cluster.observe(names, all_must_answer=False)
-    live, _ = await _read_records(cluster, leaders, plan.cost.prefix, observation.facts_by_host.values())
+    live, has_quorum = await _read_records(cluster, leaders, plan.cost.prefix, observation.facts_by_host.values())
+    read_before = [leader for leader in leaders if leader.recorded is not None]
     if live is None:
-        return "no etcd member responds, so a failover of the applications since the plan cannot be ruled out"
-    if changed := changed_since_plan(leaders, live):
-        subjects = join_names([leader.subject for leader in changed])
-        return f"the leader of {subjects} has changed since the plan, so this plan could lose committed writes"
-    return None
+        return None if plan.had_quorum and read_before else []
+    # The plan has ignored a member that is behind the snapshot.
+    return changed_since_plan(leaders if has_quorum else read_before, live)

@@ -45,15 +45,18 @@ class CloudNativePG(PostgresSystem):
             return None
         status = cluster.status
         fenced = as_mapping(cluster.metadata.annotations).get(FENCE_ANNOTATION)
+        replica = cluster.spec.replica
+        own_name = replica.self or leader.short_name
         return LeaderRecord(
             leader=status.currentPrimary if status.currentPrimary == status.targetPrimary else "",
             timeline=status.timelineID,
             is_fenced=fenced == ALL_INSTANCES and status.targetPrimary == _NO_TARGET,
             failover_delay_s=cluster.spec.failoverDelay,
+            is_standby=replica.enabled or replica.primary not in ("", own_name),
         )
 
-    def keep(self, snapshot: OutlineStore, leader: Leader, timeline: int) -> Iterator[ProtectiveWrite]:
-        status = {"currentPrimary": leader.actual, "targetPrimary": leader.actual, "timelineID": timeline}
+    def keep(self, snapshot: OutlineStore, leader: Leader, record: LeaderRecord) -> Iterator[ProtectiveWrite]:
+        status = {"currentPrimary": leader.actual, "targetPrimary": leader.actual, "timelineID": record.timeline}
         yield patch_write(WriteKind.KEEP_LEADER, _KIND, leader.name, {"status": status})
         if leader.name in snapshot.names("Lease"):  # older releases have none
             yield patch_write(WriteKind.KEEP_LEADER, "Lease", leader.name, {"spec": {"holderIdentity": leader.actual}})

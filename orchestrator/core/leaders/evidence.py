@@ -6,6 +6,7 @@ PostgreSQL's timelines reveal that, because every promotion starts a higher time
 
 from __future__ import annotations
 
+import re
 from collections import defaultdict
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -17,6 +18,8 @@ from orchestrator.core.leaders.table import read_record
 from orchestrator.core.model.leaders import Leader, LeaderState
 from orchestrator.kubernetes.outline_store import OutlineStore
 
+_INSTANCE_SUFFIX = re.compile(r"-[bcdfghjklmnpqrstvwxz2456789]{4}-0$|-[0-9]+$")
+"""A number, or the random part and the ordinal if each instance has a StatefulSet of its own."""
 _Servers = Mapping[str, PostgresServer | None]
 """A database's servers by instance. None means that no host shows a running server."""
 
@@ -42,6 +45,21 @@ class LeaderEvidence:
         running = {pod.name: self.servers[pod.uid] for pod in pods if pod.uid in self.servers}
         return {name: running.get(name) for name in names}
 
+    def shows_promotion(self, leader: Leader) -> bool:
+        """Return whether a database that was a standby has begun to accept writes."""
+        live = read_record(self.live, leader)
+        if live and not live.is_standby:
+            return True
+        return any(server and server.role is ServerRole.PRIMARY for server in self.servers_of(leader).values())
+
+    def candidates_of(self, leader: Leader) -> set[str]:
+        """Return the instances that may have the newest data, as far as anything shows them."""
+        if leader.actual:
+            return {leader.actual}
+        timeline = self.timeline_of(leader)
+        names = {name for name, server in self.servers_of(leader).items() if server and server.timeline == timeline}
+        return names | {leader.recorded} if leader.recorded else names
+
     def timeline_of(self, leader: Leader) -> int:
         live = read_record(self.live, leader)
         return max(_highest_timeline(self.servers_of(leader)), live.timeline if live else 0)
@@ -50,7 +68,7 @@ class LeaderEvidence:
 def instance_pods(
     leaders: Sequence[Leader], host_pods: Mapping[str, Sequence[HostPod]], stored_pods: Collection[str]
 ) -> dict[str, list[HostPod]]:
-    """Return each database's pods. An instance that was added after the snapshot differs only in its number."""
+    """Return each database's pods. An instance that was added after the snapshot differs only in its suffix."""
     leaders_by_stem: dict[tuple[str, str], set[Leader]] = defaultdict(set)
     for leader in leaders:
         for instance in leader.instances:
@@ -65,7 +83,7 @@ def instance_pods(
 
 
 def _stem(name: str) -> str:
-    return name.rstrip("0123456789")
+    return _INSTANCE_SUFFIX.sub("", name)
 
 
 def compare_leader(leader: Leader, restored: LeaderRecord | None, evidence: LeaderEvidence) -> Leader:
@@ -73,8 +91,11 @@ def compare_leader(leader: Leader, restored: LeaderRecord | None, evidence: Lead
     restored = restored or LeaderRecord("")
     live = read_record(evidence.live, leader)
     servers = evidence.servers_of(leader)
-    if live and live.leader and _is_confirmed(live, servers, is_current=evidence.is_current):
-        actual: str | None = live.leader
+    actual: str | None
+    if restored.is_standby and not evidence.shows_promotion(leader):  # its timelines are those of its source
+        actual = restored.leader
+    elif live and evidence.is_current and _is_credible(live, servers):
+        actual = live.leader
     else:
         actual = _leader_on_hosts(live or restored, servers)
     if actual:
@@ -91,16 +112,14 @@ def compare_leader(leader: Leader, restored: LeaderRecord | None, evidence: Lead
     return leader.model_copy(update={"state": state, **names})
 
 
-def _is_confirmed(live: LeaderRecord, servers: _Servers, *, is_current: bool) -> bool:
+def _is_credible(live: LeaderRecord, servers: _Servers) -> bool:
     own = servers.get(live.leader)
     timeline = max(live.timeline, own.timeline if own else 0)  # the record's timeline lags a promotion
     others = [server for name, server in servers.items() if server and name != live.leader]
     for other in others:
         if other.timeline > timeline or (other.timeline == timeline and other.role is ServerRole.PRIMARY):
             return False
-    if is_current:
-        return True
-    return own is not None and own.role is not ServerRole.REPLICA and own.timeline == live.timeline
+    return bool(live.leader)
 
 
 def _leader_on_hosts(record: LeaderRecord, servers: _Servers) -> str | None:
@@ -110,6 +129,9 @@ def _leader_on_hosts(record: LeaderRecord, servers: _Servers) -> str | None:
         if names := [name for name, server in newest.items() if server.role is role]:
             return names[0] if len(names) == 1 else None
     if record.leader not in servers:
+        return None
+    own = servers[record.leader]
+    if own and own.role is ServerRole.REPLICA:
         return None
     # If every other instance is still a standby on the record's timeline, none of them has been promoted.
     others = [server for name, server in servers.items() if name != record.leader]

@@ -23,6 +23,7 @@ FENCE_HOLDER = "orchestrator-fenced"
 """While a member that does not exist holds the lock, all members run as read-only replicas."""
 RESOURCES = {"Endpoints": "endpoints", "ConfigMap": "configmaps"}
 _FENCE_TTL_S = 10 * 365 * 86400
+_STANDBY_KEYS = ("sync_standby", "quorum")
 _ENDED_TIMELINE = re.compile(r"\[\s*([0-9]{1,9})\s*,")
 
 
@@ -45,20 +46,26 @@ class Patroni(PostgresSystem):
             yield Leader(system=self.name, kind=kind, name=scope, instances=instances, workloads=tuple(workloads))
 
     def record_names(self, leader: Leader) -> tuple[str, ...]:
-        return lock_name(leader.kind, leader.name), f"{leader.name}-config"
+        return lock_name(leader.kind, leader.name), f"{leader.name}-config", f"{leader.name}-sync"
 
     def read(self, store: OutlineStore, leader: Leader) -> LeaderRecord | None:
-        lock, config = (_annotations(store, leader.kind, name) for name in self.record_names(leader))
+        lock, config, sync = (_annotations(store, leader.kind, name) for name in self.record_names(leader))
         if lock is None or config is None:
             return None
         ended = _ENDED_TIMELINE.findall(config.get("history", ""))
-        timeline = max(map(int, ended), default=0) + 1
-        if lock.get("leader") == FENCE_HOLDER:
-            return LeaderRecord("", timeline, is_fenced=True)
-        return LeaderRecord(lock.get("leader", ""), timeline)
+        is_fenced = lock.get("leader") == FENCE_HOLDER
+        settings = config.get("config", "").replace(" ", "")
+        return LeaderRecord(
+            leader="" if is_fenced else lock.get("leader", ""),
+            timeline=max(map(int, ended), default=0) + 1,
+            is_fenced=is_fenced,
+            is_standby='"standby_cluster":{"' in settings,
+            is_paused='"pause":true' in settings,
+            synchronous=_synchronous_standbys(sync or {}),
+        )
 
-    def keep(self, snapshot: OutlineStore, leader: Leader, timeline: int) -> Iterator[ProtectiveWrite]:
-        return _hand_lock_over(WriteKind.KEEP_LEADER, snapshot, leader, {"leader": leader.actual})
+    def keep(self, snapshot: OutlineStore, leader: Leader, record: LeaderRecord) -> Iterator[ProtectiveWrite]:
+        return _hand_lock_over(WriteKind.KEEP_LEADER, snapshot, leader, {"leader": leader.actual}, record.synchronous)
 
     def delay_failover(self, leader: Leader) -> ProtectiveWrite:
         # The leader writes its usual TTL again when it renews the lock.
@@ -67,7 +74,7 @@ class Patroni(PostgresSystem):
 
     def fence(self, snapshot: OutlineStore, leader: Leader) -> Iterator[ProtectiveWrite]:
         lock = {"leader": FENCE_HOLDER, "ttl": str(_FENCE_TTL_S)}
-        yield from _hand_lock_over(WriteKind.FENCE_DATABASE, snapshot, leader, lock)
+        yield from _hand_lock_over(WriteKind.FENCE_DATABASE, snapshot, leader, lock, None)
         # The operator compares the positions that the members report, and must not see those of the snapshot.
         for instance in leader.instances:
             pod = f"{leader.namespace}/{instance}"
@@ -125,16 +132,28 @@ def _is_member(pod: Outline, scope_labels: Mapping[str, str]) -> bool:
 
 
 def _hand_lock_over(
-    write: WriteKind, snapshot: OutlineStore, leader: Leader, lock: Mapping[str, str | None]
+    write: WriteKind,
+    snapshot: OutlineStore,
+    leader: Leader,
+    lock: Mapping[str, str | None],
+    synchronous: Mapping[str, str] | None,
 ) -> Iterator[ProtectiveWrite]:
     name = lock_name(leader.kind, leader.name)
-    yield _annotate(write, leader.kind, name, lock)
-    if leader.kind == "Endpoints":  # it has the old leader's address
-        yield patch_write(write, "Endpoints", name, {"subsets": None})
+    patch: dict[str, object] = {"metadata": {"annotations": lock}}
+    if leader.kind == "Endpoints" and lock["leader"] != leader.restored:  # it has the old leader's address
+        patch["subsets"] = None
+    yield patch_write(write, f"{leader.kind}Metadata", name, patch)
     # If the lock expires, the members that this object names are trusted to have every commit.
     sync = f"{leader.name}-sync"
     if "leader" in (_annotations(snapshot, leader.kind, sync) or {}):
-        yield _annotate(write, leader.kind, sync, {"leader": lock["leader"], "sync_standby": None, "quorum": None})
+        standbys = {**dict.fromkeys(_STANDBY_KEYS), **(synchronous or {})}
+        yield _annotate(write, leader.kind, sync, {"leader": lock["leader"], **standbys})
+
+
+def _synchronous_standbys(sync: Mapping[str, str]) -> Mapping[str, str] | None:
+    if not sync.get("leader"):
+        return None
+    return {key: sync[key] for key in _STANDBY_KEYS if key in sync}
 
 
 def _annotations(store: OutlineStore, kind: str, name: str) -> Mapping[str, str] | None:

@@ -17,7 +17,7 @@ from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, block
 from orchestrator.core.model.leaders import Leader, LeaderAction, LeaderState
 from orchestrator.core.model.plan import Plan, PlanKind
-from orchestrator.core.text import MAX_LISTED
+from orchestrator.core.text import MAX_LISTED, join_names
 from orchestrator.kubernetes.outline_store import OutlineStore
 from orchestrator.kubernetes.outlines import true_conditions
 
@@ -55,55 +55,71 @@ class LeaderPlanner:
             return _with(leader, obstacle=f"it does not support {system.name}"), ()
         if record is None or not leader.instances:
             return _with(leader, obstacle="the snapshot does not show its instances"), ()
+        if record.is_standby and self.evidence.shows_promotion(leader):
+            obstacle = "it is a standby cluster in the snapshot"
+            return _with(leader, state=LeaderState.CHANGED, obstacle=obstacle), ()
+        leader = self._with_obstacle(leader)
         protected, writes = self._protect(system, leader, record)
         if edits_encrypted_value(writes, self.snapshot, None):
             return _with(leader, obstacle="its objects are encrypted at rest"), ()
-        if not self.protects:
-            return _with(leader, obstacle=protected.obstacle), ()
-        return protected, writes
+        if record.is_paused:
+            return _with(leader, obstacle="it is paused in the snapshot"), ()
+        return (protected, writes) if self.protects else (leader, ())
+
+    def _with_obstacle(self, leader: Leader) -> Leader:
+        """Treat a leader that was rebuilt on another volume as changed, although it has the same name."""
+        if len(leader.instances) == 1 and leader.state is LeaderState.UNCHANGED:
+            return leader  # it has no replica to rewind, and the volumes have their own effects
+        candidates = sorted(self.evidence.candidates_of(leader))
+        if missing := [name for name in candidates if not self._is_in_snapshot(leader, name)]:
+            obstacle = f"the snapshot lacks the pod or the PV of {join_names(missing)}"
+            return _with(leader, state=LeaderState.CHANGED, obstacle=obstacle)
+        return leader
 
     def _protect(self, system: PostgresSystem, leader: Leader, record: LeaderRecord) -> _Protected:
+        live = read_record(self.evidence.live, leader)
+        if not self.evidence.is_current or leader.recorded != leader.actual:
+            live = None
+        # If the leader does not return, Patroni promotes the snapshot's synchronous standby, which may lag.
+        may_fail_over = bool(record.synchronous) and not self._pods_named(leader, leader.actual)
+        if leader.obstacle or not leader.actual or (may_fail_over and live is None):
+            return _with(leader, action=LeaderAction.FENCED), list(system.fence(self.snapshot, leader))
         writes: list[ProtectiveWrite] = []
-        if leader.state is not LeaderState.UNCHANGED:
-            if leader.actual and not self._is_in_snapshot(leader):
-                leader = _with(leader, obstacle=f"the snapshot lacks the pod or the PV of {leader.actual}")
-            if leader.obstacle or not leader.actual:
-                return _with(leader, action=LeaderAction.FENCED), list(system.fence(self.snapshot, leader))
+        synchronous = live.synchronous if live else None
+        if leader.state is not LeaderState.UNCHANGED or (may_fail_over and synchronous != record.synchronous):
+            actual = LeaderRecord(leader.actual, self.evidence.timeline_of(leader), synchronous=synchronous)
             leader = _with(leader, action=LeaderAction.KEPT)
-            writes += system.keep(self.snapshot, leader, self.evidence.timeline_of(leader))
+            writes += system.keep(self.snapshot, leader, actual)
         is_delayed = (record.failover_delay_s or 0) >= FAILOVER_DELAY_S
-        if len(leader.instances) > 1 and not is_delayed and self._will_look_failed(leader):
+        if len(leader.instances) > 1 and not is_delayed and self._may_start_late(leader):
             leader = _with(leader, old_failover_delay_s=record.failover_delay_s)
             writes.append(system.delay_failover(leader))
         return leader, writes
 
-    def _is_in_snapshot(self, leader: Leader) -> bool:
-        """Return whether the restored objects will start the actual leader on the volume that it has."""
-        pod = self.snapshot.get("Pod", f"{leader.namespace}/{leader.actual}")
-        if pod is None or leader.actual not in leader.instances:
-            return False
-        replacements = [other for other in self._pods_of_actual(leader) if other.uid != pod.metadata.uid]
+    def _is_in_snapshot(self, leader: Leader, instance: str) -> bool:
+        """Return whether the restored objects will start an instance on the volume that it has."""
+        pod = self.snapshot.get("Pod", f"{leader.namespace}/{instance}")
+        if pod is None or instance not in leader.instances:
+            return instance == leader.restored  # its operator recreates the pod
+        replacements = [other for other in self._pods_named(leader, instance) if other.uid != pod.metadata.uid]
         mounted = [name for other in replacements for name in other.volumes]
         claims = {volume.inlined.persistentVolumeClaim.claimName for volume in pod.spec.volumes} - {""}
         volumes = [self.snapshot.get("PersistentVolume", name) for name in mounted]
         bound = {volume.spec.claimRef.name for volume in volumes if volume}
         return not mounted or claims <= bound
 
-    def _will_look_failed(self, leader: Leader) -> bool:
-        """Return whether the leader's host responds, but its restored pod is yet to become ready.
-
-        A replica that starts sooner would be promoted without the leader's last writes.
-        """
-        on_hosts = self._pods_of_actual(leader)
+    def _may_start_late(self, leader: Leader) -> bool:
+        """Return whether a replica may be ready before the leader, and be promoted without its last writes."""
+        on_hosts = self._pods_named(leader, leader.actual)
         pod = self.snapshot.get("Pod", f"{leader.namespace}/{leader.actual}")
-        if not on_hosts:
-            return False
+        if not on_hosts:  # an unchanged leader on a dead host needs an ordinary failover
+            return leader.state is not LeaderState.UNCHANGED
         if pod is None or "Ready" not in true_conditions(pod):
             return True
         return not any(other.uid == pod.metadata.uid and other.containers for other in on_hosts)
 
-    def _pods_of_actual(self, leader: Leader) -> list[HostPod]:
-        return [pod for pod in self.evidence.pods.get(leader.subject, ()) if pod.name == leader.actual]
+    def _pods_named(self, leader: Leader, instance: str | None) -> list[HostPod]:
+        return [pod for pod in self.evidence.pods.get(leader.subject, ()) if pod.name == instance]
 
 
 def _with(leader: Leader, **changes: object) -> Leader:
@@ -127,9 +143,9 @@ def check_leaders(leaders: Sequence[Leader]) -> Iterator[Finding]:
 
 def leaders_to_recheck(plan: Plan) -> list[Leader]:
     """Return the leaders for which a failover after the plan would make the plan unsafe."""
-    if plan.kind is not PlanKind.RESTORE or not plan.had_quorum:
+    if plan.kind is not PlanKind.RESTORE:
         return []
-    leaders = [leader for leader in plan.leaders if leader.recorded is not None]
+    leaders = [leader for leader in plan.leaders if leader.recorded is not None or leader.actual]
     leaders = [leader for leader in leaders if leader.action in (LeaderAction.NONE, LeaderAction.KEPT)]
     if Check.LEADER_CHANGED in plan.overrides:
         return [leader for leader in leaders if plan.protection and not leader.obstacle]
@@ -137,8 +153,12 @@ def leaders_to_recheck(plan: Plan) -> list[Leader]:
 
 
 def changed_since_plan(leaders: Sequence[Leader], live: OutlineStore) -> list[Leader]:
-    records = [(leader, read_record(live, leader)) for leader in leaders]
-    return [leader for leader, record in records if record is None or record.leader != leader.recorded]
+    changed = []
+    for leader in leaders:
+        record = read_record(live, leader)
+        if record and record.leader not in (leader.recorded, leader.actual):
+            changed.append(leader)
+    return changed
 
 
 def leaders_after_rollback(leaders: Sequence[Leader], evidence: LeaderEvidence) -> Iterator[Leader]:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
 from orchestrator.core.model.applications import ProtectiveWrite
@@ -23,12 +23,18 @@ class LeaderRecord:
         timeline: PostgreSQL's timeline, which every promotion raises.
         is_fenced: Whether an earlier restore has fenced the database.
         failover_delay_s: The user's setting, if the system has one.
+        is_standby: Whether the whole database replicates another one, and so has no primary.
+        is_paused: Whether the system ignores the record, for maintenance.
+        synchronous: Patroni's record of the standbys that have every commit, or None in asynchronous mode.
     """
 
     leader: str
     timeline: int = 0
     is_fenced: bool = False
     failover_delay_s: int | None = None
+    is_standby: bool = False
+    is_paused: bool = False
+    synchronous: Mapping[str, str] | None = None
 
 
 class System(ABC):
@@ -55,8 +61,8 @@ class PostgresSystem(System):
     """A system that `--protect` writes for. Add one only after it has run in the lab."""
 
     @abstractmethod
-    def keep(self, snapshot: OutlineStore, leader: Leader, timeline: int) -> Iterator[ProtectiveWrite]:
-        """Record the actual leader."""
+    def keep(self, snapshot: OutlineStore, leader: Leader, record: LeaderRecord) -> Iterator[ProtectiveWrite]:
+        """Write the actual leader's record."""
 
     @abstractmethod
     def delay_failover(self, leader: Leader) -> ProtectiveWrite: ...

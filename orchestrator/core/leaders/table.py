@@ -53,9 +53,10 @@ def _mariadb_primary(database: Outline) -> str | None:
     return f"pod {database.status.currentPrimaryPodIndex}"
 
 
-def _replica_state(replica: Outline) -> str:
-    is_healthy = replica.spec.healthyAt and not replica.spec.failedAt
-    return "healthy" if is_healthy else "unhealthy"
+def _replica_state(replica: Outline) -> str | None:
+    if replica.spec.failedAt:
+        return "failed"
+    return "healthy" if replica.spec.healthyAt else None  # a replica that is being rebuilt is only rebuilt again
 
 
 def _ceph_monitors(endpoints: Outline) -> str:

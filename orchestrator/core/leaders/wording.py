@@ -33,11 +33,16 @@ def describe_leader(leader: Leader) -> str:
     """Return the rest of a sentence that starts with the database."""
     system = SYSTEMS[leader.system]
     if leader.state is LeaderState.UNCHANGED:
-        return f"has an unchanged {system.noun}"
-    if leader.state is LeaderState.UNKNOWN:
+        state = f"has an unchanged {system.noun}"
+        if leader.action is not LeaderAction.FENCED:
+            return state
+        state += ", which is on no reachable host"
+    elif leader.state is LeaderState.UNKNOWN:
         state = f"may have changed its {system.noun} (unknown)"
+    elif leader.actual == leader.restored:
+        state = f"has changed its {system.noun}"
     elif leader.actual:
-        state = f"has changed its {system.noun} from {leader.restored} to {leader.actual}"
+        state = f"has changed its {system.noun} from {leader.restored or 'none'} to {leader.actual}"
     else:
         state = f"has changed its {system.noun}, and the current one is unknown"
     outcome = _ACTIONS.get(leader.action, system.risk).format(actual=leader.actual)

@@ -20,6 +20,7 @@ from orchestrator.core.model.hooks import LocalHook
 from orchestrator.core.model.packed_plan import print_whole_plan
 from orchestrator.core.model.plan import Judge, Order, Pause, Phase, Plan, Push, Reboot, Step
 from orchestrator.core.model.step_name import PhaseName, StepName
+from orchestrator.core.report.plan.applications import release_lines
 from orchestrator.core.report.plan.losses import describe_losses
 from orchestrator.core.report.plan.overview import phase_heading
 from orchestrator.core.report.runbook.files import (
@@ -33,7 +34,7 @@ from orchestrator.core.report.runbook.files import (
 )
 from orchestrator.core.report.runbook.uploads import copies_directory, copy_name, is_read_from_host
 from orchestrator.core.runs.phases import point_of_no_return
-from orchestrator.core.text import pluralize, printable, shell_line
+from orchestrator.core.text import join_names, pluralize, printable, shell_line
 
 RUNBOOK_TEMPLATE = "report/runbook.md"
 RUNBOOK_MACHINE = ("the machine with this runbook",)
@@ -105,6 +106,8 @@ def runbook_markdown(plan: Plan, templates: Mapping[str, str], name: str, saved:
     return environment.get_template(RUNBOOK_TEMPLATE).render(
         plan=plan,
         here=RUNBOOK_MACHINE[0],
+        databases=join_names([leader.subject for leader in plan.leaders]),
+        releases=release_lines(plan),
         lost=describe_losses(plan),
         hosts=[(plan.inventory.host(host), plan.host_keys.get(host, "")) for host in hosts],
         prepare=[_prepare_command(plan, host, name) for host in hosts],

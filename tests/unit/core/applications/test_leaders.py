@@ -38,12 +38,18 @@ def cloudnative_pg(primary="db-1", timeline=1, instances=INSTANCES):
     return objects
 
 
-def patroni(primary="db-1", timeline=1, instances=INSTANCES):
+def patroni(primary="db-1", timeline=1, instances=INSTANCES, **settings):
+    standby = {"sync_standby": instances[-1]} if instances[1:] else {}
     history = json.dumps([[ended, 500, "no recovery target specified"] for ended in range(1, timeline)])
     objects = [
-        stored("ConfigMap", "shop/db-config", labels=LABELS, annotations={"initialize": "7", "history": history}),
+        stored(
+            "ConfigMap",
+            "shop/db-config",
+            labels=LABELS,
+            annotations={"initialize": "7", "history": history, "config": json.dumps(settings)},
+        ),
         stored("ConfigMap", "shop/db-leader", annotations={"leader": primary, "ttl": "30"}),
-        stored("ConfigMap", "shop/db-sync", annotations={"leader": primary, "sync_standby": "db-3"}),
+        stored("ConfigMap", "shop/db-sync", annotations={"leader": primary, **standby}),
     ]
     for name in instances:
         objects += instance(name, "StatefulSet db", labels=LABELS, annotations={"status": "{}"})
@@ -83,7 +89,7 @@ def database(request):
         ("primary@1 replica@1 replica@1", "unchanged", "db-1"),
         ("primary@1 - replica@1", "unchanged", "db-1"),
         ("source@1 replica@1 -", "unchanged", "db-1"),
-        ("- replica@1 replica@1", "unchanged", "db-1"),
+        ("detached@1 replica@1 replica@1", "unchanged", "db-1"),
         ("primary@3 replica@3 replica@3", "unchanged", "db-1"),
         ("- primary@2 replica@2", "changed", "db-2"),
         ("- source@2 replica@2", "changed", "db-2"),
@@ -113,7 +119,8 @@ def test_without_live_objects_the_hosts_show_the_primary_or_it_is_fenced(databas
         ("primary@1 - -", True, "db-2"),
         ("- - primary@3", True, "db-3"),
         ("replica@3 - -", True, None),
-        ("- detached@2 -", False, "db-2"),
+        ("- source@2 replica@2", False, "db-2"),
+        ("- detached@2 -", False, None),
         ("primary@1 - -", False, None),
         ("- - -", False, None),
     ],
@@ -126,7 +133,7 @@ def test_live_objects_count_only_as_far_as_the_hosts_allow(database, servers, is
 
 
 def test_only_the_records_of_the_primary_are_patched():
-    _, _, copy = decide(cloudnative_pg(), live=cloudnative_pg("db-2", 2, INSTANCES[:2]))
+    _, _, copy = decide(cloudnative_pg(), "- primary@2 -", live=cloudnative_pg("db-2", 2, INSTANCES[:2]))
 
     assert json.loads(copy.value("PostgresCluster", "shop/db")) == json.loads(
         json.dumps(cloudnative_pg("db-2", 2)[0][2])
@@ -137,7 +144,7 @@ def test_only_the_records_of_the_primary_are_patched():
 
 
 def test_patroni_does_not_trust_the_snapshots_synchronous_standby():
-    _, _, copy = decide(patroni(), live=patroni("db-2", 2))
+    _, _, copy = decide(patroni(), "- primary@2 -")
 
     assert json.loads(copy.value("ConfigMap", "shop/db-sync"))["metadata"]["annotations"] == {"leader": "db-2"}
 
@@ -182,10 +189,11 @@ def test_a_primary_that_the_snapshot_lacks_cannot_be_kept(database):
     assert read_record(copy, leader).is_fenced
 
 
-def test_a_primary_on_a_newer_volume_cannot_be_kept(database):
-    pods = [running("db-2", uid="newer", volumes=("pv-newer",))]
+@pytest.mark.parametrize("primary", ["db-1", "db-2"])
+def test_a_primary_on_a_newer_volume_cannot_be_kept(database, primary):
+    pods = [running(primary, uid="newer", volumes=("pv-newer",))]
 
-    leader, _, _ = decide(database(), live=database("db-2", 2), pods=pods)
+    leader, _, _ = decide(database(), live=database(primary, 3), pods=pods)
 
     assert endangered([leader])
 
@@ -225,6 +233,36 @@ def test_restoring_a_fenced_copy_repeats_the_commands(database):
 
     assert len(list(leader_commands([first]))) == 1 + len(INSTANCES)
     assert list(leader_commands([second])) == list(leader_commands([first]))
+
+
+def test_a_dead_primary_fails_over_as_usual_unless_the_synchronous_standby_is_unknown():
+    servers = "- replica@1 replica@1"
+
+    assert decide(cloudnative_pg(), servers)[1] == ()
+    assert decide(patroni(), servers, patroni())[1] == ()
+    assert decide(patroni(), servers)[0].action == "fenced"
+    leader, _, copy = decide(patroni(), servers, patroni(instances=INSTANCES[:2]))
+    assert read_record(copy, leader).synchronous == {"sync_standby": "db-2"}
+
+
+def test_a_lagging_member_that_names_a_newer_instance_refuses(database):
+    leader, _, _ = decide(database(), live=database("db-4", 2), is_current=False)
+
+    assert endangered([leader])
+
+
+@pytest.mark.parametrize(("servers", "is_refused"), [("replica@3 replica@3 -", False), ("primary@4 - -", True)])
+def test_a_standby_cluster_is_at_risk_only_after_its_promotion(servers, is_refused):
+    leader, writes, _ = decide(patroni(standby_cluster={"host": "source"}), servers)
+
+    assert not writes
+    assert bool(endangered([leader])) is is_refused
+
+
+def test_a_paused_patroni_would_not_promote_the_kept_leader():
+    leader, _, _ = decide(patroni(pause=True), "- source@2 replica@2")
+
+    assert endangered([leader])
 
 
 def mariadb(index):
