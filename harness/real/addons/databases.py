@@ -54,7 +54,10 @@ class Database(ABC):
     def _request_switchover(self, pod: str) -> None: ...
 
     def create(self) -> None:
-        """Create the database with the clients' table, and wait until it is healthy."""
+        """Create the database with the clients' table, unless it exists, and wait until it is healthy."""
+        if get(self.real, "pods", f"--selector=database={self.name}")["items"]:
+            self.wait_healthy()
+            return
         for pod in self.pods:
             host = self.host_of(pod)
             path = f"{_VOLUMES}/{self.name}"

@@ -91,7 +91,9 @@ class LeaderPlanner:
             leader = _with(leader, action=LeaderAction.KEPT)
             writes += system.keep(self.snapshot, leader, actual)
         is_delayed = (record.failover_delay_s or 0) >= FAILOVER_DELAY_S
-        if len(leader.instances) > 1 and not is_delayed and self._may_start_late(leader):
+        # Patroni's delay ends by itself, so it also covers a kept leader that is only slow to reach the API.
+        is_free = leader.action is LeaderAction.KEPT and record.failover_delay_s is None
+        if len(leader.instances) > 1 and not is_delayed and (is_free or self._may_start_late(leader)):
             leader = _with(leader, old_failover_delay_s=record.failover_delay_s)
             writes.append(system.delay_failover(leader))
         return leader, writes

@@ -84,9 +84,12 @@ def read_targets() -> dict[str, str]:
 def main() -> None:
     signal.signal(signal.SIGTERM, lambda *_: sys.exit())
     while True:
-        for target, url in read_targets().items():
+        targets = read_targets()
+        for target, url in targets.items():
             threading.Thread(target=call, args=(target, url)).start()
-        time.sleep(PERIOD_S)
+        # PostgreSQL forks for each connection, so several databases share the rate. Two cores could not keep up.
+        databases = sum(url.startswith("postgresql:") for url in targets.values())
+        time.sleep(PERIOD_S * max(1, databases))
 
 
 if __name__ == "__main__":

@@ -2,13 +2,15 @@
 
 import json
 import time
+from contextlib import ExitStack
+from functools import partial
 
 import pytest
 
 from harness.commands import each
 from harness.real.addons.clients import Clients
 from harness.real.addons.databases import CloudNativePG, Patroni
-from harness.real.addons.faults import mark_unready, operator_stopped, power_off, power_on
+from harness.real.addons.faults import mark_unready, operator_stopped, pod_paused, power_off, power_on
 from harness.real.addons.install import MASTER, WORKERS
 from harness.real.addons.objects import kubectl
 from harness.real.scene import Scene
@@ -16,18 +18,17 @@ from tests.e2e.real.addons.user import User
 
 HEALTHY = ("--override", "quorum-healthy")
 DOOMED, *SURVIVORS = WORKERS
-HEAD_START_S = 30
-POSTGRES = 'labels."io.kubernetes.container.name"==postgres'
+HEAD_START_S = 20
 
 
 @pytest.fixture(scope="module")
 def databases(real):
     """The last database has no instance on the worker that fails."""
     databases = (
-        CloudNativePG(real, "orders", 3),
-        CloudNativePG(real, "stock", 2),
-        Patroni(real, "billing", 3),
-        Patroni(real, "mail", 2, use_endpoints=False),
+        CloudNativePG(real, "pg3", 3),
+        CloudNativePG(real, "pg2", 2),
+        Patroni(real, "pat-ep", 3),
+        Patroni(real, "pat-cm", 2, use_endpoints=False),
         CloudNativePG(real, "steady", 2, tuple(SURVIVORS)),
     )
     each(databases, lambda database: database.create())
@@ -85,17 +86,25 @@ def fail_over_and_destroy_etcd(user, clients, databases):
     return options
 
 
-def restore_with_late_operator(user, arguments):
-    """The stale primary wins the race: its pod starts while the operator cannot hold an election."""
-    with user.laptop.start(*arguments, "--json") as process:
-        with operator_stopped(user.real):
-            process.until(" workers: ")
-            for pod in ("orders-1", "stock-1"):
-                running = f"ctr -n k8s.io tasks list -q | grep -qFf- /tmp/ids-{pod}"
-                ids = f"""ctr -n k8s.io containers list -q 'labels."io.kubernetes.pod.name"=={pod},{POSTGRES}'"""
-                script = ["sh", "-c", f"sleep 1; {ids} >/tmp/ids-{pod}; {running}"]
-                user.real.wait(lambda script=script: user.real.machines.succeeds(DOOMED, script), f"start of {pod}")
-            time.sleep(HEAD_START_S)
+def has_started(real, pod):
+    time.sleep(1)
+    return bool(kubectl(real, "exec", pod, "--container=postgres", "--", "hostname"))
+
+
+def restore_with_head_start(user, arguments, databases):
+    """The stale primaries win the race: their pods start while nothing else can hold an election."""
+    real = user.real
+    patroni = databases[2]
+    with ExitStack() as race, user.laptop.start(*arguments, "--json") as process:
+        race.enter_context(operator_stopped(real))
+        process.until(" stop: ")
+        for pod in patroni.pods[1:]:
+            race.enter_context(pod_paused(real, patroni.host_of(pod), pod))
+        process.until(" workers: ")
+        for database in databases[:-1]:
+            real.wait(partial(has_started, real, database.pods[0]), f"start of {database.pods[0]}")
+        time.sleep(HEAD_START_S)
+        race.close()
         ended = process.end()
     assert ended.code == 0, ended
     return json.loads(ended.out)
@@ -108,10 +117,10 @@ def test_a_failover_survives_the_loss_of_etcd(user, clients, databases):
 
     refused = user.laptop.run("restore", *options, *user.confirmation)
     assert refused.code == 3, refused
-    result = restore_with_late_operator(user, user.next_arguments(refused))
+    result = restore_with_head_start(user, user.next_arguments(refused), databases)
 
     # Once Patroni has demoted a primary without replicas, nothing shows that it was the leader.
-    assert user.release(result, databases) <= {"mail"}
+    assert user.release(result, databases) <= {"pat-cm"}
     assert_no_loss(clients, databases)
     assert start_times(steady) == steady_since
 
@@ -137,23 +146,23 @@ def test_a_switchover_is_kept_without_a_second_failover(user, clients, databases
     changing[0].switchover()
     rollback = user.laptop.json("rollback", "-i", user.real.inventory, "--dry-run")
     leaders = rollback["plan"]["applications"]["leaders"]
-    assert [leader["name"] for leader in leaders if leader["state"] != "unchanged"] == ["apps/orders"]
+    assert [leader["name"] for leader in leaders if leader["state"] != "unchanged"] == ["apps/pg3"]
 
 
 def test_a_failover_after_the_plan_is_kept_although_the_new_primarys_pod_is_recreated(user, clients, databases):
-    _, stock, _, mail, _ = databases
+    _, cnpg, _, patroni, _ = databases
     saved = user.laptop.home / "plan.json"
     options = user.back_up()
-    for database in (stock, mail):
+    for database in (cnpg, patroni):
         kubectl(user.real, "delete", "pod", *database.synchronous_standbys())
-    each((stock, mail), lambda database: database.wait_healthy())
+    each((cnpg, patroni), lambda database: database.wait_healthy())
     user.laptop.json("plan", *options, *HEALTHY, "--protect", "-o", saved)
-    mail.switchover()
+    patroni.switchover()
 
     stale = user.laptop.run("apply", saved, *user.confirmation)
     assert stale.code == 5, stale
     Scene(user.real).abandon_in("safeguard", user.laptop, *user.next_arguments(stale))
-    stock.switchover()
+    cnpg.switchover()
     expected = primaries(databases)
     halted = user.laptop.run("resume", "-i", user.real.inventory, *user.confirmation)
     assert halted.code == 10, halted
@@ -161,7 +170,7 @@ def test_a_failover_after_the_plan_is_kept_although_the_new_primarys_pod_is_recr
 
     assert not user.release(result, databases)
     assert primaries(databases) == expected
-    assert stock.cluster()["spec"].get("failoverDelay", 0) == 0
+    assert cnpg.cluster()["spec"].get("failoverDelay", 0) == 0
     assert_no_loss(clients, databases)
 
 
@@ -170,7 +179,7 @@ def test_without_any_evidence_the_databases_are_fenced_and_the_printed_commands_
     each(SURVIVORS, lambda worker: power_off(user.real, worker))
     each(SURVIVORS, lambda worker: power_on(user.real, worker))
 
-    result = restore_with_late_operator(user, ("restore", *options, "--protect", *user.confirmation))
+    result = restore_with_head_start(user, ("restore", *options, "--protect", *user.confirmation), databases)
 
     assert result["healthy"] is False
     assert user.release(result, databases) == {database.name for database in databases}
