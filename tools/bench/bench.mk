@@ -1,4 +1,5 @@
 # Each benchmark prints its results; docs/benchmarks.md has the current ones.
+# make bench-services  failed requests to Services: orchestrator, a manual restore, deleting the same pods (ROUNDS, VARIANTS)
 # make bench-real      outage on real Kubernetes: orchestrator, scripted steps (ROUNDS=1 is a quick try)
 # make bench-disaster  recovery time after quorum loss: orchestrator, a minimal SSH script; dead masters (CASE=dead); MS adds a delay
 # make bench-wide      many workers behind a bastion, restored over a thin and a fast uplink (WORKERS, MS, MBIT_S)
@@ -7,7 +8,7 @@
 # make bench-plan      CPU and memory of `plan` with 50,000 pods (ROUNDS=1 is a quick try)
 # make bench-replay    `snapshot replay` of five WAL segments against a real etcd, `changes` and `--undo` (CASE=changes; SCALE=0.02 is a quick try)
 # make bench-wal       how fast an idle cluster fills the WAL (7 minutes)
-BENCHES := bench-real bench-disaster bench-wide bench-transfer bench-objects bench-plan bench-replay bench-wal
+BENCHES := bench-services bench-real bench-disaster bench-wide bench-transfer bench-objects bench-plan bench-replay bench-wal
 
 .PHONY: $(BENCHES)
 bench-transfer: export LAB ?= bench
