@@ -8,7 +8,7 @@ distribution: kubeadm
 policies:
   volumes: none
   workers:
-    restart: services      # restarts kubelet; `reboot` reboots each machine, without a drain
+    restart: if-needed     # restarts kubelet unless it has caught up; `reboot` reboots each machine, without a drain
 
 defaults:
   user: ops

@@ -13,9 +13,13 @@ policies:
   # all masters are down, so that you can restore the volumes.
   volumes: none
   workers:
+{% if it.distribution == "kublr" %}
     restart: services   # restarts kubelet; `reboot` reboots each machine, without a drain
+{% else %}
+    restart: if-needed   # restarts kubelet unless it has caught up; `reboot` reboots each machine, without a drain
+{% endif %}
 {% if it.workers|length >= 20 %}
-    # Pods keep running through `services`. A rollback restarts them too, so a batch must be a share that you can spare.
+    # Pods keep running through a restore. A rollback restarts them too, so a batch must be a share that you can spare.
     batch: 10%   # with `reboot`, choose less
 {% endif %}
 {% if it.workers|length >= 50 %}

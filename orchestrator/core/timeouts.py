@@ -81,6 +81,15 @@ HELD_KUBELET_S = 30.0
 """How long held kubelets wait for the slowest master to start. The controllers on the other masters declare a silent
 Node unready 40 s after they have started (Kubernetes, `--node-monitor-grace-period`)."""
 
+PAUSED_KUBELET_S = 40
+"""How long a master's kubelet stays down for its newer DNS pods. After that, its Node could become NotReady."""
+
+PAUSE_GUARD_S = 60
+"""When such a master starts its kubelet without the laptop."""
+
+RESTORED_PODS_S = 30
+"""How long the early restarts wait for one batch's pods. After that, the other kubelets are about to relist anyway."""
+
 RELIST_S = 150
 """How long a kubelet may need to see the restored data. It repeats a failed watch, and then the list, each after up to
 a minute (client-go, tools/cache/reflector.go)."""

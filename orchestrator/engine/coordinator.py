@@ -53,6 +53,7 @@ from orchestrator.engine.patience import Patience
 from orchestrator.engine.pod_steps import PodSteps
 from orchestrator.engine.probes import Prober
 from orchestrator.engine.recorder import ResultRecorder
+from orchestrator.engine.relists import Relists
 from orchestrator.engine.rolling import RollingRestart
 from orchestrator.engine.steps import StepRunner
 from orchestrator.engine.stop import StopState
@@ -117,6 +118,7 @@ class Coordinator:
     _runner: StepRunner = field(init=False)
     _pod_steps: PodSteps = field(init=False)
     _parked: ParkedPods = field(init=False)
+    _relists: Relists = field(init=False)
     _recorder: ResultRecorder = field(init=False)
     _barrier_passed_at_s: dict[PhaseName, float] = field(default_factory=dict)
 
@@ -151,6 +153,15 @@ class Coordinator:
         self._parked = ParkedPods(
             self.plan, self.remotes, self.workers, self.late, self.clock, self.reporter, self.stop, self.result
         )
+        self._relists = Relists(
+            self.plan,
+            self._runner,
+            self._pod_steps.run_optional,
+            self._stragglers,
+            self.clock,
+            self.reporter,
+            self.stop,
+        )
         self._recorder = ResultRecorder(self.result, self.clock)
 
     async def run(self) -> RunResult:
@@ -163,10 +174,11 @@ class Coordinator:
             self.result.has_late_master = bool(self._stragglers.hosts)
             if not isinstance(error, InterruptedRunError):
                 await self._fence.raise_if_fenced()
-            await self._pod_steps.after_failure()
+            await asyncio.gather(self._relists.after_failure(), self._pod_steps.after_failure())
             await self._parked.after_failure()
             raise
         finally:
+            self._relists.cancel()
             self._parked.cancel()
             self._pod_steps.cancel()
 
@@ -210,6 +222,7 @@ class Coordinator:
                 continue
             await self._pod_steps.before(phase)
             await self._parked.before(phase, self._stragglers.hosts)
+            self._relists.before(phase)
             await self._run_without_late(phase)
             if self.after_api_stop and phase.name is PhaseName.STOP:
                 await self.after_api_stop()
@@ -229,6 +242,7 @@ class Coordinator:
                 self.result.are_restarts_withheld = True
                 self.result.next_step = unproven.next_step
                 raise unproven
+            await self._relists.finish()
             plan = await examining
         finally:
             proving.cancel()

@@ -100,7 +100,7 @@ class PodSteps:
 
     def after_steps(self, phase: Phase) -> None:
         """Release the kubelets without waiting for the barrier: one API server that works is enough for them."""
-        if any(step.name == StepName.API_KUBELET for step in phase.pod_steps):
+        if phase.name is PhaseName.API or any(step.name == StepName.API_KUBELET for step in phase.pod_steps):
             self._may_release.set()
 
     async def after_failure(self) -> None:
@@ -152,6 +152,12 @@ class PodSteps:
         reasons = await asyncio.gather(*tasks.values())
         return {host: reason for host, reason in zip(tasks, reasons, strict=True) if reason}
 
+    async def run_optional(self, step: Step, phase: Phase) -> str | None:
+        """Run a step whose failure halts nothing, and return why it has failed."""
+        if any(own.host == step.host for own in phase.steps):  # the phase's own steps come first
+            await self._may_release.wait()
+        return await self._settle(step) or await self._run(step, phase, is_optional=True)
+
     async def _stop(self, step: Step, phase: Phase) -> str | None:
         reason = await (self._settles.get(step.host) or self._settle(step))
         return reason or await self._run(step, phase)
@@ -176,7 +182,7 @@ class PodSteps:
         error = errors.get(step.host)
         return error.message.removeprefix(f"{step.host}: ") if error else None
 
-    async def _run(self, step: Step, phase: Phase) -> str | None:
+    async def _run(self, step: Step, phase: Phase, *, is_optional: bool = False) -> str | None:
         if step.host not in self.remotes:
             return _NOT_REACHABLE
         work = self.runner.run(step, phase=phase.model_copy(update={"barrier": None}))
@@ -187,7 +193,7 @@ class PodSteps:
         if results is None:
             return _SILENT
         (result,) = results
-        if result.action_failed:
+        if result.action_failed and not is_optional:
             self._failed.append(result)
         return None if result.ok else result.reason
 

@@ -10,10 +10,10 @@ from functools import cache, partial
 from orchestrator.etcd.keyspace import REVISION_BYTES, Keyspace, user_key
 from orchestrator.etcd.live import read_value
 from orchestrator.kubernetes.fields import ENCRYPTED_PREFIX, Decrypt, ObjectError, without_keys
-from orchestrator.kubernetes.outlines import CUSTOM, KINDS, RECORD_KINDS, Outline, read_outline
+from orchestrator.kubernetes.outlines import CUSTOM, KINDS, OTHER_KINDS, Outline, read_outline
 from orchestrator.kubernetes.registry import parse_key
 
-_KINDS = KINDS | RECORD_KINDS
+_KINDS = KINDS | OTHER_KINDS
 # A custom resource is stored under GROUP/PLURAL.
 _DIRECTORIES = {kind: "/".join(reversed(resource.split(".", 1))) for resource, kind in _KINDS.items()}
 _DIRECTORIES |= {"Node": "minions", "Endpoints": "services/endpoints"}

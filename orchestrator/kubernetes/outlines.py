@@ -21,7 +21,7 @@ from orchestrator.kubernetes.fields import PROTOBUF_PREFIX, ObjectError, open_ob
 
 Outline = Any
 Patch = Mapping[str, Any]
-"""A JSON merge patch: None removes a field, and a list replaces the whole list."""
+"""A JSON merge patch: None removes a field, and a list replaces the whole list. Keys such as "0" patch its items."""
 
 CUSTOM = "Custom"
 """The kind under which the metadata of any custom resource is read."""
@@ -45,14 +45,15 @@ KINDS = {
     "volumeattachments": "VolumeAttachment",
 }
 """The kinds that have an outline, by resource."""
-RECORD_KINDS = {
+OTHER_KINDS = {
+    "endpointslices": "EndpointSlice",
     "leases": "Lease",
     "clusters.postgresql.cnpg.io": "PostgresCluster",
     "mariadbs.k8s.mariadb.com": "MariaDB",
     "replicas.longhorn.io": "LonghornReplica",
     "virtualmachineinstances.kubevirt.io": "VirtualMachineInstance",
 }
-"""Further kinds, in which applications record their leaders. Their live objects are read only by name."""
+"""Further kinds, whose live objects are read only on demand."""
 VIEWS = {
     "ConfigMapMetadata": "ConfigMap",
     "CronJobUses": "CronJob",
@@ -172,6 +173,9 @@ _MESSAGES = {
     "ConfigMapMetadata": "1 metadata LabeledMeta",
     "EndpointsMetadata": "1 metadata LabeledMeta, 2 subsets []Subset",
     "PodMetadata": "1 metadata LabeledMeta",
+    "EndpointSlice": "1 metadata LabeledMeta, 2 endpoints []Endpoint",
+    "Endpoint": "2 conditions EndpointConditions, 4 targetRef Reference, 6 nodeName string",
+    "EndpointConditions": "1 ready bool, 2 serving bool",
     "Lease": "2 spec LeaseSpec",
     "LeaseSpec": "1 holderIdentity string",
     # Custom resources are never stored as protobuf, so their field numbers are arbitrary.
@@ -188,7 +192,7 @@ _MESSAGES = {
     "VirtualMachineInstance": "3 status Placement",
     "Placement": "1 nodeName string",
 }
-_ENVELOPES = {f"Stored{kind}": f"2 raw {kind}" for kind in (*KINDS.values(), *RECORD_KINDS.values(), *VIEWS, CUSTOM)}
+_ENVELOPES = {f"Stored{kind}": f"2 raw {kind}" for kind in (*KINDS.values(), *OTHER_KINDS.values(), *VIEWS, CUSTOM)}
 _CLASSES = message_classes(_MESSAGES | _ENVELOPES)
 _MESSAGES_OF_0_6 = {
     "Owner": "1 kind string, 3 name string, 4 uid string, 6 controller bool",
@@ -209,7 +213,7 @@ def read_outline(kind: str, value: bytes) -> Outline:
     document = _read_document(value)
     try:
         _merge_into_outline(outline, document)
-    except (TypeError, ValueError, AttributeError) as error:
+    except (TypeError, ValueError, AttributeError, IndexError) as error:
         raise ObjectError("a field of the object has the wrong type") from error
     return outline
 
@@ -311,8 +315,11 @@ def _set_field(outline: Outline, field: Any, value: Any) -> None:
             current.add(key=key, value=b64decode(text or ""))
     elif field.message_type.name == "Time":
         current.seconds = int(datetime.fromisoformat(value).timestamp())
-    else:
+    elif hasattr(current, "ListFields"):
         _merge_into_outline(current, value)
+    else:
+        for position, item in value.items():
+            _merge_into_outline(current[int(position)], item)
 
 
 def _merge_documents(document: Patch, patch: Patch) -> Patch:
@@ -320,6 +327,8 @@ def _merge_documents(document: Patch, patch: Patch) -> Patch:
     for name, value in patch.items():
         if value is None:
             merged.pop(name, None)
+        elif isinstance(value, dict) and isinstance(merged.get(name), list):
+            merged[name] = [_merge_documents(item, value.get(str(at), {})) for at, item in enumerate(merged[name])]
         elif isinstance(value, dict):
             merged[name] = _merge_documents(merged.get(name) or {}, value)
         else:

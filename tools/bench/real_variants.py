@@ -84,7 +84,8 @@ def scripted_steps(bench: Bench) -> ReportedResult:
             shells(script, master)
         shells(scripts.withdraw)
         shells(scripts.end_clients)
-        shells(scripts.stop, *(master for master in masters if master != leader))
+        if followers := [master for master in masters if master != leader]:
+            shells(scripts.stop, *followers)
         shells(scripts.stop, leader)
         shells(scripts.swap)
         for master, script in scripts.start.items():

@@ -64,7 +64,7 @@ class ServicesBench:
         self._clients.start(*self.targets)
         started_s = now_s()
         self.variants[variant]()
-        if variant in ("manual", "unchanged"):
+        if variant != "floor":
             time.sleep(max(0, started_s + _RELISTED_S - now_s()))
         self._real.wait(self._is_quiet, "end of the failed requests")
         self._clients.stop()

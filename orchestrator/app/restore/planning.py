@@ -99,7 +99,8 @@ async def _plan_checked(checked: CheckedRestore, session: Session) -> PlannedRes
     volumes = (*scan.contents.volumes, *forecast.newer_volumes)
     pods = PodCensus(host_pods, forecast.known_by_node, volumes, forecast.sidecars)
     if forecast.parking and not request.is_for_runbook:
-        pods = replace(pods, parking=complete_parking(forecast.parking, cluster.inventory, facts_by_host, pods))
+        parking = complete_parking(forecast.parking, cluster.inventory, facts_by_host, pods)
+        pods = replace(pods, parking=parking, services=forecast.services)
     writes = (*forecast.writes, *(pods.parking.writes if pods.parking else ()))
     sent, bump = await _prepare_file(session, checked, writes, forecast.live, bump_by)
     findings += check_other_machines(cluster.inventory, sent.contents, checked.prepared.move)

@@ -48,6 +48,18 @@ async def read_live_keys(
         page = await _read_page(cluster, member, page.next_key, revision)
 
 
+async def read_live_directory(cluster: Cluster, member: HostFacts, directory: bytes) -> dict[bytes, bytes | None]:
+    """Return the values of all keys that start with ``directory``. Raises ResponseError."""
+    keys: list[bytes] = []
+    first_key: bytes | None = directory
+    while first_key and first_key.startswith(directory):
+        page = await _read_page(cluster, member, first_key, 0)
+        check_page_size(page, len(keys))
+        keys += [key for key, _ in page.keys]
+        first_key = page.next_key
+    return await read_live_values(cluster, member, [key for key in keys if key.startswith(directory)])
+
+
 async def _read_page(cluster: Cluster, member: HostFacts, first_key: bytes, revision: int) -> KeyPage:
     output = await cluster.query(member.host, key_page_query(member, first_key, revision))
     if output.failure:

@@ -71,7 +71,7 @@ def with_restart_policy(cluster: Cluster, policy: str) -> Cluster:
     """Return the cluster with the given restart policy, or unchanged if ``policy`` is empty. Raises UsageError."""
     if not policy:
         return cluster
-    choices = [restart.value for restart in Restart if restart is not Restart.NONE]
+    choices = [restart.value for restart in Restart if restart not in (Restart.IF_NEEDED, Restart.NONE)]
     if policy not in choices:
         raise UsageError(f"unknown restart {policy} (expected {', '.join(choices)})")
     return replace(cluster, inventory=cluster.inventory.with_restart(Restart(policy)))

@@ -27,7 +27,7 @@ from orchestrator.app.session.ids import laptop_name, new_attempt_name, new_run_
 from orchestrator.app.session.plan_header import assemble_plan
 from orchestrator.app.session.refusals import refuse_blocked
 from orchestrator.app.session.session import Session
-from orchestrator.app.stored_runs.applications import forecast_rollback
+from orchestrator.app.stored_runs.applications import forecast_rollback, with_services
 from orchestrator.app.stored_runs.leftovers import find_leftovers
 from orchestrator.app.stored_runs.loading import LoadedRun, load_run, wait_for_stale_heartbeat
 from orchestrator.core.checks import blockers
@@ -236,7 +236,8 @@ async def _pods_since_restore(loaded: LoadedRun, facts_by_host: Mapping[str, Hos
     restore = loaded.plan
     pods = await read_host_pods(cluster, restore.volumes)
     replaced = await read_replaced_pods(restore, cluster.remotes, cluster.patience.uplink)
-    return rollback_census(restore, cluster.inventory, facts_by_host, pods, has_replaced_pods=bool(replaced))
+    census = rollback_census(restore, cluster.inventory, facts_by_host, pods, has_replaced_pods=bool(replaced))
+    return await with_services(cluster, restore, facts_by_host, census)
 
 
 async def _check_start(undo: Plan, loaded: LoadedRun, facts_by_host: Mapping[str, HostFacts]) -> tuple[Finding, ...]:

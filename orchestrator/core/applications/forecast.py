@@ -13,6 +13,7 @@ from orchestrator.core.applications.nodes import node_harms, unwatched_stateful_
 from orchestrator.core.applications.operators import operator_harms
 from orchestrator.core.applications.parking import choose_parking
 from orchestrator.core.applications.pod_groups import PodGroup, PodGroups, Workload
+from orchestrator.core.applications.services import ServiceForecast, service_harms
 from orchestrator.core.applications.situation import Harm, Situation
 from orchestrator.core.applications.surroundings import deletion_harms, network_harms, webhook_harms
 from orchestrator.core.applications.volumes import newer_volumes, volume_harms
@@ -26,6 +27,7 @@ from orchestrator.core.applications.workloads import (
 from orchestrator.core.applications.writes import WRITTEN_KINDS, edits_encrypted_value
 from orchestrator.core.model.applications import (
     Applications,
+    ChangedService,
     Effect,
     EffectKind,
     ProtectiveWrite,
@@ -58,6 +60,7 @@ class ApplicationForecast:
     newer_volumes: tuple[Volume, ...] = ()
     sidecars: Mapping[str, str] = field(default_factory=dict)
     parking: Parking | None = None
+    services: tuple[ChangedService, ...] = ()
 
 
 def no_forecast(snapshot: OutlineStore, reason: str) -> ApplicationForecast:
@@ -73,7 +76,9 @@ def no_forecast(snapshot: OutlineStore, reason: str) -> ApplicationForecast:
 def forecast_applications(situation: Situation, *, protects: bool) -> ApplicationForecast:
     groups = PodGroups(situation)
     doubts = older_configuration(situation, groups)
+    endpoints = ServiceForecast(situation, groups)
     harms = [
+        *service_harms(endpoints.services),
         *operator_harms(situation, groups),
         *volume_harms(situation),
         *deletion_harms(situation),
@@ -123,7 +128,8 @@ def forecast_applications(situation: Situation, *, protects: bool) -> Applicatio
         situation.live,
         tuple(newer_volumes(situation)),
         find_sidecars(situation, groups),
-        choice.parking,
+        endpoints.add_to(choice.parking),
+        endpoints.services,
     )
 
 

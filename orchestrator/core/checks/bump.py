@@ -120,7 +120,7 @@ def check_stale_watches(
     """
     restart = inventory.policies.workers.restart
     is_bumped = inventory.policies.bump_revision != "off" and not _obstacles(inventory, facts_by_host, method)
-    if _restores_nothing(method) or is_bumped or restart not in (Restart.SERVICES, Restart.NONE):
+    if _restores_nothing(method) or is_bumped or restart in (Restart.PODS, Restart.REBOOT):
         return
     if restart is Restart.NONE:
         affected = inventory.workers

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 
 from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.inventory.inventory import Host
+from orchestrator.core.model.applications import ChangedService
 from orchestrator.core.model.parking import Parking
 from orchestrator.kubernetes.volumes import Volume
 
@@ -59,6 +60,7 @@ class PodCensus:
             those of the type hostPath.
         sidecars: The sidecars, joined with commas, by the `NAMESPACE/NAME` with which their pods' names start.
         parking: Which pods are parked, and on which workers pods stop. None means that they stop on every worker.
+        services: The Services whose pods change, or None if that is unknown.
     """
 
     by_host: Mapping[str, Sequence[HostPod]] = field(default_factory=dict)
@@ -66,6 +68,7 @@ class PodCensus:
     volumes: Sequence[Volume] = ()
     sidecars: Mapping[str, str] = field(default_factory=dict)
     parking: Parking | None = None
+    services: Sequence[ChangedService] | None = None
 
     def newer_pods(self, host: Host) -> list[HostPod]:
         """Return the running pods that the snapshot does not bind to this host."""

@@ -69,13 +69,19 @@ class Restart(StrEnum):
     """How a worker is restarted after the restore.
 
     `reboot` reboots the machine. `pods` restarts its services and the containers of its pods. `services` restarts only
-    the services, and stops the pods that the snapshot does not know. `none` touches no worker.
+    the services, and stops the pods that the snapshot does not know. `if-needed` does that only where kubelet has not
+    caught up with the restore. `none` touches no worker.
     """
 
     REBOOT = "reboot"
     PODS = "pods"
     SERVICES = "services"
+    IF_NEEDED = "if-needed"
     NONE = "none"
+
+    @property
+    def is_kubelet_only(self) -> bool:
+        return self in (Restart.SERVICES, Restart.IF_NEEDED)
 
 
 class _Model(BaseModel):
@@ -177,7 +183,8 @@ class WorkerPolicy(_Model):
     batch: Batch = Field(1, description="Number of workers restarted at the same time, or a percentage such as 25%.")
     restart: Restart = Field(
         Restart.REBOOT,
-        description="reboot, pods (restart the kubelet and every container), services (the kubelet alone), or none.",
+        description="reboot, pods (restart the kubelet and every container), services (the kubelet alone), "
+        "if-needed (the kubelet, unless it has caught up), or none.",
     )
     max_failures: WholeNumber = Field(
         0, ge=0, description="Number of failed workers to tolerate. If more fail, no further batch starts."

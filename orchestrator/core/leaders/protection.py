@@ -82,7 +82,8 @@ class LeaderPlanner:
             live = None
         # If the leader does not return, Patroni promotes the snapshot's synchronous standby, which may lag.
         may_fail_over = bool(record.synchronous) and not self._pods_named(leader, leader.actual)
-        if leader.obstacle or not leader.actual or (may_fail_over and live is None):
+        has_unknown_standby = may_fail_over and live is None
+        if leader.obstacle or not leader.actual or has_unknown_standby:
             return _with(leader, action=LeaderAction.FENCED), list(system.fence(self.snapshot, leader))
         writes: list[ProtectiveWrite] = []
         synchronous = live.synchronous if live else None
@@ -93,7 +94,8 @@ class LeaderPlanner:
         is_delayed = (record.failover_delay_s or 0) >= FAILOVER_DELAY_S
         # Patroni's delay ends by itself, so it also covers a kept leader that is only slow to reach the API.
         is_free = leader.action is LeaderAction.KEPT and record.failover_delay_s is None
-        if len(leader.instances) > 1 and not is_delayed and (is_free or self._may_start_late(leader)):
+        needs_delay = is_free or self._may_start_late(leader)
+        if needs_delay and len(leader.instances) > 1 and not is_delayed:
             leader = _with(leader, old_failover_delay_s=record.failover_delay_s)
             writes.append(system.delay_failover(leader))
         return leader, writes

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from enum import StrEnum
 
 from orchestrator.core.model.leaders import Leader
@@ -29,6 +30,8 @@ class EffectKind(StrEnum):
     DISK_MOVED = "disk-moved"
     OLDER_CONFIGURATION = "older-configuration"
     NODE_LEFT = "node-left"
+    DNS_DOWN = "dns-down"
+    SERVICE_DOWN = "service-down"
     ALL_REPLICAS_STOP = "all-replicas-stop"
     WEBHOOK_RETURNS = "webhook-returns"
     NODE_FORGOTTEN = "node-forgotten"
@@ -67,6 +70,27 @@ class ReadyWorkload(Frozen):
     name: str
     replicas: int
     doubt: str | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class ChangedService:
+    """A Service that has other pods in the restored data.
+
+    Attributes:
+        loses_all: Whether none of its endpoints survives.
+        nodes: Where its restored pods must start.
+        newer: The UIDs of the pods that run in their place.
+    """
+
+    name: str
+    loses_all: bool
+    may_be_serving: bool = True
+    nodes: tuple[str, ...] = ()
+    newer: frozenset[str] = frozenset()
+
+    @property
+    def is_dns(self) -> bool:
+        return self.name in ("kube-system/kube-dns", "kube-system/coredns")
 
 
 class Applications(Frozen):
@@ -122,6 +146,7 @@ class WriteKind(StrEnum):
     KEEP_LEADER = "keep-leader"
     DELAY_FAILOVER = "delay-failover"
     FENCE_DATABASE = "fence-database"
+    MARK_UNREADY = "mark-unready"
 
 
 class ProtectiveWrite(Frozen):

@@ -54,6 +54,8 @@ class Parking(Frozen):
         parked_before: The pods that an earlier restore had left parked in the replaced data. In the plan of an undo,
             these are the pods that the undo cannot release.
         unscheduled: The snapshot's pods without a Node, which the scheduler may give a parked pod's resources.
+        unready: The writes that take stateless pods which are gone out of their Services, until they have started.
+        service_nodes: For a rollback: the Nodes that ran the newer pods of each Service.
     """
 
     pods: tuple[ParkedPod, ...] = ()
@@ -68,7 +70,10 @@ class Parking(Frozen):
     unbound: tuple[str, ...] = ()
     parked_before: tuple[ParkedPod, ...] = ()
     unscheduled: tuple[str, ...] = ()
+    unready: tuple[ProtectiveWrite, ...] = ()
+    service_nodes: dict[str, tuple[str, ...]] = Field(default_factory=dict)
 
     @property
     def writes(self) -> tuple[ProtectiveWrite, ...]:
-        return tuple(ProtectiveWrite(kind=WriteKind.PARK_POD, name=pod.name, argument=pod.node) for pod in self.pods)
+        parked = [ProtectiveWrite(kind=WriteKind.PARK_POD, name=pod.name, argument=pod.node) for pod in self.pods]
+        return (*parked, *self.unready)

@@ -108,6 +108,10 @@ class StepName(StrEnum):
     API_SERVICES = "api.services"  # like start.services, for such a host
     API_WORKLOADS = "api.workloads"  # on a master, stop the remaining newer pods
     API_KUBELET = "api.kubelet"  # start a kubelet that down.workloads has held
+    API_PAUSE = "api.pause"  # on a master, stop kubelet so that the newer DNS pods keep serving
+    API_DNS = "api.dns"  # stop those pods, and start kubelet
+    API_RELIST = "api.relist"  # restart a worker's kubelet, because a Service or a parked pod waits for it
+    API_PROXY = "api.proxy"  # restart kube-proxy
     API_NODE = "api.node"  # start the kubelet of a rebuilt host whose control plane runs as units
     API_PROVEN = "api.proven"  # record that every member was verified to have the snapshot's data
     API_CLEAR_ALARMS = "api.clear-alarms"  # clear the etcd alarms that came with the snapshot
@@ -144,12 +148,16 @@ class StepName(StrEnum):
     def stops_pods(self) -> bool:
         """Whether the step may stop pods. Its output then names those that did not stop properly."""
         during_outage = (StepName.DOWN_WORKLOADS, StepName.API_WORKLOADS, StepName.API_KUBELET)
-        return self in during_outage or step_phase(self) is PhaseName.WORKERS
+        return self in (*during_outage, StepName.API_DNS, StepName.API_RELIST) or step_phase(self) is PhaseName.WORKERS
 
     @property
     def is_optional(self) -> bool:
         """Whether the host's next steps must run even if this step fails, because those steps start services."""
-        return self in (StepName.API_CLEAR_ALARMS, StepName.API_WAIT)
+        return self in (StepName.API_CLEAR_ALARMS, StepName.API_PAUSE, StepName.API_WAIT)
+
+
+RELIST_STEPS = (StepName.API_RELIST, StepName.API_PROXY, StepName.API_DNS)
+"""The steps that `engine.relists` runs."""
 
 
 def step_name_with_part(name: StepName, part: str) -> str:

@@ -20,7 +20,7 @@ from collections.abc import Collection, Sequence
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.hooks import LocalHook
 from orchestrator.core.model.plan import PLAN_FORMAT, Judge, Pause, Phase, Plan, PlanKind, Probe, Push, Step
-from orchestrator.core.model.step_name import PhaseName, StepName
+from orchestrator.core.model.step_name import RELIST_STEPS, PhaseName, StepName
 from orchestrator.core.plans.summary import left_out_warnings
 from orchestrator.core.plans.volumes import with_hook_masters
 from orchestrator.core.runs.late import probe_without_hosts
@@ -80,8 +80,10 @@ def without_quorum_wait(phase: Phase) -> Phase:
     waits = phase.barrier and (phase.name is PhaseName.API or phase.barrier.judge is Judge.EQUAL)
     if not waits:
         return phase
-    steps = tuple(step for step in phase.steps if step.name != StepName.API_WAIT)
-    return phase.model_copy(update={"steps": steps, "barrier": None, "note": f"{note}nothing waits for it"})
+    steps = tuple(step for step in phase.steps if step.name not in (StepName.API_WAIT, StepName.API_PAUSE))
+    pod_steps = tuple(step for step in phase.pod_steps if step.name not in RELIST_STEPS)
+    changes = {"steps": steps, "pod_steps": pod_steps, "barrier": None, "note": f"{note}nothing waits for it"}
+    return phase.model_copy(update=changes)
 
 
 def _reduce_phase(phase: Phase, gone: Collection[str], masters: Sequence[str]) -> Phase:

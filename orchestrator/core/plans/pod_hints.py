@@ -15,7 +15,7 @@ from orchestrator.kubernetes.volumes import Volume
 UID_DIGITS = 8
 """How much of each UID a plan stores. On a full host, one in 40 million newer pods is taken for a known one."""
 NO_PODS = "-"
-HINT_NAMES = ("chosen", "host_volumes", "sidecars", "newer")
+HINT_NAMES = ("chosen", "host_volumes", "sidecars", "newer", "parked")
 
 
 def uid_words(uids: Iterable[str]) -> str:
@@ -41,7 +41,16 @@ class PodHints:
         values = self.for_stop(worker)
         if worker.name in self.census.by_host and self.census.known_by_node is not None:
             values["newer"] = uid_words(pod.uid for pod in self.census.newer_pods(worker)) or NO_PODS
+        if parked := self.parked_by_node.get(worker.node):
+            values["parked"] = " ".join(parked)
         return values
+
+    @cached_property
+    def parked_by_node(self) -> Mapping[str, list[str]]:
+        uids = defaultdict(list)
+        for pod in self.census.parking.pods if self.census.parking else ():
+            uids[pod.node].append(pod.uid)
+        return uids
 
     @cached_property
     def chosen(self) -> Mapping[str, set[str]]:

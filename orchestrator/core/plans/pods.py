@@ -36,7 +36,8 @@ from orchestrator.core.text import format_duration, join_names, truncate_list
 
 DROP_INS = "/run/systemd/system"
 """Where a held kubelet's drop-in goes. A reboot empties this directory."""
-_STATELESS_LIMIT_S = 30  # as in the scripts
+STATELESS_LIMIT_S = 30  # as in the scripts
+_STARTING_KUBELET = (StepName.API_KUBELET, StepName.API_RELIST, StepName.API_DNS)
 _UNKNOWN_PODS = "unknown"
 
 
@@ -126,7 +127,7 @@ class PodStopPlanner:
         }
         if units:
             values |= kubelet_login(host, self.facts_by_host)
-        return _step(StepName.DOWN_WORKLOADS, host.name, title, values, self._limit_s)
+        return pod_step(StepName.DOWN_WORKLOADS, host.name, title, values, self._limit_s)
 
     def _known_words(self, host: Host) -> str:
         known_by_node = self.census.known_by_node
@@ -139,14 +140,15 @@ class PodStopPlanner:
         hosts = filter(self._serves_until_api, self.inventory.hosts_to_stop)
         title = "stop the other newer pods"
         steps = [
-            _step(StepName.API_WORKLOADS, host.name, title, self._hints.for_stop(host), self._limit_s) for host in hosts
+            pod_step(StepName.API_WORKLOADS, host.name, title, self._hints.for_stop(host), self._limit_s)
+            for host in hosts
         ]
         return phase.model_copy(update={"steps": (*steps, *phase.steps)})
 
     def _release_step(self, host: Host) -> Step:
         values = {"drop_ins": DROP_INS, **kubelet_login(host, self.facts_by_host), **self._hints.for_stop(host)}
         title = "if kubelet is held: stop the other newer pods, and start it"
-        return _step(StepName.API_KUBELET, host.name, title, values, self._limit_s)
+        return pod_step(StepName.API_KUBELET, host.name, title, values, self._limit_s)
 
     def _note(self) -> str:
         stopping = pods_stopped_in_outage(self.inventory, self.census)
@@ -156,7 +158,7 @@ class PodStopPlanner:
         elif self.census.known_by_node is None:
             notes = ["the snapshot's pods are unreadable, so every pod with an identity or a volume stops"]
         elif stopping:
-            notes = [f"pods that stop during the outage: {join_names(_names(stopping))}"]
+            notes = [f"pods that stop during the control plane outage: {join_names(_names(stopping))}"]
         else:
             notes = []
         cut_short = [pod for pod in stopping if pod.grace_s > self._limit_s]
@@ -227,10 +229,15 @@ def complete_parking(
         "stopping": stopping,
         "revision": min(revisions, default=0),
         "had_quorum": bool(with_quorum),
-        "pods_by_host": {host: uid_words(pod.uid for pod in pods) for host, pods in census.by_host.items()},
+        "pods_by_host": {host: uid_words(_running_uids(pods)) for host, pods in census.by_host.items()},
         "sidecars": dict(census.sidecars),
     }
     return parking.model_copy(update=changes)
+
+
+def _running_uids(pods: Iterable[HostPod]) -> list[str]:
+    """Leave out the pods that only their logs show. A deleted pod has those for a while, and a restore restarts it."""
+    return [pod.uid for pod in pods if pod.containers]
 
 
 def _has_writers_to_stop(inventory: Inventory, census: PodCensus, worker: Host) -> bool:
@@ -252,7 +259,7 @@ def estimate_pod_wait_s(inventory: Inventory, census: PodCensus) -> int:
     pods = pods_stopped_in_outage(inventory, census)
     stateful_s = max((pod.grace_s for pod in pods if pod.is_stateful), default=0)
     stateless_s = max((pod.grace_s for pod in pods if not pod.is_stateful), default=0)
-    return min(stateful_s, limit_s) + min(stateless_s, limit_s, _STATELESS_LIMIT_S)
+    return min(stateful_s, limit_s) + min(stateless_s, limit_s, STATELESS_LIMIT_S)
 
 
 def stops_service(distro: Distro, host: Host, service: str) -> bool:
@@ -278,7 +285,7 @@ def releases_after(plan: Plan, inventory: Inventory, *, stops_pods: bool) -> lis
     names = {step.host for step in plan.steps_named(StepName.API_KUBELET, StepName.WORKERS_RESTART)}
     limit_s = inventory.policies.pods.grace_limit_s if stops_pods else 0
     return [
-        _step(StepName.API_KUBELET, host.name, "if kubelet is held, start it", {"drop_ins": DROP_INS}, limit_s)
+        pod_step(StepName.API_KUBELET, host.name, "if kubelet is held, start it", {"drop_ins": DROP_INS}, limit_s)
         for host in (*inventory.hosts_to_stop, *inventory.workers, *inventory.skipped)
         if host.name in names
     ]
@@ -287,12 +294,12 @@ def releases_after(plan: Plan, inventory: Inventory, *, stops_pods: bool) -> lis
 def with_kubelet_releases(phases: Sequence[Phase], releases: Iterable[Step]) -> tuple[Phase, ...]:
     """Add the steps to the last phase that starts services, or else to the claim phase. A host gets only one."""
     last = [phase for phase in phases if phase.name in (PhaseName.CLAIM, PhaseName.START, PhaseName.API)][-1]
-    by_host = {step.host: step for step in (*releases, *last.pod_steps)}
-    amended = last.model_copy(update={"pod_steps": tuple(by_host.values())})
+    by_id = {step.id: step for step in (*releases, *last.pod_steps)}
+    amended = last.model_copy(update={"pod_steps": tuple(by_id.values())})
     return tuple(amended if phase is last else phase for phase in phases)
 
 
-def _step(name: StepName, host: str, title: str, values: ScriptValues, limit_s: int) -> Step:
+def pod_step(name: StepName, host: str, title: str, values: ScriptValues, limit_s: int) -> Step:
     given = {key: value for key, value in values.items() if value}
     if limit_s:
         given["limit_s"] = str(limit_s)
@@ -300,7 +307,7 @@ def _step(name: StepName, host: str, title: str, values: ScriptValues, limit_s: 
         file=step_script(name),
         values=given,
         timeout_s=limit_s + timeouts.STOP_PODS_S,
-        leaves_daemon=name is StepName.API_KUBELET or "units" in given,  # a hold has a watcher that ends it
+        leaves_daemon=name in _STARTING_KUBELET or "units" in given,  # a hold has a watcher that ends it
     )
     return Step(id=f"{name}/{host}", host=host, title=title, act=action, rerunnable=True)
 

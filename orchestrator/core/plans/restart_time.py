@@ -31,7 +31,7 @@ def estimate_restart_s(inventory: Inventory, facts_by_host: Mapping[str, HostFac
     restart = inventory.policies.workers.restart
     if restart is Restart.NONE or not inventory.workers:
         return 0
-    if restart is Restart.SERVICES:
+    if restart.is_kubelet_only:
         return WORKER_READY_S
     if restart is Restart.PODS:
         return WORKER_READY_S + USUAL_PODS_READY_S

@@ -34,6 +34,7 @@ from orchestrator.core.plans.manual import ManualStrategy
 from orchestrator.core.plans.master import Machine, Master, build_api_hosts, build_masters
 from orchestrator.core.plans.parking import ParkingPlanner
 from orchestrator.core.plans.pods import PodStopPlanner
+from orchestrator.core.plans.relists import RelistPlanner
 from orchestrator.core.plans.resolve import remove_names_step, resolve_phase
 from orchestrator.core.plans.safeguard import safeguard_phase
 from orchestrator.core.plans.services import (
@@ -129,6 +130,7 @@ class RestorePlanner:
         phases = PodStopPlanner(self.inventory, self.facts_by_host, self.distro, self._census).add_to(phases)
         parking = ParkingPlanner(self.inventory, self.facts_by_host, self.distro, self.run, self._census.parking)
         phases = parking.add_to(phases)
+        phases = RelistPlanner(self.inventory, self.facts_by_host, self.distro, self.run, self._census).add_to(phases)
         # The distribution's agent might keep the old cluster id. An old member could then join the restored cluster, so
         # no phase is allowed to continue without a master.
         if not self.strategy.expected.cluster_id:

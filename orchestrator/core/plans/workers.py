@@ -179,12 +179,7 @@ class WorkerRestartPlanner:
         return Probe(looks=(Query(host=host.name, call=call),), wait_s=timeouts.REACH_API_S)
 
     def _pods_probe(self, worker: Host, poll_s: float) -> Probe:
-        values = {
-            "private": f"{worker.paths.state}/{self.run}",
-            "since": self.run,
-            **kubelet_login(worker, self.facts_by_host),
-        }
-        query = Query(host=worker.name, call=query_script("workers/are_pods_ready.sh", values, "its pods are ready"))
+        query = pods_ready_query(worker, self.facts_by_host, self.run)
         return Probe(looks=(query,), wait_s=self.inventory.policies.pods.ready_timeout_s, poll_s=poll_s)
 
     def _node_queries(self, worker: Host) -> Iterator[Query]:
@@ -218,7 +213,7 @@ class WorkerRestartPlanner:
         restart = self.inventory.policies.workers.restart
         containers_survive = f"{worker.units.runtime}.service" not in managed_units(self.distro, worker)
         must_stop = self.watches_are_stale and self.distro.restart_ends_pods and containers_survive
-        return Restart.PODS if restart is Restart.SERVICES and must_stop else restart
+        return Restart.PODS if restart.is_kubelet_only and must_stop else restart
 
     def _title_and_action(self, worker: Host) -> tuple[str, Action]:
         mode = self._restart_mode(worker)
@@ -239,11 +234,19 @@ class WorkerRestartPlanner:
             title = "wait until kubelet has ended its newer pods, and restart services"
             values["patience_s"] = str(timeouts.RELIST_S)
             timeout_s += timeouts.RELIST_S + self._grace_s
+        if self.is_bumped and mode is Restart.IF_NEEDED:
+            title = "wait for kubelet to catch up, and restart it only if it does not"
+            values["if_needed"] = "yes"
         if mode is Restart.PODS:
             title += ", then every container of its pods"
             values["pods"] = "yes"
             timeout_s += self._grace_s
         return title, Script(file="workers/restart.sh", values=values, timeout_s=timeout_s, leaves_daemon=True)
+
+
+def pods_ready_query(worker: Host, facts_by_host: Mapping[str, HostFacts], run: str, **more: str) -> Query:
+    values = {"private": f"{worker.paths.state}/{run}", "since": run, **kubelet_login(worker, facts_by_host), **more}
+    return Query(host=worker.name, call=query_script("workers/are_pods_ready.sh", values, "its pods are ready"))
 
 
 def containers_outlive_run(inventory: Inventory, distro: Distro) -> bool:
@@ -293,7 +296,7 @@ def with_rollback_restart(inventory: Inventory) -> Inventory:
     A rollback cannot bump the revision. That would take a new restore, and the data would then differ from the old data
     that was verified. Restarting only the services would leave every pod with stale watches, so the pods restart too.
     """
-    return inventory.with_restart(Restart.PODS) if inventory.policies.workers.restart is Restart.SERVICES else inventory
+    return inventory.with_restart(Restart.PODS) if inventory.policies.workers.restart.is_kubelet_only else inventory
 
 
 def plan_worker_restart(
@@ -347,7 +350,7 @@ def workers_differ(planned: Inventory, merged: Inventory) -> bool:
 
 def disrupts_more(planned: Inventory, merged: Inventory) -> bool:
     """Return whether ``merged`` adds workers or restarts them more harshly. If so, the operator must confirm again."""
-    order = (Restart.NONE, Restart.SERVICES, Restart.PODS, Restart.REBOOT)
+    order = (Restart.NONE, Restart.IF_NEEDED, Restart.SERVICES, Restart.PODS, Restart.REBOOT)
     is_harsher = order.index(merged.policies.workers.restart) > order.index(planned.policies.workers.restart)
     added = {host.name for host in merged.workers} - {host.name for host in planned.workers}
     return is_harsher or bool(added)

@@ -45,7 +45,10 @@ class InitResult(Summary, Suggesting):
             "chose",
             "`volumes: none`: a restore leaves persistent volumes as they are; `pause` lets you put them back",
         )
-        yield "chose", "`restart: services`: a restore restarts kubelet on every worker"
+        if draft.distribution == "kublr":
+            yield "chose", "`restart: services`: a restore restarts kubelet on every worker"
+        else:
+            yield "chose", "`restart: if-needed`: a restore restarts only the kubelets that have not caught up"
         for sentence in draft.left_out:
             yield "left out", sentence
         for sentence in self.unknown:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
+from itertools import takewhile
 
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.plan import Phase, Plan, Step
@@ -25,6 +26,18 @@ def due_steps(plan: Plan, name: StepName, with_replaced_pods: Collection[str]) -
         return steps
     hosts = {*plan.parking.stopping, *with_replaced_pods, *(host.name for host in plan.inventory.hosts_to_stop)}
     return [step for step in steps if step.host in hosts]
+
+
+def relist_queues(steps: Sequence[Step]) -> tuple[list[Step], list[Step]]:
+    """Split off the workers of parked pods, which must not wait until every kube-proxy has restarted."""
+    for_services = list(takewhile(lambda step: step.name == StepName.API_RELIST, steps))
+    for_parked = []
+    for step in steps[len(for_services) :]:
+        if isinstance(step.act, Script) and "parked" in step.act.values:
+            for_parked.append(step)
+        else:
+            for_services.append(step)
+    return for_services, for_parked
 
 
 def with_chosen_pods(step: Step, uids: Sequence[str]) -> Step:

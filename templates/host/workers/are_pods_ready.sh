@@ -1,5 +1,6 @@
 # Exits 0 if the pods of this worker are ready, 1 if some are not, and 2 if the API server cannot be asked.
-# values: private node kubeconfig since
+# values: private node kubeconfig since [only]
+#   only      a file with UIDs. If it exists, the other pods are not waited for.
 #   private   a directory that holds kubelet's key while this script runs
 #   since     the run's id, which begins with its time. A pod that was unready before then is not waited for.
 {% include "host/lib/kubernetes/pods.sh" %}
@@ -8,9 +9,12 @@
 bound=$(list_bound_pods "$private") || { echo "kubelet's login cannot list its pods"; exit 2; }
 # A pod keeps its old status until kubelet reports. A fresh status names containers that run on this host.
 running=$(containers_of_pods | cut -d ' ' -f 4 | tr '\n' ' ')
-echo "$bound" | awk -F '"' -v running="$running" -v since="${since%%z*}" '
+uids=all
+if [ -e "$only" ]; then uids=$(tr '\n' ' ' <"$only"); fi
+echo "$bound" | awk -F '"' -v uids="$uids" -v running="$running" -v since="${since%%z*}" '
     function digits(time) { gsub(/[^0-9]/, "", time); return time + 0 }
     function is_awaited() {
+        if (uids != "all" && !index(uids, pod["uid"])) return 0
         if (pod["deletionTimestamp"] != "" || pod["phase"] ~ /Succeeded|Failed/) return 0
         if (pod["ready.status"] == "False") return digits(pod["ready.lastTransitionTime"]) >= digits(since)
         return pod["ready.status"] != "True" || pod["is_stale"]

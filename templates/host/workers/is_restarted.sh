@@ -21,7 +21,7 @@ if [ "$how" = reboot ]; then
     since=$(start_ticks 1)
     is_after_step "$since" || { echo "not rebooted yet"; exit 1; }
 else
-    if [ -e "${restarts%/steps/*}/kubelet.fresh" ]; then began=0; fi # The end of its hold was its restart.
+    if [ -e "${restarts%/steps/*}/kubelet.fresh" ]; then began=0; fi # It restarted earlier, or needs no restart.
     pid=$(systemctl show --property=MainPID -- "$kubelet")
     if ! since=$(start_ticks "${pid#*=}") || ! is_after_step "$since"; then # `pid` is MainPID=NUMBER.
         echo "$kubelet is not back yet"

@@ -1,18 +1,36 @@
 # Restarts a worker's services without a reboot, and optionally its pod containers. A pod that the restart would kill stops
 # first, with its grace period.
 # values: limit_s drop_ins kubelet_units node [kubeconfig] [pods] units...
-# values: [patience_s] [newer] [chosen] [host_volumes] [sidecars]
+# values: [patience_s] [newer] [chosen] [host_volumes] [sidecars] [parked] [if_needed]
 #   pods         not empty to stop every container that is older than this restart, so that kubelet restarts it
 #   units        the units, in the order in which they stop; starting the first one starts the others
 #   patience_s   the time in which a running kubelet notices the restore; empty if it never will, for lack of a bump
 #   newer        the first digits of the UID of each newer pod that the plan has found; `-` for none, empty if unknown
+#   parked       the UIDs of the parked pods that will be bound to this host
+#   if_needed    not empty to leave a kubelet running that has caught up with the restored pods
 {% include "host/lib/kubernetes/newer_pods.sh" %}
 {% include "host/lib/kubernetes/stale_containers.sh" %}
 {% include "host/lib/kubernetes/await_kubelet.sh" %}
+{% include "host/lib/kubernetes/restored_pods.sh" %}
 trap release_kubelet EXIT # Neither a failure nor the step's timeout may leave kubelet down.
 trap 'exit 1' TERM
+let_kubelet_work() { # Succeeds if kubelet needs no restart afterwards.
+    read_clock
+    relisted_s=$((now_s + patience_s))
+    await_kubelet || return 1
+    if [ -n "$if_needed" ] && [ "$attempts" -le 1 ]; then
+        await_catch_up "$relisted_s"
+        return
+    fi
+    # A parked pod is released as soon as its replacement has ended, and a restart would interrupt its start.
+    if [ -n "$chosen" ]; then await_running 30 $parked; fi
+    return 1
+}
 restart_units() {
-    if [ -n "$patience_s" ] && systemctl is-active --quiet -- "${kubelet_units##* }"; then await_kubelet; fi
+    if [ -n "$patience_s" ] && systemctl is-active --quiet -- "${kubelet_units##* }" && let_kubelet_work; then
+        touch "$STATE/$RUN/kubelet.fresh"
+        return
+    fi
     if [ "$*" = "$kubelet_units" ]; then
         stopping=$(newer_pods "$newer")
     else

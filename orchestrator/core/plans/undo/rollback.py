@@ -15,6 +15,7 @@ from orchestrator.core.plans.manifests import with_returned_manifests
 from orchestrator.core.plans.master import Master
 from orchestrator.core.plans.parking import ParkingPlanner
 from orchestrator.core.plans.pods import PodStopPlanner, releases_after, with_kubelet_releases
+from orchestrator.core.plans.relists import RelistPlanner
 from orchestrator.core.plans.steps import probe_all, script_step
 from orchestrator.core.plans.undo.phases import (
     refuse_left_out_with_data,
@@ -63,10 +64,13 @@ def plan_rollback(target: UndoTarget) -> tuple[Phase, ...]:
         pods = PodStopPlanner(target.inventory, target.facts_by_host, target.distro, target.pods, target.plan.run)
         parking = ParkingPlanner(target.inventory, target.facts_by_host, target.distro, target.run, target.pods.parking)
         phases = parking.add_to(pods.add_to(phases))
-    if target.has_phase_started(PhaseName.RELEASE):
+    if not target.has_phase_started(PhaseName.RELEASE):
+        releases = releases_after(target.plan, target.inventory, stops_pods=target.may_stop_pods)
+        phases = with_kubelet_releases(phases, releases)
+    if not target.may_stop_pods:
         return phases
-    releases = releases_after(target.plan, target.inventory, stops_pods=target.may_stop_pods)
-    return with_kubelet_releases(phases, releases)
+    inventory = with_rollback_restart(target.inventory)
+    return RelistPlanner(inventory, target.facts_by_host, target.distro, target.run, target.pods).add_to(phases)
 
 
 def check_rollback(plan: Plan, superseded_by: Sequence[str]) -> Iterator[Finding]:

@@ -81,7 +81,10 @@ def rehearsal_lines(rehearsal: Rehearsal) -> Iterator[tuple[str, str]]:
     yield "time", f"{restore_time} to restore, {start_time} until etcd responded"
     if rehearsal.is_good:
         manual, aided = format_duration(rehearsal.manual_outage_s), format_duration(rehearsal.aided_outage_s)
-        yield "outage", f"about {manual} in a real restore ({aided} if aided), on masters this fast"
+        yield (
+            "downtime",
+            f"control plane outage of about {manual} in a real restore ({aided} if aided), on masters this fast",
+        )
     if rehearsal.api:
         yield from _api_lines(rehearsal.api)
     if rehearsal.is_good and not snapshot.hashed:

@@ -67,7 +67,10 @@ def application_lines(plan: Plan, *, shows_all: bool) -> Lines:
         texts.append(f"and {hidden_count:,} more, which --diff lists")
     texts += applications.unknown
     if plan.is_undo:
-        return tuple(("" if number else "applications", text) for number, text in enumerate(texts))
+        return (
+            ("applications", "the pods from before the restore will replace the newer ones"),
+            *(("", text) for text in texts),
+        )
     lines = [("applications", _headline(applications)), *(("", text) for text in texts)]
     if plan.protection:
         count = len(plan.protection.writes)

@@ -102,11 +102,12 @@ def summary_lines(plan: Plan, *, names_objects: bool = True) -> Lines:
     lines += planned_lines(plan, shows_all=not names_objects)
     total = format_duration(plan.estimate.total_s)
     if plan.estimate.outage_s:
-        lines.append(("outage", f"about {format_duration(plan.estimate.outage_s)}; the whole run takes about {total}"))
+        outage = format_duration(plan.estimate.outage_s)
+        lines.append(("downtime", f"control plane outage of about {outage}; the run takes about {total}"))
     else:
         lines.append(("time", f"about {total}"))
     if plan.estimate.pods_s:
-        lines.append(("", f"pods may take up to {format_duration(plan.estimate.pods_s)} of the outage to stop"))
+        lines.append(("", f"pods may take up to {format_duration(plan.estimate.pods_s)} of that outage to stop"))
     lines += _reboot_lines(plan)
     lines += long_restart_lines(plan, stops_pods=_stops_workers_pods(plan))
     if plan.snapshot and (phase := point_of_no_return(plan)):

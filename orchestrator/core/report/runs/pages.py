@@ -116,7 +116,7 @@ def _outage_bar(report: RunReport, scale: TimeScale) -> TimelineBar | None:
         return None
     x = scale.position(report.outage_began_s)
     end = TIMELINE_WIDTH if report.outage_ended_s is None else scale.position(report.outage_ended_s)
-    return TimelineBar(round(x, 1), round(max(end - x, 1.5), 1), "outage", "outage")
+    return TimelineBar(round(x, 1), round(max(end - x, 1.5), 1), "outage", "control plane outage")
 
 
 def _ticks(report: RunReport, scale: TimeScale) -> Iterator[tuple[float, str]]:

@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 
 from orchestrator.core.backups.catalog import archive_directory
 from orchestrator.core.health.result import ApplicationHealth
+from orchestrator.core.inventory.declared import Restart
 from orchestrator.core.leaders.wording import leader_commands
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.plan import Plan, PlanKind
@@ -93,7 +94,7 @@ class CompletedRun(Summary, Suggesting):
         served = self.served
         lines = [("result", self.verdict)]
         if plan.snapshot:
-            lines.append(("outage", _describe_outage(plan, result)))
+            lines.append(("downtime", _describe_outage(plan, result)))
         lines.append(("total time", _describe_total_time(result.earlier_s, self.total_s)))
         if plan.restored:
             lines += _proof_lines(plan, plan.restored, result)
@@ -361,26 +362,27 @@ def _describe_total_time(earlier_s: float, attempt_s: float) -> str:
 
 def _describe_outage(plan: Plan, result: RunResult) -> str:
     if result.outage_s is None:
-        return "over, but not measured: an earlier attempt stopped the services"
+        return "the control plane outage is over, but not measured: an earlier attempt stopped the services"
     details = [f"{format_duration(result.etcd_outage_s)} without etcd"] if result.etcd_outage_s else []
     details += [f"{format_duration(result.dwell_s)} of it fixed waits"] if result.dwell_s else []
     details += (
         [f"{format_duration(result.paused_s)} for the persistent volumes not counted"] if round(result.paused_s) else []
     )
     api = plan.phase(PhaseName.API)
-    span = "from the first service stopped to the last member proven"
+    span = "until the last member is proven"
     outage_s = result.outage_s
     if result.full_outage_s is not None:
         outage_s = result.full_outage_s
-        span = "from the first service stopped until the controllers lead"
+        span = "until the controllers lead"
     elif api and api.barrier:
         value_names = {
             name for query in api.barrier.looks if isinstance(query.call, Script) for name in query.call.values
         }
         has_controllers = not value_names.isdisjoint(("controller_pods", "controller_units"))
-        span = "from the first service stopped until the API servers are ready"
+        span = "until the API servers are ready"
         span += " and the controllers run" if has_controllers else ""
-    return f"{format_duration(outage_s)}, {span}" + (f" ({', '.join(details)})" if details else "")
+    text = f"control plane outage of {format_duration(outage_s)}, {span}"
+    return f"{text} ({', '.join(details)})" if details else text
 
 
 def _describe_workers(plan: Plan, result: RunResult) -> str:
@@ -391,6 +393,8 @@ def _describe_workers(plan: Plan, result: RunResult) -> str:
     skipped = join_names([host.name for host in plan.inventory.skipped])
     if restarted := restarted_workers(plan):
         verb = "rebooted" if reboots_workers(plan) else "restarted"
+        if plan.bump and plan.inventory.policies.workers.restart is Restart.IF_NEEDED:
+            verb = "caught up"
         return f"{len(restarted)} {verb} and Ready" + (f"; skipped: {skipped}" if skipped else "")
     if skipped:
         return f"skipped: {skipped}"

@@ -135,7 +135,8 @@ def _describe_services(plan: Plan, records: RecordsByHost, name: PhaseName, outa
         case PhaseName.STOP:
             return f"the control plane is down on {masters}{duration}"
         case PhaseName.START:
-            return f"etcd is starting on {masters}, and not checked yet{f'; outage{duration}' if duration else ''}"
+            text = f"etcd is starting on {masters}, and not checked yet"
+            return f"{text}; control plane outage{duration}" if duration else text
     return f"etcd is down on {masters}{duration}"
 
 

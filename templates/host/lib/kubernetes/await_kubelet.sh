@@ -37,9 +37,9 @@ restart_plugins_if_due() {
         stop_pods "$returned" "$returned"
     fi
 }
-await_kubelet() { # Sets `waited_s`. It does not wait if nothing tells which pods are newer.
+await_kubelet() { # Sets `waited_s`. Fails if newer pods remain, or if nothing tells which pods are newer.
     find_pod_directory
-    awaited=$(newer_among "$(present_pods)" "$newer") || return 0
+    awaited=$(newer_among "$(present_pods)" "$newer") || return 1
     remaining=$(with_volume_words $awaited)
     read_clock
     began_s=$now_s
@@ -56,4 +56,5 @@ await_kubelet() { # Sets `waited_s`. It does not wait if nothing tells which pod
     done
     names=$(for item in $remaining; do printf ' %s' "$(pod_name "${item%%=*}")"; done)
     echo "kubelet has not ended these newer pods within $allowed_s s, so they are stopped:$names"
+    return 1
 }

@@ -32,3 +32,16 @@ reaches_api() (
     esac
     exit 1
 )
+# await_api_access PRIVATE_DIRECTORY: is like reaches_api, but tries for 30 s, because a load balancer notices late that
+# an API server is ready. Sets `reason`.
+await_api_access() {
+    IFS=. read -r now_s _ </proc/uptime
+    give_up_s=$((now_s + 30))
+    while :; do
+        reason=$(reaches_api "$1")
+        access=$?
+        IFS=. read -r now_s _ </proc/uptime
+        if [ "$access" != 1 ] || [ "$now_s" -ge "$give_up_s" ]; then return "$access"; fi
+        sleep 1
+    done
+}

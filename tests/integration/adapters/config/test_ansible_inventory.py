@@ -169,7 +169,7 @@ def test_init_reports_its_choices_and_writes_only_valid_inventory(tmp_path: Path
         "cluster cluster-127.0.0.1;",
         "guessed `distribution: kubeadm`",
         "chose `volumes: none`",
-        "chose `restart: services`",
+        "chose `restart: if-needed`",
         "left out d1",
     ):
         assert part in output

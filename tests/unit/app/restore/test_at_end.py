@@ -110,5 +110,5 @@ def test_loss_after_a_replay_is_stated_once(changes, is_live, lost):
     plan = DOWN.model_copy(update={"replay": replay, "lost": described, "wal_hint": "", "cost": Cost(reason="down")})
     lines = (*subject_lines(plan), *summary_lines(plan))
     labels = [label for label, _ in lines]
-    assert [text for _, text in lines[labels.index("lost") : labels.index("outage")]] == lost
+    assert [text for _, text in lines[labels.index("lost") : labels.index("downtime")]] == lost
     assert "left out" not in dict(lines)

@@ -162,3 +162,14 @@ def test_the_result_advises_recreating_only_the_pods_that_were_bound() -> None:
     plan = builders.plan().model_copy(update={"parking": Parking(pods=(PARKED, deleted))})
     assert released_lines(plan, ())[0][1].startswith("shop/db-0: recreate this pod")
     assert released_lines(plan, [StillParked(PARKED, "it waits")]) == ()
+
+
+def test_rollback_stops_a_restored_pod_whose_logs_were_left_before_the_restore() -> None:
+    inventory = builders.inventory()
+    before = PodCensus({"worker-1": (replace(KNOWN, containers=()),)}, {})
+    parking = complete_parking(Parking(), inventory, builders.masters(), before)
+    restore = builders.plan().model_copy(update={"parking": parking})
+
+    census = rollback_census(restore, inventory, builders.masters(), {"worker-1": (KNOWN,)}, has_replaced_pods=False)
+
+    assert census.parking.stopping["worker-1"] == (KNOWN.uid,)

@@ -32,7 +32,7 @@ def test_outage_ends_when_the_controllers_lead_and_the_older_key_keeps_its_meani
     result = good_result()
     result.leading_at_s = result.up_at_s + 1
     completed = CompletedRun(builders.plan(), result, 251.0, render=render_after())
-    assert "59s, from the first service stopped until the controllers lead" in dict(completed.lines())["outage"]
+    assert "59s, until the controllers lead" in dict(completed.lines())["downtime"]
     assert round(completed.document().full_outage_s) == 59
     assert round(completed.document().outage_s) == 58
 
@@ -44,7 +44,7 @@ def test_result_has_at_most_nine_lines(printed: Printed) -> None:
     text = printed(print_result, CompletedRun(plan, result, 251.0, render=render_after()), width=200)
     assert len(text.splitlines()) == 9
     assert "hosts file  this run's lines stay on master-1, master-2, master-3" in text
-    assert "28s, from the first service stopped until the API servers are ready and the controllers run (11s " in text
+    assert "28s, until the API servers are ready and the controllers run (11s " in text
     assert "30s for the persistent volumes not counted" in text
     assert "failed: worker-2; the watches of hosts that are not restarted are stale" in text
     assert f"next: orchestrator resume -i prod-1.yml {plan.run}\n" in text
@@ -52,7 +52,7 @@ def test_result_has_at_most_nine_lines(printed: Printed) -> None:
 
 def test_result_of_resumed_run_marks_unknown_values(printed: Printed) -> None:
     text = printed(print_result, CompletedRun(builders.plan(), RunResult(), 20.0, render=render_after()), width=120)
-    assert "outage      over, but not measured: an earlier attempt stopped the services\n" in text
+    assert "the control plane outage is over, but not measured" in text
     assert "as an earlier attempt proved" in text
     assert "cluster id" not in text
 

@@ -63,7 +63,7 @@ def summary_in(phase: PhaseName, outage: Outage | None = DOWN) -> StatusSummary:
             "start",
             f"STOPPED in phase 10/13 (start all masters, and prove that each is restored), "
             f"{PAST}; etcd is starting on 3 masters, and not checked yet; "
-            "outage for 4m10s; the data from before the restore is kept",
+            "control plane outage for 4m10s; the data from before the restore is kept",
             ("resume", "rollback"),
         ),
         (

@@ -1,0 +1,182 @@
+"""The steps that make kubelets and kube-proxies relist as soon as the API is ready.
+
+On its own, each of them relists up to two minutes later. Meanwhile, a kube-proxy that has relisted has no endpoint
+for a Service whose pods were all replaced, and one that has not routes to terminated pods. So the workers that will
+run those pods restart kubelet first, and then every kube-proxy restarts. The steps only save time: if one is skipped or
+fails, the workers phase reaches the same state.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from functools import cached_property
+
+from orchestrator.core import timeouts
+from orchestrator.core.hosts.distro import Distro
+from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.hosts.pods import PodCensus
+from orchestrator.core.inventory.declared import Restart
+from orchestrator.core.inventory.inventory import Host, Inventory
+from orchestrator.core.model.applications import ChangedService
+from orchestrator.core.model.call import Script
+from orchestrator.core.model.plan import Phase, Probe, Query, Step
+from orchestrator.core.model.step_name import PhaseName, StepName
+from orchestrator.core.plans.pod_hints import PodHints
+from orchestrator.core.plans.pods import DROP_INS, STATELESS_LIMIT_S, kubelet_login, kubelet_units, pod_step
+from orchestrator.core.plans.workers import pods_ready_query
+
+
+@dataclass(frozen=True)
+class RelistPlanner:
+    inventory: Inventory
+    facts_by_host: Mapping[str, HostFacts]
+    distro: Distro
+    run: str
+    census: PodCensus
+
+    def add_to(self, phases: Sequence[Phase]) -> tuple[Phase, ...]:
+        if self.census.parking is None or self.inventory.policies.workers.restart is Restart.NONE:
+            return tuple(phases)
+        return tuple(self._amend(phase) if phase.name is PhaseName.API else phase for phase in phases)
+
+    def _amend(self, phase: Phase) -> Phase:
+        paused = [master for master in self.inventory.hosts_to_stop if self._keeps_dns(master, phase)]
+        early = tuple(self._early_steps(paused))
+        if not early or phase.barrier is None:
+            return phase
+        steps = phase.steps
+        for master in paused:
+            steps = tuple(self._with_pause(steps, master))
+        queries = (*phase.queries, *map(_without_controllers, phase.barrier.looks))
+        return phase.model_copy(update={"steps": steps, "pod_steps": (*phase.pod_steps, *early), "queries": queries})
+
+    @cached_property
+    def _hints(self) -> PodHints:
+        return PodHints(self.census)
+
+    @cached_property
+    def _workers(self) -> Mapping[str, Host]:
+        return {worker.node: worker for worker in self.inventory.workers if self._can_restart(worker)}
+
+    @cached_property
+    def _dns(self) -> list[ChangedService]:
+        return [service for service in self.census.services or () if service.is_dns]
+
+    def _early_steps(self, paused: Sequence[Host]) -> Iterator[Step]:
+        services = [*self._dns, *(self.census.services or ())]
+        # A kube-proxy that relists drops the newer pods, which may still serve. Only DNS is worth that.
+        awaited = self._dns or services
+        first = self._covering_nodes(awaited)
+        nodes = [*first, *self._hints.parked_by_node, *self._covering_nodes(services), *self._spare_nodes(services)]
+        steps = [self._relist_step(self._workers[node]) for node in dict.fromkeys(nodes) if node in self._workers]
+        batch = self.inventory.policies.workers.batch_size(len(self.inventory.workers))
+        count = math.ceil(len(first) / batch) * batch
+        yield from steps[:count]
+        if awaited and _can_start(awaited, {*first, *(host.node for host in self.inventory.hosts_to_stop)}):
+            yield from self._proxy_steps(self.inventory.workers)
+            yield from map(self._dns_step, paused)
+            yield from self._proxy_steps(self.inventory.hosts_to_stop)
+        yield from steps[count:]
+
+    def _covering_nodes(self, services: Sequence[ChangedService]) -> list[str]:
+        """Return few workers that together give each Service an endpoint. One that serves DNS is the last choice."""
+        nodes: list[str] = []
+        for service in services:
+            candidates = [node for node in service.nodes if node in self._workers]
+            if service.loses_all and candidates and set(candidates).isdisjoint(nodes):
+                nodes.append(min(candidates, key=lambda node: len(self._newer_dns_pods(self._workers[node]))))
+        return nodes
+
+    def _spare_nodes(self, services: Sequence[ChangedService]) -> Iterator[str]:
+        """Yield the workers that add capacity, unless an avoidable restart could mark a database as unready."""
+        wanted = {node for service in services if service.loses_all for node in service.nodes}
+        is_avoidable = self.inventory.policies.workers.restart is Restart.IF_NEEDED
+        for node, worker in self._workers.items():
+            has_database = any(pod.is_stateful for pod in self.census.by_host[worker.name])
+            if node in wanted and not (is_avoidable and has_database):
+                yield node
+
+    def _can_restart(self, worker: Host) -> bool:
+        """Predict what the host will decide from the pods that it runs by then."""
+        if worker.name not in self.census.by_host or self._hints.chosen.get(worker.name):
+            return False
+        if not kubelet_login(worker, self.facts_by_host)["kubeconfig"]:
+            return False
+        return not any(pod.is_stateful or pod.grace_s > STATELESS_LIMIT_S for pod in self.census.newer_pods(worker))
+
+    def _relist_step(self, worker: Host) -> Step:
+        policy = self.inventory.policies.pods
+        values = {
+            "drop_ins": DROP_INS,
+            "kubelet_units": " ".join(kubelet_units(self.distro, worker)),
+            "parked": " ".join(self._hints.parked_by_node.get(worker.node, ())),
+            **kubelet_login(worker, self.facts_by_host),
+            **self._hints.for_stop(worker),
+        }
+        title = "unless kubelet has relisted: stop the newer pods, and restart it"
+        step = pod_step(StepName.API_RELIST, worker.name, title, values, policy.grace_limit_s)
+        ready = pods_ready_query(worker, self.facts_by_host, self.run, only=f"{worker.paths.state}/{self.run}/restored")
+        wait_s = min(policy.ready_timeout_s, timeouts.RESTORED_PODS_S)
+        return step.model_copy(update={"awaits": Probe(looks=(ready,), wait_s=wait_s, poll_s=timeouts.PARKED_POLL_S)})
+
+    def _proxy_steps(self, hosts: Sequence[Host]) -> Iterator[Step]:
+        for host in hosts:
+            if host.name in self.census.by_host:
+                yield pod_step(StepName.API_PROXY, host.name, "restart kube-proxy, so that it relists", _unit(host), 0)
+
+    def _newer_dns_pods(self, host: Host) -> list[str]:
+        dns = {uid for service in self._dns for uid in service.newer}
+        return [pod.uid for pod in self.census.by_host.get(host.name, ()) if pod.uid in dns]
+
+    def _keeps_dns(self, master: Host, phase: Phase) -> bool:
+        """Return whether a master's newer DNS pods serve until the restored ones on the workers have taken over."""
+        names = {step.name for step in phase.steps if step.host == master.name}
+        if not names >= {StepName.API_WORKLOADS, StepName.API_START, StepName.API_CONTROLLERS}:
+            return False
+        if master.node in self._hints.parked_by_node or self.facts_by_host[master.name].is_rebuilt:
+            return False  # these need kubelet
+        return bool(self._newer_dns_pods(master)) and _can_start(self._dns, self._workers)
+
+    def _with_pause(self, steps: Sequence[Step], master: Host) -> Iterator[Step]:
+        """Start the controllers together with the API server, because kubelet stops before that server is ready."""
+        controllers = self.distro.control.controllers(master, self.facts_by_host[master.name])
+        values = {
+            **_unit(master),
+            "seconds": str(timeouts.PAUSE_GUARD_S),
+            "components": ("kube-apiserver", *controllers.pods),
+        }
+        for step in steps:
+            name = step.name if step.host == master.name else None
+            if name == StepName.API_WORKLOADS:
+                spared = {**self._hints.for_stop(master), "spared": " ".join(self._newer_dns_pods(master))}
+                yield pod_step(StepName.API_WORKLOADS, master.name, f"{step.title}, except DNS", spared, self._limit_s)
+            elif name != StepName.API_WAIT:
+                yield step
+            if name == StepName.API_CONTROLLERS:
+                yield pod_step(StepName.API_PAUSE, master.name, "stop kubelet, so that DNS keeps serving", values, 0)
+
+    def _dns_step(self, master: Host) -> Step:
+        values = {**_unit(master), **self._hints.for_stop(master)}
+        title = "stop the newer DNS pods, and start kubelet"
+        return pod_step(StepName.API_DNS, master.name, title, values, self._limit_s)
+
+    @property
+    def _limit_s(self) -> int:
+        return self.inventory.policies.pods.grace_limit_s
+
+
+def _unit(host: Host) -> dict[str, str]:
+    return {"kubelet": f"{host.units.kubelet}.service"}
+
+
+def _can_start(services: Sequence[ChangedService], nodes: Collection[str]) -> bool:
+    """Return whether every Service keeps an endpoint, or gets one on these Nodes."""
+    return all(set(service.nodes).intersection(nodes) for service in services if service.loses_all)
+
+
+def _without_controllers(query: Query) -> Query:
+    assert isinstance(query.call, Script)
+    values = {name: value for name, value in query.call.values.items() if not name.startswith("controller_")}
+    return Query(host=query.host, call=query.call.model_copy(update={"values": values, "question": ""}))

@@ -1,0 +1,117 @@
+"""Run the steps of `core.plans.relists`, in batches, while the controllers start."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable, Iterator, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field
+from itertools import groupby
+
+from orchestrator.core import timeouts
+from orchestrator.core.inventory.declared import Restart
+from orchestrator.core.model.plan import Phase, Plan, Query, Step
+from orchestrator.core.model.step_name import RELIST_STEPS, StepName
+from orchestrator.core.proof.api_queries import API_READY_SCRIPT
+from orchestrator.core.runs.parked_pods import planned_queries
+from orchestrator.core.runs.pod_steps import relist_queues
+from orchestrator.engine.steps import StepRunner
+from orchestrator.engine.stop import StopState
+from orchestrator.engine.stragglers import Stragglers
+from orchestrator.ports import Clock, Reporter
+
+
+@dataclass(slots=True)
+class Relists:
+    """``run_step`` returns why a step has failed, or None."""
+
+    plan: Plan
+    runner: StepRunner
+    run_step: Callable[[Step, Phase], Awaitable[str | None]]
+    stragglers: Stragglers
+    clock: Clock
+    reporter: Reporter
+    stop: StopState
+    _restarts: asyncio.Task[None] | None = None
+    _dns: asyncio.Task[None] | None = None
+    _is_dns_due: asyncio.Event = field(default_factory=asyncio.Event)
+    _has_api: asyncio.Event = field(default_factory=asyncio.Event)
+
+    def before(self, phase: Phase) -> None:
+        """Begin with the api phase. A run that is resumed after that phase comes too late to save any time."""
+        if steps := [step for step in phase.pod_steps if step.name in RELIST_STEPS]:
+            self._dns = asyncio.ensure_future(self._stop_dns(steps, phase))
+            self._restarts = asyncio.ensure_future(self._restart_all(steps, phase))
+            self._restarts.add_done_callback(lambda _: self._is_dns_due.set())
+
+    async def finish(self) -> None:
+        self._has_api.set()
+        if self._restarts and self._dns:
+            await asyncio.gather(self._restarts, self._dns)
+
+    async def after_failure(self) -> None:
+        """Restart no more workers, but do not leave a master's kubelet paused."""
+        if self._restarts and self._dns:
+            self._restarts.cancel()
+            await asyncio.wait((self._dns,), timeout=timeouts.PAUSED_KUBELET_S)
+
+    def cancel(self) -> None:
+        """Stop waiting. An action that has begun ends on its own, and a guard starts a paused kubelet."""
+        for task in filter(None, (self._restarts, self._dns)):
+            task.cancel()
+
+    @property
+    def _may_restart(self) -> bool:
+        # A restarted kubelet could list its pods from a late master's old API server.
+        if self.stop.requested or self.stragglers.hosts:
+            return False
+        return self.plan.inventory.policies.workers.restart is not Restart.NONE
+
+    async def _restart_all(self, steps: Sequence[Step], phase: Phase) -> None:
+        if not self._may_restart:
+            return
+        async with asyncio.TaskGroup() as group:
+            polls = [group.create_task(self._poll(query)) for query in planned_queries(self.plan, API_READY_SCRIPT)]
+            await self._has_api.wait()
+            for poll in polls:
+                poll.cancel()
+        await asyncio.gather(*(self._restart(queue, phase) for queue in relist_queues(steps)))
+
+    async def _poll(self, query: Query) -> None:
+        while (await self.runner.prober.run_query(query)).exit_code != 0:
+            await self.clock.sleep(timeouts.PARKED_POLL_S)
+        self._has_api.set()
+
+    async def _restart(self, steps: Sequence[Step], phase: Phase) -> None:
+        deadline_s = self.clock.monotonic() + timeouts.RELIST_S
+        for batch in self._batches(steps):
+            if not self._may_restart or self.clock.monotonic() > deadline_s:
+                return
+            if batch[0].name == StepName.API_DNS and self._dns:
+                self._is_dns_due.set()
+                await asyncio.shield(self._dns)
+            elif batch[0].name == StepName.API_PROXY:
+                await asyncio.gather(*(self.run_step(step, phase) for step in batch))
+            elif all(await asyncio.gather(*(self._restart_kubelet(step, phase) for step in batch))):
+                return  # no restored pod is known to be ready, so the newer pods are better left serving
+
+    async def _restart_kubelet(self, step: Step, phase: Phase) -> str | None:
+        reason = await self.run_step(step, phase) or await self.runner.await_pods(step)
+        if reason:
+            self.reporter.note(f"warning: {step.host}: {reason}; Services may take longer to recover")
+        return reason
+
+    async def _stop_dns(self, steps: Sequence[Step], phase: Phase) -> None:
+        with suppress(TimeoutError):
+            await asyncio.wait_for(self._is_dns_due.wait(), timeouts.PAUSED_KUBELET_S)
+        due = [step for step in steps if step.name == StepName.API_DNS and step.host not in self.stragglers.hosts]
+        await asyncio.gather(*(self.run_step(step, phase) for step in due))
+
+    def _batches(self, steps: Sequence[Step]) -> Iterator[Sequence[Step]]:
+        inventory = self.plan.inventory
+        size = inventory.policies.workers.batch_size(len(inventory.workers))
+        hosts = {host.name for host in (*inventory.workers, *inventory.hosts_to_stop)}
+        for _, group in groupby(steps, lambda step: step.name):
+            same = [step for step in group if step.host in hosts]
+            for start in range(0, len(same), size):
+                yield same[start : start + size]

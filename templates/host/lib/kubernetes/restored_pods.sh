@@ -1,0 +1,44 @@
+# Compares what kubelet has set up with the pods that the cluster binds to this host. Needs newer_pods.sh.
+
+# missing_pods: prints the UID of each bound pod that kubelet has not set up. Fails if the pods cannot be listed.
+missing_pods() (
+    bound=$(list_bound_pods "$STATE/$RUN") || exit 1
+    case $bound in *'"items"'*) ;; *) exit 1 ;; esac
+    find_pod_directory
+    echo "$bound" | awk -F '"' '
+        NF > 1 && length($1) == 8 { pod[$2] = $4 }
+        $2 == "kubernetes.io/config.mirror" { pod["is_static"] = 1 }
+        /^    }/ {
+            has_ended = pod["deletionTimestamp"] != "" || pod["phase"] ~ /Succeeded|Failed/
+            if (!has_ended && !pod["is_static"]) print pod["uid"]
+            split("", pod)
+        }' | while read -r uid; do
+        [ -d "$pod_directory/$uid" ] || echo "$uid"
+    done
+)
+renews_lease() ( # kubelet renews its Lease every 10 s, with this host's time.
+    lease=$(as_kubelet "$STATE/$RUN" "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases/$node") || exit 1
+    renewed=$(echo "$lease" | sed -n 's/.*"renewTime": *"\([^"]*\)".*/\1/p' | tr -dc 0-9 | cut -c 1-14)
+    [ "${renewed:-0}" -ge "$(date -u -d "@$(($(date +%s) - 20))" +%Y%m%d%H%M%S)" ]
+)
+await_catch_up() ( # UNTIL_S since boot: succeeds once kubelet reports, and has set up every restored pod.
+    while missing=$(missing_pods); do
+        if [ -z "$missing" ] && renews_lease; then exit 0; fi
+        read_clock
+        [ "$now_s" -le "$1" ] || exit 1
+        sleep 2
+    done
+    exit 1
+)
+await_running() ( # SECONDS POD_UID...
+    read_clock
+    until_s=$((now_s + $1))
+    shift
+    for pod; do
+        until running_pods | grep -qxF "$pod"; do
+            read_clock
+            [ "$now_s" -le "$until_s" ] || exit 1
+            sleep 1
+        done
+    done
+)

@@ -1,0 +1,108 @@
+"""kubelet restarts early only where that harms no pod, and with `if-needed` only if it has not caught up."""
+
+import json
+from datetime import UTC, datetime, timedelta
+
+import pytest
+
+from tests.integration.templates.pods import KUBELET, UID, start_ticks, until_signal
+
+RESTORED = {"metadata": {"uid": UID.format(9)}, "status": {"phase": "Running"}}
+FINISHED = {"metadata": {"uid": UID.format(8)}, "status": {"phase": "Succeeded"}}
+STATIC = {"metadata": {"uid": UID.format(7), "annotations": {"kubernetes.io/config.mirror": "1"}}}
+HTTP_HOOK = {"io.kubernetes.container.preStopHandler": '{"httpGet":{"port":80}}'}
+
+
+def serve(pods, lease_age=timedelta()):
+    kubeconfig = pods.serve(RESTORED, FINISHED, STATIC)
+    lease = json.dumps({"spec": {"renewTime": (datetime.now(UTC) - lease_age).isoformat()}})
+    cases = f"*/readyz) echo 200 ;; */leases/*) echo '{lease}' ;; *) cat {pods.host.root}/list ;;"
+    pods.host.program("curl", f"case $* in {cases} esac")
+    return kubeconfig
+
+
+def relist(pods, **values):
+    pods.act("api/relist.sh", kubelet_units=KUBELET, node="worker-1", kubeconfig=serve(pods), limit_s=600, **values)
+
+
+def test_newer_pods_stop_gracefully_and_kubelet_restarts_once(pods):
+    pods.run(1, "web", until_signal("sleep 0.5; exit 0"))
+
+    relist(pods)
+    pods.restart()
+
+    assert pods.started[0].poll() == 0
+    assert pods.unit_changes == ["stop", "start"]
+
+
+@pytest.mark.parametrize(
+    ("name", "settings"),
+    [("db-0", {}), ("web", {"io.kubernetes.pod.terminationGracePeriod": "31"}), ("web", HTTP_HOOK)],
+)
+def test_a_pod_that_needs_kubelet_prevents_the_early_restart(pods, name, settings):
+    pods.run(1, name, **settings)
+
+    relist(pods)
+
+    assert pods.alive == [True]
+    assert pods.unit_changes == []
+
+
+@pytest.mark.parametrize(("parked", "changes"), [("", []), (UID.format(5), ["stop", "start"])])
+def test_without_a_missing_pod_kubelet_restarts_early_only_for_a_parked_one(pods, parked, changes):
+    pods.directory(9).mkdir(parents=True)
+
+    relist(pods, parked=parked)
+
+    assert pods.unit_changes == changes
+
+
+@pytest.mark.parametrize("fault", [None, "missing pod", "old lease", "no credentials"])
+def test_if_needed_restarts_unless_kubelet_has_caught_up(pods, fault):
+    pods.rewrite("sleep 2", "sleep 0.2")
+    kubeconfig = serve(pods, timedelta(minutes=fault == "old lease"))
+    if fault != "missing pod":
+        pods.directory(9).mkdir(parents=True)
+
+    pods.restart(patience_s=0, if_needed="yes", kubeconfig="" if fault == "no credentials" else kubeconfig)
+
+    assert pods.unit_changes == (["restart"] if fault else [])
+
+
+def test_the_policy_pods_still_restarts_the_containers_after_an_early_restart(pods):
+    known = pods.run(9, "web")
+    pods.mark_started("api.relist", start_ticks(known) + 1)
+    relist(pods)
+    assert pods.alive == [True]
+
+    pods.restart(pods="yes")
+
+    assert pods.alive == [False]
+
+
+@pytest.mark.parametrize(("guard", "changes"), [("true", ["stop"]), ("false", ["stop", "start"])])
+def test_a_masters_kubelet_stays_down_only_with_a_guard(pods, guard, changes):
+    pods.host.program("systemd-run", guard)
+
+    pods.host.act("api/pause.sh", kubelet=KUBELET, seconds=60, components=())
+
+    assert pods.unit_changes == changes
+
+
+def test_the_guard_starts_kubelet_without_the_laptop(pods):
+    pods.host.program("systemd-run", 'shift; "$@"')
+
+    pods.host.act("api/pause.sh", kubelet=KUBELET, seconds=1, components=())
+
+    assert pods.unit_changes == ["stop", "start"]
+
+
+def test_only_kube_proxy_is_restarted(pods):
+    for number, name in enumerate(("kube-system_kube-proxy-x7k2p", "shop_kube-proxy-x7k2p"), 1):
+        pods.run(number, name)
+        (pods.host.root / f"var/log/pods/{name}_{UID.format(number)}").mkdir(parents=True)
+
+    pods.host.act("api/proxy.sh", kubelet=KUBELET)
+
+    pods.started[0].wait(10)
+    assert pods.alive == [False, True]

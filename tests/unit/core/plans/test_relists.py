@@ -1,0 +1,70 @@
+from dataclasses import replace
+
+from orchestrator.core.hosts.etcd_tools import RestoreTool, ToolLocation
+from orchestrator.core.hosts.pods import HostPod, PodCensus
+from orchestrator.core.inventory.declared import Restart
+from orchestrator.core.model.applications import ChangedService
+from orchestrator.core.model.parking import ParkedPod, Parking
+from orchestrator.core.model.step_name import StepName
+from orchestrator.core.plans.master import build_masters
+from orchestrator.core.plans.relists import RelistPlanner
+from orchestrator.core.plans.restore import RestorePlanner, make_strategy
+from orchestrator.distros import KUBEADM, KUBLR
+from tests.support import builders
+from tests.support.builders import LAPTOP, RUN
+
+DNS = ChangedService("kube-system/kube-dns", loses_all=True, nodes=("worker-2",))
+WEB = ChangedService("shop/web", loses_all=True, nodes=("worker-1",))
+DATABASE = HostPod("newer", "shop", "db-0", ("c1",), has_identity=True)
+HOST = builders.masters()["master-1"]
+KUBELET = replace(HOST.kubelet, flags={"kubeconfig": "/kubelet.conf"})
+WORKER_FACTS = dict.fromkeys(("worker-1", "worker-2"), replace(HOST, kubelet=KUBELET))
+PROXIES = ["api.proxy/worker-1", "api.proxy/worker-2"]
+
+
+def early_steps(*services, pods=(), parked=(), restart=Restart.IF_NEEDED):
+    """``pods`` are the newer pods of worker-1."""
+    plan = builders.plan(builders.inventory(restart=restart))
+    census = PodCensus({"worker-1": pods, "worker-2": ()}, {}, parking=Parking(pods=parked), services=services)
+    phases = RelistPlanner(plan.inventory, WORKER_FACTS, KUBLR, plan.run, census).add_to(plan.phases)
+    steps = [step for phase in phases for step in phase.pod_steps]
+    return [step.id for step in steps if step.name in (StepName.API_RELIST, StepName.API_PROXY)]
+
+
+def test_dns_comes_first_and_then_the_kube_proxies():
+    assert early_steps(WEB, DNS) == ["api.relist/worker-2", *PROXIES, "api.relist/worker-1"]
+
+
+def test_nothing_restarts_without_a_rollout_or_against_the_policy():
+    assert early_steps() == []
+    assert early_steps(WEB, DNS, restart=Restart.NONE) == []
+
+
+def test_with_a_surviving_endpoint_only_the_kube_proxies_restart():
+    assert early_steps(replace(WEB, loses_all=False)) == PROXIES
+
+
+def test_kube_proxies_keep_the_newer_pods_if_the_restored_ones_cannot_start_early():
+    assert early_steps(WEB, pods=(DATABASE,)) == []
+
+
+def test_a_masters_dns_pod_serves_until_the_kube_proxies_have_relisted():
+    masters = builders.masters(quorum=True)
+    tool = RestoreTool(ToolLocation.RUNNING, "/usr/local/bin/etcdutl", "3.5.1")
+    facts = {name: builders.altered(host, tools=(tool,)) for name, host in masters.items()} | WORKER_FACTS
+    inventory = builders.inventory()
+    pods = {"master-1": (HostPod("dns", "kube-system", "coredns", ("c1",)),), "worker-1": (), "worker-2": ()}
+    census = PodCensus(pods, {}, parking=Parking(), services=(replace(DNS, newer=frozenset({"dns"})),))
+    strategy = make_strategy("manual", builders.snapshot_facts(), build_masters(inventory, facts, RUN), KUBEADM, RUN)
+
+    phases = RestorePlanner(inventory, facts, KUBEADM, strategy, RUN, LAPTOP, pods=census).phases()
+
+    (api,) = (phase for phase in phases if phase.name == "api")
+    own = {step.name: step for step in api.steps if step.host == "master-1"}
+    assert own["api.workloads"].act.values["spared"] == "dns"
+    assert "api.start api.controllers api.pause" in " ".join(own)
+    assert [step.id for step in api.pod_steps][-4:] == [*PROXIES, "api.dns/master-1", "api.proxy/master-1"]
+
+
+def test_a_parked_pods_worker_does_not_wait_for_its_batch():
+    assert early_steps(parked=(ParkedPod(name="shop/db-0", uid="older", node="worker-2"),)) == ["api.relist/worker-2"]

@@ -1,0 +1,72 @@
+"""The order of the early restarts, in virtual time. The API server is ready after 5 s, and each step takes 1 s."""
+
+import asyncio
+from types import SimpleNamespace
+
+from orchestrator.adapters.screen.reporters import QuietReporter
+from orchestrator.core.model.outcome import Output
+from orchestrator.core.model.step_name import PhaseName, StepName
+from orchestrator.core.plans.pods import pod_step
+from orchestrator.core.timeouts import PAUSED_KUBELET_S
+from orchestrator.engine.relists import Relists
+from orchestrator.engine.stop import StopState
+from tests.sim.clock import run_in_virtual_time
+from tests.support import builders
+
+STEPS = (
+    pod_step(StepName.API_RELIST, "worker-1", "", {}, 0),
+    pod_step(StepName.API_PROXY, "worker-1", "", {}, 0),
+    pod_step(StepName.API_PROXY, "worker-2", "", {}, 0),
+    pod_step(StepName.API_DNS, "master-1", "", {}, 0),
+    pod_step(StepName.API_RELIST, "worker-2", "", {"parked": "uid"}, 0),
+)
+
+
+def start_times(unready=None, late=(), api_s=5, fails_at_s=None):
+    plan = builders.plan()
+    api = plan.phase(PhaseName.API)
+    phase = api.model_copy(update={"pod_steps": STEPS, "queries": api.barrier.looks})
+    plan = plan.model_copy(update={"phases": (phase,)})
+    started = {}
+
+    async def main():
+        now_s = asyncio.get_running_loop().time
+        began_s = now_s()
+
+        async def run_step(step, _):
+            started[step.id] = round(now_s() - began_s)
+            await asyncio.sleep(1)
+
+        async def run_query(_):
+            return Output(0 if now_s() - began_s >= api_s else 1)
+
+        prober = SimpleNamespace(run_query=run_query)
+        runner = SimpleNamespace(prober=prober, await_pods=lambda _: asyncio.sleep(3, unready))
+        clock = SimpleNamespace(monotonic=now_s, sleep=asyncio.sleep)
+        relists = Relists(plan, runner, run_step, SimpleNamespace(hosts=late), clock, QuietReporter(), StopState())
+        relists.before(phase)
+        await asyncio.sleep(fails_at_s or api_s)
+        await (relists.after_failure() if fails_at_s else relists.finish())
+
+    run_in_virtual_time(main())
+    return started
+
+
+def test_kube_proxies_follow_the_restored_pods_and_a_parked_pod_waits_for_neither():
+    assert start_times() == {
+        "api.relist/worker-1": 5,
+        "api.relist/worker-2": 5,
+        "api.proxy/worker-1": 9,
+        "api.proxy/worker-2": 10,
+        "api.dns/master-1": 11,
+    }
+
+
+def test_kube_proxies_are_left_alone_if_no_restored_pod_becomes_ready():
+    assert set(start_times(unready="not ready")) == {"api.relist/worker-1", "api.relist/worker-2", "api.dns/master-1"}
+
+
+def test_a_masters_kubelet_does_not_stay_paused():
+    assert start_times(late=("master-3",)) == {"api.dns/master-1": 0}
+    assert start_times(fails_at_s=2) == {"api.dns/master-1": 2}
+    assert start_times(api_s=300)["api.dns/master-1"] == PAUSED_KUBELET_S
