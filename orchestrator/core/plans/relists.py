@@ -22,6 +22,7 @@ from orchestrator.core.inventory.inventory import Host, Inventory
 from orchestrator.core.model.applications import ChangedService
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.plan import Phase, Probe, Query, Step
+from orchestrator.core.model.script_header import ScriptValues
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.pod_hints import PodHints
 from orchestrator.core.plans.pods import DROP_INS, STATELESS_LIMIT_S, kubelet_login, kubelet_units, pod_step
@@ -142,7 +143,7 @@ class RelistPlanner:
     def _with_pause(self, steps: Sequence[Step], master: Host) -> Iterator[Step]:
         """Start the controllers together with the API server, because kubelet stops before that server is ready."""
         controllers = self.distro.control.controllers(master, self.facts_by_host[master.name])
-        values = {
+        values: ScriptValues = {
             **_unit(master),
             "seconds": str(timeouts.PAUSE_GUARD_S),
             "components": ("kube-apiserver", *controllers.pods),

@@ -5,7 +5,7 @@
 {% include "host/lib/kubernetes/reaches_api.sh" %}
 [ -e "$kubelet_hold" ] || exit 0
 if [ -n "$limit_s" ]; then
-    await_api_access "$STATE/$RUN" # kubelet could do nothing meanwhile either.
+    reason=$(await_api_access "$STATE/$RUN") # kubelet could do nothing meanwhile either.
     if [ $? = 1 ]; then
         echo "$reason: the newer pods keep running, because nothing could replace them"
     else

@@ -19,7 +19,7 @@ can_stop_promptly() ( # POD_UIDS
 )
 
 if [ -e "$kubelet_hold" ] || [ -e "$STATE/$RUN/kubelet.stopped" ]; then exit 0; fi
-await_api_access "$STATE/$RUN" || exit 0
+await_api_access "$STATE/$RUN" >/dev/null || exit 0
 missing=$(missing_pods) || exit 0
 find_pod_directory
 [ -n "$missing$parked" ] || exit 0

@@ -33,15 +33,17 @@ reaches_api() (
     exit 1
 )
 # await_api_access PRIVATE_DIRECTORY: is like reaches_api, but tries for 30 s, because a load balancer notices late that
-# an API server is ready. Sets `reason`.
-await_api_access() {
+# an API server is ready.
+await_api_access() (
     IFS=. read -r now_s _ </proc/uptime
     give_up_s=$((now_s + 30))
     while :; do
         reason=$(reaches_api "$1")
         access=$?
         IFS=. read -r now_s _ </proc/uptime
-        if [ "$access" != 1 ] || [ "$now_s" -ge "$give_up_s" ]; then return "$access"; fi
+        if [ "$access" != 1 ] || [ "$now_s" -ge "$give_up_s" ]; then break; fi
         sleep 1
     done
-}
+    echo "$reason"
+    exit "$access"
+)
