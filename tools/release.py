@@ -16,6 +16,7 @@ from orchestrator.adapters.templates import read_templates
 from orchestrator.app.schemas import schemas
 from orchestrator.cli.main import load_all_commands
 from orchestrator.core.backups.monitoring import prometheus_metrics
+from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.option_values import OVERRIDABLE
 from orchestrator.core.scripts import RELEASED_DIR, Scripts
 
@@ -33,6 +34,8 @@ def surface() -> set[str]:
     checks = (ROOT / "docs/reference/checks.md").read_text()  # a test keeps the page complete
     lines |= {f"check {name}" for name in re.findall(r"^\| `([a-z0-9-]+)` \|", checks, re.MULTILINE)}
     lines |= {f"override {name}" for name in OVERRIDABLE}
+    lines |= {f"phase {name}" for name in PhaseName}
+    lines |= {f"step {name}" for name in StepName}
     lines |= {f"metric {name}" for name in _metrics()}
     for name, make in schemas().items():
         lines |= set(schema_lines(name, make()))

@@ -13,6 +13,7 @@ from orchestrator.core.backups.catalog import BackupMetadata
 from orchestrator.core.backups.inspection import Inspection, VerificationDocument
 from orchestrator.core.inventory.fleet import FleetFile
 from orchestrator.core.inventory.schema import DIALECT, inventory_schema, with_distribution_names
+from orchestrator.core.model.packed_plan import PACKED_KEY
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.report.backups.documents import (
     BackupDocument,
@@ -26,7 +27,7 @@ from orchestrator.core.report.backups.rehearsal import RehearsalDocument
 from orchestrator.core.report.changes.writes import ChangesDocument
 from orchestrator.core.report.check.result import CheckDocument
 from orchestrator.core.report.documents import PlanDocument, ResultDocument
-from orchestrator.core.report.error import ErrorDocument
+from orchestrator.core.report.error import KINDS_WITH_ERROR_KEYS, ErrorDocument
 from orchestrator.core.report.fleet import FleetDocument
 from orchestrator.core.report.init_result import InitDocument
 from orchestrator.core.report.objects.contents import DiffDocument, ObjectsDocument, ResourcesDocument
@@ -113,6 +114,13 @@ def schemas() -> dict[str, Callable[[], dict[str, Any]]]:
 
 def _output_schema(name: str, model: type[BaseModel]) -> dict[str, Any]:
     schema = model.model_json_schema(mode="serialization", schema_generator=_PublishedSchema)
+    if name in KINDS_WITH_ERROR_KEYS:
+        failure = ErrorDocument.model_json_schema(mode="serialization")
+        schema["properties"] = failure["properties"] | schema["properties"]
+        schema["$defs"] = failure["$defs"] | schema["$defs"]
+    if model is Plan:
+        description = "Only for a large cluster: a copy of the plan, compressed with xz and encoded in base64."
+        schema["properties"][PACKED_KEY] = {"type": "string", "description": description}
     definitions = schema.get("$defs", {})
     for published in definitions.keys() & PUBLISHED_NAMES.values():
         definitions[published]["title"] = published

@@ -22,7 +22,7 @@ from orchestrator.app.session.optional import OptionalWorkExecutor
 from orchestrator.app.session.session import Session
 from orchestrator.cli.choices import render, render_remedy, typed_choices
 from orchestrator.cli.startup import resume_garbage_collection
-from orchestrator.core.report.error import error_json
+from orchestrator.core.report.error import ErrorDocument, error_json, with_error_keys
 from orchestrator.core.report.output import Export, Result, Suggesting
 from orchestrator.engine.stop import interruption_error, record_signal, was_run_interrupted
 from orchestrator.errors import OrchestratorError, suggest_command, suggest_retry
@@ -117,7 +117,7 @@ def show(
         result = replace(result, render=session.render)
     try:
         if as_json:
-            print_json(result.document() if isinstance(result, Result) else result)
+            _print_result_json(result, session.suggested_inventory)
         else:
             printer(stdout_console(), result)
     except OSError as error:
@@ -158,11 +158,25 @@ def export(result: Export, session: Session) -> None:
         fail(result.error, session.suggested_inventory)
 
 
-def print_json(document: Document) -> None:
+def _print_result_json(result: Result | Document, inventory: Path | None) -> None:
+    if not isinstance(result, Result):
+        print_json(result)
+        return
+    failure = None
+    if error := result.error:
+        next_step = render_remedy(error, typed_choices(), str(inventory or ""))
+        failure = error_json(error, next_step, str(log_path() or ""))
+    print_json(result.document(), failure)
+
+
+def print_json(document: Document, failure: ErrorDocument | None = None) -> None:
     """Print the command's single JSON document. `orchestrator schema` describes each kind."""
     global _json_printed
     _json_printed = True
-    print(json.dumps(document.model_dump(mode="json"), indent=2, sort_keys=True), flush=True)
+    content = document.model_dump(mode="json")
+    if failure:
+        content = with_error_keys(content, failure)
+    print(json.dumps(content, indent=2, sort_keys=True), flush=True)
 
 
 def fail(error: OrchestratorError, inventory: Path | None) -> NoReturn:

@@ -6,12 +6,15 @@ from pathlib import Path
 
 from orchestrator.adapters.config.text_file import as_plain_utf8
 from orchestrator.adapters.listing import suggest_listing
-from orchestrator.adapters.user_file import MAX_GENERATED_BYTES, read_file
+from orchestrator.adapters.user_file import read_file
 from orchestrator.core.model.plan import Plan, parse_plan, read_back_fault
 from orchestrator.core.runs.choices import restore_choices
 from orchestrator.core.text import printable
 from orchestrator.errors import NotConfirmedError, UsageError, suggest_command, suggest_external
 from orchestrator.formats import FormatError, NewerFormatError
+
+MAX_SAVED_PLAN_BYTES = 256 << 20
+"""The plan of 5,000 workers with 110 pods each takes about 70 MB, and twice as much if PowerShell makes it UTF-16."""
 
 
 def stale_plan_error(plan: Plan, reason: str) -> NotConfirmedError:
@@ -21,9 +24,9 @@ def stale_plan_error(plan: Plan, reason: str) -> NotConfirmedError:
 
 def write_plan(plan: Plan, path: Path) -> None:
     """Save a plan to a file that only its owner can read. Raises UsageError."""
-    if fault := read_back_fault(plan, MAX_GENERATED_BYTES):
+    if fault := read_back_fault(plan, MAX_SAVED_PLAN_BYTES):
         raise UsageError(f"the plan is not saved, because `apply` could not read it: it would be {printable(fault)}")
-    write_private(path, plan.text.decode() + "\n", "plan")
+    write_private(path, plan.saved_text.decode() + "\n", "plan")
 
 
 def write_private(path: Path, text: str, description: str) -> None:
@@ -37,7 +40,7 @@ def write_private(path: Path, text: str, description: str) -> None:
 def read_plan(path: Path) -> Plan:
     """Read a saved plan. Raises UsageError."""
     try:
-        return parse_plan(as_plain_utf8(read_file(path, MAX_GENERATED_BYTES)))
+        return parse_plan(as_plain_utf8(read_file(path, MAX_SAVED_PLAN_BYTES)))
     except OSError as error:
         raise UsageError(f"cannot read the plan {path}: {error.strerror}", suggest_listing(path)) from error
     except NewerFormatError as error:

@@ -206,7 +206,7 @@ async def _run_attempt(cluster: Cluster, plan: Plan, attempt: Attempt, extension
             answers,
         ),
         workers=workers,
-        patience=cluster.patience,
+        deadline=cluster.deadline,
         transfers=transfers,
         hasher=MemberHasher(cluster, plan.restored),
         wait_for_leaders=lambda proof: wait_for_leaders(cluster, plan, proof),
@@ -274,11 +274,12 @@ def _start_journal(cluster: Cluster, plan: Plan, attempt: str) -> FileJournal:
     """Open the journal and save the plan next to it. Raises OrchestratorError if the laptop cannot write them."""
     try:
         journal = open_journal(plan.inventory.cluster, plan.run, cluster.clock)
-        _write_private(journal.directory / "plan.json", plan.text)
+        _write_private(journal.directory / "plan.json", plan.saved_text)
         if plan.may_be_packed and isinstance(plan.inventory.policies.volumes, VolumesHook):
             _write_private(journal.directory / WHOLE_PLAN_FILE, plan.whole_text)
         release = {"format": JOURNAL_FORMAT, "tool_version": __version__, "tool_build": build_id()}
-        journal.write("attempt", attempt=attempt, laptop=laptop_name(), plan_sha256=plan.sha256, **release)
+        hashes = {"plan_sha256": plan.sha256, "stored_sha256": plan.stored_sha256}
+        journal.write("attempt", attempt=attempt, laptop=laptop_name(), **hashes, **release)
     except OSError as error:
         raise OrchestratorError(
             f"cannot write the journal on this laptop: {error.strerror}: {error.filename or 'its disk'}; "
@@ -347,11 +348,13 @@ async def _with_evidence(cluster: Cluster, completed: CompletedRun) -> Completed
     """
     plan = completed.plan
     proof = completed.result.proof
+    if completed.late_masters:  # their old API servers may still respond, from a cache
+        cluster = replace(cluster, late=frozenset(completed.late_masters))
     if plan.kind.replaces_data:  # a resumed run may not have needed the workers so far
         await cluster.connect_workers()
-    # The error already names the failed workers. Skip their Nodes, so that the check reports only other problems.
+    # The result lists the failed workers and late masters. Skip their Nodes, so that only other problems are reported.
     unready = {host.name for host in plan.inventory.workers}.intersection(completed.result.failed_workers)
-    verified_plan = plan.model_copy(update={"inventory": plan.inventory.leave_out(unready)})
+    verified_plan = plan.model_copy(update={"inventory": plan.inventory.leave_out(unready | cluster.late)})
     responses = await query_api_servers(cluster, verified_plan, proof, SERVED_WAIT_S, completed.served)
     # Count etcd's objects after querying the API servers, so that the count includes objects written in the meantime.
     evidence, (old_pods, unresponsive) = await asyncio.gather(

@@ -87,9 +87,11 @@ async def load_run(cluster: Cluster, run: str | None, *, resumes: bool = False) 
 
 
 def executed_plan_hashes(plan: Plan) -> set[str]:
-    """Return the sha256 of every version of the run's plan that this laptop has executed, according to its journal."""
+    """Return the hosts' sha256 of every version of the run's plan that this laptop's journal shows as executed."""
     events = read_journal(local_run_directory(plan.inventory.cluster, plan.run))
-    return {str(event.get("plan_sha256")) for event in events if event["kind"] == "attempt"}
+    attempts = [event for event in events if event["kind"] == "attempt"]
+    # Up to 0.7.0, a plan had the same hash on the laptop and on the hosts.
+    return {str(event.get("stored_sha256", event.get("plan_sha256"))) for event in attempts}
 
 
 def refuse_foreign(cluster: Cluster, plan: Plan) -> None:

@@ -4,17 +4,24 @@ A packed plan is a JSON object that has the whole plan, compressed, under one ke
 that are small enough, so that people and scripts can read them in place. A list there is either complete or absent:
 steps without those of the workers would mislead a script without any error.
 
+Only the hosts get that form. Files on the laptop have the expanded form: the whole plan, plus the compressed copy.
+Scripts for 0.6.0 read the former, and scripts for 0.7.0 the latter. Each form is derived from the other without
+compressing again, because another version of xz may produce other bytes.
+
 The compression is xz. gzip looks back only 32 KiB, so it would store each pod's UID twice.
 """
 
 from __future__ import annotations
 
 import base64
+import json
 import lzma
+from collections.abc import Iterable
 from typing import Any
 
 from orchestrator.core.inventory.inventory import Role
 from orchestrator.formats import FormatError
+from orchestrator.frozen import canonical_text
 from orchestrator.parse_limit import estimate_model_memory
 
 MAX_PLAIN_HOSTS = 250
@@ -38,6 +45,24 @@ def pack(plan: dict[str, Any], whole_text: bytes) -> dict[str, Any]:
     """Return the packed form of ``plan``, whose JSON is ``whole_text``."""
     compressed = lzma.compress(whole_text, preset=_XZ_PRESET)
     return _readable_parts(plan) | {PACKED_KEY: base64.b64encode(compressed).decode()}
+
+
+def expand(text: bytes) -> bytes:
+    """Return the expanded form of a valid stored plan. A plan that is not packed stays as it is."""
+    packed = json.loads(text)
+    if PACKED_KEY not in packed:
+        return text
+    whole_text, _ = decompress(packed, MAX_PLAN_BYTES)
+    return canonical_text(json.loads(whole_text) | {PACKED_KEY: packed[PACKED_KEY]}).encode()
+
+
+def is_expanded(packed: dict[str, Any]) -> bool:
+    return "phases" in packed
+
+
+def collapse(expanded: dict[str, Any], plan: dict[str, Any]) -> bytes:
+    """Return the packed plan from which ``expanded`` was made."""
+    return canonical_text(_readable_parts(plan) | {PACKED_KEY: expanded[PACKED_KEY]}).encode()
 
 
 def _readable_parts(plan: dict[str, Any]) -> dict[str, Any]:
@@ -83,14 +108,16 @@ def decompress(packed: dict[str, Any], max_bytes: int) -> tuple[bytes, bool]:
     return text, decompressor.eof and not decompressor.unused_data
 
 
-def check_readable_parts(packed: dict[str, Any], plan: dict[str, Any]) -> None:
+def check_readable_parts(packed: dict[str, Any], plan: dict[str, Any], keys: Iterable[str]) -> None:
     """Raise FormatError if the packed plan shows its reader something else than the plan that would run."""
     try:
         parts = _readable_parts(plan)
     except (KeyError, TypeError) as error:
         raise FormatError(f"damaged: `{PACKED_KEY}` has no valid inventory") from error
-    for key, value in parts.items():
-        if packed.get(key) != value:
+    if is_expanded(packed):
+        parts = plan
+    for key in keys:
+        if packed.get(key) != parts.get(key):
             raise FormatError(f"damaged: `{key}` differs from its value in `{PACKED_KEY}`")
 
 

@@ -30,8 +30,11 @@ from orchestrator.core.model.packed_plan import (
     MAX_PLAN_BYTES,
     PACKED_KEY,
     check_readable_parts,
+    collapse,
     decompress,
+    expand,
     is_credible,
+    is_expanded,
     pack,
     unpack,
     with_whole_plan,
@@ -66,8 +69,10 @@ Format 7 adds ``host_volumes``, and packs the plan of a large cluster (see `core
 Format 8 adds to ``rebuild`` how balancers, kubeconfigs and kubelet's settings are adapted, and which static pods must
 run. An older release would derive other files from the archive. It also adds ``identity_path``.
 Format 9 adds the applications' leaders, with their effects and writes. An older release would not check them again.
+It also saves a packed plan in its expanded form, and identifies the plan by the hash of that form.
 """
 _FIRST_PACKED_FORMAT = 7
+_FIRST_EXPANDED_FORMAT = 9
 ALL_HOST_VOLUMES = "*"
 """As a script's value `host_volumes`, this stands for the plan's ``host_volumes``."""
 MIGRATED_FORMAT = 0
@@ -434,7 +439,7 @@ class Plan(Frozen):
 
     @cached_property
     def text(self) -> bytes:
-        """The plan as it is stored: the bytes that it was read from, or else its canonical JSON, plain or packed."""
+        """The plan on the hosts: the bytes that it was read from, or else its canonical JSON, plain or packed."""
         document = self.model_dump(mode="json")
         whole = canonical_text(document).encode()
         if not self.may_be_packed:
@@ -453,8 +458,20 @@ class Plan(Frozen):
         return canonical_json(self).encode() if self.may_be_packed else self.text
 
     @cached_property
+    def saved_text(self) -> bytes:
+        """The plan in a file on the laptop, where scripts read it."""
+        if self.may_be_packed and self.format >= _FIRST_EXPANDED_FORMAT:
+            return expand(self.text)
+        return self.text
+
+    @cached_property
     def sha256(self) -> str:
-        """The sha256 of the stored plan, which identifies it."""
+        """The hash that identifies the plan. It is that of the saved file, so that a reviewer can compute it."""
+        return hashlib.sha256(self.saved_text).hexdigest()
+
+    @property
+    def stored_sha256(self) -> str:
+        """The hash of the file on the hosts."""
         return hashlib.sha256(self.text).hexdigest()
 
     @property
@@ -478,7 +495,7 @@ class Plan(Frozen):
     def model_copy(self, *, update: Mapping[str, Any] | None = None, deep: bool = False) -> Self:
         """Return a copy without the stored bytes, because those bytes would not describe a changed plan."""
         plan = super().model_copy(update=update, deep=deep)
-        for cached in ("text", "sha256", "_steps_by_name"):
+        for cached in ("text", "saved_text", "sha256", "_steps_by_name"):
             vars(plan).pop(cached, None)
         return plan
 
@@ -685,7 +702,9 @@ def parse_plan(text: bytes) -> Plan:
     if PACKED_KEY in document:
         packed = document
         document = load_stored(unpack(packed, len(text)), PLAN_FORMAT)
-        check_readable_parts(packed, document)
+        check_readable_parts(packed, document, Plan.model_fields)
+        if is_expanded(packed):
+            text = collapse(packed, document)
     if document["format"] == 1 and "members" not in document:  # the first release's format 1 had no `members`
         try:
             _migrate(document)
@@ -712,8 +731,8 @@ def estimate_plan_memory(text: bytes, max_whole_bytes: int = MAX_PLAN_BYTES) -> 
 
 def read_back_fault(plan: Plan, max_bytes: int = MAX_PLAN_BYTES) -> str | None:
     """Return why the stored plan could not be read again, as the rest of "it would be ...", or None if it could."""
-    if len(plan.text) > max_bytes:
-        return f"too large: {format_size(len(plan.text))}, and the limit is {format_size(max_bytes)}"
+    if len(plan.saved_text) > max_bytes:
+        return f"too large: {format_size(len(plan.saved_text))}, and the limit is {format_size(max_bytes)}"
     try:
         parse_plan(plan.text)
     except FormatError as error:

@@ -96,6 +96,7 @@ class ResultDocument(Document):
         total_s: The duration of the whole command.
         members: The name of each master's etcd member, by host.
         left_out: The masters that the operator excluded from the run.
+        late_masters: The masters that the run has skipped, and that `resume` still has to restore.
         expected: The values that the restored members had to report, or null if no snapshot was restored.
         proof: The cluster id, revisions and hashes which showed that the members have the right data. It is empty if an
             earlier attempt made this check.
@@ -130,6 +131,7 @@ class ResultDocument(Document):
     total_s: float
     members: dict[str, str]
     left_out: tuple[str, ...]
+    late_masters: tuple[str, ...] = ()
     expected: ExpectedState | None
     proof: dict[str, str]
     evidence: Evidence | None

@@ -3,13 +3,19 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import Literal
+from typing import Any, Literal
 
 from pydantic import Field
 
 from orchestrator.core.model.component import Component, StillDown
 from orchestrator.errors import OrchestratorError
 from orchestrator.frozen import Document
+
+KINDS_WITH_ERROR_KEYS = ("recovery", "result")
+"""The documents that also get the keys of an error if the command fails.
+
+For some failures, one release printed such a document and another an error. Scripts read the keys of either.
+"""
 
 
 class ErrorDocument(Document):
@@ -28,6 +34,14 @@ class ErrorDocument(Document):
     log: str = Field("", description="The path of the command's debug log.")
     exit_code: int
     down: StillDown = Field(default_factory=dict)
+
+
+def with_error_keys(document: dict[str, Any], failure: ErrorDocument) -> dict[str, Any]:
+    """Add a failure's keys to a document of a kind that takes them. The document's own keys keep their values."""
+    if document["kind"] not in KINDS_WITH_ERROR_KEYS:
+        return document
+    details = failure.details or document.get("report", "")  # the details of a failed run are its report
+    return failure.model_dump(mode="json") | {"details": details} | document
 
 
 def down_json(down: Mapping[str, Sequence[str]] | None) -> dict[str, tuple[Component, ...]]:

@@ -132,12 +132,15 @@ class RunResult:
 
     @property
     def has_only_leftovers(self) -> bool:
-        """Whether etcd is proven, and the attempt has left only workers or parked pods."""
+        """Whether a failed attempt has a result: etcd is verified, but workers or parked pods are left.
+
+        With a late master, scripts expect a result if a worker has failed, and otherwise only an error.
+        """
+        if self.failed_workers and self.proof:
+            return True
         if self.has_late_master:
             return False
-        if self.are_restarts_withheld or (self.parked_pods and self.next_step):
-            return True
-        return bool(self.failed_workers and self.proof)
+        return self.are_restarts_withheld or bool(self.parked_pods and self.next_step)
 
     @property
     def outage_s(self) -> float | None:

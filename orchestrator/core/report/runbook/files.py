@@ -65,7 +65,7 @@ def install_script(plan: Plan, templates: Mapping[str, str]) -> str:
     lines = [BEGIN_MARKER, "prepare() {", "case $1 in"]
     lines += [f"{host}) state={shlex.quote(_state_directory(plan, host))} ;;" for host in runbook_hosts(plan)]
     lines += ['*) echo "name one of these hosts: ' + " ".join(runbook_hosts(plan)) + '" && return 1 ;;', "esac"]
-    lines += [f"run={plan.run} plan={plan.sha256}", "umask 077", f"folder=$state/$run/{RUNBOOK_DIRECTORY}"]
+    lines += [f"run={plan.run} plan={plan.stored_sha256}", "umask 077", f"folder=$state/$run/{RUNBOOK_DIRECTORY}"]
     texts = {name: templates[template] for name, template in _TOOLS.items()}
     functions = COMPLETE_PATH + "\n".join(templates[name] for name in FUNCTION_TEMPLATES)
     texts |= {"functions.sh": functions, "echo.sh": COMMAND_FIXES}

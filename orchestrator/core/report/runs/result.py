@@ -78,8 +78,17 @@ class CompletedRun(Summary, Suggesting):
     static_pods: Mapping[str, str] = field(default_factory=dict)
 
     @property
+    def late_masters(self) -> tuple[str, ...]:
+        """The skipped masters: the verification does not cover them, or their control plane was not started."""
+        result = self.result
+        if not result.has_late_master or result.proof is None:
+            return ()
+        restored = result.proof.members.keys() - result.down.keys()
+        return tuple(host for host in self.plan.masters if host not in restored)
+
+    @property
     def verdict(self) -> str:
-        verdict = _verdict(self.plan, self.result)
+        verdict = _verdict(self.plan, self.result, self.late_masters)
         if count := len(self.result.parked_pods):
             verdict += f"; {pluralize(count, 'pod is', 'pods are')} still parked"
         if self.static_pods:
@@ -97,7 +106,7 @@ class CompletedRun(Summary, Suggesting):
             lines.append(("downtime", _describe_outage(plan, result)))
         lines.append(("total time", _describe_total_time(result.earlier_s, self.total_s)))
         if plan.restored:
-            lines += _proof_lines(plan, plan.restored, result)
+            lines += _proof_lines(plan, plan.restored, result, self.late_masters)
         elif proof := result.proof:
             lines.append(("members", f"{describe_masters(plan)}; cluster id {proof.cluster_id}"))
             lines.append(("proof", f"HashKV {proof.hash_kv} at revision {proof.revision} on every member"))
@@ -153,6 +162,7 @@ class CompletedRun(Summary, Suggesting):
             total_s=self.total_s,
             members={master.host: master.member for master in plan.facts},
             left_out=tuple(host.name for host in plan.inventory.left_out),
+            late_masters=self.late_masters,
             expected=expected_state(plan),
             proof=result.proof.as_texts() if result.proof else {},
             evidence=self.evidence,
@@ -216,15 +226,16 @@ def _same_id_warning(plan: Plan, result: RunResult) -> str:
     return "; never start a member on it yourself: it would join the others and corrupt them"
 
 
-def _proof_lines(plan: Plan, restored: RestoredState, result: RunResult) -> Lines:
+def _proof_lines(plan: Plan, restored: RestoredState, result: RunResult, skipped: tuple[str, ...]) -> Lines:
     proof = result.proof
     hash_kv, revision = (proof or restored).hash_kv, (proof or restored).revision
     origin = "" if proof else ", as an earlier attempt proved"
     cluster = f"; cluster id {proof.cluster_id}" if proof else ""
     late = _describe_late_members(proof)
+    members = f"every member except {join_names(skipped)}" if skipped else "every member"
     return (
         ("members", describe_masters(plan) + cluster),
-        ("proof", f"HashKV {hash_kv} at revision {revision} on every member, as in the snapshot{origin}{late}"),
+        ("proof", f"HashKV {hash_kv} at revision {revision} on {members}, as in the snapshot{origin}{late}"),
     )
 
 
@@ -320,7 +331,7 @@ _UNDO_VERDICTS = {
 }
 
 
-def _verdict(plan: Plan, result: RunResult) -> str:
+def _verdict(plan: Plan, result: RunResult, late_masters: tuple[str, ...]) -> str:
     if plan.kind is PlanKind.WORKERS:
         return "not all workers are restarted" if result.failed_workers else "the workers are restarted"
     if plan.kind is PlanKind.SCHEDULE and not sets_timers(plan):
@@ -332,6 +343,9 @@ def _verdict(plan: Plan, result: RunResult) -> str:
     if plan.kind is PlanKind.JOIN:
         return "rejoined: the member has the others' data, and all agree"
     verdict = "restored: every member is proven to hold the snapshot"
+    if late_masters:
+        verdict = f"partly restored: `resume` must still restore {join_names(late_masters)}"
+        verdict += "; the other members hold the snapshot"
     if plan.protection and plan.protection.writes:
         verdict += ", with the writes of --protect"
     if _lacks_quorum(plan):

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import base64
+import hashlib
 import json
 import lzma
 import tracemalloc
 
 import pytest
 
+from orchestrator.app.restore.saved_plan import read_plan, write_plan
 from orchestrator.core.model.packed_plan import MAX_PLAIN_HOSTS, PACKED_KEY
 from orchestrator.core.model.plan import fits_in_memory, parse_plan, read_back_fault
 from orchestrator.core.model.step_name import StepName
@@ -41,6 +43,24 @@ def test_packed_plan_keeps_its_bytes_and_shows_its_hosts_and_volumes(packed):
         host.address for host in packed.inventory.hosts
     ]
     assert stored["bump"] == whole["bump"]  # hosts search their plans for it
+
+
+def test_saved_file_serves_the_scripts_of_every_release(tmp_path, monkeypatch):
+    monkeypatch.setattr("orchestrator.core.model.plan.MAX_PLAIN_HOSTS", 1)
+    packed = builders.plan()
+    file = tmp_path / "restore.plan"
+    write_plan(packed, file)
+    saved = json.loads(file.read_bytes())
+
+    assert lzma.decompress(base64.b64decode(saved.pop(PACKED_KEY))) == packed.whole_text  # 0.7.0
+    assert saved == packed.model_dump(mode="json")  # 0.6.0
+    assert hashlib.sha256(file.read_bytes().strip()).hexdigest() == packed.sha256
+    assert read_plan(file).text == packed.text
+
+
+def test_packed_plan_of_format_8_keeps_its_hash(packed):
+    plan = packed.model_copy(update={"format": 8}).with_stored_bytes(packed.text)
+    assert plan.sha256 == packed.stored_sha256
 
 
 def test_reduced_plan_agrees_with_the_plain_one_of_an_older_release(packed):
@@ -81,9 +101,10 @@ def test_forged_plan_is_refused(text, reason):
         parse_plan(text)
 
 
-def test_readable_part_cannot_differ_from_what_runs(packed):
-    edited = json.loads(packed.text) | {"snapshot_path": "/backups/other.db"}
-    with pytest.raises(FormatError, match="`snapshot_path` differs"):
+@pytest.mark.parametrize(("form", "key"), [("text", "volumes"), ("text", "files"), ("saved_text", "phases")])
+def test_readable_part_cannot_differ_from_what_runs(packed, form, key):
+    edited = json.loads(getattr(packed, form)) | {key: []}
+    with pytest.raises(FormatError, match=f"`{key}` differs"):
         parse_plan(json.dumps(edited).encode())
 
 
