@@ -6,7 +6,7 @@ The adapters implement these interfaces for real hosts and stores. The simulator
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Callable, Collection, Mapping, Sequence
-from contextlib import AbstractAsyncContextManager, AbstractContextManager
+from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Protocol
@@ -85,10 +85,13 @@ class BackupStore(Protocol):
 
 
 class ReadableDirectory(Protocol):
-    """A directory with files of any kind. Both methods raise OrchestratorError."""
+    """A directory with files of any kind. Every method raises OrchestratorError."""
 
-    async def list_files(self) -> list[ListedFile]:
+    async def list_files(self, subdirectory: str = "") -> list[ListedFile]:
         """Return the regular files, and the links to them."""
+
+    async def list_subdirectories(self, subdirectory: str) -> list[str]:
+        """Return the names of the directories, and of the links to them."""
 
     async def read_head(self, name: str, size_bytes: int) -> bytes:
         """Return the first bytes of a file."""
@@ -118,11 +121,14 @@ class Remote(Protocol):
     def name(self) -> str:
         """The host's name in the inventory."""
 
+    @property
+    def is_unreachable(self) -> bool:
+        """Whether a new login has failed while other hosts responded. It is kept current while a call is running."""
+
     async def query(self, command: Command) -> Output:
         """Run a command that changes nothing on the host. It may be repeated after a broken connection.
 
-        Time limits count as in `Uplink.timeout`. With ``command.give_up_s``, a host that has not answered by then is
-        UNREACHABLE: no reconnect and no diagnosis goes on beyond that time, and `--host-timeout` does not scale it.
+        Its time limit excludes sudo, and the time in which it waits for the laptop's link.
         """
         ...
 
@@ -173,18 +179,6 @@ class Remote(Protocol):
         """Close the connection."""
 
 
-class Uplink(Protocol):
-    """The laptop's link, which all hosts share. Workers take turns on it, and masters go first."""
-
-    def is_waiting(self, host: str) -> bool:
-        """Return whether a login or a call for the host is not delivered yet, so that its silence means nothing."""
-        ...
-
-    def timeout(self, host: str, limit_s: float) -> AbstractAsyncContextManager[None]:
-        """Like `asyncio.timeout`, but on a clock that stands still while the host `is_waiting`."""
-        ...
-
-
 @dataclass(frozen=True, slots=True)
 class Connections:
     """The results of logging in to the hosts.
@@ -192,13 +186,11 @@ class Connections:
     Attributes:
         failures: The error of each host whose login failed, by host name.
         silent: The hosts among the failures that have shown no sign of life, and are still being tried.
-        uplink: The link that these connections share. It is None if nothing ever waits for a turn.
     """
 
     remotes: dict[str, Remote] = field(default_factory=dict)
     failures: dict[str, Output] = field(default_factory=dict)
     silent: set[str] = field(default_factory=set)
-    uplink: Uplink | None = None
 
     def update(self, newer: Connections) -> None:
         for host in newer.remotes:

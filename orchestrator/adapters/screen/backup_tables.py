@@ -15,6 +15,7 @@ from orchestrator.adapters.screen.layout import (
     table_width,
 )
 from orchestrator.adapters.screen.plan_tables import print_plan
+from orchestrator.core.backups.foreign import describe_skipped
 from orchestrator.core.backups.host_changes import file_state_rows
 from orchestrator.core.report.backups.results import BackupList, PutBackPlan, ScheduleChange, backup_rows, wal_lines
 from orchestrator.core.report.fleet import FleetResult, fleet_footer, fleet_rows
@@ -23,7 +24,8 @@ from orchestrator.core.text import printable
 
 
 def print_backups(console: Console, listing: BackupList) -> None:
-    rows = backup_rows(listing.backups, listing.coverages) or (("no backups here",),)
+    nothing = "no readable backup was found" if listing.skipped else "no backups here, and no other files"
+    rows = backup_rows((*listing.backups, *listing.other_backups), listing.coverages) or ((nothing,),)
     if table_width(rows) <= console.width or not listing.backups:
         print_rows(console, rows)
     else:  # a name alone takes half of a narrow terminal
@@ -33,6 +35,8 @@ def print_backups(console: Console, listing: BackupList) -> None:
             details = [f"Kubernetes {kubernetes}", f"checked: {checked}"]
             details += [f"WAL: {state}" for state in wal]
             print_text(console, "  ".join(details), "  ")
+    for line in describe_skipped(listing.notable_skips):
+        print_text(console, line, "skipped ")
     if listing.coverages:
         for line in wal_lines(listing.coverages):
             print_text(console, printable(line))

@@ -32,19 +32,21 @@ from orchestrator.adapters.stores.file_type import (
     ZSTANDARD_SKIPPABLE,
     needs_unpacking,
 )
+from orchestrator.adapters.stores.skipped_content import LINK, Layer, SkippedContent, SkippedMember, detect_content_type
 from orchestrator.adapters.stores.spool import cannot_write_error, create_private_file
 from orchestrator.adapters.zstandard import zstd
 from orchestrator.core.backups.catalog import EncodedFile, FileFingerprint
+from orchestrator.core.backups.foreign import ListedFile, Prospect, Skipped
 from orchestrator.errors import OrchestratorError, RefusedError, UsageError
 from orchestrator.etcd.bbolt import read_metas
 from orchestrator.etcd.snapshot import SAVE_AGAIN
 from orchestrator.reasons import InvalidValueError, reason_for
 
-_DECOMPRESSORS: dict[bytes, Callable[[Any], Any]] = {
-    GZIP: lambda file: gzip.GzipFile(fileobj=file, mode="rb"),
-    **dict.fromkeys((ZSTANDARD, *ZSTANDARD_SKIPPABLE), zstd.ZstdFile),
-    BZIP2: bz2.BZ2File,
-    XZ: lzma.LZMAFile,
+_DECOMPRESSORS: dict[bytes, tuple[str, Callable[[Any], Any]]] = {
+    GZIP: ("gzip", lambda file: gzip.GzipFile(fileobj=file, mode="rb")),
+    **dict.fromkeys((ZSTANDARD, *ZSTANDARD_SKIPPABLE), ("zstd", zstd.ZstdFile)),
+    BZIP2: ("bzip2", bz2.BZ2File),
+    XZ: ("xz", lzma.LZMAFile),
 }
 _CHUNK_BYTES = 1 << 20
 _MAX_UNPACKED_BYTES = 64 << 30
@@ -138,15 +140,17 @@ def decrypt(source: Path, target: Path, identity: Path, name: str) -> None:
         raise _explain(error, target, f"{name} is damaged, and cannot be decrypted") from error
 
 
-def unpack(source: Path, target: Path, name: str) -> None:
+def unpack(source: Path, target: Path, name: str) -> list[SkippedMember]:
     """Extract the snapshot in ``source`` to ``target``. The source must contain exactly one snapshot.
 
+    Return the unreadable members that may be snapshots too.
     ``name`` identifies the source in error messages. Raises RefusedError if it is damaged, or UsageError.
     """
+    skipped = SkippedContent(name)
     try:
         with source.open("rb") as file:
             snapshot_count = 0
-            for member_name, snapshot in _find_snapshots(file):
+            for member_name, snapshot in _find_snapshots(file, skipped):
                 snapshot_count += 1
                 if snapshot_count > 1:
                     raise UsageError(
@@ -154,21 +158,40 @@ def unpack(source: Path, target: Path, name: str) -> None:
                     )
                 _write_snapshot(snapshot, target, name)
             if not snapshot_count:
-                raise RefusedError(f"{name} contains no etcd snapshot; {SAVE_AGAIN}")
+                raise _no_snapshot_error(source, skipped)
     except _UNPACK_ERRORS as error:
         raise _explain(error, target, f"{name} cannot be unpacked") from error
+    return skipped.possible_snapshots
 
 
-def contains_snapshot(head: bytes, *, is_whole: bool) -> bool | None:
-    """Return whether a file that starts with these bytes is or contains a snapshot; None if they do not show it."""
+def _no_snapshot_error(source: Path, skipped: SkippedContent) -> RefusedError:
+    if not skipped.possible_snapshots:
+        return RefusedError("\n  ".join((f"{skipped.name} contains no etcd snapshot:", *skipped.lines())))
+    advice, next_step = skipped.possible_snapshots[0].remedy(source, skipped.name)
+    heading = f"{skipped.name} may contain a snapshot, but cannot be read as it is:"
+    return RefusedError("\n  ".join((heading, *skipped.lines(), *advice)), next_step)
+
+
+def skip_by_content(file: ListedFile, head: bytes) -> Skipped | None:
+    """Return why a file that starts with these bytes is skipped, or None if it is or contains a snapshot."""
     if head.startswith(age.MAGIC_PREFIXES):
-        return None
+        return Skipped(file.name, "encrypted with age: name the file, and add --identity", Prospect.UNDECIDED)
+    skipped = SkippedContent(file.name)
+    is_damaged = False
     try:
-        if any(_find_snapshots(io.BytesIO(head))):
-            return True
+        if any(_find_snapshots(io.BytesIO(head), skipped)):
+            return None
     except _UNPACK_ERRORS:
-        return None
-    return None if needs_unpacking(head) and not is_whole else False
+        is_damaged = True
+    members = [str(member) for member in skipped.possible_snapshots[:1]]
+    if needs_unpacking(head) and len(head) < file.size_bytes:
+        reason = "; ".join((*members, "only its start was read: name the file to read all of it"))
+        return Skipped(file.name, reason, Prospect.UNDECIDED)
+    if members:
+        return Skipped(file.name, members[0], Prospect.UNREADABLE)
+    if is_damaged:
+        return Skipped(file.name, "cannot be unpacked", Prospect.UNDECIDED)
+    return Skipped(file.name, "no etcd snapshot in it")
 
 
 def _explain(error: Exception, target: Path, context: str) -> OrchestratorError:
@@ -182,20 +205,22 @@ def _explain(error: Exception, target: Path, context: str) -> OrchestratorError:
     return RefusedError(f"{context}: {reason_for(error, 'its data is incomplete or invalid')}; {SAVE_AGAIN}")
 
 
-def _find_snapshots(file: IO[bytes], depth: int = 0) -> Iterator[tuple[str, IO[bytes]]]:
+def _find_snapshots(
+    file: IO[bytes], skipped: SkippedContent, layers: tuple[Layer, ...] = ()
+) -> Iterator[tuple[str, IO[bytes]]]:
     """Yield the name and stream of every snapshot in a file, searching through nested archives and compressed layers.
 
     The name is the snapshot's path in the outermost archive, or empty if there is no archive.
     """
-    if depth > _MAX_NESTING:
+    if len(layers) > _MAX_NESTING:
         raise InvalidValueError(f"it has more than {_MAX_NESTING} nested layers")
     head = file.read(HEAD_BYTES)
     file.seek(0)
-    for magic, decompressor in _DECOMPRESSORS.items():
+    for magic, (program, decompressor) in _DECOMPRESSORS.items():
         if head.startswith(magic):
             with decompressor(file) as decompressed:
                 has_snapshot = False
-                for found in _find_snapshots(decompressed, depth + 1):
+                for found in _find_snapshots(decompressed, skipped, (*layers, Layer(program))):
                     has_snapshot = True
                     yield found
                 if has_snapshot:  # tarfile stops before the padding, and the checksum is verified only after that
@@ -203,19 +228,28 @@ def _find_snapshots(file: IO[bytes], depth: int = 0) -> Iterator[tuple[str, IO[b
             return
     if head.startswith(ZIP):
         for name, member in walk_zip(file):
-            yield from _find_in_member(name, member, depth)
+            if not name.endswith("/"):
+                yield from _find_in_member(name, member, skipped, (*layers, Layer("unzip", name)))
     elif head[TAR_MAGIC_OFFSET:].startswith(TAR):
         for entry, content in walk_tar(file):
+            inner = (*layers, Layer("tar", entry.name))
             if content:
-                yield from _find_in_member(entry.name, content, depth)
+                yield from _find_in_member(entry.name, content, skipped, inner)
+            elif entry.issym():
+                skipped.add(SkippedMember(LINK, inner))
     elif any(read_metas(memoryview(head))):
         yield "", file
+    else:
+        names = [skipped.name, *(layer.member for layer in layers if layer.member)]
+        skipped.add(SkippedMember(detect_content_type(head, names[-1]), layers), len(head))
 
 
-def _find_in_member(name: str, member: IO[bytes], depth: int) -> Iterator[tuple[str, IO[bytes]]]:
+def _find_in_member(
+    name: str, member: IO[bytes], skipped: SkippedContent, layers: tuple[Layer, ...]
+) -> Iterator[tuple[str, IO[bytes]]]:
     if ".." in name.replace("\\", "/").split("/"):
         raise InvalidValueError(f"the path {name!r} points outside the archive")
-    for _, snapshot in _find_snapshots(member, depth + 1):
+    for _, snapshot in _find_snapshots(member, skipped, layers):
         yield name, snapshot
 
 

@@ -105,10 +105,16 @@ class BackupDirectory:
     async def list_backups(self, cluster: str = "") -> tuple[StoredBackup, ...]:
         return list_local_backups(self.path, cluster)
 
-    async def list_files(self) -> list[ListedFile]:
-        with _read_errors(self.path):
-            stats = {path.name: path.stat() for path in self.path.iterdir() if path.is_file()}
+    async def list_files(self, subdirectory: str = "") -> list[ListedFile]:
+        directory = self.path / subdirectory
+        with _read_errors(directory):
+            stats = {path.name: path.stat() for path in directory.iterdir() if path.is_file()}
         return [ListedFile(name, stat.st_size, stat.st_mtime) for name, stat in stats.items()]
+
+    async def list_subdirectories(self, subdirectory: str) -> list[str]:
+        directory = self.path / subdirectory
+        with _read_errors(directory):
+            return [path.name for path in directory.iterdir() if path.is_dir()]
 
     async def read_head(self, name: str, size_bytes: int) -> bytes:
         path = self.path / name

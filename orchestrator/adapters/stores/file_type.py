@@ -6,6 +6,7 @@ from pathlib import Path
 
 from orchestrator.adapters.listing import suggest_listing
 from orchestrator.adapters.stores import age
+from orchestrator.adapters.stores.skipped_content import EMPTY, UNKNOWN, SkippedMember, detect_content_type
 from orchestrator.errors import UsageError, suggest_command
 from orchestrator.etcd.bbolt import read_metas
 
@@ -19,15 +20,6 @@ ZSTANDARD_SKIPPABLE = tuple(bytes((first, 0x2A, 0x4D, 0x18)) for first in range(
 ZIP, TAR, TAR_MAGIC_OFFSET = b"PK\x03\x04", b"ustar", 257
 HEAD_BYTES = 64 << 10
 """How many bytes to inspect: enough for both meta pages of a bbolt database, which are 4 KiB each on most machines."""
-_UNSUPPORTED_FORMATS = {
-    b"-----BEGIN PGP": "is encrypted: decrypt it first, with `gpg --decrypt`",
-    b"Salted__": "is encrypted: decrypt it first, with `openssl enc -d`",
-    b"SQLite format 3": "is an SQLite database, not an etcd snapshot: k3s uses SQLite if it runs without etcd",
-}
-
-
-_OPENPGP_PACKET_TAGS = (b"\x84", b"\x85", b"\x8c", b"\xc1", b"\xc3")
-"""The possible first bytes of a binary OpenPGP message, which starts with a session key packet (RFC 4880, 4.3)."""
 
 
 def require_snapshot_file(path: Path) -> None:
@@ -48,10 +40,11 @@ def is_encrypted(path: Path) -> bool:
         return file.read(HEAD_BYTES).startswith(age.MAGIC_PREFIXES)
 
 
-def is_readable_in_place(path: str) -> bool:
+def is_readable_in_place(path: str, name: str = "") -> bool:
     """Return whether the file can be read in place: it is not a pipe, and needs no unpacking or decryption.
 
-    Raises UsageError for a format that is recognised but not supported, such as OpenPGP or SQLite.
+    Raises UsageError for a format that is recognised but not supported, such as OpenPGP or SQLite. ``name`` is the
+    original's location, if the file is a temporary copy.
     """
     file = Path(path)
     if path == STDIN or (file.exists() and not file.is_file()):
@@ -61,16 +54,14 @@ def is_readable_in_place(path: str) -> bool:
             head = stream.read(HEAD_BYTES)
     except OSError:
         return True  # the caller reports the error when it opens the file
-    for magic, problem in _UNSUPPORTED_FORMATS.items():
-        if head.startswith(magic):
-            raise UsageError(f"{path} {problem}")
-    if (
-        head.startswith(_OPENPGP_PACKET_TAGS)
-        and not any(read_metas(memoryview(head)))
-        and path.endswith((".gpg", ".pgp"))
-    ):
-        raise UsageError(f"{path} {_UNSUPPORTED_FORMATS[b'-----BEGIN PGP']}")
-    return not needs_unpacking(head)
+    if needs_unpacking(head):
+        return False
+    name = name or path
+    content_type = detect_content_type(head, name)
+    if content_type in (UNKNOWN, EMPTY) or any(read_metas(memoryview(head))):
+        return True
+    advice, next_step = SkippedMember(content_type).remedy(file, name)
+    raise UsageError("\n  ".join((f"{name} {content_type.description}", *advice)), next_step)
 
 
 def needs_unpacking(head: bytes) -> bool:

@@ -20,7 +20,7 @@ from orchestrator.core.backups.catalog import (
 )
 from orchestrator.core.backups.foreign import ListedFile
 from orchestrator.core.model.call import Script
-from orchestrator.core.model.outcome import Output
+from orchestrator.core.model.outcome import Command, Output
 from orchestrator.core.text import to_int
 from orchestrator.core.timeouts import HASH_S, QUERY_S
 from orchestrator.errors import OrchestratorError, UsageError, suggest_retry
@@ -52,10 +52,17 @@ class MasterDirectory:
         self._path = path
         self._scripts = scripts
 
-    async def list_files(self) -> list[ListedFile]:
-        output = await self._query(Script(file="observe/directory.sh", values={"folder": self._path}))
+    async def list_files(self, subdirectory: str = "") -> list[ListedFile]:
+        path = posixpath.join(self._path, subdirectory)
+        output = await self._query(Script(file="observe/directory.sh", values={"folder": path}))
         rows = re.findall(r"^([0-9]+) ([0-9]+) \./([^/\n]+)$", output.text, re.MULTILINE)
         return [ListedFile(name, to_int(size), to_int(modified)) for size, modified, name in rows]
+
+    async def list_subdirectories(self, subdirectory: str) -> list[str]:
+        path = posixpath.join(self._path, subdirectory)
+        argv = ("find", "-L", path, "-mindepth", "1", "-maxdepth", "1", "-type", "d", "-print0")
+        output = await self._run(Command(argv, timeout_s=QUERY_S))
+        return [posixpath.basename(found) for found in output.text.split("\0")[:-1]]
 
     async def read_head(self, name: str, size_bytes: int) -> bytes:
         path = posixpath.join(self._path, name)
@@ -63,7 +70,10 @@ class MasterDirectory:
         return output.stdout
 
     async def _query(self, script: Script) -> Output:
-        output = await self._remote.query(script.command(self._scripts[script.file]))
+        return await self._run(script.command(self._scripts[script.file]))
+
+    async def _run(self, command: Command) -> Output:
+        output = await self._remote.query(command)
         if output.exit_code != 0:
             raise UsageError(f"{self._remote.name}: cannot read {self._path}: {output.reason}")
         return output

@@ -203,13 +203,18 @@ class ObjectStoreFiles:
         except FileNotFoundError:
             return b""
 
-    async def list_files(self) -> list[ListedFile]:
+    async def list_files(self, subdirectory: str = "") -> list[ListedFile]:
         with self._translated_errors(f"cannot list the backups in {self._location}"):
-            listing = await obstore.list_with_delimiter_async(self._store, self._location.key or None)
+            listing = await obstore.list_with_delimiter_async(self._store, self._key(subdirectory) or None)
         return [
             ListedFile(posixpath.basename(entry["path"]), entry["size"], entry["last_modified"].timestamp())
             for entry in listing["objects"]
         ]
+
+    async def list_subdirectories(self, subdirectory: str) -> list[str]:
+        with self._translated_errors(f"cannot list the backups in {self._location}"):
+            listing = await obstore.list_with_delimiter_async(self._store, self._key(subdirectory) or None)
+        return [posixpath.basename(prefix) for prefix in listing["common_prefixes"]]
 
     async def read_head(self, name: str, size_bytes: int) -> bytes:
         with self._translated_errors(f"cannot read {self._location.child(name)}"):

@@ -184,17 +184,32 @@ class SftpFiles:
         assert isinstance(content, bytes)
         return content
 
-    async def list_files(self) -> list[ListedFile]:
-        files = []
+    async def list_files(self, subdirectory: str = "") -> list[ListedFile]:
+        entries = await self._list_entries(subdirectory)
+        return [
+            ListedFile(name, attributes.size or 0, attributes.mtime or 0)
+            for name, attributes in entries.items()
+            if stat.S_ISREG(attributes.permissions or stat.S_IFREG)
+        ]
+
+    async def list_subdirectories(self, subdirectory: str) -> list[str]:
+        entries = await self._list_entries(subdirectory)
+        return [name for name, attributes in entries.items() if stat.S_ISDIR(attributes.permissions or 0)]
+
+    async def _list_entries(self, subdirectory: str) -> dict[str, asyncssh.SFTPAttrs]:
+        """Return the attributes of a directory's entries by name. A link has those of its target."""
+        directory = self._path(subdirectory)
+        entries = {}
         with self._translated_errors(f"{self._location}: cannot list the backups"):
-            for entry in await self._client.readdir(self._base_path):
+            for entry in await self._client.readdir(directory):
                 name = _decode_name(entry.filename)
-                attributes = entry.attrs
-                if stat.S_ISLNK(attributes.permissions or 0) and await self._client.isfile(self._path(name)):
-                    attributes = await self._client.stat(self._path(name))
-                if stat.S_ISREG(attributes.permissions or stat.S_IFREG):
-                    files.append(ListedFile(name, attributes.size or 0, attributes.mtime or 0))
-        return files
+                if name in (".", ".."):
+                    continue
+                path = posixpath.join(directory, name)
+                entries[name] = entry.attrs
+                if stat.S_ISLNK(entry.attrs.permissions or 0) and await self._client.exists(path):
+                    entries[name] = await self._client.stat(path)
+        return entries
 
     async def read_head(self, name: str, size_bytes: int) -> bytes:
         with self._translated_errors(f"cannot read {self._location.child(name)}"):

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from orchestrator.app.session.session import Session
-from orchestrator.app.sources.catalog import list_backups_at, wal_coverages_at
+from orchestrator.app.sources.catalog import list_backups_at, survey_at, wal_coverages_at
 from orchestrator.core.backups.locations import HostLocation, parse_location
 from orchestrator.core.report.backups.results import BackupList
 
@@ -12,4 +12,10 @@ async def list_backups(place: str, session: Session) -> BackupList:
     location = parse_location(place)
     cluster = await session.cluster(needs=[location.host]) if isinstance(location, HostLocation) else None
     backups = await list_backups_at(location, cluster)
-    return BackupList(place, backups, await wal_coverages_at(location, cluster, backups))
+    survey = await survey_at(location, cluster, backups)
+    coverages = await wal_coverages_at(location, cluster, backups)
+    if not backups:
+        return BackupList(place, survey.backups, coverages, skipped=survey.skipped)
+    listed = {backup.file for backup in backups}
+    others = [backup for backup in survey.backups if backup.file not in listed]
+    return BackupList(place, backups, coverages, others, survey.skipped)

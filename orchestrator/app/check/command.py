@@ -13,13 +13,13 @@ from orchestrator.app.session.refusals import refuse_claimed
 from orchestrator.app.session.session import Session
 from orchestrator.app.session.snapshot_scan import scan_snapshot
 from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
-from orchestrator.app.sources.catalog import query_schedules
+from orchestrator.app.sources.catalog import query_schedules, warn_of_unused_backups
 from orchestrator.core.checks.agreement import check_agreement, check_configured_version
 from orchestrator.core.diagnosis.advice import Diagnosis, diagnose
 from orchestrator.core.diagnosis.clues import Clues
 from orchestrator.core.diagnosis.dead_addresses import check_master_leases
 from orchestrator.core.diagnosis.findings import cause_findings
-from orchestrator.core.diagnosis.verdict import FollowUp, is_healthy
+from orchestrator.core.diagnosis.verdict import FollowUp, Question, is_healthy
 from orchestrator.core.diagnosis.wal_archives import check_wal_archives
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.finding import sort_findings
@@ -74,6 +74,8 @@ async def check_cluster(request: CheckRequest, session: Session) -> CheckResult:
     clues = await investigate(cluster, clues)
     clues = await _prepare_advice(clues, diagnose(clues, findings), request, session)
     diagnosis = diagnose(clues, findings)
+    if (diagnosis.verdict.if_lost or diagnosis.verdict).step is Question.WHERE_IS_A_BACKUP:
+        await warn_of_unused_backups(cluster, clues.schedules or {})
     restore = diagnosis.verdict.restore
     if restore and restore.with_secrets:
         from orchestrator.app.rebuild.trial import try_rebuild

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterable, Sequence
+import re
+from collections.abc import Iterable, Mapping, Sequence
 from contextlib import nullcontext, suppress
 from dataclasses import replace
 from pathlib import Path
@@ -15,17 +16,18 @@ from orchestrator.adapters.stores.directory import list_local_backups
 from orchestrator.adapters.stores.master import list_master_backups
 from orchestrator.adapters.stores.wal_archive import list_local_archive, list_master_archive
 from orchestrator.app.session.cluster import Cluster
+from orchestrator.app.session.optional import Unavailable, optional
 from orchestrator.app.session.session import Session
 from orchestrator.app.sources.local_paths import resolve_local
 from orchestrator.app.sources.locations import master_connection, open_directory, open_external_storage
+from orchestrator.app.sources.survey import survey_directory
 from orchestrator.core.backups.catalog import (
     BackupPicker,
     StoredBackup,
     newer_faulty_backups,
     newest_good_backup,
-    strip_backup_suffix,
 )
-from orchestrator.core.backups.foreign import ListedFile, has_own_backups, possible_snapshots
+from orchestrator.core.backups.foreign import Skipped, Survey, describe_skipped, newest_of_each_series, promising
 from orchestrator.core.backups.locations import (
     HostLocation,
     LatestScheduled,
@@ -41,7 +43,7 @@ from orchestrator.core.plans.steps import query_script
 from orchestrator.core.text import format_utc, group_reasons, join_names, printable
 from orchestrator.errors import OrchestratorError, UsageError, suggest_command, suggest_retry
 from orchestrator.formats import FormatError
-from orchestrator.ports import ReadableDirectory, Reporter
+from orchestrator.ports import Reporter
 
 _LOCAL_BACKUP_DIRECTORIES = (Path(), Path("backups"))
 """Where `check` and the documentation tell the operator to store backups."""
@@ -49,11 +51,10 @@ _LOCAL_BACKUP_DIRECTORIES = (Path(), Path("backups"))
 Schedules = tuple[dict[str, MasterSchedule], dict[str, str]]
 """The result of ``query_schedules``."""
 
-_HEAD_BYTES = 1 << 20
-"""bzip2 yields nothing until it has a whole block, of up to 900 kB."""
-_MAX_FILES_READ = 100
-_ENOUGH_SNAPSHOTS = 2
-"""A second snapshot already means that the operator has to choose."""
+_USUAL_HOST_DIRECTORY = "/var/backups"
+"""KubeKey and kubespray store their backups below this directory."""
+_HINT_S = 10
+"""How long to search a place that the operator has not named."""
 
 
 def find_local_backups(cluster_name: str) -> dict[Path, StoredBackup]:
@@ -82,6 +83,19 @@ async def list_backups_at(
         return await files.list_backups(cluster_name)
 
 
+async def survey_at(location: Location, cluster: Cluster | None, known: Sequence[StoredBackup]) -> Survey:
+    async with open_directory(location, cluster) as directory:
+        return await survey_directory(directory, known)
+
+
+async def _search(location: Location, cluster: Cluster | None, name: str) -> Survey:
+    """List the named cluster's backups, and search further only if none is good."""
+    backups = await list_backups_at(location, cluster, name)
+    if any(backup.good for backup in backups):
+        return Survey(backups)
+    return await survey_at(location, cluster, backups)
+
+
 async def wal_coverages_at(
     location: Location, cluster: Cluster | None, backups: Sequence[StoredBackup]
 ) -> dict[str, WalCoverage]:
@@ -107,10 +121,28 @@ async def newest_backup_at(
     reporter: Reporter | None = None,
 ) -> tuple[Location, StoredBackup]:
     """Return the newest good backup of the named cluster in a local or remote directory. Raises OrchestratorError."""
+    return _pick_from(await _search(location, cluster, name), location, name, cluster, pick, reporter)
+
+
+def _pick_from(
+    survey: Survey,
+    location: Location,
+    name: str,
+    cluster: Cluster | None,
+    pick: BackupPicker,
+    reporter: Reporter | None,
+) -> tuple[Location, StoredBackup]:
     next_step = suggest_command("backup list", str(location))
     clock = cluster.clock if cluster else SystemClock()
-    backups = await list_backups_at(location, cluster, name)
-    chosen = pick(backups, name, str(location), next_step, clock.time())
+    try:
+        name = name or _only_cluster_in(location, survey.backups_of(""))
+        backups = survey.backups_of(name)
+        chosen = pick(backups, name, str(location), next_step, clock.time())
+    except UsageError as error:
+        raise UsageError(_with_skipped(error.message, survey.unused()), error.next_step) from error
+    if "/" in chosen.file:
+        identified = [backup.file for backup in survey.backups if backup.metadata or backup in backups]
+        _warn_skipped(reporter, describe_skipped(promising(survey.unused(identified))))
     _warn_skipped(
         reporter, (f"{location.child(backup.file)}: {backup.fault}" for backup in newer_faulty_backups(backups, chosen))
     )
@@ -136,7 +168,7 @@ async def list_good_backups(
         case NewestInDirectory(directory):
             cluster = await session.cluster(needs=[directory.host]) if isinstance(directory, HostLocation) else None
             name = session.inventory.cluster if session.has_inventory or cluster else ""
-            listings[directory] = await list_backups_at(directory, cluster, name)
+            listings[directory] = (await _search(directory, cluster, name)).backups_of(name)
     good = {place.child(one.file): one for place, backups in listings.items() for one in backups if one.good}
     names = {backup.metadata.cluster for backup in good.values() if backup.metadata}
     return good if len(names) == 1 else {}
@@ -144,36 +176,41 @@ async def list_good_backups(
 
 async def _newest_in_directory(directory: Location, session: Session, pick: BackupPicker) -> Location:
     cluster = await session.cluster(needs=[directory.host]) if isinstance(directory, HostLocation) else None
-    try:
-        name = session.inventory.cluster if session.has_inventory or cluster else await _only_cluster_in(directory)
-        return _announce_choice(session, *await newest_backup_at(directory, name, cluster, pick, session.reporter))
-    except UsageError:
-        if has_own_backups(await list_backups_at(directory, cluster)):
-            raise
-        snapshots, undecided = await find_foreign_snapshots(directory, cluster)
-        if not snapshots and not undecided:
-            raise
-    chosen = _require_only_snapshot(directory, snapshots or undecided)
-    if snapshots and undecided:
-        _warn_skipped(session.reporter, [f"{join_names(undecided)}, which may contain a snapshot too"])
-    session.reporter.note(f"snapshot: {printable(chosen)}, the only one in {directory}")
-    return directory.child(chosen)
+    name = session.inventory.cluster if session.has_inventory or cluster else ""
+    survey = await _search(directory, cluster, name)
+    candidates = survey.foreign_candidates()
+    if not candidates:
+        return _announce_choice(session, *_pick_from(survey, directory, name, cluster, pick, session.reporter))
+    direct = [file for file in candidates if "/" not in file]
+    if len(direct) != 1:
+        raise _choice_error(directory, candidates, promising(survey.unused(candidates)))
+    _warn_skipped(session.reporter, describe_skipped(promising(survey.unused(direct))))
+    session.reporter.note(f"snapshot: {printable(direct[0])}, the only one in {directory}")
+    return directory.child(direct[0])
 
 
-def _require_only_snapshot(directory: Location, names: Sequence[str]) -> str:
+def _choice_error(directory: Location, names: Sequence[str], skipped: Sequence[Skipped]) -> UsageError:
     """Leave a choice to the operator: copying changes a file's time, and the files may be of several clusters."""
-    if len(names) == 1:
-        return names[0]
+    newest = newest_of_each_series(names)
     typed = str(directory.child("") if isinstance(directory, ObjectStoreLocation) else directory)
-    raise UsageError(
-        f"{directory} has several backups without metadata, so name one; "
-        f"the last modified is {printable(names[0])}, and before it {printable(names[1])}",
-        replace(suggest_retry(), replaced_value=(typed, str(directory.child(names[0])))),
-    )
+    next_step = replace(suggest_retry(), replaced_value=(typed, str(directory.child(names[0]))))
+    message = f"{directory} has several backups without metadata, so name one; "
+    if len(newest) > 1:
+        message += f"these may be of different clusters: {join_names(newest)}"
+        next_step = suggest_command("backup list", str(directory))
+    elif len(names) > 1:
+        message += f"the newest seems to be {printable(names[0])}, and before it {printable(names[1])}"
+    else:
+        message = f"{directory} has {printable(names[0])}, without metadata; name it if it is of the right cluster"
+    return UsageError(_with_skipped(message, skipped), next_step)
 
 
-async def _only_cluster_in(directory: Location) -> str:
-    names = sorted({backup.metadata.cluster for backup in await list_backups_at(directory, None) if backup.metadata})
+def _with_skipped(message: str, skipped: Iterable[Skipped]) -> str:
+    return "\n  skipped ".join((message, *describe_skipped(skipped)))
+
+
+def _only_cluster_in(directory: Location, backups: Iterable[StoredBackup]) -> str:
+    names = sorted({backup.metadata.cluster for backup in backups if backup.metadata})
     if len(names) != 1:
         found = f"backups of {join_names(names)}: name the inventory with -i, or" if names else "no complete backup:"
         next_step = suggest_command("backup list", str(directory))
@@ -198,7 +235,14 @@ async def newest_scheduled_backup(
     searched = "the folders of the masters' schedules"
     if unread := {host.name for host in cluster.inventory.masters} - {location.host for location in listings}:
         searched += f" (not read: {join_names(sorted(unread))})"
-    best = pick(all_backups, name, searched, suggest_command("backup status"), cluster.clock.time())
+    try:
+        best = pick(all_backups, name, searched, suggest_command("backup status"), cluster.clock.time())
+    except UsageError as error:
+        if any(backup.good for backup in all_backups):
+            raise
+        lines, place = await _find_unused_backups(cluster, list(listings))
+        next_step = suggest_command("backup list", str(place)) if place else error.next_step
+        raise UsageError("\n  ".join((error.message, *lines)), next_step) from error
     for location, backups in listings.items():
         _warn_skipped(
             cluster.reporter,
@@ -206,6 +250,46 @@ async def newest_scheduled_backup(
         )
     location = next(location for location, listing in listings.items() if best in listing)
     return location.child(best.file), best
+
+
+async def warn_of_unused_backups(cluster: Cluster, schedules: Mapping[str, MasterSchedule]) -> None:
+    """Report the files that may be backups, before `check` says that it has found none."""
+    name = cluster.inventory.cluster
+    scheduled = [HostLocation(host, backup_directory(name, schedule.directory)) for host, schedule in schedules.items()]
+    lines, _ = await _find_unused_backups(cluster, scheduled)
+    with cluster.reporter.suspended():
+        for line in lines:
+            print_warning(stderr_console(), line)
+
+
+async def _find_unused_backups(
+    cluster: Cluster, scheduled: Sequence[HostLocation]
+) -> tuple[list[str], Location | None]:
+    """Describe the files in the usual places that are named like backups. Also return the first place that has any."""
+    places: list[Location] = [place for place in scheduled if not place.path.startswith(f"{_USUAL_HOST_DIRECTORY}/")]
+    places += [HostLocation(place.host, _USUAL_HOST_DIRECTORY) for place in scheduled]
+    places.append(LocalLocation("backups"))
+    results = await asyncio.gather(*(optional(_named_like_backups(place, cluster), _HINT_S) for place in places))
+    lines = []
+    first = None
+    for place, result in zip(places, results, strict=True):
+        if isinstance(result, Unavailable):
+            lines.append(f"{place} was not searched: {result.reason}")
+        elif result:
+            lines += [f"skipped in {place}: {line}" for line in describe_skipped(result)]
+            first = first or place
+    return lines, first
+
+
+async def _named_like_backups(place: Location, cluster: Cluster) -> list[Skipped] | Unavailable:
+    try:
+        async with open_directory(place, cluster) as directory:
+            # Nobody has asked for these files, and /var/backups may hold a copy of /etc/shadow.
+            survey = await survey_directory(directory, reads_content=False)
+    except OrchestratorError as error:
+        is_missing = re.search(r"No such file|can't cd", error.message)  # the second is dash's wording
+        return [] if is_missing else Unavailable(error.message)
+    return [skip for skip in promising(survey.unused()) if re.search(r"etcd|snap|\.db\b|/$", skip.name)]
 
 
 async def list_scheduled_backups(
@@ -273,34 +357,3 @@ async def query_schedules(cluster: Cluster) -> Schedules:
         except FormatError as error:
             failures[host.name] = f"its schedule is {error}"
     return schedules, failures
-
-
-async def find_foreign_snapshots(location: Location, cluster: Cluster | None) -> tuple[list[str], list[str]]:
-    """Return the names of the last modified snapshots, and of the files that may or may not contain one."""
-    snapshots: list[str] = []
-    undecided: list[str] = []
-    async with open_directory(location, cluster) as directory:
-        for number, file in enumerate(possible_snapshots(await directory.list_files())):
-            # A damaged `.db` counts too, so that an older file does not silently take its place.
-            answer = True if strip_backup_suffix(file.name) else None
-            if answer is None and number < _MAX_FILES_READ:
-                answer = await _is_snapshot(directory, file)
-            if answer:
-                snapshots.append(file.name)
-            elif answer is None:
-                undecided.append(file.name)
-            if len(snapshots) == _ENOUGH_SNAPSHOTS:
-                break
-    return snapshots, undecided
-
-
-async def _is_snapshot(directory: ReadableDirectory, file: ListedFile) -> bool | None:
-    from orchestrator.adapters.stores.codec import contains_snapshot
-
-    if not file.size_bytes:
-        return False
-    try:
-        head = await directory.read_head(file.name, min(file.size_bytes, _HEAD_BYTES))
-    except OrchestratorError:
-        return None
-    return contains_snapshot(head, is_whole=len(head) == file.size_bytes)

@@ -20,6 +20,7 @@ from orchestrator.adapters.stores.spool import Spool
 from orchestrator.adapters.user_file import read_file
 from orchestrator.app.session.local_snapshot import LAPTOP, ReadableSnapshot, errors_with_original_name
 from orchestrator.app.session.session import Session
+from orchestrator.app.session.sudo_log import warn_of_sudo_log
 from orchestrator.app.sources.local_paths import resolve_local
 from orchestrator.app.sources.locations import open_remote
 from orchestrator.core.backups.catalog import (
@@ -57,6 +58,8 @@ async def _fetch(location: Location, session: Session) -> ReadableSnapshot:
     session.reporter.note(f"reading {location}: copied to this laptop once, and deleted afterwards")
     spool, name = session.new_spool(), posixpath.basename(str(location))
     async with open_remote(location, cluster) as stored:
+        if cluster and isinstance(location, HostLocation):
+            await warn_of_sudo_log(cluster, location.host)
         size_bytes = await stored.size_bytes()
         if reason := spool.disk_space_problem(size_bytes):
             raise UsageError(f"cannot copy {location}: {reason}; set TMPDIR to a directory on a larger disk")
@@ -84,7 +87,7 @@ async def _fetch_local(location: LocalLocation, session: Session) -> ReadableSna
 
 def _unpack(stored: ReadableSnapshot, name: str, identity: Path | None, session: Session) -> ReadableSnapshot:
     """Decrypt and decompress as needed. Each temporary copy is deleted as soon as the next one exists."""
-    if is_readable_in_place(str(stored.path)):
+    if is_readable_in_place(str(stored.path), name):
         return stored
     path, spool = stored.path, stored.spool or session.new_spool()
     if is_encrypted(path):
@@ -96,9 +99,11 @@ def _unpack(stored: ReadableSnapshot, name: str, identity: Path | None, session:
             verify_against_metadata(path, stored.metadata, name)
             raise
         path = _replace_copy(path, spool.part_path("decrypted"), spool)
-    if not is_readable_in_place(str(path)):
+    if not is_readable_in_place(str(path), name):
         session.reporter.note(f"decompressing {name}")
-        unpack(path, spool.part_path("unpacked"), name)
+        for member in unpack(path, spool.part_path("unpacked"), name):
+            with session.reporter.suspended():
+                print_warning(stderr_console(), f"{name} may contain another snapshot: {member}")
         path = _replace_copy(path, spool.part_path("unpacked"), spool)
     return replace(stored, path=path, origin=None, spool=spool)  # only the laptop has the plain file
 

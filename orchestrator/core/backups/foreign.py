@@ -1,14 +1,33 @@
-"""Snapshots that other tools have stored. They can have any name, and have no metadata."""
+"""What a search of a directory finds. Snapshots of other tools can have any name, and have no metadata."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+import posixpath
+import re
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
+from enum import Enum, auto
 
-from orchestrator.core.backups.catalog import CHECKSUM_SUFFIX, METADATA_SUFFIX, SECRETS_SUFFIX, StoredBackup
+from orchestrator.core.backups.catalog import (
+    CHECKSUM_SUFFIX,
+    METADATA_SUFFIX,
+    SECRETS_SUFFIX,
+    StoredBackup,
+    is_backup_of,
+    strip_backup_suffix,
+)
+from orchestrator.core.backups.wal_archive import ARCHIVE_DIRECTORY
+from orchestrator.core.text import join_names, printable
 
-_NEVER_SNAPSHOTS = (METADATA_SUFFIX, SECRETS_SUFFIX, CHECKSUM_SUFFIX, ".part", ".partial", ".packing", ".tmp")
-"""A backup's companions, and files that are still being written."""
+_MAX_DEPTH = 5
+_MAX_REASONS = 6
+_DATE = re.compile(
+    r"(?<!\d)(20\d\d)[-_./]?(0[1-9]|1[0-2])[-_./]?([0-3]\d)"
+    r"(?:[-_./ Tt]?([0-2]\d)[-_.:]?([0-5]\d)(?:[-_.:]?([0-5]\d))?)?(?!\d)"
+)
+"""A date that starts with the year, and an optional time. In any other order, day and month can be confused."""
+_OTHER_TIME = re.compile(r"\d\d[-_.]\d\d[-_.]20\d\d([-_.: T]?\d\d){0,3}|(?<!\d)1\d{9}(?!\d)")
+"""A date that ends with the year, or seconds since 1970."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -18,10 +37,118 @@ class ListedFile:
     modified_s: float
 
 
-def possible_snapshots(files: Iterable[ListedFile]) -> list[ListedFile]:
-    """Return the files whose content is worth a look, the last modified first."""
-    possible = [file for file in files if not file.name.startswith(".") and not file.name.endswith(_NEVER_SNAPSHOTS)]
-    return sorted(possible, key=lambda file: (file.modified_s, file.name), reverse=True)
+class Prospect(Enum):
+    """Whether a skipped file or directory may hold a snapshot."""
+
+    UNREADABLE = auto()
+    """It may, but naming it as the snapshot does not help."""
+    UNDECIDED = auto()
+    """Reading the whole file will show it."""
+    NONE = auto()
+
+
+@dataclass(frozen=True, slots=True)
+class Skipped:
+    """The name of a directory ends with a slash."""
+
+    name: str
+    reason: str
+    prospect: Prospect = Prospect.NONE
+
+
+@dataclass(frozen=True, slots=True)
+class Survey:
+    """All that a search has seen, with the newest files first. Names are relative to the searched directory."""
+
+    backups: tuple[StoredBackup, ...]
+    skipped: tuple[Skipped, ...] = ()
+
+    @property
+    def top_level(self) -> list[StoredBackup]:
+        return [backup for backup in self.backups if "/" not in backup.file]
+
+    def backups_of(self, cluster: str) -> list[StoredBackup]:
+        """Return the backups to choose from. Those in subdirectories may have been moved aside, so they come second."""
+        direct = [backup for backup in self.top_level if is_backup_of(backup.file, cluster)]
+        if has_own_backups(direct):
+            return direct
+        return [backup for backup in self.backups if is_backup_of(posixpath.basename(backup.file), cluster)]
+
+    def foreign_candidates(self) -> list[str]:
+        """Return the files of other tools to choose from, or none if this program's backups take precedence."""
+        if has_own_backups(self.top_level or self.backups):
+            return []
+        snapshots = [backup.file for backup in self.backups if not has_own_backups([backup])]
+        return snapshots or [skip.name for skip in self.skipped if skip.prospect is Prospect.UNDECIDED]
+
+    def unused(self, used: Iterable[str] = ()) -> list[Skipped]:
+        """Return everything but these files, each with the reason why it is not a choice."""
+        excluded = set(used)
+        backups = [Skipped(backup.file, _describe(backup), Prospect.UNDECIDED) for backup in self.backups]
+        return [skip for skip in (*backups, *self.skipped) if skip.name not in excluded]
+
+
+def _describe(backup: StoredBackup) -> str:
+    if backup.metadata:
+        return backup.fault or f"a backup of {backup.metadata.cluster}"
+    return "no metadata, so the cluster is unknown"
+
+
+def promising(skipped: Iterable[Skipped]) -> list[Skipped]:
+    return [skip for skip in skipped if skip.prospect is not Prospect.NONE]
+
+
+def describe_skipped(skipped: Iterable[Skipped]) -> list[str]:
+    """Return a few lines, one for each reason. What may hold a snapshot comes first."""
+    names: dict[str, list[str]] = {}
+    for skip in sorted(skipped, key=lambda skip: skip.prospect is Prospect.NONE):
+        names.setdefault(skip.reason, []).append(skip.name)
+    reasons = list(names)
+    lines = [f"{join_names(names[reason])}: {printable(reason)}" for reason in reasons[:_MAX_REASONS]]
+    if rest := [name for reason in reasons[_MAX_REASONS:] for name in names[reason]]:
+        lines.append(f"{join_names(rest)}: other reasons")
+    return lines
+
+
+def skip_by_name(path: str) -> Skipped | None:
+    if posixpath.basename(path).startswith("."):
+        return Skipped(path, "hidden")
+    if path.endswith((METADATA_SUFFIX, SECRETS_SUFFIX, CHECKSUM_SUFFIX)):
+        return Skipped(path, "named like metadata, a checksum or a secrets archive")
+    if path.endswith((".part", ".partial", ".packing", ".tmp")):
+        return Skipped(path, "named like an unfinished file")
+    return None
+
+
+def skip_directory(path: str, siblings: Iterable[ListedFile]) -> Skipped | None:
+    name = posixpath.basename(path)
+    if name.startswith("."):
+        return Skipped(f"{path}/", "hidden")
+    if name in (ARCHIVE_DIRECTORY, "lost+found"):
+        return Skipped(f"{path}/", "not searched")
+    # kubespray leaves a data directory with an empty database next to each snapshot.
+    if name == "member" and any(strip_backup_suffix(file.name) for file in siblings):
+        return Skipped(f"{path}/", "a data directory next to a snapshot")
+    if path.count("/") >= _MAX_DEPTH:
+        return Skipped(f"{path}/", f"not searched, over {_MAX_DEPTH} levels deep", Prospect.UNREADABLE)
+    return None
+
+
+def newest_first(files: Iterable[ListedFile]) -> list[ListedFile]:
+    """Sort by modification time. Copying changes that time, so the dates in their paths order the dated files."""
+    by_time = sorted(files, key=lambda file: (file.modified_s, file.name), reverse=True)
+    dates = {file: max(_DATE.findall(file.name), default=()) for file in by_time}
+    by_date = iter(sorted(by_time, key=lambda file: dates[file], reverse=True))
+    return [next(by_date) if dates[file] else file for file in by_time]
+
+
+def newest_of_each_series(paths: Sequence[str]) -> list[str]:
+    """Return the first of the paths that differ only in a date. Each series may be of another cluster."""
+    newest: dict[str, str] = {}
+    for path in paths:
+        series = _OTHER_TIME.sub("", _DATE.sub("", path)) if "/" in path else ""
+        newest.setdefault(series, path)
+    return list(newest.values())
 
 
 def has_own_backups(backups: Iterable[StoredBackup]) -> bool:

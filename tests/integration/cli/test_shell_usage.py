@@ -94,7 +94,12 @@ def test_backup_from_pipe_is_verified(line: str, directory: Path) -> None:
 @pytest.mark.parametrize(
     ("line", "code", "error", "following"),
     [
-        ("snapshot verify a.db.gpg", 64, "a.db.gpg is encrypted: decrypt it first, with `gpg --decrypt`", ""),
+        (
+            "snapshot verify a.db.gpg",
+            64,
+            "a.db.gpg is encrypted: decrypt it first, with `gpg --decrypt`",
+            "sh -c 'umask 077; cat ./a.db.gpg | gpg --decrypt > decoded-1.db'",
+        ),
         ("snapshot verify /dev/zero", 64, "/dev/zero is a device: name a file or a pipe", ""),
         ("snapshot verify -", 64, "- is a device: name a file or a pipe", ""),
         ("snapshot verify .", 64, ". is a directory: name a file in it", "orchestrator backup list ."),

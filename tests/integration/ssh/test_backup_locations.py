@@ -14,6 +14,7 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from pathlib import Path
+from unittest.mock import patch
 
 import asyncssh
 import pytest
@@ -262,6 +263,18 @@ async def test_newest_backup_in_master_directory_is_chosen(home: Path, sshd: Ssh
         with pytest.raises(UsageError, match="master-1: cannot list /none"):
             await list_backups_at(parse_location("master-1:/none"), cluster)
 
+        moved = directory.rename(tmp_path / "day 1")
+        directory.mkdir()
+        moved.rename(directory / moved.name)
+        place = f"master-1:{directory}/"
+        assert str(await locate_snapshot(parse_snapshot(place), Session.on(cluster))) == f"{place}day 1/{SECOND}.db"
+        with (
+            patch("orchestrator.app.sources.catalog._USUAL_HOST_DIRECTORY", str(tmp_path / "none")),
+            pytest.raises(UsageError, match=f"skipped in master-1:.*day 1/{SECOND}") as raised,
+        ):
+            await locate_snapshot(parse_snapshot("latest"), Session.on(cluster))
+        assert "not searched" not in raised.value.message
+
 
 async def test_snapshots_of_other_tools_are_recognised_by_content(site: BackupSite) -> None:
     async def add_file(name: str, content: bytes) -> None:
@@ -280,6 +293,17 @@ async def test_snapshots_of_other_tools_are_recognised_by_content(site: BackupSi
         await locate_snapshot(parse_snapshot(place), Session(None, needs_hosts=False))
     assert raised.value.next_step
     assert raised.value.next_step.replaced_value == (place, f"{place}etcd-2.snap")
+
+
+async def test_subdirectories_are_searched_but_hidden_from_retention(site: BackupSite) -> None:
+    for day, name in (("22", FIRST), ("23", SECOND)):
+        async with open_backup_store(parse_destination(f"{site.address}/11/{day}")) as (store, spool):
+            await store_backup(store, spool, name, b"data", described=b"data")
+    found = await locate_snapshot(parse_snapshot(f"{site.address}/"), Session(None, needs_hosts=False))
+    assert str(found) == f"{site.address}/11/23/{SECOND}.db"
+    async with open_backup_store(parse_destination(site.address)) as (store, _):
+        assert not await store.list_backups(CLUSTER)
+        assert not await store.list_files()
 
 
 async def test_altered_upload_is_discarded(site: BackupSite) -> None:

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import Literal
 
+from pydantic import Field
+
 from orchestrator.core.backups.catalog import BackupMetadata
 from orchestrator.core.backups.host_changes import FileState
 from orchestrator.core.backups.host_files import StoredArchive
@@ -108,7 +110,7 @@ class ListedBackup(Frozen):
 
     Attributes:
         name: The backup's name, which is ``file`` without its suffixes.
-        file: The name of the backup's file.
+        file: The path of the backup's file, relative to the location.
         kubernetes_versions: The versions of the API servers: several in the middle of an upgrade, and none if unknown.
         keys: The number of live keys in the snapshot.
         good: Whether the backup has metadata and its file has the recorded size.
@@ -131,11 +133,19 @@ class ListedBackup(Frozen):
 
 
 class BackupListDocument(Document):
-    """The backups in one location, newest first. ``place`` is the path or URL of that location."""
+    """The backups in one location, newest first. ``place`` is the path or URL of that location.
+
+    Attributes:
+        backups: The `.db` files in the directory itself or, if it has none, all backups that were found.
+        other_backups: The remaining backups, which are in subdirectories or have other names.
+        skipped: By path, why a file or directory is not listed. Beside backups, only those that may hold a snapshot.
+    """
 
     kind: Literal["backup-list"] = "backup-list"
     place: str
     backups: tuple[ListedBackup, ...]
+    other_backups: tuple[ListedBackup, ...] = ()
+    skipped: dict[str, str] = Field(default_factory=dict)
 
 
 class ScheduleDocument(Document):

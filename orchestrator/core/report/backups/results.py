@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 
 from orchestrator.core.backups.catalog import BackupMetadata, StoredBackup
 from orchestrator.core.backups.consistency import ConsistencyResult
+from orchestrator.core.backups.foreign import Skipped, promising
 from orchestrator.core.backups.host_changes import FileState
 from orchestrator.core.backups.host_files import StoredArchive
 from orchestrator.core.backups.rebuild_status import RebuildStatus
@@ -58,6 +59,7 @@ class BackupResult(Summary):
         keeps_versions: Whether the store only hides the removed backups.
         retention_error: Why expired backups are left. The new backup is stored nevertheless.
         restore_blockers: What would prevent restoring this backup.
+        is_in_sudo_log: Whether sudo on the master has logged the download.
     """
 
     path: str
@@ -71,6 +73,7 @@ class BackupResult(Summary):
     keeps_versions: bool = False
     retention_error: OrchestratorError | None = None
     restore_blockers: tuple[Finding, ...] = ()
+    is_in_sudo_log: bool = False
 
     @property
     def replacement_warning(self) -> str:
@@ -230,11 +233,22 @@ class BackupList(Result):
     location: str
     backups: Sequence[StoredBackup]
     coverages: Mapping[str, WalCoverage] = field(default_factory=dict)
+    other_backups: Sequence[StoredBackup] = ()
+    skipped: Sequence[Skipped] = ()
+
+    @property
+    def notable_skips(self) -> Sequence[Skipped]:
+        return promising(self.skipped) if self.backups else self.skipped
 
     def document(self) -> BackupListDocument:
         newest_first = sorted(self.backups, key=lambda backup: backup.taken_at_s, reverse=True)
         entries = tuple(_backup_entry(backup, self.coverages.get(backup.file)) for backup in newest_first)
-        return BackupListDocument(place=self.location, backups=entries)
+        return BackupListDocument(
+            place=self.location,
+            backups=entries,
+            other_backups=tuple(_backup_entry(backup, None) for backup in self.other_backups),
+            skipped={skip.name: skip.reason for skip in self.notable_skips},
+        )
 
 
 @dataclass(frozen=True)

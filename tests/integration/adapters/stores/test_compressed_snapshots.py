@@ -100,7 +100,7 @@ def test_plain_snapshot_is_read_in_place(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("content", "reason"),
     [
-        (make_zip(notes=b"of Tuesday"), "contains no etcd snapshot"),
+        (make_zip(notes=b"of Tuesday"), "contains no etcd snapshot:\n  notes is not an etcd snapshot"),
         (gzip.compress(SNAPSHOT)[:-100], "cannot be unpacked"),
         (zstd.compress(SNAPSHOT)[:-200], "cannot be unpacked"),
         (make_zip(a=SNAPSHOT)[:-300], "cannot be unpacked"),
@@ -212,3 +212,39 @@ def test_binary_openpgp_message_is_identified(tmp_path: Path) -> None:
     path.write_bytes(b"\x8c\x0d\x04\x09" + bytes(60))
     with pytest.raises(UsageError, match="gpg --decrypt"):
         is_readable_in_place(str(path))
+
+
+@pytest.mark.parametrize("armor", [[], ["-a"]], ids=["binary", "base64"])
+def test_suggested_command_decrypts_a_member(armor, tmp_path, monkeypatch):
+    argv = ["openssl", "enc", "-aes-256-cbc", "-pbkdf2", "-k", "word", *armor]
+    encrypted = subprocess.run(argv, input=SNAPSHOT, capture_output=True, check=True).stdout
+    notes = {f"note{number}": b"text" for number in range(9)}
+    monkeypatch.chdir(tmp_path)
+    Path("decoded-1.db").write_text("mine")
+    Path("-a b").write_bytes(make_tar("w:gz", **notes, key=b"Salted__1", **{"it's $x": encrypted}))
+    with pytest.raises(RefusedError, match=r"it's \$x is encrypted.*openssl") as raised:
+        unpack(Path("-a b"), Path("part"), "-a b")
+    step = raised.value.next_step
+    assert step
+    script = step.arguments[1].replace("-pbkdf2", "-pbkdf2 -k word")  # in place of the prompt
+    subprocess.run([step.command, step.arguments[0], script], check=True)
+    assert Path("decoded-2.db").read_bytes() == SNAPSHOT
+    assert Path("decoded-2.db").stat().st_mode & 0o777 == 0o600
+    assert Path("decoded-1.db").read_text() == "mine"
+
+
+@pytest.mark.parametrize(
+    ("content", "reason"),
+    [(b"age-encryption.org/v1\n", "--identity"), (b"\x8c\x0d\x04", "gpg --decrypt"), (b"SQLite format 3\0", "SQLite")],
+)
+def test_member_is_identified_without_a_command_for_a_temporary_copy(content, reason, tmp_path):
+    (tmp_path / "copy").write_bytes(make_zip(inner=make_tar("w", **{"a.gpg": content})))
+    with pytest.raises(RefusedError, match=rf"(?s)a\.gpg in inner .*{reason}") as raised:
+        unpack(tmp_path / "copy", tmp_path / "part", "master-1:/a.zip")
+    assert raised.value.next_step is None
+
+
+def test_encrypted_member_beside_a_snapshot_is_reported(tmp_path):
+    (tmp_path / "backup").write_bytes(make_zip(old=SNAPSHOT, new=b"Salted__1", notes=b"text"))
+    (member,) = unpack(tmp_path / "backup", tmp_path / "part", "x")
+    assert str(member).startswith("new is encrypted")

@@ -1,0 +1,123 @@
+"""Search a directory and its subdirectories for backups, and record what is skipped. Retention never uses this."""
+
+from __future__ import annotations
+
+import asyncio
+import posixpath
+from collections import deque
+from collections.abc import Sequence
+from dataclasses import replace
+
+from orchestrator.adapters.stores.file_type import HEAD_BYTES
+from orchestrator.core.backups.catalog import (
+    MAX_METADATA_BYTES,
+    StoredBackup,
+    describe_stored_backup,
+    metadata_path_for,
+    strip_backup_suffix,
+)
+from orchestrator.core.backups.foreign import (
+    ListedFile,
+    Prospect,
+    Skipped,
+    Survey,
+    newest_first,
+    skip_by_name,
+    skip_directory,
+)
+from orchestrator.errors import OrchestratorError
+from orchestrator.ports import ReadableDirectory
+
+_LONG_HEAD_BYTES = 1 << 20
+"""bzip2 yields nothing until it has a whole block, of up to 900 kB."""
+_MAX_FILES_READ = 100
+_MAX_DIRECTORIES = 400
+_CONCURRENT_READS = 4
+
+
+async def survey_directory(
+    directory: ReadableDirectory, known: Sequence[StoredBackup] = (), *, reads_content: bool = True
+) -> Survey:
+    """``known`` are backups whose metadata has been read. Raises OrchestratorError if ``directory`` is unreadable."""
+    files, skipped = await _walk(directory)
+    sizes = {file.name: file.size_bytes for file in files}
+    known_by_file = {backup.file: backup for backup in known}
+    reads_left = _MAX_FILES_READ if reads_content else 0
+    slots = asyncio.Semaphore(_CONCURRENT_READS)
+
+    async def examine(file: ListedFile) -> StoredBackup | Skipped:
+        nonlocal reads_left
+        if decided := known_by_file.get(file.name) or skip_by_name(file.name):
+            return decided
+        async with slots:
+            # A damaged `.db` counts too, so that an older file does not silently take its place.
+            if strip_backup_suffix(file.name):
+                return await _describe(directory, file, sizes.get(metadata_path_for(file.name), 0))
+            if not reads_left:
+                return Skipped(file.name, "not opened", Prospect.UNDECIDED)
+            reads_left -= 1
+            return await _recognise(directory, file)
+
+    results = await asyncio.gather(*map(examine, newest_first(files)))
+    backups = tuple(result for result in results if isinstance(result, StoredBackup))
+    skipped += [result for result in results if isinstance(result, Skipped)]
+    return Survey(backups, tuple(skipped))
+
+
+async def _walk(directory: ReadableDirectory) -> tuple[list[ListedFile], list[Skipped]]:
+    files: list[ListedFile] = []
+    skipped: list[Skipped] = []
+    pending = deque([""])
+
+    async def visit(path: str) -> None:
+        try:
+            found = await directory.list_files(path)
+            names = await directory.list_subdirectories(path)
+        except OrchestratorError as error:
+            if not path:
+                raise
+            skipped.append(Skipped(f"{path}/", error.message, Prospect.UNREADABLE))
+            return
+        files.extend(replace(file, name=posixpath.join(path, file.name)) for file in found)
+        for name in sorted(names, reverse=True):  # if the limit is reached, the oldest dates are left
+            child = posixpath.join(path, name)
+            if skip := skip_directory(child, found):
+                skipped.append(skip)
+            else:
+                pending.append(child)
+
+    remaining = _MAX_DIRECTORIES
+    while pending and remaining:
+        batch = [pending.popleft() for _ in range(min(len(pending), remaining, _CONCURRENT_READS))]
+        remaining -= len(batch)
+        await asyncio.gather(*map(visit, batch))
+    reason = f"not searched, after {_MAX_DIRECTORIES} other directories"
+    skipped += [Skipped(f"{path}/", reason, Prospect.UNREADABLE) for path in pending]
+    return files, skipped
+
+
+async def _describe(directory: ReadableDirectory, file: ListedFile, metadata_bytes: int) -> StoredBackup:
+    backup = describe_stored_backup(file.name, file.size_bytes, b"")
+    if not metadata_bytes:
+        return backup
+    try:
+        text = await directory.read_head(metadata_path_for(file.name), min(metadata_bytes, MAX_METADATA_BYTES))
+    except OrchestratorError as error:
+        return replace(backup, metadata_error=f"unreadable ({error.message})")
+    return describe_stored_backup(file.name, file.size_bytes, text)
+
+
+async def _recognise(directory: ReadableDirectory, file: ListedFile) -> StoredBackup | Skipped:
+    from orchestrator.adapters.stores.codec import skip_by_content
+
+    if not file.size_bytes:
+        return Skipped(file.name, "empty")
+    try:
+        head = await directory.read_head(file.name, min(file.size_bytes, HEAD_BYTES))
+        skip = skip_by_content(file, head)
+        if skip and skip.prospect is Prospect.UNDECIDED:
+            head = await directory.read_head(file.name, min(file.size_bytes, _LONG_HEAD_BYTES))
+            skip = skip_by_content(file, head)
+    except OrchestratorError as error:
+        return Skipped(file.name, error.message, Prospect.UNREADABLE)
+    return skip or StoredBackup(file.name, taken_at_s=0, good=False, file=file.name, size_bytes=file.size_bytes)

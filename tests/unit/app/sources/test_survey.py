@@ -1,0 +1,143 @@
+"""Backups in subdirectories are found, no cluster is guessed, and whatever is skipped is reported."""
+
+from __future__ import annotations
+
+import gzip
+import os
+from pathlib import Path
+
+import pytest
+from obstore.store import MemoryStore
+
+from harness.wal import base_buckets, snapshot_bytes
+from orchestrator.adapters.stores import objects
+from orchestrator.adapters.stores.directory import BackupDirectory
+from orchestrator.app.backups.listing import list_backups
+from orchestrator.app.session.session import Session
+from orchestrator.app.sources import survey
+from orchestrator.app.sources.catalog import newest_backup_at
+from orchestrator.app.sources.fetch import locate_snapshot
+from orchestrator.core.backups.catalog import describe_backup, format_metadata, make_backup_name
+from orchestrator.core.backups.locations import LocalLocation, parse_snapshot
+from orchestrator.errors import UsageError
+from tests.support.builders import masters, snapshot_facts
+
+SNAPSHOT = snapshot_bytes(base_buckets())
+
+
+@pytest.fixture(autouse=True)
+def _in_empty_directory(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+
+
+def write(name, content=SNAPSHOT, modified_s=1):
+    path = Path("b", name)
+    path.parent.mkdir(parents=True, exist_ok=True)
+    path.write_bytes(content)
+    os.utime(path, (modified_s, modified_s))
+
+
+def write_own(directory, cluster, day):
+    at_utc = f"2020-01-0{day}T03:00:00Z"
+    name = directory + make_backup_name(cluster, at_utc)
+    facts = snapshot_facts(1).model_copy(update={"size_bytes": len(SNAPSHOT)})
+    metadata = describe_backup(cluster, at_utc, masters(1, quorum=True)["master-1"], facts)
+    write(f"{name}.db")
+    write(f"{name}.json", format_metadata(metadata).encode())
+    return f"b/{name}.db"
+
+
+async def locate(typed="b/"):
+    return str(await locate_snapshot(parse_snapshot(typed), Session(None, needs_hosts=False)))
+
+
+async def refusal():
+    with pytest.raises(UsageError) as raised:
+        await locate()
+    return raised.value
+
+
+async def listing():
+    return (await list_backups("b", Session(None, needs_hosts=False))).document()
+
+
+@pytest.mark.parametrize(
+    "layout", ["etcd-2026-12-{}-02-00-01/snapshot.db", "2026/12/{}/etcd", "a/202612{}T0300Z/s.db", "2026-12-30_12:{}/s"]
+)
+async def test_newest_date_is_suggested_even_after_a_copy(layout):
+    old, new = map(layout.format, (29, 30))
+    write(old, modified_s=2)
+    write(new)
+    assert [backup.file for backup in (await listing()).backups] == [new, old]
+    assert await locate((await refusal()).next_step.replaced_value[1]) == f"b/{new}"
+
+
+@pytest.mark.parametrize("layout", ["0{}-12-2026/s.db", "179000000{}/s.db"])
+async def test_other_dates_are_ordered_by_modification(layout):
+    write(layout.format(1), modified_s=2)
+    write(layout.format(2))
+    assert (await refusal()).next_step.replaced_value[1] == f"b/{layout.format(1)}"
+
+
+@pytest.mark.parametrize("layout", ["prod-{}/2026-12-30/snapshot.db", "2026-12-30/prod-{}.db"])
+async def test_no_file_is_suggested_among_possible_clusters(layout):
+    write(layout.format(1))
+    write(layout.format(2))
+    assert (await refusal()).next_step.command == "backup list"
+
+
+async def test_lone_snapshot_in_a_subdirectory_is_only_suggested():
+    write("staging/snapshot.db")
+    write("staging/member/snap/db")
+    assert (await refusal()).next_step.replaced_value == ("b/", "b/staging/snapshot.db")
+
+
+async def test_metadata_decides_in_subdirectories():
+    write_own("z/", "prod", 1)
+    newest = write_own("a/", "prod", 2)
+    assert await locate() == newest
+    write_own("c/", "test", 3)
+    assert "backups of prod, test" in (await refusal()).message
+    assert str((await newest_backup_at(LocalLocation("b"), "prod"))[0]) == newest
+    with pytest.raises(UsageError, match=r"c/test-.*: a backup of test"):
+        await newest_backup_at(LocalLocation("b"), "other")
+
+
+async def test_backup_that_was_moved_aside_is_neither_chosen_nor_given_to_retention():
+    direct = write_own("", "prod", 1)
+    write_own("aside/", "prod", 2)
+    assert await locate() == direct
+    assert len(await BackupDirectory(Path("b")).list_backups("prod")) == 1
+    document = await listing()
+    assert len(document.backups) == 1
+    assert len(document.other_backups) == 1
+
+
+async def test_everything_that_is_skipped_is_reported():
+    names = ["day/etcd.gz", "notes", "s.db.part", ".s"]
+    for name in names:
+        write(name, b"text")
+    write(names[0], gzip.compress(b"Salted__12345678"))
+    write("1/2/3/4/5/6/s.db")
+    skipped = (await listing()).skipped
+    assert skipped.keys() == {*names, "1/2/3/4/5/6/"}
+    message = (await refusal()).message
+    assert all(name in message for name in skipped)
+    assert "openssl" in message
+
+
+async def test_limit_leaves_the_oldest_directories_and_says_so(monkeypatch):
+    monkeypatch.setattr(survey, "_MAX_DIRECTORIES", 2)
+    write("2026-12-29/s.db")
+    write("2026-12-30/s.db")
+    assert "skipped 2026-12-29/: not searched" in (await refusal()).message
+
+
+@pytest.mark.parametrize("prefix", ["", "etcd/"])
+async def test_prefixes_of_a_bucket_are_searched(prefix, monkeypatch):
+    bucket = MemoryStore()
+    bucket.put(f"{prefix}2026/12/29/s.db", SNAPSHOT)
+    bucket.put(f"{prefix}2026/12/30/day 2", SNAPSHOT)
+    monkeypatch.setattr(objects, "open_client", lambda *_: bucket)
+    found = await list_backups(f"s3://bucket/{prefix}", Session(None, needs_hosts=False))
+    assert [backup.file for backup in found.backups] == ["2026/12/30/day 2", "2026/12/29/s.db"]
