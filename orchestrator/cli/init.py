@@ -31,6 +31,12 @@ def init(
     distribution: Annotated[
         str, typer.Option("--distribution", metavar="NAME", help="With --from: kubeadm, kublr or systemd.")
     ] = "",
+    masters: Annotated[
+        list[str] | None, typer.Option("--masters", metavar="GROUP", help="With --from: Ansible group that runs etcd.")
+    ] = None,
+    workers: Annotated[
+        list[str] | None, typer.Option("--workers", metavar="GROUP", help="With --from: Ansible group of workers.")
+    ] = None,
     key: Annotated[
         Path | None,
         typer.Option("--key", metavar=options.FILE, help="Private SSH key; default: the one ssh would use."),
@@ -54,8 +60,12 @@ def init(
     from orchestrator.app.session.session import Session
     from orchestrator.app.snapshots import SnapshotRequest
     from orchestrator.cli.exit import run_command, show
+    from orchestrator.core.inventory.ansible_roles import GroupChoice
 
     source = SnapshotRequest.parse(snapshot, identity) if snapshot else None
-    request = use_case.InitRequest(out, master, described, name, distribution, key, source)
+    groups = None
+    if masters or workers:
+        groups = GroupChoice(tuple(masters or ()), tuple(workers or ()))
+    request = use_case.InitRequest(out, master, described, name, distribution, key, source, groups)
     session = Session.for_files(None, host_timeout=host_timeout, quiet=quiet)
     show(run_command(use_case.init, request, session), session, as_json)

@@ -5,8 +5,9 @@ A draft is the intermediate form. It holds the hosts and settings that could be 
 
 import os
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
+from itertools import islice
 from pathlib import Path
 
 from orchestrator.adapters.config.ansible_files import (
@@ -19,16 +20,19 @@ from orchestrator.adapters.config.yaml import read_yaml
 from orchestrator.adapters.templates import read_templates
 from orchestrator.core.inventory.ansible import draft_from_ansible
 from orchestrator.core.inventory.ansible_groups import read_groups
+from orchestrator.core.inventory.ansible_roles import GroupChoice, UnknownMastersError
 from orchestrator.core.inventory.declared import Policies
 from orchestrator.core.inventory.draft import Draft, DraftHost, render_draft
 from orchestrator.core.inventory.file_kinds import HostFileKind
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.inventory.parser import parse_inventory
-from orchestrator.core.text import one_per_line
+from orchestrator.core.text import join_names, one_per_line, shell_line
 from orchestrator.distros import DISTROS
 from orchestrator.distros.recognition import guess_from_ansible
 from orchestrator.errors import UsageError, suggest_external
 from orchestrator.reasons import reason_for
+
+_MAX_OFFERS = 6
 
 
 def load_ansible(path: Path, text: str, note: Callable[[str], object]) -> Inventory:
@@ -37,7 +41,10 @@ def load_ansible(path: Path, text: str, note: Callable[[str], object]) -> Invent
     ``text`` is the content of the file. ``note`` is called with a message for each part of the file that is ignored.
     Raises UsageError.
     """
-    draft, unknown_addresses = read_ansible(path, text, "", use_ansible_inventory=False)
+    try:
+        draft, unknown_addresses = read_ansible(path, text, "", use_ansible_inventory=False)
+    except UnknownMastersError as error:
+        raise offer_groups(path, error, ("--from", str(path))) from error
     if unknown_addresses:
         init_command = suggest_external("orchestrator", "init", "--from", str(path))
         raise UsageError(
@@ -48,6 +55,22 @@ def load_ansible(path: Path, text: str, note: Callable[[str], object]) -> Invent
         note(f"left out of {path}: {warning}")
     # Drop the draft's policies, because only the operator can decide what a restore does with volumes.
     return load_draft(draft, str(path)).model_copy(update={"policies": Policies()})
+
+
+def offer_groups(path: Path, error: UnknownMastersError, init_options: Sequence[str]) -> UsageError:
+    """Return an error with an `init` command for each group that may hold the masters."""
+    lines = [f"{path}: {error.message}"]
+    for choice, masters in islice(error.choices.items(), _MAX_OFFERS):
+        words = ["init", *init_options]
+        words += [word for group in choice.masters for word in ("--masters", group)]
+        words += [word for group in choice.workers for word in ("--workers", group)]
+        condition = f"If etcd runs on {join_names(masters)}"
+        if len(error.choices) == 1:
+            lines.append(f"{condition}, run the next command. Otherwise, change its --masters.")
+            return UsageError("\n  ".join(lines), suggest_external("orchestrator", *words))
+        lines.append(f"{condition}: `orchestrator {shell_line(words)}`")
+    lines.append("To discover the hosts from one master instead, use `orchestrator init USER@MASTER`.")
+    return UsageError("\n  ".join(lines))
 
 
 def load_draft(draft: Draft, source: str) -> Inventory:
@@ -63,7 +86,9 @@ def load_draft(draft: Draft, source: str) -> Inventory:
         raise UsageError(one_per_line(f"cannot make an inventory from {source}", faults)) from error
 
 
-def read_ansible(path: Path, text: str, name: str, *, use_ansible_inventory: bool) -> tuple[Draft, tuple[str, ...]]:
+def read_ansible(
+    path: Path, text: str, name: str, *, use_ansible_inventory: bool, choice: GroupChoice | None = None
+) -> tuple[Draft, tuple[str, ...]]:
     """Return the draft for an Ansible inventory, and a message for each host whose address is unknown.
 
     ``text`` is the content of the file, and ``name`` is the name to give the cluster. With ``use_ansible_inventory``,
@@ -85,7 +110,9 @@ def read_ansible(path: Path, text: str, name: str, *, use_ansible_inventory: boo
             warnings += add_variable_files(groups, directory)
         warnings += add_ansible_cfg_defaults(groups, directory)
         distribution, guess = guess_from_ansible(groups)
-        draft, unknown_addresses = draft_from_ansible(groups, name, distribution)
+        draft, unknown_addresses = draft_from_ansible(groups, name, distribution, choice)
+    except UnknownMastersError:
+        raise
     except UsageError as error:
         raise UsageError(f"{path}: {error.message}", suggest_external("${EDITOR:-vi}", str(path))) from error
     draft = replace(draft, guess=guess, left_out=(*draft.left_out, *warnings))

@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, cast
 
-from orchestrator.adapters.config.drafts import read_ansible, with_absolute_paths
+from orchestrator.adapters.config.drafts import offer_groups, read_ansible, with_absolute_paths
 from orchestrator.adapters.config.inventory_file import read_and_detect_format
 from orchestrator.adapters.listing import suggest_listing
 from orchestrator.adapters.objects.kubectl import Kubectl
@@ -17,6 +17,7 @@ from orchestrator.app.init.from_master import ClusterDiscovery, discover_cluster
 from orchestrator.app.session.session import Session
 from orchestrator.app.snapshots import SnapshotRequest
 from orchestrator.core.hosts.api_calls import ApiRequest
+from orchestrator.core.inventory.ansible_roles import GroupChoice, UnknownMastersError
 from orchestrator.core.inventory.converters import draft_from_nodes, draft_from_terraform
 from orchestrator.core.inventory.document import faults_error
 from orchestrator.core.inventory.draft import (
@@ -32,6 +33,8 @@ from orchestrator.distros import DISTROS
 from orchestrator.distros.recognition import DEFAULT_DISTRIBUTION, guess_from_labels
 from orchestrator.errors import UnreachableError, UsageError
 
+_GROUPS_NEED_ANSIBLE = "--masters and --workers need --from with an Ansible inventory"
+
 
 @dataclass(frozen=True, slots=True)
 class InitRequest:
@@ -44,11 +47,25 @@ class InitRequest:
     distribution: str = ""
     key: Path | None = None
     snapshot: SnapshotRequest | None = None
+    groups: GroupChoice | None = None
 
     def __post_init__(self) -> None:
         if self.out.exists():
             raise UsageError(f"{self.out} already exists: choose another name with -o")
         check_distribution(self.distribution)
+        if self.groups and not self.described:
+            raise UsageError(_GROUPS_NEED_ANSIBLE)
+
+    def conversion_options(self) -> list[str]:
+        """Return the options that convert the same file again."""
+        values = {
+            "--from": self.described,
+            "-o": self.out,
+            "--name": self.name,
+            "--distribution": self.distribution,
+            "--key": self.key,
+        }
+        return [word for option, value in values.items() if value for word in (option, str(value))]
 
     @property
     def key_path(self) -> str:
@@ -57,7 +74,10 @@ class InitRequest:
 
 async def init(request: InitRequest, session: Session) -> InitResult:
     if request.described:
-        draft, unknown = await draft_from_file(request.described, request.name)
+        try:
+            draft, unknown = await draft_from_file(request.described, request.name, request.groups)
+        except UnknownMastersError as error:
+            raise offer_groups(request.described, error, request.conversion_options()) from error
         found = ClusterDiscovery(draft, unknown=unknown)
     elif request.master is None:
         raise UsageError("name a master, or use --from with a file that lists the hosts")
@@ -74,7 +94,7 @@ async def init(request: InitRequest, session: Session) -> InitResult:
     return InitResult(str(request.out), draft, found.unreachable, found.unknown)
 
 
-async def draft_from_file(path: Path, name: str) -> tuple[Draft, tuple[str, ...]]:
+async def draft_from_file(path: Path, name: str, groups: GroupChoice | None = None) -> tuple[Draft, tuple[str, ...]]:
     """Draft an inventory from another tool's file. Return the draft, and hints about settings that the file lacks.
 
     ``name`` is the cluster's name, and may be empty. If the file is a kubeconfig, the hosts are the Nodes that its API
@@ -83,7 +103,9 @@ async def draft_from_file(path: Path, name: str) -> tuple[Draft, tuple[str, ...]
     text, document, kind = read_and_detect_format(path)
     match kind:
         case HostFileKind.ANSIBLE:
-            return read_ansible(path, text, name, use_ansible_inventory=True)
+            return read_ansible(path, text, name, use_ansible_inventory=True, choice=groups)
+        case HostFileKind() if groups:
+            raise UsageError(_GROUPS_NEED_ANSIBLE)
         case HostFileKind.KUBECONFIG:
             return await _draft_from_api(path, name), (
                 "the SSH user: set `user` under `defaults`, unless your ssh_config has it",

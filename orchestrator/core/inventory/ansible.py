@@ -8,10 +8,17 @@ from __future__ import annotations
 import re
 import shlex
 from collections import ChainMap
-from collections.abc import Iterable, Iterator, Mapping, MutableMapping
+from collections.abc import Iterator, Mapping, MutableMapping
 from dataclasses import replace
 
 from orchestrator.core.inventory.ansible_groups import VAULT_MARKER, AnsibleInventory
+from orchestrator.core.inventory.ansible_roles import (
+    BASTIONS_PATTERN,
+    GroupChoice,
+    assign_roles,
+    hosts_of,
+    names_for_role,
+)
 from orchestrator.core.inventory.draft import BastionCollector, Draft, DraftHost, derive_cluster_name, to_valid_name
 from orchestrator.core.inventory.ssh_arguments import (
     SshOptions,
@@ -22,15 +29,7 @@ from orchestrator.core.inventory.ssh_arguments import (
     to_config_setting,
 )
 from orchestrator.core.inventory.values import Login, is_user_name
-from orchestrator.core.text import join_names
-from orchestrator.errors import UsageError
 
-# Patterns for the group names that stand for each role.
-CONTROL_PLANE_PATTERN = r"control_?planes?|masters?|controllers?"
-WORKERS_PATTERN = r"workers?|nodes?"
-ETCD_PATTERN = r"etcds?"
-_BASTIONS = r"bastions?"
-_SUFFIX = r"(_(nodes?|hosts?|servers?|ips?|addresses))?"
 _REFERENCE = re.compile(r"\{\{\s*(\w+)\s*\}\}")
 _MAX_SUBSTITUTIONS = 32
 _MAX_VALUE_LENGTH = 4096
@@ -45,42 +44,28 @@ _SUPPORTED_VALUES = {
 """The values of Ansible variables that match what the orchestrator does anyway, and so need no translation."""
 
 
-def names_for_role(names: Iterable[str], role: str) -> list[str]:
-    """Return the names of Ansible groups or Terraform outputs that match ``role``, such as ``WORKERS_PATTERN``.
-
-    If some matching names start with `kube` or `k8s`, only those are returned: the others belong to other software.
-    """
-    spellings = {name: name.lower().replace("-", "_") for name in names}
-    for prefix in ("(kube|k8s|kubernetes)_?", ""):
-        pattern = re.compile(f"{prefix}({role}){_SUFFIX}")
-        if matching := sorted(name for name, spelling in spellings.items() if pattern.fullmatch(spelling)):
-            return matching
-    return []
-
-
-def draft_from_ansible(inventory: AnsibleInventory, name: str, distribution: str) -> tuple[Draft, tuple[str, ...]]:
+def draft_from_ansible(
+    inventory: AnsibleInventory, name: str, distribution: str, choice: GroupChoice | None = None
+) -> tuple[Draft, tuple[str, ...]]:
     """Return the draft for an Ansible inventory, and a warning for each host whose address could not be resolved.
 
     ``name`` is the cluster's name; if it is empty, a name is derived from the masters' names.
     Raises UsageError if the inventory has no master.
     """
-    control_plane, etcd = _hosts_with_role(inventory, CONTROL_PLANE_PATTERN), _hosts_with_role(inventory, ETCD_PATTERN)
-    if not etcd and not control_plane:
-        group_names = join_names(sorted(inventory.groups.keys() - {"all"}))
-        raise UsageError(
-            f"no group names the masters (expected etcd or kube_control_plane; the file has {group_names})"
-        )
+    groups = assign_roles(inventory, choice or GroupChoice())
     roles: dict[str, str] = {}
-    workers = _hosts_with_role(inventory, WORKERS_PATTERN)
-    for role, hosts in (("masters", etcd or control_plane), ("api_servers", control_plane), ("workers", workers)):
-        roles |= {host: role for host in hosts if host not in roles}
+    for role, names in (
+        ("masters", groups.masters),
+        ("api_servers", groups.control_plane),
+        ("workers", groups.workers),
+    ):
+        roles |= {host: role for host in hosts_of(inventory, names) if host not in roles}
     variables = inventory.variables_by_host()
     readers = {host: _HostReader(host, variables[host]) for host in roles}
     routes = {host: reader.route() for host, reader in readers.items()}
     # kubespray sends every connection through the host that is called `bastion`.
-    bastion_names = [
-        host for host in (*_hosts_with_role(inventory, _BASTIONS), "bastion") if host in variables and host not in roles
-    ]
+    in_bastion_groups = hosts_of(inventory, names_for_role(inventory.groups, BASTIONS_PATTERN))
+    bastion_names = [host for host in (*in_bastion_groups, "bastion") if host in variables and host not in roles]
     if bastion_names and all(len(route) == 1 for route in routes.values()):
         readers[bastion_names[0]] = _HostReader(bastion_names[0], variables[bastion_names[0]])
         bastion_route = readers[bastion_names[0]].route()
@@ -110,11 +95,6 @@ def draft_from_ansible(inventory: AnsibleInventory, name: str, distribution: str
         ),
     )
     return draft.with_defaults(), tuple(reader.address_warning for reader in readers.values() if reader.address_warning)
-
-
-def _hosts_with_role(inventory: AnsibleInventory, role: str) -> list[str]:
-    groups = names_for_role(inventory.groups, role)
-    return list(dict.fromkeys(host for group in groups for host in inventory.members(group)))
 
 
 def _find_aliases(hosts: Mapping[str, DraftHost]) -> dict[str, str]:

@@ -13,8 +13,13 @@ from dataclasses import replace
 from itertools import zip_longest
 from typing import Any
 
-from orchestrator.core.inventory.ansible import CONTROL_PLANE_PATTERN, ETCD_PATTERN, WORKERS_PATTERN, names_for_role
 from orchestrator.core.inventory.ansible_groups import as_variables
+from orchestrator.core.inventory.ansible_roles import (
+    CONTROL_PLANE_PATTERN,
+    ETCD_PATTERN,
+    WORKERS_PATTERN,
+    names_for_role,
+)
 from orchestrator.core.inventory.draft import BastionCollector, Draft, DraftHost, derive_cluster_name
 from orchestrator.core.inventory.file_kinds import as_mapping
 from orchestrator.core.inventory.values import Login, is_host_key
