@@ -13,7 +13,7 @@ from orchestrator.core.backups.file_tree import FileTree
 from orchestrator.core.hosts.trust import Certificate
 
 _SOON_S = 30 * 24 * 3600
-_CLIENT_CERTIFICATE = re.compile(r"""(?m)^[ -]*client-certificate(-data)?: *["']?([^\s"']+)""")
+_CLIENT_CERTIFICATE = re.compile(r"""(?m)^[^#\n]*\bclient-certificate(-data)?["']?: *["']?([^\s"',}]+)""")
 
 
 def read_certificate(tree: FileTree, path: str, now_s: float) -> Certificate | None:

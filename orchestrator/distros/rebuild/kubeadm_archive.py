@@ -38,7 +38,8 @@ def read_lost_master(host: str, files: Sequence[HostFile]) -> LostMaster | None:
     """Return None unless kubeadm has set the master up together with its etcd."""
     texts = {file.path: _text(file) for file in files}
     pods = tuple(_read_pods(files))
-    server = re.search(r"server: \W?(https://[\w.:\[\]-]+)", texts.get("/etc/kubernetes/admin.conf", ""))
+    kubeconfig = re.sub(r"(?m)(^|\s)#.*", "", texts.get("/etc/kubernetes/admin.conf", ""))
+    server = re.search(r"""server["' ]*:["'\s]*(https://[\w.:\[\]-]+)""", kubeconfig)
     if not server:
         return None
     kubelet = "\n".join(text for path, text in texts.items() if _KUBELET_SETTINGS.fullmatch(path))
@@ -157,7 +158,7 @@ def _etcd_servers(pod: StaticPod, move: Move) -> dict[str, str]:
 def _adapt_kubeconfig(text: str, move: Move) -> str:
     """Do what `commit/kubeconfigs.sh` does on a master that keeps its own files."""
     for old, new in move.url_heirs.items():
-        text = re.sub(rf"""(server: ["']?https://){re.escape(old)}:""", rf"\g<1>{new}:", text)
+        text = re.sub(rf"""(server["' ]*:["'\s]*https://){re.escape(old)}:""", rf"\g<1>{new}:", text)
     return text
 
 

@@ -28,11 +28,12 @@ edit_all() {
 old=$(literal "$old_endpoint")
 new=$(literal "$new_endpoint")
 script="s#\\(controlPlaneEndpoint: [\\\"']*\\)$old\\([:\\]\\)#\\1$new\\2#g"
-servers="s#server: https://$old:#server: https://$new:#g"
+before_host="\\(server[\\\"' ]*:[\\\"' ]*https://\\)"
+servers="s#$before_host$old:#\\1$new:#g"
 for heir; do
     from=$(literal "${heir%%=*}")
     to=$(literal "${heir#*=}")
     script="$script; s#- $from\\\\n#- $to\\\\n#g"
-    servers="$servers; s#server: https://$from:#server: https://$to:#g"
+    servers="$servers; s#$before_host$from:#\\1$to:#g"
 done
 past_webhooks edit_all

@@ -8,7 +8,7 @@ refuse_unless_held
 placed=$STATE/$RUN/placed
 script=
 for heir; do
-    script="$script s#\\(server: [\"']*https://\\)$(literal "${heir%%=*}"):#\\1$(literal "${heir#*=}"):#;"
+    script="$script s#\\(\\(^\\|server[\"' ]*:\\)[\"'[:blank:]]*https://\\)$(literal "${heir%%=*}"):#\\1$(literal "${heir#*=}"):#g;"
 done
 correct() { # PATH
     saved=$(saved_path "$1" "$RUN")

@@ -13,7 +13,7 @@ from tests.integration.templates.https import https_server
 from tests.integration.templates.pods import KUBELET, Pods
 
 CERTIFICATE = "client-certificate: kubelet.crt\nclient-key: kubelet.key\n"
-PROGRAM = "exec:\n"
+PROGRAM = "exec: {command: aws}\n"
 Answer = tuple[int | None, str]
 
 

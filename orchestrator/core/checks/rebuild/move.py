@@ -188,7 +188,8 @@ def _judge_view(host: str, view: EndpointView | None, lost: LostCluster, move: M
         remedy = "add that address to another master, or remove the lost master from the inventory"
     elif name in dead:
         what = f"its kubelet looks for the API server at {name}, which was an old master"
-        edit = shell_line(("sed", "-i", f"s#server: .*#server: {move.endpoint}#", "/etc/kubernetes/kubelet.conf"))
+        replacement = rf"s#\(server\W*\)https://[][:alnum:].:[-]*#\1{move.endpoint}#"  # YAML or JSON
+        edit = shell_line(("sed", "-i", replacement, "/etc/kubernetes/kubelet.conf"))
         remedy = f"run there: {edit} && systemctl restart kubelet"
     elif dead:
         what = f"the endpoint {view.url} leads to {join_names(dead)}, where an old master was"

@@ -20,9 +20,7 @@ needs_facts() {
     begin_fact kubeconfig_servers
     echo "$needs" | while read -r kind path _; do
         if [ "$kind" != kubeconfig ] || [ ! -r "$path" ]; then continue; fi
-        while read -r name value; do
-            if [ "$name" = server: ]; then echo "$path $value"; fi
-        done <"$path"
+        (kubeconfig=$path && kubeconfig_value server) | while read -r url; do echo "$path $url"; done
     done
     begin_fact logins
     echo "$needs" | while read -r kind kubeconfig _; do

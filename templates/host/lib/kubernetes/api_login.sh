@@ -7,7 +7,7 @@ curl_credentials() { # Prints the credentials for curl's configuration file. Any
     if extract_file client-certificate && extract_file client-key; then
         printf 'cert = "%s"\nkey = "%s"\n' "$folder/client-certificate" "$folder/client-key"
     else
-        printf 'header = "Authorization: Bearer %s"\n' "$(kubeconfig_token)"
+        printf 'header = "Authorization: Bearer %s"\n' "$(kubeconfig_token | sed 's/["\\]/\\&/g')"
     fi
 }
 prepare_login() { # Writes the files that api_request needs. Prints the reason if it cannot, and nothing on success.

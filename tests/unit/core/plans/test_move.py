@@ -127,7 +127,7 @@ def test_an_endpoint_that_was_a_masters_address_moves_with_it():
     views = {"worker": EndpointView(lost.endpoint, frozenset({"10.0.0.1"}))}
     notice, blocker = check_endpoint(lost, choose_successors(lost, OTHERS, INVENTORY), OTHERS, views)
     assert "it becomes https://10.1.0.1:6443" in notice.what
-    assert "server: https://10.1.0.1:6443" in blocker.remedy
+    assert r"#\1https://10.1.0.1:6443#" in blocker.remedy
 
 
 def edited(archived, old, new):
