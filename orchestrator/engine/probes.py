@@ -10,7 +10,7 @@ from orchestrator.core.model.call import Script
 from orchestrator.core.model.outcome import Output, ProbeAnswer, ProbeVerdict
 from orchestrator.core.model.plan import Judge, Plan, Probe, Query
 from orchestrator.core.proof.agreement import read_agreement_output
-from orchestrator.core.proof.exits import ExitWatch, as_final
+from orchestrator.core.proof.exits import ExitWatch, KubeletWatch, as_final
 from orchestrator.core.proof.judges import judge_probe, needs_snapshots
 from orchestrator.core.timeouts import MAX_QUERY_SKEW_S, POLL_PER_WORKER_S
 from orchestrator.engine.stop import StopState
@@ -62,7 +62,11 @@ class Prober:
         async with self.node_turn:
             await self.clock.sleep(POLL_PER_WORKER_S)
         outputs = await asyncio.gather(*map(self.run_query, on_masters))
-        return judge_probe(probe, [worker_output, *outputs])
+        verdict = judge_probe(probe, [worker_output, *outputs])
+        if verdict.answer is not ProbeAnswer.YES:
+            return verdict
+        # kubelet renews its Lease before it reads its checkpoints, and may have exited since.
+        return judge_probe(probe, [await self.run_query(on_worker), *outputs])
 
     async def _hash_one_by_one(self, probe: Probe) -> ProbeVerdict:
         """Hash the etcd members one at a time, all at the first member's latest revision.
@@ -123,7 +127,11 @@ class Prober:
         earlier probe found the same condition to be true. If it is given, ``probe.dwell_s`` counts from that time.
         """
         deadline = self.clock.monotonic() + probe.wait_s
-        exits = ExitWatch(self.started_earlier)
+        hosts = [query.host for query in probe.looks]
+        exits: ExitWatch | KubeletWatch = ExitWatch(self.started_earlier)
+        if probe.judge is Judge.NODE:
+            hosts = hosts[:1]  # the masters only report on the worker
+            exits = KubeletWatch()
         while True:
             verdict = await self.run_once(probe)
             now = self.clock.monotonic()
@@ -136,7 +144,7 @@ class Prober:
             if verdict.answer is ProbeAnswer.WRONG or verdict.is_final or self.stop.requested:
                 return verdict
             if exits.is_hopeless(verdict, now) or (since is None and now >= deadline):
-                return as_final(verdict, [query.host for query in probe.looks])
+                return as_final(verdict, hosts)
             on_poll(verdict)
             remaining_s = probe.poll_s if since is None else probe.dwell_s - (now - since)
             await self.clock.sleep(min(probe.poll_s, remaining_s))

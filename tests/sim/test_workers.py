@@ -9,8 +9,10 @@ import pytest
 
 from orchestrator.core.inventory.declared import Restart
 from orchestrator.core.model.check_name import Check
+from orchestrator.core.model.outcome import Output
 from orchestrator.engine import rolling
-from tests.sim.clock import run_in_virtual_time
+from orchestrator.engine.probes import Prober
+from tests.sim.clock import VirtualClock, run_in_virtual_time
 from tests.sim.cluster import MAX_MASTERS, RUN, make_plan, make_world
 from tests.sim.conftest import Sampler
 from tests.sim.faults import Fault, FaultKind
@@ -130,5 +132,46 @@ def test_resumed_plan_of_an_earlier_release_gets_the_check() -> None:
         halted = await resume(world, RUN)
         assert "reaches no ready API server" in str(halted.error)
         assert restarted(halted) == []
+
+    run_in_virtual_time(main())
+
+
+@pytest.mark.parametrize(
+    ("report", "period_s", "broken_s", "fails"),
+    [
+        ("kubelet exits at every start ({} times): checkpoint", 10, 40, True),
+        ("systemd has stopped restarting kubelet\nkubelet has exited: checkpoint", 10, 40, True),
+        ("kubelet exits at every start ({} times): no runtime", 1, 15, False),
+        ("kubelet exits at every start (2 times): no runtime", 10, 40, False),
+        ("the host is still booting\nkubelet exits at every start ({} times): no runtime", 10, 60, False),
+    ],
+)
+def test_only_lasting_kubelet_exits_fail_a_worker(report, period_s, broken_s, fails, monkeypatch) -> None:
+    run_query = Prober.run_query
+    times_s = []
+
+    async def with_exits(prober, query):
+        output = await run_query(prober, query)
+        if query.call.file != "workers/is_restarted.sh" or output.exit_code != 0:
+            return output
+        times_s.append(VirtualClock().monotonic())
+        elapsed_s = times_s[-1] - times_s[0]
+        if len(times_s) == 1 or elapsed_s > broken_s:  # its first start lasts long enough to renew the Lease
+            return output
+        return Output(1, report.format(2 + int(elapsed_s / period_s)).encode())
+
+    async def main() -> None:
+        world = make_world(inventory=builders.inventory(MAX_MASTERS, 1, restart=Restart.SERVICES))
+        world.start_ticking()
+        monkeypatch.setattr(Prober, "run_query", with_exits)
+        session = await restart_workers(world)
+        error = session.error
+        assert bool(error) == fails
+        if error:
+            assert "checkpoint" in error.message
+            assert "--without" not in error.message
+            assert error.next_step.command == "resume"
+            await asyncio.sleep(broken_s)
+            assert (await resume(world, session.run)).error is None
 
     run_in_virtual_time(main())

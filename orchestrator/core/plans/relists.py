@@ -118,7 +118,9 @@ class RelistPlanner:
         }
         title = "unless kubelet has relisted: stop the newer pods, and restart it"
         step = pod_step(StepName.API_RELIST, worker.name, title, values, policy.grace_limit_s)
-        ready = pods_ready_query(worker, self.facts_by_host, self.run, only=f"{worker.paths.state}/{self.run}/restored")
+        restored = f"{worker.paths.state}/{self.run}/restored"
+        kubelet = f"{worker.units.kubelet}.service"
+        ready = pods_ready_query(worker, self.facts_by_host, self.run, only=restored, kubelet=kubelet)
         wait_s = min(policy.ready_timeout_s, timeouts.RESTORED_PODS_S)
         return step.model_copy(update={"awaits": Probe(looks=(ready,), wait_s=wait_s, poll_s=timeouts.PARKED_POLL_S)})
 

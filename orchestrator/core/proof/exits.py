@@ -24,6 +24,8 @@ _POD_REMEDY = "waiting will not help: read its log in /var/log/pods, and check t
 
 _KUBELET_EXIT = re.compile(r"kubelet exits at every start \(([0-9]+) times\)")
 _KUBELET_REMEDY = "waiting will not help: correct that on the host, and systemd starts kubelet again"
+_BOOTING = "the host is still booting"
+_NOT_RESTARTED = "systemd has stopped restarting kubelet"
 
 _PASSING = re.compile(r"resolve |lookup |: timeout|i/o timeout|deadline exceeded|no space left|cannot allocate|locked")
 _RESTART = "then restart kubelet there, or etcd's unit"
@@ -65,7 +67,9 @@ def as_final(verdict: ProbeVerdict, hosts: Collection[str]) -> ProbeVerdict:
     """Return the verdict with which a wait for ``hosts`` ends. If members cannot start, it names only those."""
     dying = {}
     for host, reason in verdict.reasons.items():
-        if _KUBELET_EXIT.search(reason) and not verdict.exits:  # the wait for the API servers
+        if reason.startswith(_NOT_RESTARTED):
+            dying[host] = reason
+        elif _KUBELET_EXIT.search(reason) and not verdict.exits:  # the wait for the API servers, or for a worker
             dying[host] = f"{reason}; {_KUBELET_REMEDY}"
         elif _POD_EXIT.search(reason):
             dying[host] = f"{reason}; {_POD_REMEDY}"
@@ -108,3 +112,28 @@ class ExitWatch:
         down = [host for host, line in verdict.exits.items() if line != self._old_lines.get(host)]
         self._down_since_s = {host: self._down_since_s.get(host, now_s) for host in down}
         return any(now_s - since_s >= EXIT_GRACE_S for since_s in self._down_since_s.values())
+
+
+@dataclass(slots=True)
+class KubeletWatch:
+    """Follows the verdicts of the wait for one restarted worker; see `workers/is_restarted.sh`.
+
+    A count alone would not do: with a short RestartSec, kubelet exits many times while its runtime starts.
+    """
+
+    _first_seen_s: float | None = None
+    _counts: set[str] = field(default_factory=set)
+
+    def is_hopeless(self, verdict: ProbeVerdict, now_s: float) -> bool:
+        reason = "".join(verdict.reasons.values())
+        if reason.startswith(_BOOTING) or not _is_kubelet_exit(reason):
+            return False
+        if self._first_seen_s is None:
+            self._first_seen_s = now_s
+        self._counts.update(_KUBELET_EXIT.findall(reason))
+        is_lasting = reason.startswith(_NOT_RESTARTED) or len(self._counts) >= _MAX_POD_EXITS
+        return is_lasting and now_s - self._first_seen_s >= EXIT_GRACE_S
+
+
+def _is_kubelet_exit(reason: str) -> bool:
+    return reason.startswith(_NOT_RESTARTED) or bool(_KUBELET_EXIT.search(reason))

@@ -286,8 +286,10 @@ def worker_failure_error(failures: Sequence[StepResult], plan: Plan, *, is_resum
     text = one_per_line(PhaseName.WORKERS, truncate_list([str(result) for result in failures]))
     workers = {host.name for host in plan.inventory.workers}
     failed = [result for result in failures if result.step.host in workers]
-    if failed:
-        flags = " ".join(f"--without {result.step.host}" for result in failed[:MAX_LISTED])
+    if any(result.answer is ProbeAnswer.WRONG for result in failed):
+        text = with_advice(text, "once you have corrected kubelet's error, `resume` continues with that worker")
+    if maybe_gone := [result for result in failed if result.answer is not ProbeAnswer.WRONG]:
+        flags = " ".join(f"--without {result.step.host}" for result in maybe_gone[:MAX_LISTED])
         text = with_advice(text, f"`resume` tries again; to skip a worker that is gone for good, add {flags}")
     skipped = [host.name for host in plan.inventory.skipped]
     if is_resumed:

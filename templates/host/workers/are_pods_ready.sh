@@ -1,10 +1,13 @@
 # Exits 0 if the pods of this worker are ready, 1 if some are not, and 2 if the API server cannot be asked.
-# values: private node kubeconfig since [only]
+# values: private node kubeconfig since [only] [kubelet]
+#   kubelet   its unit, if api.relist has restarted it
 #   only      a file with UIDs. If it exists, the other pods are not waited for.
 #   private   a directory that holds kubelet's key while this script runs
 #   since     the run's id, which begins with its time. A pod that was unready before then is not waited for.
 {% include "host/lib/kubernetes/pods.sh" %}
 {% include "host/lib/kubernetes/as_kubelet.sh" %}
+{% include "host/lib/kubernetes/kubelet_exits.sh" %}
+if kubelet_exits "$kubelet" "$private/steps/api.relist"; then exit 1; fi
 [ -n "$kubeconfig$(running_pods)" ] || exit 0 # This kubelet has neither a login nor pods.
 bound=$(list_bound_pods "$private") || { echo "kubelet's login cannot list its pods"; exit 2; }
 # A pod keeps its old status until kubelet reports. A fresh status names containers that run on this host.

@@ -45,13 +45,16 @@ restart_units() {
         for unit; do systemctl stop "$unit" || exit 1; done
     fi
     lift_kubelet_hold || exit 1
-    systemctl restart "$1" || exit 1
+    systemctl restart "$1" || retry_start "$1" || exit 1
     forget_kubelet_hold
     touch "$STATE/$RUN/kubelet.stopped"
 }
 # A held kubelet has only just started, and a second restart would delay its pods. A later attempt does restart it.
 attempts=$(began_at "$STATE/$RUN/steps/$STEP"/*/started | wc -l)
 if [ "$*" != "$kubelet_units" ] || [ "$attempts" -gt 1 ]; then rm -f "$STATE/$RUN/kubelet.fresh"; fi
+if [ -e "$STATE/$RUN/kubelet.fresh" ] && [ "$(systemctl is-active -- "${kubelet_units##* }")" = failed ]; then
+    rm -f "$STATE/$RUN/kubelet.fresh"
+fi
 [ -e "$STATE/$RUN/kubelet.fresh" ] || restart_units "$@"
 # Containers come last, because the old kubelet would restart them from its stale state. Containers that a previous attempt
 # has already restarted keep running.

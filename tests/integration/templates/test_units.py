@@ -287,3 +287,33 @@ def test_seeder_starts_again_only_if_it_ran(host: FakeHost, was_running: str, ru
     for _ in range(2):
         assert host.act("release/seeder.sh", unit="seed.service").returncode == 0
     assert host.calls.count("systemctl start --no-block -- seed.service") == starts
+
+
+CHECKPOINT = 'E0306 kubelet.go:1392] "Failed to start ContainerManager" err="could not restore state from checkpoint"'
+
+
+@pytest.mark.parametrize("how", ["services", "pods", "reboot"])
+def test_worker_reports_the_error_of_an_exiting_kubelet(host: FakeHost, how: str) -> None:
+    mark_started(host, "another-boot", 1)
+    log = f"{CHECKPOINT}\nMain process exited\nFailed to start kubelet: The Kubernetes Node Agent.\n"
+    host.program("journalctl", f"echo '{log * 3}'")
+    host.program("systemctl", "case $1 in show) echo MainPID=0 ;; is-active) echo failed ;; esac")
+    result = is_restarted(host, how)
+    assert result.returncode == 1
+    assert result.stdout.splitlines() == [
+        "systemd has stopped restarting kubelet",
+        f"kubelet exits at every start (3 times): {CHECKPOINT}",
+    ]
+
+
+def test_kubelet_that_has_stayed_up_is_restarted_despite_its_exits(host: FakeHost) -> None:
+    mark_started(host, "another-boot", 1)
+    host.program("journalctl", "echo Main process exited; echo Main process exited")
+    host.program("systemctl", "echo MainPID=1")
+    assert is_restarted(host, "services").returncode == 0
+
+
+def test_restart_clears_the_start_limit(host: FakeHost) -> None:
+    host.program("systemctl", f"case $(cat {host.root}/calls) in *reset-failed*) ;; *) exit 1 ;; esac")
+    assert restart_worker(host, ("kubelet.service",)) == 0
+    assert host.calls[-1] == "systemctl start -- kubelet.service"

@@ -24,9 +24,17 @@ lift_kubelet_hold() { # Allows the held units to start.
     done
     systemctl daemon-reload
 }
+# retry_start UNIT: clears systemd's start limit, which a kubelet that kept exiting may have reached. With Type=notify,
+# an exit fails the start too. That counts as started, as with other types: systemd retries, and a probe reports it.
+retry_start() {
+    systemctl reset-failed -- "$1"
+    systemctl start -- "$1" && return
+    systemctl show --property=Result -- "$1" | grep -qE '=(exit-code|signal|core-dump)$' &&
+        systemctl show --property=ExecMainStatus -- "$1" | grep -q '=[1-9]'
+}
 release_kubelet() { # Starts the held units. The file goes last, so that an interrupted release is repeated.
     [ -e "$kubelet_hold" ] || return 0
     lift_kubelet_hold || return 1
-    systemctl start -- "${held_units%% *}" || return 1
+    systemctl start -- "${held_units%% *}" || retry_start "${held_units%% *}" || return 1
     forget_kubelet_hold
 }
