@@ -14,6 +14,7 @@ from orchestrator.adapters.stores.archive import read_host_archive, write_archiv
 from orchestrator.adapters.stores.codec import write_encrypted
 from orchestrator.adapters.stores.spool import Spool
 from orchestrator.app.session.cluster import Cluster
+from orchestrator.app.session.sudo_log import warn_of_sudo_log
 from orchestrator.core.backups.catalog import SECRETS_SUFFIX
 from orchestrator.core.backups.host_files import (
     MAX_HOST_FILES_BYTES,
@@ -169,6 +170,7 @@ def _describe_omissions(needs: HostNeeds) -> Iterator[str]:
 
 async def _read_files(cluster: Cluster, host: str, directories: tuple[str, ...]) -> _SavedHost | str:
     """Return the files in a master's directories, or the reason why they cannot be read."""
+    await warn_of_sudo_log(cluster, host)
     output = await cluster.query(host, query_script("backup/files.sh", {"paths": directories}), MAX_HOST_FILES_BYTES)
     if output.failure is Failure.TOO_LONG:
         return f"more than {format_size(MAX_HOST_FILES_BYTES)} below {', '.join(directories)}"

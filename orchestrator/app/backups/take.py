@@ -162,6 +162,7 @@ async def back_up(
         keeps_versions=store.keeps_versions,
         retention_error=retention_error,
         restore_blockers=find_lasting_blockers(cluster, observation, best.snapshot),
+        is_in_sudo_log="output" in (best.host_facts.machine.sudo_logs or ()),
     )
 
 

@@ -14,6 +14,7 @@ from orchestrator.adapters.stores.snapshot_file import open_snapshot
 from orchestrator.adapters.stores.spool import private_spool
 from orchestrator.adapters.stores.verification import verify_snapshot
 from orchestrator.app.session.cluster import Cluster
+from orchestrator.app.session.sudo_log import warn_of_sudo_log
 from orchestrator.core.diagnosis.observations.symptoms import FileReading, WalFiles, wal_directory
 from orchestrator.core.hosts.etcd_config import EtcdConfig
 from orchestrator.core.model.call import Script
@@ -54,6 +55,7 @@ async def downloaded(cluster: Cluster, host: str, script: Script) -> AsyncIterat
     """Yield a private, temporary file with the database that the script prints."""
     assert cluster.stream is not None
     with private_spool() as spool:
+        await warn_of_sudo_log(cluster, host)
         await spool.receive("db", cluster.stream(host, cluster.command(script), _MAX_DATABASE_BYTES), lambda _: None)
         yield spool.part_path("db")
 
@@ -68,6 +70,7 @@ async def _read_wal(cluster: Cluster, host: str, paths: list[str], reading: File
     reader = WalReader()
     for path in paths:
         script = Script(file="observe/wal_segment.sh", values={"path": path}, timeout_s=COPY_S)
+        await warn_of_sudo_log(cluster, host)
         output = await cluster.query(host, script, MAX_SEGMENT_BYTES)
         if output.exit_code != 0:
             raise HostReadError(f"cannot read {path}")

@@ -157,6 +157,8 @@ async def _back_up(task: ClusterTask, session: Session) -> ClusterOutcome:
         error.message = f"{backup.path} is stored, but old backups are left: {error.message}"
         raise error
     warning += "; not read back, because the credentials may only write" if backup.is_write_only else ""
+    if backup.is_in_sudo_log:
+        warning += "; sudo's log on the master keeps a copy, with every Secret [sudo-log]"
     if names := sorted({finding.name for finding in backup.restore_blockers}):
         warning += f"; a restore would be blocked by {', '.join(names)}"
     return ClusterOutcome(f"{backup.path}, {format_size(backup.metadata.file.size_bytes)}{warning}", time.time())

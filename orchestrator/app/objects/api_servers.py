@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from orchestrator.app.session import refusals
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.session import Session
+from orchestrator.app.session.sudo_log import warn_of_sudo_log
 from orchestrator.core.hosts.api_calls import (
     CONNECTIONS,
     ApiAccess,
@@ -64,6 +65,8 @@ class HostApiClient:
 
         If the output is too large, the two halves are sent one after the other.
         """
+        if any("/secrets" in request.path for request in requests):
+            await warn_of_sudo_log(self.cluster, self.host)
         output = await self.cluster.query(self.host, api_request_script(self.access, requests))
         if output.failure is Failure.TOO_LONG and (half := len(requests) // 2):
             first = await self.send_batch(requests[:half])

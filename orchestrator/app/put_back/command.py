@@ -21,6 +21,7 @@ from orchestrator.app.session.confirm import confirm_plan
 from orchestrator.app.session.ids import laptop_name, new_run_id
 from orchestrator.app.session.plan_header import assemble_plan, no_outage_estimate
 from orchestrator.app.session.session import Session
+from orchestrator.app.session.sudo_log import warn_of_sudo_log
 from orchestrator.app.sources.archives import Archive, open_archive
 from orchestrator.core.backups.host_changes import (
     paths_to_write,
@@ -127,6 +128,7 @@ async def check_undo_put_back(
 
     async def read_saved(host: str, path: str) -> str | None:
         directory, name = posixpath.split(path)
+        await warn_of_sudo_log(cluster, host)
         script = query_script("recover/keys.sh", {"file": f"{directory}/.kr-{undone.run}.{name}"})
         output = await cluster.query(host, script)
         if output.failure:

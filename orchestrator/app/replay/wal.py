@@ -14,6 +14,7 @@ from pathlib import Path
 from orchestrator.adapters.replay.segments import find_local_sources, read_segment_file, unpack_segment
 from orchestrator.app.replay.locations import wal_locations
 from orchestrator.app.session.cluster import Cluster
+from orchestrator.app.session.sudo_log import warn_of_sudo_log
 from orchestrator.core import timeouts
 from orchestrator.core.backups.locations import HostLocation, parse_location
 from orchestrator.core.hosts.host_facts import HostFacts
@@ -114,6 +115,7 @@ class WalAccess:
             assert self.cluster is not None
             values = {"path": path, "head_bytes": str(head_bytes or "")}
             script = Script(file="observe/wal_segment.sh", values=values, timeout_s=timeouts.COPY_S)
+            await warn_of_sudo_log(self.cluster, source.host)
             output = await self.cluster.query(source.host, script, MAX_SEGMENT_BYTES)
             if output.exit_code != 0:
                 raise WalError(printable(output.reason))

@@ -8,6 +8,7 @@ from collections.abc import Iterable
 from orchestrator.adapters.stores.snapshot_file import open_snapshot
 from orchestrator.adapters.stores.spool import private_spool
 from orchestrator.app.session.cluster import Cluster
+from orchestrator.app.session.sudo_log import warn_of_sudo_log
 from orchestrator.core.hosts.history import is_older
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.call import Script
@@ -43,6 +44,7 @@ async def _read_database(cluster: Cluster, facts: HostFacts, snapshot: SnapshotF
         return None
     size_bytes = facts.volume.database_bytes
     cluster.reporter.note(f"reading today's objects from the database on {facts.host} ({format_size(size_bytes)})")
+    await warn_of_sudo_log(cluster, facts.host)
     values = {"database": f"{facts.member.config.member_path}/snap/db"}
     command = cluster.command(Script(file="observe/database.sh", values=values, timeout_s=COPY_S))
     reader = ContentsReader()

@@ -16,6 +16,7 @@ from orchestrator.app.runs.extension import RunExtension
 from orchestrator.app.runs.remake import missing_snapshot_error, remake_snapshot
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.session import Session
+from orchestrator.app.session.sudo_log import warn_of_sudo_log
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.outcome import Command
 from orchestrator.core.model.plan import Plan, Push
@@ -72,6 +73,7 @@ class PushSources:
             output = await remote.query(Command(("stat", "-L", "-c", "%s", push.source_path)))
             size_bytes = to_int(output.text, -1)
             if output.exit_code == 0 and size_bytes == (push.size_bytes or max(0, size_bytes)):
+                await warn_of_sudo_log(self.cluster, push.source_host)
                 return self._remote_source(push.source_host, push.source_path, size_bytes)
         if push.sha256 and (other := await self._from_any_master(push)):
             return other
@@ -120,6 +122,7 @@ class PushSources:
             script = Script(file="stage/is_received.sh", values={"path": path, "sha256": push.sha256})
             output = await self.cluster.remotes[host.name].query(self.cluster.command(script))
             if output.exit_code == 0:
+                await warn_of_sudo_log(self.cluster, host.name)
                 return self._remote_source(host.name, path, push.size_bytes, push.sha256)
         return None
 

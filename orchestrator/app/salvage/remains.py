@@ -10,6 +10,7 @@ from dataclasses import dataclass, field, replace
 from orchestrator.app.replay.locations import wal_locations
 from orchestrator.app.salvage.request import SalvageRequest
 from orchestrator.app.session.cluster import Cluster
+from orchestrator.app.session.sudo_log import warn_of_sudo_log
 from orchestrator.app.sources.remote_snapshot import SnapshotJobError
 from orchestrator.core.backups.locations import HostLocation, NewestInDirectory
 from orchestrator.core.backups.salvage import (
@@ -132,6 +133,7 @@ async def read_wal_end(cluster: Cluster, facts: HostFacts) -> SalvageCandidate |
     if facts.member.config is None:
         return SnapshotJobError("its etcd configuration cannot be read")
     fault = ""
+    await warn_of_sudo_log(cluster, facts.host)
     for _ in range(_MAX_WAL_READS):
         output = await cluster.query(facts.host, wal_end_query(facts.member.config), MAX_WAL_FILE_BYTES)
         if output.exit_code != 0:

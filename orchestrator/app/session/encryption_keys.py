@@ -11,6 +11,7 @@ from orchestrator.adapters.objects.at_rest import NO_KEYS, EncryptionKeys, parse
 from orchestrator.adapters.user_file import read_file
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.session import Session
+from orchestrator.app.session.sudo_log import warn_of_sudo_log
 from orchestrator.core.backups.locations import HostLocation, parse_location
 from orchestrator.core.model.call import Script
 from orchestrator.core.text import group_reasons
@@ -34,6 +35,7 @@ async def read_remote_keys(cluster: Cluster, file: HostLocation) -> EncryptionKe
     await cluster.connect({file.host} & {host.name for host in cluster.inventory.workers})
     if file.host not in cluster.connections.hosts:
         raise UsageError(f"the inventory has no host {file.host}")
+    await warn_of_sudo_log(cluster, file.host)
     output = await cluster.query(
         file.host, Script(file="recover/keys.sh", values={"file": file.path}, timeout_s=API_REQUEST_S)
     )

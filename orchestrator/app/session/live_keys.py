@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 
 from orchestrator.app.session.cluster import Cluster
+from orchestrator.app.session.sudo_log import warn_of_sudo_log
 from orchestrator.core.cost.live_keys import (
     FIRST_KEY,
     VALUES_PER_PAGE,
@@ -74,6 +75,8 @@ async def read_live_values(
     if len(keys) > VALUES_PER_PAGE:
         cluster.reporter.note(f"reading {pluralize(len(keys), 'changed object')} from {member.host}")
     values: dict[bytes, bytes | None] = {}
+    if any(b"/secrets/" in key for key in keys):
+        await warn_of_sudo_log(cluster, member.host)
     page_size = VALUES_PER_PAGE
     start = 0
     total_bytes = 0

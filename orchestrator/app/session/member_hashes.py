@@ -9,6 +9,7 @@ from dataclasses import dataclass, replace
 from orchestrator.adapters.stores.snapshot_file import open_snapshot
 from orchestrator.adapters.stores.spool import private_spool
 from orchestrator.app.session.cluster import Cluster
+from orchestrator.app.session.sudo_log import warn_of_sudo_log
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.outcome import Output
 from orchestrator.core.model.proof import RestoredState
@@ -42,6 +43,7 @@ class MemberHasher:
     async def _fill_in(self, host: str, values: Mapping[str, str | tuple[str, ...]], text: str) -> str:
         assert self.cluster.stream is not None
         script = Script(file="observe/snapshot.sh", values={name: values[name] for name in _VALUES}, timeout_s=COPY_S)
+        await warn_of_sudo_log(self.cluster, host)
         current = await _receive(self.cluster.stream(host, self.cluster.command(script), _MAX_SNAPSHOT_BYTES))
         text = await asyncio.to_thread(snapshot_hashes.fill_in_hashes, text, current)
         if self.restored is None or current.facts.compacted_revision == self.restored.compacted_revision:

@@ -12,6 +12,7 @@ from orchestrator.adapters.stores import age
 from orchestrator.adapters.stores.archive import read_archive
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
+from orchestrator.app.session.sudo_log import warn_of_sudo_log
 from orchestrator.app.sources.locations import open_directory, open_location
 from orchestrator.core.backups.archive_choice import (
     ALL_HOSTS,
@@ -248,6 +249,8 @@ async def _read(location: Location, identity: Path | None, cluster: Cluster) -> 
     content = bytearray()
     max_bytes = MAX_HOST_FILES_BYTES * max(1, len(cluster.inventory.hosts))  # a rehearsal may have no inventory
     async with open_location(location, cluster) as stored:
+        if isinstance(location, HostLocation):
+            await warn_of_sudo_log(cluster, location.host)
         async for chunk in stored.chunks():
             content += chunk
             if len(content) > max_bytes:

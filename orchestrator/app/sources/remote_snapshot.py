@@ -18,6 +18,7 @@ from orchestrator.adapters.stores.snapshot_file import open_snapshot
 from orchestrator.adapters.stores.spool import Spool
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.ids import new_attempt_name
+from orchestrator.app.session.sudo_log import warn_of_sudo_log
 from orchestrator.core import timeouts
 from orchestrator.core.checks.health import explain_failed_snapshot
 from orchestrator.core.hosts.etcd_config import EtcdConfig
@@ -91,6 +92,7 @@ class RemoteSnapshotJob:
 
     async def download(self, spool: Spool, name: str, *consumers: KeyConsumer) -> SnapshotFacts:
         """Download the snapshot to the spool's temporary file ``name``, verify it, and return its facts."""
+        await warn_of_sudo_log(self.cluster, self.remote.name)
         path = f"{self.directory}/safety.db"
         try:
             size_bytes, sha256 = await MasterSnapshot(self.remote, path, self.cluster.scripts).measure()

@@ -6,6 +6,7 @@ import math
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping
 
+from orchestrator.core.checks.sudo_log import check_sudo_log
 from orchestrator.core.hosts.completion import find_kubeconfig
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.parse_host import restrict_to_root_command
@@ -124,7 +125,7 @@ def check_host_usable(host: Host, facts: HostFacts) -> Iterator[Finding]:
 
 
 def _check_system_tools(host: Host, facts: HostFacts) -> Iterator[Finding]:
-    """Warn about old system tools, and about a sudo that logs its input."""
+    """Warn about old system tools, and about a sudo that logs transfers."""
     versions = facts.machine.versions
     old = [
         f"{name} {versions[name][0]}.{versions[name][1]}"
@@ -138,13 +139,7 @@ def _check_system_tools(host: Host, facts: HostFacts) -> Iterator[Finding]:
             f"older than the oldest supported versions: {', '.join(old)}",
             "try `orchestrator backup` first: it uses the same tools and stops nothing",
         )
-    if facts.machine.sudo_logs:
-        yield warn(
-            Check.SUDO_LOG,
-            host.name,
-            "sudo logs its input here: the snapshot, with every Secret, would stay in sudo's log",
-            "turn it off for this login (sudoers: Defaults:LOGIN !log_input, !log_stdin), or delete that log later",
-        )
+    yield from check_sudo_log(host.name, facts.machine.sudo_logs)
 
 
 def check_unknown_api_server(host: Host, facts: HostFacts) -> Iterator[Finding]:

@@ -177,7 +177,7 @@ class MachineFacts:
         resolves: The addresses to which each peer's name resolves on this host.
         noexec: Whether the filesystem of the state directory is mounted noexec.
         unsafe_state_paths: The components of the state directory's path that users other than root can change.
-        sudo_logs: Whether sudo logs its input.
+        sudo_logs: Which of `input` and `output` sudo logs, or None if that is unknown.
         versions: The major and minor versions of systemd, coreutils and util-linux.
         runtimes: The state of each container runtime's unit.
         hung_runtimes: The runtimes that are running but do not respond.
@@ -205,7 +205,7 @@ class MachineFacts:
     noexec: bool = False
     is_state_in_memory: bool = False
     unsafe_state_paths: tuple[str, ...] = ()
-    sudo_logs: bool = False
+    sudo_logs: tuple[str, ...] | None = ()
     versions: dict[str, tuple[int, int]] = field(default_factory=dict)
     runtimes: dict[str, str] = field(default_factory=dict)
     hung_runtimes: tuple[str, ...] = ()

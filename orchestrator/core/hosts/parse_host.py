@@ -23,6 +23,7 @@ from orchestrator.core.hosts.kubelet import parse_kubelet
 from orchestrator.core.hosts.network import parse_names, parse_own_addresses, parse_routed_addresses
 from orchestrator.core.hosts.parse_member import parse_live_member, parse_trust
 from orchestrator.core.hosts.start_requirements import read_start_requirements
+from orchestrator.core.hosts.sudo_log import parse_sudo_logs
 from orchestrator.core.inventory.inventory import Host, Role
 from orchestrator.core.inventory.values import is_host_path
 from orchestrator.core.runs.markers import parse_attempts, parse_bumps, parse_hold, parse_run
@@ -128,7 +129,7 @@ def read_volume(host_facts: HostFacts, facts: dict[str, str]) -> HostFacts:
     )
     machine = replace(
         host_facts.machine,
-        sudo_logs=any(not option.startswith("!") for option in facts.get("sudo_logs", "").split()),
+        sudo_logs=parse_sudo_logs(facts),
         versions=parse_versions(facts.get("versions", "")),
     )
     api = replace(host_facts.api, etcd_answers=read_etcd_answers(facts))

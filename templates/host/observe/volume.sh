@@ -13,6 +13,7 @@
 #   hung         container runtimes that do not respond
 #   shared       files that must be identical on all masters
 {% include "host/lib/facts/facts.sh" %}
+{% include "host/lib/facts/sudo_facts.sh" %}
 {% include "host/lib/facts/side_by_side.sh" %}
 {% include "host/lib/facts/encryption_facts.sh" %}
 {% include "host/lib/facts/parent_disk.sh" %}
@@ -152,9 +153,7 @@ installation_facts() { # SHARED_FILE...
     begin_fact versions
     for tool in systemctl stat flock; do "$tool" --version 2>/dev/null | head -n 1; done
     end_fact
-    if [ -n "${SUDO_USER-}" ]; then # Uploads pass through sudo, which may log its input.
-        timeout 5 sudo -n -l -U "$SUDO_USER" 2>/dev/null | grep -oE '!?log_(input|stdin)' | fact sudo_logs
-    fi
+    sudo_facts
     find_images "$hung"
     begin_fact tools && restore_tools "$member" "$image" "$full_image"
     end_fact

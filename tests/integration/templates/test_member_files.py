@@ -27,6 +27,7 @@ class LocalCluster:
     """Runs a host's queries on this machine."""
 
     reporter = SimpleNamespace(note=print)
+    sudo_checked = frozenset([MASTER.name])
 
     def command(self, script):
         return script.command(builders.scripts()[script.file])

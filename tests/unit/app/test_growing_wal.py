@@ -36,7 +36,7 @@ def master_that_prints(*outputs):
         stdout = next(remaining)
         return Output(0, stdout) if stdout else Output(2, stderr=b"file size changed while zipping")
 
-    return SimpleNamespace(query=query)
+    return SimpleNamespace(query=query, sudo_checked={"m1", "master-1"})
 
 
 @pytest.mark.parametrize(

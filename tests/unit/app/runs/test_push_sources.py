@@ -47,6 +47,7 @@ def push_sources_on_resume(plan: Plan, masters: dict[str, Master]) -> PushSource
         connections=Connections({name: cast(Remote, master) for name, master in masters.items()}),
         clock=SystemClock(),
         reporter=cast(Reporter, None),
+        sudo_checked=set(masters),
     )
     return PushSources(cluster, plan, snapshot=None, is_first_attempt=False)
 

@@ -648,7 +648,7 @@ def test_state_directory_writable_by_others_blocks() -> None:
 
 
 def test_sudo_io_logging_warns() -> None:
-    facts = masters() | {FIRST: altered(masters()[FIRST], sudo_logs=True)}
+    facts = masters() | {FIRST: altered(masters()[FIRST], sudo_logs=("output",))}
     assert [(finding.name, finding.host, finding.severity) for finding in findings(facts)] == [
         ("sudo-log", FIRST, Severity.WARN)
     ]

@@ -1,0 +1,28 @@
+"""The check `sudo-log`: every transfer passes through sudo, which may keep a copy."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from orchestrator.core.model.check_name import Check
+from orchestrator.core.model.finding import Finding, unchecked, warn
+
+
+def check_sudo_log(host: str, streams: Sequence[str] | None) -> Iterator[Finding]:
+    """Suggest a tag, because a tag overrides every `Defaults` line."""
+    if streams is None:
+        yield unchecked(
+            Check.SUDO_LOG,
+            host,
+            "whether sudo logs transferred Secrets: `sudo -l` failed or was too slow",
+            "look for log_input and log_output in sudoers",
+        )
+    elif streams:
+        tags = " ".join(f"NOLOG_{stream.upper()}:" for stream in streams)
+        yield warn(
+            Check.SUDO_LOG,
+            host,
+            f"sudo logs its {' and '.join(streams)} here: transferred snapshots, Secrets and keys stay in sudo's log",
+            f"put `{tags}` before the command in this login's sudoers rule, "
+            "or delete that log later (by default in /var/log/sudo-io)",
+        )

@@ -1,0 +1,42 @@
+"""A download warns if sudo keeps a copy of it."""
+
+import asyncio
+from types import SimpleNamespace
+
+import pytest
+
+from orchestrator.app.session.sudo_log import warn_of_sudo_log
+from orchestrator.core.hosts.sudo_log import parse_sudo_logs
+from orchestrator.core.model.outcome import Output
+
+MARK = "0b9f6c1e-52a7-4d0c-9a53-7f1e2d3c4b5a"
+
+
+@pytest.mark.parametrize(
+    ("defaults", "rules", "streams"),
+    [
+        ("log_stdin,\n    log_stdout", "ALL", ("input", "output")),
+        ("log_output, !log_stdout, log_ttyout", "ALL", ()),
+        ("log_output\n    Defaults!/usr/bin/sudoreplay !log_output", "ALL", ("output",)),
+        ("use_pty\n    Defaults>bin log_output    Defaults!/bin/bash, /bin/sh log_input", "ALL", ("input",)),
+        ("use_pty", "LOG_OUTPUT: /bin/id, /bin/sh -s, NOLOG_OUTPUT: /bin/ls", ("output",)),
+        ("log_output", "NOPASSWD: NOLOG_OUTPUT: ALL\n    (bin) LOG_OUTPUT: ALL", ()),
+        ("log_output", "NOLOG_OUTPUT: ALL\n    (root) ALL", ("output",)),
+    ],
+)
+def test_last_setting_for_a_root_shell_decides(defaults, rules, streams):
+    listing = f"Matching Defaults entries for a on b:\n    {defaults}\n\n"
+    listing += f"User a may run the following commands on b:\n    (ALL : ALL) {rules}\n"
+    assert parse_sudo_logs({"sudo_rules": listing}) == streams
+
+
+@pytest.mark.parametrize(("listing", "count"), [("log_output", 1), ("unlisted", 1), ("log_input", 0), ("", 0)])
+def test_downloads_warn_once_per_host(listing, count):
+    async def query(host, script):
+        return Output(0, f"\n{MARK} sudo_rules\n{listing}\n{MARK}\n".encode())
+
+    notes = []
+    cluster = SimpleNamespace(query=query, sudo_checked=set(), reporter=SimpleNamespace(note=notes.append))
+    for _ in range(2):
+        asyncio.run(warn_of_sudo_log(cluster, "master-1"))
+    assert len(notes) == count
