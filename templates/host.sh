@@ -272,6 +272,7 @@ publish_part() { # PATH SHA256 PART: renames PART to PATH and prints `whole`, or
 # belongs to that run and is not touched.
 heartbeat() {
     while read -r _; do
+        printf '\n\n' # Acknowledge the request before the disk can delay the reply.
         if [ "$(cat "$1/$2/attempt")" != "$3" ]; then
             echo "fenced $(cat "$1/$2/attempt")"
             return 0

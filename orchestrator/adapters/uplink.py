@@ -38,10 +38,11 @@ class Parcel:
     size_bytes: int
     turn: asyncio.Future[None]
     sent_s: float = 0.0
+    in_flight_bytes: int = 0  # when it was sent, including itself
 
 
 @dataclass(slots=True)
-class _HostClock:
+class HostClock:
     """A clock that stands still while something for the host is undelivered."""
 
     undelivered: int = 0
@@ -63,7 +64,7 @@ class _HostClock:
 
 
 class UplinkGate:
-    """Limits the bytes on their way to all hosts, and implements ``ports.Uplink``.
+    """Limits the bytes on their way to all hosts.
 
     A sender awaits ``admit``, sends, and calls ``confirm`` when the host has the bytes. A dead host confirms nothing.
     Its parcel counts as delivered once a later one has arrived, or once the slowest link would have carried it.
@@ -76,7 +77,10 @@ class UplinkGate:
         self._confirmed: deque[tuple[float, int]] = deque()  # time and size
         self._confirmed_bytes = 0
         self._round_trip_s = math.inf
-        self._clocks: dict[str, _HostClock] = defaultdict(_HostClock)
+        self._queued_s = math.inf
+        self._first_slow: tuple[int, float] | None = None  # bytes in flight and round trip
+        self._drained_at_s = 0.0
+        self.clocks: dict[str, HostClock] = defaultdict(HostClock)
 
     @property
     def window_bytes(self) -> int:
@@ -84,12 +88,20 @@ class UplinkGate:
         oldest_s = _now_s() - self._round_trip_s - QUEUE_S
         while self._confirmed and self._confirmed[0][0] < oldest_s:
             self._confirmed_bytes -= self._confirmed.popleft()[1]
-        return max(MIN_WINDOW_BYTES, self._confirmed_bytes)
+        if self._first_slow and self._confirmed_bytes < MIN_WINDOW_BYTES <= self._first_slow[0]:
+            return MIN_WINDOW_BYTES // 2  # measuring the latency needs a second, different load
+        growth = 2 if self._queued_s < self._round_trip_s / 8 else 1
+        return max(MIN_WINDOW_BYTES, growth * self._confirmed_bytes)
+
+    @property
+    def is_busy(self) -> bool:
+        """Whether the bytes in flight could delay a reply by more than a second on the slowest link."""
+        return self._on_the_way_bytes > MIN_WINDOW_BYTES / WINDOW_S
 
     async def admit(self, host: str, size_bytes: int, priority: Priority) -> Parcel:
         """Wait until the bytes may be sent. The host's clock stands still until they are delivered."""
         parcel = Parcel(host, size_bytes, asyncio.get_running_loop().create_future())
-        self._clocks[host].stop()
+        self.clocks[host].stop()
         if priority is Priority.MASTER:
             self._send(parcel)
         else:
@@ -99,19 +111,33 @@ class UplinkGate:
             await parcel.turn
         except asyncio.CancelledError:
             if parcel.turn.cancelled():
-                self._clocks[host].resume()
+                self.clocks[host].resume()
             self.forget(parcel)
             raise
         return parcel
 
     def confirm(self, parcel: Parcel) -> None:
         """Record that the host has received the parcel."""
-        self._round_trip_s = min(self._round_trip_s, _now_s() - parcel.sent_s)
+        self._measure_latency(parcel.in_flight_bytes, _now_s() - parcel.sent_s)
         self._confirmed.append((_now_s(), parcel.size_bytes))
         self._confirmed_bytes += parcel.size_bytes
         for delivered in self._delivered_with(parcel):
             self._remove(delivered)
         self._send_waiting()
+
+    def _measure_latency(self, in_flight_bytes: int, round_trip_s: float) -> None:
+        """Keep the shortest round trip, but follow a rise. Unlike a queue, latency is the same for any load."""
+        self._round_trip_s = min(self._round_trip_s, round_trip_s)
+        self._queued_s = round_trip_s - self._round_trip_s
+        if self._queued_s < QUEUE_S:
+            self._first_slow = None
+            return
+        self._first_slow = self._first_slow or (in_flight_bytes, round_trip_s)
+        (few_bytes, few_s), (many_bytes, many_s) = sorted((self._first_slow, (in_flight_bytes, round_trip_s)))
+        if many_bytes > 1.25 * few_bytes:
+            s_per_byte = (many_s - few_s) / (many_bytes - few_bytes)
+            self._round_trip_s = max(self._round_trip_s, few_s - few_bytes * abs(s_per_byte))
+            self._first_slow = None
 
     def forget(self, parcel: Parcel) -> None:
         """Stop counting a parcel that may never be confirmed. This does nothing if the parcel no longer counts."""
@@ -120,20 +146,20 @@ class UplinkGate:
             self._send_waiting()
 
     def is_waiting(self, host: str) -> bool:
-        return self._clocks[host].undelivered > 0
+        return self.clocks[host].undelivered > 0
 
     @contextlib.contextmanager
     def waiting(self, host: str) -> Iterator[None]:
         """Stop the host's clock while it waits in another queue of the laptop."""
-        self._clocks[host].stop()
+        self.clocks[host].stop()
         try:
             yield
         finally:
-            self._clocks[host].resume()
+            self.clocks[host].resume()
 
     def host_time_s(self, host: str) -> float:
         """Return the event loop's time, less all the time in which the host has waited for the laptop."""
-        return self._clocks[host].read()
+        return self.clocks[host].read()
 
     @contextlib.asynccontextmanager
     async def timeout(self, host: str, limit_s: float) -> AsyncIterator[None]:
@@ -178,14 +204,19 @@ class UplinkGate:
     def _send(self, parcel: Parcel) -> None:
         parcel.sent_s = _now_s()
         self._on_the_way_bytes += parcel.size_bytes
-        longest_s = WINDOW_S * self._on_the_way_bytes / self.window_bytes
+        parcel.in_flight_bytes = self._on_the_way_bytes
+        # The window shrinks when the link fails. That must not stretch the time for the bytes that were sent before.
+        s_per_byte = WINDOW_S / max(self.window_bytes, MIN_WINDOW_BYTES)
+        after_others_s = max(0.0, self._drained_at_s - _now_s()) + s_per_byte * parcel.size_bytes
+        longest_s = min(after_others_s, s_per_byte * self._on_the_way_bytes)
+        self._drained_at_s = _now_s() + longest_s
         self._on_the_way[parcel] = asyncio.get_running_loop().call_later(longest_s, self.forget, parcel)
         parcel.turn.set_result(None)
 
     def _remove(self, parcel: Parcel) -> None:
         self._on_the_way.pop(parcel).cancel()
         self._on_the_way_bytes -= parcel.size_bytes
-        self._clocks[parcel.host].resume()
+        self.clocks[parcel.host].resume()
 
 
 def _now_s() -> float:

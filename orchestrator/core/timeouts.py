@@ -48,7 +48,7 @@ SETTLE_WAIT_S = 600.0
 """How long a new attempt waits for an older attempt's action to release a host. The longest actions copy data."""
 
 FENCE_QUERY_S = 10.0
-"""Checking, after a failure, whether a later attempt has taken over. The check ignores unreachable masters."""
+"""How old the check that no later attempt has taken over may be when a hook starts on the laptop."""
 
 DOWN_QUERY_S = 10.0
 """Checking, after a failure, which services are still down. On a timeout, the error is printed without that list."""
@@ -151,10 +151,10 @@ STAGGER_S = 20.0
 """How long to wait for a member before starting the next one anyway. kubelet starts a pod within a few seconds."""
 
 LATE_S = 5.0
-"""How long a master may be unresponsive before it counts as late. A host that is merely busy responds sooner."""
+"""The interval between checks for an unreachable master, if the operator decides whether to skip it."""
 
 LATE_POLL_S = 1.0
-"""The interval between checks that a master still responds, while the other masters may be waiting for it."""
+"""That interval if such a master is skipped automatically."""
 
 OVERDUE_S = 60.0
 """How long a member may take to start after a quorum has started. All members open the same data, so they keep pace."""
@@ -245,12 +245,18 @@ WORKERS_S = 15.0
 """How long a command waits when no worker answers any more, before it goes on without the rest. A worker's login, its
 facts and its list of pods each take a second or two."""
 
+PING_S = 2.0
+"""The interval of pings on a connection that is in use, and the time after which a reply is overdue."""
+
+LINK_LOST_S = 90.0
+"""How long all time limits are paused while no host responds. That is enough to join another network and its VPN."""
+
 RECONNECT_S = 30.0
 """Reconnecting to a host that has responded before. A restarting switch or sshd is back within this time."""
 
 HEARTBEAT_S = 15.0
-"""The interval of SSH keep-alives, and of the heartbeats that tell the masters that an attempt is still running. A
-heartbeat is stale after four missed intervals."""
+"""The interval of SSH keep-alives, and the longest interval of the heartbeats that tell the masters that an attempt is
+still running. A heartbeat is stale after four of these intervals."""
 
 ACTION_POLL_S = 20
 """How long one request waits for an action to finish. After that, the request is repeated."""

@@ -46,10 +46,10 @@ from orchestrator.core.runs.way_out import barrier_is_stuck, steps_are_stuck, wi
 from orchestrator.core.runs.workers import may_have_restarted_workers
 from orchestrator.core.text import group_reasons, one_per_line
 from orchestrator.engine.actions import ActionRunner
+from orchestrator.engine.deadline import SharedDeadline
 from orchestrator.engine.fence import Fence
 from orchestrator.engine.hooks import HookRunner
 from orchestrator.engine.parked_pods import ParkedPods
-from orchestrator.engine.patience import Patience
 from orchestrator.engine.pod_steps import PodSteps
 from orchestrator.engine.probes import Prober
 from orchestrator.engine.recorder import ResultRecorder
@@ -98,7 +98,7 @@ class Coordinator:
     confirm_pause: Callable[[Pause], Awaitable[bool]]
     hooks: HookRunner
     workers: Workers
-    patience: Patience = field(default_factory=Patience)
+    deadline: SharedDeadline = field(default_factory=SharedDeadline)
     transfers: TransferManager | None = None
     hasher: SnapshotHasher | None = None
     wait_for_leaders: Callable[[Proof | None], Awaitable[bool]] | None = None
@@ -124,7 +124,7 @@ class Coordinator:
 
     def __post_init__(self) -> None:
         self._prober = Prober(self.plan, self.remotes, self.clock, self.stop, self.hasher)
-        self._fence = Fence(self.plan, self.attempt, self.remotes, self.patience.uplink)
+        self._fence = Fence(self.plan, self.attempt, self.remotes, self.deadline)
         self._stragglers = Stragglers(
             self.plan, self.attempt, self.remotes, self.reporter, self.clock, self.late, self.render
         )
@@ -143,7 +143,7 @@ class Coordinator:
             self.plan,
             self.remotes,
             self.workers,
-            self.patience,
+            self.deadline,
             self._fence,
             self._runner,
             self.clock,
@@ -369,7 +369,7 @@ class Coordinator:
             phase=phase,
             remotes=self.remotes,
             workers=self.workers,
-            patience=self.patience,
+            deadline=self.deadline,
             fence=self._fence,
             runner=self._runner,
             clock=self.clock,

@@ -17,11 +17,11 @@ from orchestrator.core.model.outcome import ActionRecord
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.runs.markers import fenced_message, supersedes
 from orchestrator.core.runs.progress import suggest_resume
-from orchestrator.core.timeouts import FENCE_QUERY_S, SETTLE_WAIT_S
+from orchestrator.core.timeouts import SETTLE_WAIT_S
+from orchestrator.engine.deadline import SharedDeadline
 from orchestrator.engine.observe import read_newest_attempt_name
-from orchestrator.engine.patience import time_limit
 from orchestrator.errors import HaltedError, LockedError, OrchestratorError, UnreachableError, suggest_command
-from orchestrator.ports import Remote, Uplink
+from orchestrator.ports import Remote
 
 
 @dataclass(slots=True)
@@ -35,7 +35,7 @@ class Fence:
     plan: Plan
     attempt: str
     remotes: Mapping[str, Remote]
-    uplink: Uplink | None = None
+    deadline: SharedDeadline = field(default_factory=SharedDeadline)
     records: dict[str, list[ActionRecord]] = field(default_factory=dict)
 
     async def settle(self, hosts: Iterable[str]) -> dict[str, OrchestratorError]:
@@ -71,9 +71,8 @@ class Fence:
             if isinstance(attempt, str) and supersedes(attempt, self.attempt):
                 raise self.fenced_error(host.name, attempt)
 
-    async def _read_newest_attempt(self, host: Host) -> str:
-        async with time_limit(self.uplink, host.name, FENCE_QUERY_S):
-            return await read_newest_attempt_name(self.remotes, host, self.plan.run)
+    async def _read_newest_attempt(self, host: Host) -> str | None:
+        return await self.deadline.wait(host.name, read_newest_attempt_name(self.remotes, host, self.plan.run))
 
     def fenced_error(self, host: str, newer_attempt: str) -> LockedError:
         return self.locked_error(f"{host}: {fenced_message(newer_attempt)}")

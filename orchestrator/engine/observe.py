@@ -17,7 +17,7 @@ from orchestrator.core.inventory.inventory import Host, Inventory, Role
 from orchestrator.core.model.outcome import MAX_OUTPUT_BYTES, Failure, Output
 from orchestrator.core.text import group_reasons, one_per_line, with_advice
 from orchestrator.core.timeouts import QUERY_S, SLOW_HOST_ADVICE
-from orchestrator.engine.patience import Patience
+from orchestrator.engine.deadline import SharedDeadline
 from orchestrator.errors import (
     LoginError,
     OrchestratorError,
@@ -86,13 +86,13 @@ async def observe(
     *,
     known: KnownFacts | None = None,
     with_members: bool = True,
-    patience: Patience | None = None,
+    deadline: SharedDeadline | None = None,
     wait_for: Callable[[str], Awaitable[None]] | None = None,
 ) -> Observation:
     """Gather the facts of all hosts concurrently, or only of the hosts named in ``only``.
 
     ``wait_for`` gives a silent host more time to connect, while the others are examined. A worker that misses the limit
-    of ``patience`` is given up.
+    of ``deadline`` is given up.
     """
     names = connections.hosts if only is None else connections.hosts.intersection(only)
     hosts = [host for host in inventory.hosts if host.name in names and host.role is not Role.SKIPPED]
@@ -106,8 +106,8 @@ async def observe(
         store = answers.whole if with_members or host.name in answers.whole else answers.without_member
         if host.name not in store:
             gathering = _gather_facts(host, connections, distro, scripts, clock, with_member=with_members)
-            if patience and host.role is Role.WORKER:
-                answer = await patience.wait(host.name, gathering) or patience.failure(host.name)
+            if deadline and host.role is Role.WORKER:
+                answer = await deadline.wait(host.name, gathering) or deadline.failure(host.name)
                 if isinstance(answer, Output):
                     connections.give_up(host.name, answer)
                     return answer

@@ -29,12 +29,13 @@ from orchestrator.core.runs.pod_steps import (
 from orchestrator.core.runs.progress import worker_failure_error
 from orchestrator.core.runs.result import RunResult, StepResult
 from orchestrator.core.text import group_reasons, join_names, truncate_list
-from orchestrator.core.timeouts import HELD_KUBELET_S, SILENT_S, STOPPING_NOTICE_S
+from orchestrator.core.timeouts import HELD_KUBELET_S, STOPPING_NOTICE_S
+from orchestrator.engine.deadline import SharedDeadline, while_reachable
 from orchestrator.engine.fence import Fence
-from orchestrator.engine.patience import Patience, time_limit, while_responding
+from orchestrator.engine.observe import read_bytes
 from orchestrator.engine.steps import StepRunner
 from orchestrator.errors import LockedError
-from orchestrator.ports import Clock, HostReadError, Remote, Reporter, Uplink, Workers
+from orchestrator.ports import Clock, HostReadError, Remote, Reporter, Workers
 
 _Work = Coroutine[Any, Any, str | None]
 """Work on one host, which returns why it has failed, or None."""
@@ -50,7 +51,7 @@ class PodSteps:
     plan: Plan
     remotes: Mapping[str, Remote]
     workers: Workers
-    patience: Patience
+    deadline: SharedDeadline
     fence: Fence
     runner: StepRunner
     clock: Clock
@@ -83,7 +84,7 @@ class PodSteps:
             self._raise_if_failed()
 
     async def _start_stops(self, phase: Phase) -> Mapping[str, Sequence[str]]:
-        replaced = await read_replaced_pods(self.plan, self.remotes, self.patience.uplink)
+        replaced = await read_replaced_pods(self.plan, self.remotes, self.deadline)
         steps = due_steps(self.plan, StepName.DOWN_WORKLOADS, replaced)
         hosts = [step.host for step in steps if step.host in replaced]
         if hosts:
@@ -94,7 +95,7 @@ class PodSteps:
 
     async def _start_releases(self, phase: Phase) -> None:
         if self._replaced is None:  # an earlier attempt has stopped the pods
-            self._replaced = asyncio.ensure_future(read_replaced_pods(self.plan, self.remotes, self.patience.uplink))
+            self._replaced = asyncio.ensure_future(read_replaced_pods(self.plan, self.remotes, self.deadline))
         steps = due_steps(self.plan, StepName.API_KUBELET, await self._replaced)
         _start(self._releases, steps, lambda step: self._release(step, phase))
 
@@ -174,9 +175,9 @@ class PodSteps:
             return _NOT_REACHABLE
         settling = self.fence.settle([step.host])
         if self._began_outage:
-            errors = await self.patience.wait(step.host, settling)
+            errors = await self.deadline.wait(step.host, settling)
         else:  # an earlier attempt's step may hold the lock for as long as pods take to stop
-            errors = await while_responding(self.remotes[step.host], settling)
+            errors = await while_reachable(self.remotes[step.host], settling)
         if errors is None:
             return _SILENT
         error = errors.get(step.host)
@@ -187,7 +188,7 @@ class PodSteps:
             return _NOT_REACHABLE
         work = self.runner.run(step, phase=phase.model_copy(update={"barrier": None}))
         try:
-            results = await while_responding(self.remotes[step.host], work)
+            results = await while_reachable(self.remotes[step.host], work)
         except LockedError as error:  # only the masters decide whether another attempt has taken over
             return error.message.removeprefix(f"{step.host}: ")
         if results is None:
@@ -205,21 +206,20 @@ def _start(tasks: _Tasks, steps: Iterable[Step], work: Callable[[Step], _Work]) 
 
 
 async def read_replaced_pods(
-    plan: Plan, remotes: Mapping[str, Remote], uplink: Uplink | None
+    plan: Plan, remotes: Mapping[str, Remote], deadline: SharedDeadline
 ) -> Mapping[str, Sequence[str]]:
     """Return the UIDs of the pods that were replaced after the plan, by host. If that is unknown, name every host."""
     if plan.parking is None:
         return {}
     hosts = [plan.inventory.host(step.host) for step in plan.steps_named(StepName.DOWN_REPLACED)]
-    reads = [_read(remotes[host.name], record_path(host, plan.run), uplink) for host in hosts if host.name in remotes]
+    reads = [_read(remotes[host.name], record_path(host, plan.run), deadline) for host in hosts if host.name in remotes]
     by_node = replaced_pods(plan.parking, await asyncio.gather(*reads))
     if by_node is None:
         return dict.fromkeys((host.name for host in plan.inventory.hosts), ())
     return {host.name: by_node[host.node] for host in plan.inventory.hosts if host.node in by_node}
 
 
-async def _read(remote: Remote, path: str, uplink: Uplink | None) -> bytes:
-    with suppress(HostReadError, TimeoutError):
-        async with time_limit(uplink, remote.name, SILENT_S):
-            return b"".join([chunk async for chunk in remote.read(path)])
+async def _read(remote: Remote, path: str, deadline: SharedDeadline) -> bytes:
+    with suppress(HostReadError):
+        return await deadline.wait(remote.name, read_bytes(remote, path)) or b""
     return b""

@@ -19,8 +19,8 @@ from orchestrator.core.runs.result import StepResult
 from orchestrator.core.runs.workers import seconds_left, unknown_workers
 from orchestrator.core.text import group_reasons, truncate_list
 from orchestrator.core.timeouts import BRIEFLY_SILENT_S
+from orchestrator.engine.deadline import SharedDeadline, while_reachable
 from orchestrator.engine.fence import Fence
-from orchestrator.engine.patience import Patience, while_responding
 from orchestrator.engine.steps import StepRunner
 from orchestrator.errors import LockedError, OrchestratorError, UnreachableError
 from orchestrator.ports import Clock, Remote, Reporter, Workers
@@ -46,7 +46,7 @@ class RollingRestart:
     phase: Phase
     remotes: Mapping[str, Remote]
     workers: Workers
-    patience: Patience
+    deadline: SharedDeadline
     fence: Fence
     runner: StepRunner
     clock: Clock
@@ -116,9 +116,9 @@ class RollingRestart:
         if host not in self.remotes:
             return UnreachableError("not reachable")
         if self.is_continued or self.plan.undoes:  # an older action may hold the host's lock for minutes
-            errors = await while_responding(self.remotes[host], self.fence.settle([host]))
+            errors = await while_reachable(self.remotes[host], self.fence.settle([host]))
         else:
-            errors = await self.patience.wait(host, self.fence.settle([host]))
+            errors = await self.deadline.wait(host, self.fence.settle([host]))
         if errors is None:
             return UnreachableError("does not respond")
         error = errors.get(host)

@@ -26,6 +26,7 @@ from orchestrator.core.runs.progress import suggest_resume
 from orchestrator.core.runs.result import StepResult
 from orchestrator.core.text import agree, join_names
 from orchestrator.core.timeouts import LATE_POLL_S, LATE_S, OVERDUE_S
+from orchestrator.engine.deadline import while_reachable
 from orchestrator.errors import HaltedError, Render, render_nothing
 from orchestrator.ports import Clock, Remote, Reporter
 
@@ -136,7 +137,7 @@ class Stragglers:
     async def _skip_unreachable(self, hosts: Collection[str]) -> bool:
         """Try to skip any unreachable masters among ``hosts``, and return whether one was skipped."""
         unreachable = await self._find_unreachable(self._active_masters(hosts))
-        if unreachable:  # check the other masters too: if none responds, the laptop's own connection has failed
+        if unreachable:  # the other masters may have no quorum either
             unreachable |= await self._find_unreachable(self._active_masters(self.plan.masters) - frozenset(hosts))
         return self._try_skip(unreachable, "does not respond")
 
@@ -146,8 +147,9 @@ class Stragglers:
         return frozenset(name for name, responded in zip(names, responses, strict=True) if not responded)
 
     async def _responds(self, host: str) -> bool:
-        output = await self.remotes[host].query(Command(("true",), timeout_s=LATE_S, give_up_s=LATE_S))
-        return output.exit_code == 0
+        remote = self.remotes[host]
+        await while_reachable(remote, remote.query(Command(("true",))))
+        return not remote.is_unreachable
 
     def _try_skip(self, masters: frozenset[str], reason: str) -> bool:
         """Skip these masters if the policy allows it, or else tell the operator how to skip them.

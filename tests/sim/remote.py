@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import hashlib
+import math
 from collections.abc import AsyncIterator, Sequence
 from dataclasses import replace
 from functools import partial
@@ -32,6 +33,7 @@ from tests.sim.world import World
 
 RECONNECT_S, HEARTBEAT_S, LATENCY_S = 30.0, 15.0, 0.05
 JOIN_S, GRACE_S = 20.0, 60.0
+VERDICT_S = 8.0
 SLOW_S = 100.0
 """Longer than the heartbeat timeout before a takeover, so a late action still runs when the next laptop settles."""
 
@@ -44,21 +46,24 @@ class SimRemote:
         self._host = host
         self._link = link
         self._run = ""
+        self._waiting_since_s = math.inf
         self._heartbeat: asyncio.Task[None] | None = None
 
     @property
     def name(self) -> str:
         return self._host.name
 
+    @property
+    def is_unreachable(self) -> bool:
+        """A stand-in for the liveness monitor's verdict."""
+        self._track_silence()
+        return now_s() - self._waiting_since_s >= VERDICT_S
+
     # --- the five operations ----------------------------------------------------------------------------
 
     async def query(self, command: Command) -> Output:
         self._link.count_round_trip(self.name)
-        try:
-            async with asyncio.timeout(command.give_up_s or None):
-                return await self._probe(command)
-        except TimeoutError:
-            return Output(None, failure=Failure.UNREACHABLE, detail=f"{self.name} does not respond")
+        return await self._probe(command)
 
     async def _probe(self, command: Command) -> Output:
         if _crashes_laptop(await self._start_call("look", command.argv[0])):
@@ -251,9 +256,14 @@ class SimRemote:
     async def _wait_until_reachable(self) -> bool:
         """Wait up to ``RECONNECT_S`` seconds for an unreachable host. Return True if the host is reachable."""
         deadline_s = now_s() + RECONNECT_S
+        self._track_silence()
         while not self._host.responds and now_s() < deadline_s:
             await asyncio.sleep(0.5)
+        self._track_silence()
         return self._host.responds
+
+    def _track_silence(self) -> None:
+        self._waiting_since_s = math.inf if self._host.responds else min(self._waiting_since_s, now_s())
 
     async def _settle_late(self, run: str, attempt: str, action_fault: ActionFault) -> None:
         await asyncio.sleep(action_fault.slow_s)

@@ -1,4 +1,4 @@
-"""A restore of many workers over a modelled link, with the product's logins' limit, engine and gate.
+"""A restore of many workers over a modelled link, with the product's engine, gate and liveness monitor.
 
 The masters and the first two workers are simulated hosts. The others are stand-ins, which only answer or fall silent.
 """
@@ -15,6 +15,7 @@ from typing import Any, cast
 from unittest.mock import AsyncMock
 
 from orchestrator.adapters.clock import SystemClock
+from orchestrator.adapters.liveness import LivenessMonitor, WatchedPeer
 from orchestrator.adapters.push_source import BytesSource
 from orchestrator.adapters.screen.reporters import QuietReporter
 from orchestrator.adapters.templates import read_templates
@@ -26,11 +27,11 @@ from orchestrator.core.inventory.declared import Restart
 from orchestrator.core.model.outcome import ActionOutcome, ActionResult, Command, Failure, Output, SettleResult
 from orchestrator.core.runs.result import RunResult
 from orchestrator.core.scripts import FUNCTION_TEMPLATES
-from orchestrator.core.timeouts import SILENT_S
+from orchestrator.core.timeouts import PING_S, SILENT_S
 from orchestrator.distros import KUBLR
 from orchestrator.engine.coordinator import Coordinator
+from orchestrator.engine.deadline import SharedDeadline
 from orchestrator.engine.hooks import HookRunner
-from orchestrator.engine.patience import Patience
 from orchestrator.errors import HaltedError
 from orchestrator.ports import Connections, PushSource, Remote
 from tests.sim.clock import VirtualClock, run_in_virtual_time
@@ -79,6 +80,9 @@ class Wire:
     _free_at_s: float = 0.0
     _known: set[tuple[str, str]] = field(default_factory=set)
 
+    def __post_init__(self) -> None:
+        self.monitor = LivenessMonitor(self.gate)
+
     def call_bytes(self, host: str, command: Command) -> int:
         size_bytes = CALL_BYTES + sum(map(len, command.values.values()))
         if (host, command.script) not in self._known:
@@ -87,12 +91,18 @@ class Wire:
         return size_bytes
 
     async def send(self, host: str, size_bytes: int, *, is_heard: bool = True) -> None:
-        priority = Priority.MASTER if host.startswith("master") else Priority.WORKER
-        parcel = await self.gate.admit(host, size_bytes, priority)
-        self._free_at_s = max(self._free_at_s, now_s()) + size_bytes / self.bytes_per_s
-        await asyncio.sleep(self._free_at_s + ROUND_TRIP_S - now_s())
+        parcel = await self.gate.admit(host, size_bytes, _priority(host))
+        await self.carry(size_bytes)
         if is_heard:
             self.gate.confirm(parcel)
+
+    async def carry(self, size_bytes: int) -> None:
+        self._free_at_s = max(self._free_at_s, now_s()) + size_bytes / self.bytes_per_s
+        await asyncio.sleep(self._free_at_s + ROUND_TRIP_S - now_s())
+
+
+def _priority(host: str) -> Priority:
+    return Priority.MASTER if host.startswith("master") else Priority.WORKER
 
 
 class StandInWorker:
@@ -116,19 +126,44 @@ class WiredRemote:
     wire: Wire
     hangs_at: str = ""
     is_hung: bool = False
+    _closed: asyncio.Event = field(default_factory=asyncio.Event)
+
+    def __post_init__(self) -> None:
+        self.peer = WatchedPeer(
+            self.name, True, lambda: not self._closed.is_set(), self._ping, self._log_in, self._closed.set
+        )
+        self.peer.priority = _priority(self.name)
+
+    @property
+    def is_unreachable(self) -> bool:
+        return self.peer.is_unreachable
+
+    async def _ping(self) -> bool:
+        await self.wire.carry(CALL_BYTES)
+        if self.is_hung:
+            await self._closed.wait()
+            return False
+        self.wire.monitor.on_bytes(self.peer)
+        return True
+
+    async def _log_in(self) -> bool:
+        await asyncio.sleep(2 * PING_S)
+        return not self.is_hung
 
     async def deliver(self, what: str, size_bytes: int) -> None:
-        await self.wire.send(self.name, size_bytes, is_heard=not self.is_hung)
-        self.is_hung |= what == self.hangs_at
-        if self.is_hung:
-            await asyncio.Event().wait()
+        with self.wire.monitor.watching(self.name):
+            await self.wire.send(self.name, size_bytes, is_heard=not self.is_hung)
+            self.is_hung |= what == self.hangs_at
+            if self.is_hung:
+                await asyncio.Event().wait()
+        self.wire.monitor.on_bytes(self.peer)
 
     async def _deliver_command(self, command: Command) -> None:
         await self.deliver(command.argv[0], self.wire.call_bytes(self.name, command))
 
     async def query(self, command: Command) -> Output:
         try:
-            async with self.wire.gate.timeout(self.name, command.give_up_s or command.timeout_s):
+            async with self.wire.gate.timeout(self.name, command.timeout_s):
                 await self._deliver_command(command)
         except TimeoutError:
             return _SILENCE
@@ -195,12 +230,13 @@ async def _restore(workers: int, wire: Wire, dead: set[str], hanging: Mapping[st
                 await asyncio.sleep(SILENT_S)
                 return Connections(failures={name: _SILENCE})
             await remotes[name].deliver("login", LOGIN_BYTES)
+            wire.monitor.add(remotes[name].peer)
         return Connections({name: cast(Remote, remotes[name]) for name in names})
 
     clock = VirtualClock()
     cluster = Cluster(inventory, KUBLR, builders.scripts(), Connections(), cast(SystemClock, clock), QuietReporter())
     cluster.log_in = log_in
-    cluster.patience = Patience(uplink=wire.gate)
+    cluster.deadline = SharedDeadline(remotes=cluster.remotes, is_held_up=wire.gate.is_waiting)
     await cluster.connect(remotes)
     await cluster.observe([host.name for host in inventory.workers])
     await read_host_pods(cluster)
@@ -223,7 +259,7 @@ async def _restore(workers: int, wire: Wire, dead: set[str], hanging: Mapping[st
         confirm_pause=AsyncMock(),
         hooks=HookRunner(plan, "1-000001", cluster.remotes, clock, AsyncMock(), frozenset()),
         workers=RunWorkers(cluster, plan),
-        patience=cluster.patience,
+        deadline=cluster.deadline,
     )
     await asyncio.sleep(10 - now_s() % 10)  # the simulated hosts act on whole seconds, which would blur the outage
     try:

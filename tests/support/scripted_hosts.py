@@ -79,6 +79,10 @@ class ScriptedHost:
         """Record that an earlier attempt has run the step."""
         self.settled = SettleResult((*self.settled.records, ActionRecord(step, 1, ActionState.ENDED, exit_code)))
 
+    @property
+    def is_unreachable(self):
+        return self.answers == [SILENT]
+
     def warm_up(self):
         pass
 

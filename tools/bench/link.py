@@ -25,12 +25,18 @@ _BURST_S = 0.02
 
 @dataclass(slots=True)
 class Link:
-    """The laptop's link. All connections share the uplink's ``mbit_s``; None and the other direction are unlimited."""
+    """The laptop's link. All connections share ``mbit_s``, and each gets ``down_mbit_s``. None is unlimited."""
 
     round_trip_ms: float
     mbit_s: float | None = None
+    down_mbit_s: float | None = None
+    _network: int = 0
     _free_at_s: float = 0.0
     _lock: threading.Lock = field(default_factory=threading.Lock)
+
+    def change_network(self) -> None:
+        """Drop all further data of the open connections, as if the laptop had another address."""
+        self._network += 1
 
     @contextmanager
     def proxy(self, address: str, port: int) -> Iterator[int]:
@@ -58,9 +64,16 @@ class Link:
         with laptop, suppress(OSError), socket.create_connection(server) as host:
             for end in (laptop, host):
                 end.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            replies = _start(lambda: self._delay(lambda: host.recv(_UNLIMITED_READ_BYTES), laptop))
+            replies = _start(lambda: self._delay(lambda: self._read_downlink(host), laptop))
             self._delay(lambda: self._read_uplink(laptop), host)
             replies.join()
+
+    def _read_downlink(self, host: socket.socket) -> bytes:
+        if not self.down_mbit_s:
+            return host.recv(_UNLIMITED_READ_BYTES)
+        chunk = host.recv(2 * _SEGMENT_BYTES)
+        time.sleep(len(chunk) * 8 / (self.down_mbit_s * 1e6))
+        return chunk
 
     def _read_uplink(self, laptop: socket.socket) -> bytes:
         """Return the laptop's next bytes, once the uplink has had the time to send them."""
@@ -77,13 +90,14 @@ class Link:
 
     def _delay(self, read: Callable[[], bytes], receiver: socket.socket) -> None:
         """Pass on what ``read`` returns, and then its end, half a round trip later."""
-        one_way_s = self.round_trip_ms / 2000
+        network = self._network
         in_flight: SimpleQueue[tuple[float, bytes]] = SimpleQueue()
         delivering = _start(lambda: _deliver(in_flight, receiver))
         with suppress(OSError):
             while chunk := read():
-                in_flight.put((time.monotonic() + one_way_s, chunk))
-        in_flight.put((time.monotonic() + one_way_s, b""))
+                if network == self._network:
+                    in_flight.put((time.monotonic() + self.round_trip_ms / 2000, chunk))
+        in_flight.put((time.monotonic() + self.round_trip_ms / 2000, b""))
         delivering.join()
 
 

@@ -26,6 +26,6 @@ def logged(method: Callable[..., Any], log: TextIO) -> Callable[..., Any]:
 
 if __name__ == "__main__":
     with Path(sys.argv.pop(1)).open("w") as log:
-        for name in ("run_once", "open_channel"):
+        for name in ("call", "open_channel"):
             setattr(Shell, name, logged(getattr(Shell, name), log))
         main()

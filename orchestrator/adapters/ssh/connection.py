@@ -12,20 +12,17 @@ import math
 import os
 import re
 import socket
+import sys
 from collections.abc import AsyncIterator
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import cast
 
 import asyncssh
-from tenacity import (
-    AsyncRetrying,
-    retry_if_exception,
-    stop_after_attempt,
-    stop_after_delay,
-    wait_random_exponential,
-)
+from tenacity import AsyncRetrying, retry_if_exception, stop_after_attempt, wait_random_exponential
 
+from orchestrator.adapters.liveness import WatchedPeer
 from orchestrator.adapters.ssh.algorithms import describe_mismatch
 from orchestrator.adapters.ssh.arguments import connect_arguments
 from orchestrator.adapters.ssh.control_master import ControlMaster
@@ -34,10 +31,10 @@ from orchestrator.adapters.ssh.dns import NameLookup, ResolvedHost, is_dns_name
 from orchestrator.adapters.ssh.errors import SshError, is_worth_retrying
 from orchestrator.adapters.ssh.identities import offered_keys, read_key_file
 from orchestrator.adapters.ssh.known_hosts import HostKeyCheck, fingerprint, is_revoked
+from orchestrator.adapters.ssh.ping import call_on_bytes, ping
 from orchestrator.adapters.ssh.proxy import ProxyProcess
 from orchestrator.adapters.ssh.route import Endpoint
 from orchestrator.adapters.ssh.scope import LoginScope
-from orchestrator.adapters.uplink import Priority
 from orchestrator.adapters.user_file import FileTooLargeError
 from orchestrator.core.model.outcome import Failure
 from orchestrator.core.timeouts import (
@@ -46,6 +43,8 @@ from orchestrator.core.timeouts import (
     CONNECT_S,
     DNS_S,
     HEARTBEAT_S,
+    LINK_LOST_S,
+    PING_S,
     RECONNECT_S,
     SILENT_S,
     SSH_CLOSE_S,
@@ -69,7 +68,6 @@ class Timeouts:
         silent_s: How long a command waits for the first sign of life from a host that it needs.
         briefly_silent_s: The same for a host that it can do without.
         reconnect_s: How long to keep trying to reconnect to a host that was reachable before.
-        keepalive_s: The interval of SSH keep-alive messages.
         heartbeat_s: The interval of the heartbeats that show a host that this program is still working on it.
         join_s: How long one SSH call waits for a detached command on the host. The call is then repeated.
         stall_s: How long the transfer of one chunk of a file may take.
@@ -82,8 +80,9 @@ class Timeouts:
     silent_s: float = SILENT_S
     briefly_silent_s: float = BRIEFLY_SILENT_S
     reconnect_s: float = RECONNECT_S
-    keepalive_s: float = HEARTBEAT_S
-    heartbeat_s: float = HEARTBEAT_S
+    ping_s: float = PING_S
+    link_lost_s: float = LINK_LOST_S
+    heartbeat_s: float = HEARTBEAT_S / 4  # they also reveal a gateway that has lost its connection to the host
     join_s: int = ACTION_POLL_S
     stall_s: float = STALLED_S
     factor: float = 1.0
@@ -100,7 +99,8 @@ class Timeouts:
             silent_s=factor * SILENT_S,
             briefly_silent_s=factor * BRIEFLY_SILENT_S,
             reconnect_s=factor * RECONNECT_S,
-            keepalive_s=factor * HEARTBEAT_S,
+            ping_s=factor * PING_S,
+            link_lost_s=factor * LINK_LOST_S,
             stall_s=factor * STALLED_S,
             factor=factor,
         )
@@ -116,7 +116,6 @@ class Connection:
             is known for the host yet.
         public_key: The trusted host key in known_hosts format, after a successful login.
         last_error: Why the latest try failed.
-        priority: The rank of this host's logins and calls on the laptop's link.
     """
 
     def __init__(
@@ -127,7 +126,15 @@ class Connection:
         self.public_key = ""
         self.login = ""
         self.last_error = ""
-        self.priority = Priority.MASTER
+        self.peer = WatchedPeer(
+            name=endpoint.name,
+            is_host=endpoint.is_in_cluster,
+            is_open=self.is_open,
+            send_ping=lambda: ping(self._connection),
+            log_in=self._log_in_again,
+            abort=self.abort,
+        )
+        self._first_login_s: float | None = None
         self._is_not_queued = asyncio.Event()
         self._is_not_queued.set()
         self._tries: list[HostKeyCheck] = []
@@ -135,10 +142,13 @@ class Connection:
         self._timeouts = timeouts
         self._scope = scope or LoginScope()
         self.uplink = self._scope.uplink
+        self.monitor = self._scope.monitor
         self._control_master = ControlMaster(endpoint.settings, timeouts.connect_timeout_s / 2)
         self._is_proxied = False
         self._key_sufficed = False
         self._refusal = ""
+        self._error: SshError | None = None
+        self._has_tried = asyncio.Event()
         self._opening: asyncio.Task[asyncssh.SSHClientConnection | SshError] | None = None
         self._connection: asyncssh.SSHClientConnection | None = None
         self._proxy: ProxyProcess | None = None
@@ -183,46 +193,70 @@ class Connection:
 
     async def open(self) -> None:
         """Connect for the first time, and retry a few times if the host is unreachable. Raises SshError."""
-        await self._retrying(stop_after_attempt(self._timeouts.connect_tries))(self.ensure_connected)
+        retrying = AsyncRetrying(
+            stop=stop_after_attempt(self._timeouts.connect_tries),
+            wait=wait_random_exponential(0.2, max=3),
+            retry=retry_if_exception(is_worth_retrying),
+            reraise=True,
+        )
+        with self.monitor.watching((self._via or self).endpoint.name):
+            await retrying(self.ensure_connected)
 
-    async def reopen(self) -> None:
-        """Reconnect to a host that was reachable before, and retry for up to ``reconnect_s``. Raises SshError."""
-        await self._retrying(stop_after_delay(self._timeouts.reconnect_s))(self.ensure_connected)
+    def is_open(self) -> bool:
+        return self._connection is not None and not self._connection.is_closed()
 
-    def _retrying(self, stop: stop_after_attempt | stop_after_delay) -> AsyncRetrying:
-        wait = wait_random_exponential(0.2, max=3)
-        return AsyncRetrying(stop=stop, wait=wait, retry=retry_if_exception(is_worth_retrying), reraise=True)
+    async def wait_until_open(self) -> None:
+        """Wait for up to ``reconnect_s`` until the monitor has logged in again. Raises SshError."""
+        name = self.endpoint.name
+        deadline_s = self.uplink.host_time_s(name) + self._timeouts.reconnect_s
+        with self.monitor.watching(name):
+            while not self.is_open():
+                self.monitor.add(self.peer)  # `close` removes it
+                await self._has_tried.wait()
+                is_late = self.uplink.host_time_s(name) > deadline_s
+                if self._error and (is_late or not is_worth_retrying(self._error)):
+                    raise self._error
 
     def clone(self) -> Connection:
         """Return a new, unopened connection to the same endpoint. This helps if sshd limits sessions per connection."""
         clone = Connection(self.endpoint, self._via, self._timeouts, self._scope)
-        clone.priority = self.priority
+        clone.peer.priority = self.peer.priority
         return clone
 
     async def ensure_connected(self) -> asyncssh.SSHClientConnection:
         """Return the open asyncssh connection. If there is none, try once to open it. Raises SshError."""
         if self._connection and not self._connection.is_closed():
             return self._connection
-        if self._refusal:
-            raise SshError(Failure.LOGIN, self._refusal, is_final=True)
-        if self._opening is None or self._opening.done():
-            self._opening = asyncio.create_task(self._try_to_connect())
         # A caller that stops waiting must not take the prompt away from an operator who is typing.
-        result = await asyncio.shield(self._opening)
+        result = await asyncio.shield(self._start_login())
         if isinstance(result, SshError):
             raise result
         return result
+
+    async def _log_in_again(self) -> bool:
+        return not isinstance(await self._start_login(), SshError)
+
+    def _start_login(self) -> asyncio.Task[asyncssh.SSHClientConnection | SshError]:
+        if self._opening is None or self._opening.done():
+            self._opening = asyncio.create_task(self._try_to_connect())
+        return self._opening
 
     async def _try_to_connect(self) -> asyncssh.SSHClientConnection | SshError:
         try:
             self._connection = await self._connect()
         except SshError as error:
+            self._error = error
             return error
-        return self._connection
+        else:
+            self._error = None
+            return self._connection
+        finally:
+            self._has_tried.set()
+            self._has_tried.clear()
 
     async def session_command_to(self, endpoint: Endpoint) -> str | None:
         """Return a ProxyCommand through the operator's session on this bastion, unless we are logged in ourselves."""
-        if self._connection and not self._connection.is_closed():
+        if self.is_open():
             return None
         return await self._control_master.command_to(endpoint.settings)
 
@@ -231,15 +265,13 @@ class Connection:
         if self._connection is not None:
             self._connection.abort()
             self._connection = None
-            self._stop_proxy()
-
-    def _stop_proxy(self) -> None:
         if self._proxy is not None:
             self._proxy.stop()
             self._proxy = None
 
     async def close(self) -> None:
         """Close the connection and stop its ProxyCommand. If the host does not confirm in time, abort instead."""
+        self.monitor.remove(self.peer)
         if self._opening and self._opening.cancel():
             await asyncio.wait((self._opening,))
         if self._connection is not None:
@@ -256,6 +288,8 @@ class Connection:
                     proxy.stop()
 
     async def _connect(self, certificate_fault: str = "") -> asyncssh.SSHClientConnection:
+        if self._refusal:
+            raise SshError(Failure.LOGIN, self._refusal, is_final=True)
         session_command = await self._via.session_command_to(self.endpoint) if self._via else None
         tunnel = await self._via.ensure_connected() if self._via and not session_command else None
         try:
@@ -263,7 +297,6 @@ class Connection:
         except FileTooLargeError as error:
             reason = f"cannot read the known hosts in {error.filename}: {error.strerror}"
             raise SshError(Failure.LOGIN, f"{self.endpoint.label}: {reason}") from error
-        self._stop_proxy()
         with contextlib.ExitStack() as on_failure:
             proxy = None
             try:
@@ -272,6 +305,7 @@ class Connection:
                 async with self._login_turn(check):
                     if proxy := self._start_proxy(session_command):
                         on_failure.callback(proxy.stop)
+                    began_s = asyncio.get_running_loop().time()
                     connection = await self._login(check, tunnel or resolved, proxy)
             except SshError as error:
                 if error.failure is not Failure.LOGIN:
@@ -295,6 +329,13 @@ class Connection:
                 self.last_error = f"{self.endpoint.label}: {reason}"
                 raise SshError(failure, self.last_error) from error
             on_failure.pop_all()
+        if self._first_login_s is None:
+            self._first_login_s = min(asyncio.get_running_loop().time() - began_s, self._timeouts.connect_timeout_s)
+            self.monitor.add(self.peer)
+        self.peer.via = self._via.peer if self._via and tunnel else None  # the operator's session is not ours to watch
+        self.abort()
+        call_on_bytes(connection, partial(self.monitor.on_bytes, self.peer))
+        self.monitor.on_bytes(self.peer)
         self._proxy = proxy
         self._key_sufficed = not check.state.was_asked
         self.login = connection.get_extra_info("username", "")
@@ -309,7 +350,7 @@ class Connection:
         if not self._tries:
             self._is_not_queued.clear()
         try:
-            async with slots.turn(self.uplink, self.endpoint.name, self.priority, check.has_greeted):
+            async with slots.turn(self.uplink, self.endpoint.name, self.peer.priority, check.has_greeted):
                 self._is_not_queued.set()
                 yield
         finally:
@@ -340,8 +381,11 @@ class Connection:
                     stack.push(lambda failed, *_: sock.close() if failed else None)
                 keys = await stack.enter_async_context(offered_keys(endpoint))
             await stack.enter_async_context(check.within(timeout_s))
-            if not self.login:
+            if self._first_login_s is None:
                 self._tries.append(check)
+            else:  # a new try notices sooner than TCP's backoff that the link is back
+                greeting_s = 2 * timeouts.ping_s + self._first_login_s
+                stack.callback(asyncio.get_running_loop().call_later(greeting_s, check.end_unless_greeted).cancel)
             return await asyncssh.connect(
                 settings.hostname,
                 settings.port,
@@ -364,8 +408,9 @@ class Connection:
                 request_pty=False,
                 command=None,
                 login_timeout=0,  # asyncssh's own limit would include the operator's typing
-                keepalive_interval=timeouts.keepalive_s,
-                keepalive_count_max=3,
+                keepalive_interval=timeouts.factor * HEARTBEAT_S,
+                # To a host, they only keep NAT entries alive. The monitor does not watch an SFTP store.
+                keepalive_count_max=sys.maxsize if endpoint.is_in_cluster else 8,
             )
 
 

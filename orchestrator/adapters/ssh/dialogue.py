@@ -55,6 +55,10 @@ class LoginDialogue(HostKeyCheck):
                 self._raise_verdict(error)
                 raise
 
+    def end_unless_greeted(self) -> None:
+        if not self.has_greeted():
+            self._allow(0)
+
     def _raise_verdict(self, error: Exception) -> None:
         label = self._endpoint.label
         if interruption := self.state.why_interrupted():

@@ -17,6 +17,9 @@ from orchestrator.adapters.ssh.config import ADDRESS_FAMILIES, HostSettings
 _QUERY_SLOTS = threading.Semaphore(64)
 """Limits the look-ups that run side by side, so that a large cluster does not flood the name server."""
 
+_REFRESH_S = 1.0
+"""How long a reconnection waits for DNS before it uses the addresses that it already has."""
+
 _Answer = list[str] | OSError
 
 
@@ -60,6 +63,7 @@ class NameLookup:
         self._settings = settings
         self._timeout_s = timeout_s
         self._answer: asyncio.Future[_Answer] | None = None
+        self._known: ResolvedHost | None = None
         self._started_s = 0.0
         self._expires_s = math.inf
 
@@ -76,14 +80,18 @@ class NameLookup:
     async def resolve(self) -> ResolvedHost:
         """Wait for the addresses. Raises OSError."""
         answer = self.start()
-        await asyncio.wait((answer,), timeout=self._timeout_s)
+        await asyncio.wait((answer,), timeout=_REFRESH_S if self._known else self._timeout_s)
+        if self._known and not answer.done():
+            return self._known
         _set_once(answer, socket.gaierror(socket.EAI_AGAIN, f"no answer within {self._timeout_s:.0f} s"))
         took_s = time.monotonic() - self._started_s
         self._expires_s = min(self._expires_s, time.monotonic() + took_s)
         result = answer.result()
-        if isinstance(result, OSError):
+        if not isinstance(result, OSError):
+            self._known = ResolvedHost(result, self._settings.bind_address)
+        elif self._known is None:
             raise result
-        return ResolvedHost(result, self._settings.bind_address)
+        return self._known
 
     def _query(self, answer: asyncio.Future[_Answer]) -> None:
         with _QUERY_SLOTS:

@@ -60,7 +60,7 @@ class Interpreter:
         return self.process.is_closing()
 
     def close(self) -> None:
-        self.process.close()
+        self.process.channel.abort()  # `close` would hang if the host does not read its input
 
     def missing_bytes(self, text: bytes) -> int:
         """Return how much of the text the shell does not have yet."""
@@ -82,16 +82,19 @@ class Interpreter:
         return self._request(text, b'eval "$(%b)"; exit')
 
     def _request(self, text: bytes, line: bytes) -> bytes:
-        """Return the line, with the name of a function that prints the text, and all that the function still needs."""
+        """Return the line, with the name of a function that prints the text, and all that the function still needs.
+
+        The shell prints a newline as soon as the request begins to arrive, and another once it has all of it.
+        """
         digest = _digest(text)
         if digest in self._functions:
-            return line % self._functions[digest] + b"\n"
+            return b"echo; echo; %b\n" % (line % self._functions[digest])
         function = self._functions[digest] = b"_f%d" % len(self._functions)
         data = self._define(function, text)
         self.remembered_bytes += len(data)
         if self._has_gzip:
             data = gzip.compress(data, compresslevel=6, mtime=0)
-        return b"_load %d; %b\n%b" % (len(data), line % function, data)
+        return b"echo; _load %d; echo; %b\n%b" % (len(data), line % function, data)
 
     def _define(self, function: bytes, text: bytes) -> bytes:
         """Return shell code that defines the function. The braces make code that was cut short define nothing."""

@@ -31,7 +31,7 @@ from orchestrator.adapters.uplink import Priority
 from orchestrator.core.inventory.inventory import Host, Inventory, Role
 from orchestrator.core.model.outcome import Command, Failure, Output
 from orchestrator.core.transfer.relay import Relay
-from orchestrator.ports import Connections, Uplink
+from orchestrator.ports import Connections
 
 MAX_CONCURRENT_LOOKUPS = 8
 """The limit on concurrent `ssh -G` processes. Each uses about 10 ms of CPU, but may wait for DNS or a `Match exec`."""
@@ -59,6 +59,7 @@ class ConnectionPool:
         sudo_password: Callable[[str], Awaitable[str]] | None,
         *,
         timeouts: Timeouts | None = None,
+        note: Callable[[str], None] = lambda _: None,
     ) -> None:
         self._inventory = inventory
         self._templates = templates
@@ -70,6 +71,9 @@ class ConnectionPool:
         self._lookups = ThreadPoolExecutor(MAX_CONCURRENT_LOOKUPS, "ssh-config")
         self._cleanup.callback(self._lookups.shutdown, wait=False, cancel_futures=True)
         self._timeouts = timeouts or Timeouts()
+        self._scope.monitor.ping_s = self._timeouts.ping_s
+        self._scope.monitor.link_lost_s = self._timeouts.link_lost_s
+        self._scope.monitor.note = note
         self._connections_by_endpoint: dict[Endpoint, Connection] = {}
         self._connections_by_host: dict[str, Connection] = {}
         self._remotes: dict[str, SshRemote] = {}
@@ -101,17 +105,21 @@ class ConnectionPool:
             if name not in self._logins:
                 connection = self._host_connection(name)
                 if name in workers:
-                    connection.priority = Priority.WORKER
+                    connection.peer.priority = Priority.WORKER
                 self._logins[name] = PendingLogin(connection)
         results = await asyncio.gather(*(self._await_login(name, self._logins[name], are_needed) for name in hosts))
-        opened = Connections(uplink=self._scope.uplink)
+        opened = Connections()
         for result in results:
             opened.update(result)
         return opened
 
-    @property
-    def uplink(self) -> Uplink:
-        return self._scope.uplink
+    def is_held_up(self, name: str) -> bool:
+        """Return whether work on the host is waiting for the link or for sudo, which have their own time limits."""
+        if self._scope.uplink.is_waiting(name):
+            return True
+        if name in self._remotes:
+            return self._remotes[name].is_starting_shell
+        return self._sudo_locks[name].locked() or self._scope.monitor.is_link_lost
 
     @property
     def unanswered(self) -> list[str]:
@@ -263,4 +271,5 @@ class PendingLogin:
             silent = self._connection.silent_hop
             await asyncio.wait((opening,), timeout=_TICK_S)
             is_still_silent = silent is not None and silent is self._connection.silent_hop
-            self._silent_ticks = self._silent_ticks + 1 if is_still_silent else 0
+            is_to_blame = is_still_silent and not self._connection.monitor.is_link_lost
+            self._silent_ticks = self._silent_ticks + 1 if is_to_blame else 0

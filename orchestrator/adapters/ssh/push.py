@@ -18,7 +18,6 @@ import asyncssh
 
 from orchestrator.adapters.push_source import BytesSource
 from orchestrator.adapters.ssh.command_text import format_function_call
-from orchestrator.adapters.ssh.delivery import Upload
 from orchestrator.adapters.ssh.errors import SshError
 from orchestrator.adapters.ssh.shell import Shell
 from orchestrator.adapters.ssh.streams import Process, wait_and_read_stderr
@@ -140,15 +139,15 @@ class Pusher:
 
     async def _stream(self, process: Process, offset: int, progress: Progress | None) -> None:
         """Send the source until it ends or the receiver stops reading. The receiver's exit status then says why."""
-        upload = Upload(self._shell.connection.uplink, process)
-        async for chunk in self._source.chunks(offset):
-            try:
-                await self._shell.with_stall_timeout(upload.write(chunk))
-            except (asyncssh.Error, OSError):
-                return
-            offset += len(chunk)
-            if progress is not None:
-                progress(offset)
+        async with self._shell.upload_to(process) as upload:
+            async for chunk in self._source.chunks(offset):
+                try:
+                    await self._shell.with_stall_timeout(upload.write(chunk))
+                except (asyncssh.Error, OSError):
+                    break
+                offset += len(chunk)
+                if progress is not None:
+                    progress(offset)
         with contextlib.suppress(OSError):
             process.stdin.write_eof()
 

@@ -22,7 +22,6 @@ import asyncssh
 
 from orchestrator.adapters.ssh.command_text import STDIN_SHELL_ARGV, wrap_script
 from orchestrator.adapters.ssh.compression import BandwidthLimit, CompressionTuner, compressed_frames
-from orchestrator.adapters.ssh.delivery import Upload
 from orchestrator.adapters.ssh.errors import SshError
 from orchestrator.adapters.ssh.push import PushTarget, call_part_function, failed_write_outcome
 from orchestrator.adapters.ssh.shell import Shell
@@ -38,8 +37,8 @@ from orchestrator.reasons import CONNECTION_LOST, reason_for
 
 log = logging.getLogger(__name__)
 
-READY_S = 30.0
-"""How long a host may take to become ready to receive."""
+READY_S = 45.0
+"""How long a host may take to become ready to receive, including sudo."""
 IN_FLIGHT_S = 2.0
 """After a sender has failed, the bytes that it had already sent reach the next host within this time."""
 
@@ -85,6 +84,7 @@ class SshChainTransfer:
     _receiver_tasks: dict[str, asyncio.Task[None]] = field(default_factory=dict)
     _ready_or_exited: dict[str, asyncio.Event] = field(default_factory=dict)
     _listening: set[str] = field(default_factory=set)
+    _interrupted: set[str] = field(default_factory=set)
     _stderr_by_host: dict[str, str] = field(default_factory=dict)
     _first_process: asyncio.Future[Process] | None = None
 
@@ -171,8 +171,10 @@ class SshChainTransfer:
                     self._first_process.set_result(process)
                 forwarded = await self._read_reports(host, process)
                 stderr = await wait_and_read_stderr(process)
+                self.hosts[host]().shell.exit_code(process)
         except (SshError, asyncssh.Error, OSError) as error:
             log.info("%s: the transfer was interrupted: %s", host, error)
+            self._interrupted.add(host)
         finally:
             message = self._stderr_by_host[host] = _decode_stderr(stderr)
             self._ready_or_exited[host].set()
@@ -218,7 +220,7 @@ class SshChainTransfer:
                     log.info("%s: the data received so far has sha256 %s", host, sha256)
                 case ["forwarded", code, *message]:  # forwarding has ended with this exit status
                     forwarded = code == "0"
-                    if not forwarded:
+                    if not forwarded and self._next_host(host) not in self._interrupted:
                         self._report_link_failure(host, " ".join(message) or f"ssh exited with status {code}")
                 case ["fenced", newer_attempt]:  # a newer command has taken over the host
                     self.observer.on_finished(
@@ -235,10 +237,11 @@ class SshChainTransfer:
         """
         for host in reversed(self.chain.hosts):
             self._receiver_tasks[host] = asyncio.create_task(self._run_receiver(host))
+            shell = self.hosts[host]().shell
             with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(READY_S):
+                async with shell.timeout(shell.timeouts.factor * READY_S):
                     await self._ready_or_exited[host].wait()
-            if host not in self._listening and (sender := self._previous_host(host)) != LAPTOP:
+            if host not in self._listening | self._interrupted and (sender := self._previous_host(host)) != LAPTOP:
                 reason = self._stderr_by_host.get(host) or "no response"
                 self._report_link_failure(sender, f"{host} is not ready: {reason}", host)
 
@@ -266,26 +269,30 @@ class SshChainTransfer:
                             reason = " ".join(message) or f"ssh exited with status {code}"
                 stderr = await wait_and_read_stderr(process)
                 reason = _decode_stderr(stderr) or reason
+                self.hosts[sender]().shell.exit_code(process)
         except (SshError, asyncssh.Error, OSError) as error:
+            if not self.hosts[sender]().shell.connection.peer.is_unreachable:  # only the laptop's connection has broken
+                self._cancel_receiver_soon(receiver)
+                return
             reason = reason_for(error, CONNECTION_LOST)
         self._report_link_failure(sender, reason, receiver)
 
     async def _send_from_laptop(self, process: Process) -> None:
         tuner = CompressionTuner()
-        upload = Upload(self.hosts[self.chain.hosts[0]]().shell.connection.uplink, process)
+        frames = compressed_frames(self.job.source, self.chain.offset, self.relay.packing, tuner)
         try:
-            packing = self.relay.packing
-            async for chunk, raw_bytes in compressed_frames(self.job.source, self.chain.offset, packing, tuner):
-                began_s = time.monotonic()
-                await self.limit.wait(len(chunk))
-                await upload.write(chunk)
-                now_s = time.monotonic()
-                tuner.record_frame(len(chunk), raw_bytes, now_s - began_s, now_s)
+            async with self.hosts[self.chain.hosts[0]]().shell.upload_to(process) as upload:
+                async for chunk, raw_bytes in frames:
+                    began_s = time.monotonic()
+                    await self.limit.wait(len(chunk))
+                    await upload.write(chunk)
+                    now_s = time.monotonic()
+                    tuner.record_frame(len(chunk), raw_bytes, now_s - began_s, now_s)
             process.stdin.write_eof()
         except HostReadError as error:
             log.info("the source failed: %s", error)
             process.close()
-        except (asyncssh.Error, OSError) as error:
+        except (SshError, asyncssh.Error, OSError) as error:
             log.info("the stream was interrupted: %s", error)
 
     # --- helpers ----------------------------------------------------------------------------------------

@@ -19,12 +19,13 @@ from orchestrator.adapters.ssh.command_text import (
     query_after_actions,
     query_argv_and_stdin,
     query_line,
+    wrap_script,
 )
-from orchestrator.adapters.ssh.errors import SshError
+from orchestrator.adapters.ssh.errors import SshError, is_worth_retrying
 from orchestrator.adapters.ssh.push import Pusher, PushTarget
 from orchestrator.adapters.ssh.relay import RelayHost
-from orchestrator.adapters.ssh.shell import Shell
-from orchestrator.adapters.ssh.streams import CHUNK_BYTES, Watcher, wait_and_read_stderr
+from orchestrator.adapters.ssh.shell import MAX_TRIES, Shell
+from orchestrator.adapters.ssh.streams import CHUNK_BYTES, MAX_DIAGNOSTIC_BYTES, Watcher, read_to_end
 from orchestrator.core.inventory.inventory import Host, Role
 from orchestrator.core.model.outcome import (
     MAX_OUTPUT_BYTES,
@@ -39,7 +40,7 @@ from orchestrator.core.runs.markers import count_succeeded, fenced_message, pars
 from orchestrator.core.scripts import FUNCTION_TEMPLATES
 from orchestrator.core.timeouts import ACTION_GRACE_S, SLACK_S
 from orchestrator.ports import HostReadError, Progress, PushSource
-from orchestrator.reasons import CONNECTION_LOST, reason_for
+from orchestrator.reasons import reason_for
 
 log = logging.getLogger(__name__)
 
@@ -61,42 +62,34 @@ class SshRemote:
     def name(self) -> str:
         return self._host.name
 
+    @property
+    def is_unreachable(self) -> bool:
+        return self._shell.connection.peer.is_unreachable
+
+    @property
+    def is_starting_shell(self) -> bool:
+        return self._shell.pool.waiting > 0
+
     async def query(self, command: Command) -> Output:
         """Run a read-only command, and repeat it if the connection breaks."""
         began_s = time.monotonic()
-        run = self._run_or_give_up if command.give_up_s else self._run_query
-        output = await run(self._scale_timeout(command))
+        output = await self._run_query(self._scale_timeout(command))
         # Never log the command's values or its output, because they may contain secrets.
         result = output.failure or f"exit {output.exit_code}"
         log.debug("%s: probe %s: %s after %.1f s", self.name, command.argv[0], result, time.monotonic() - began_s)
         return output
 
-    async def _run_or_give_up(self, command: Command) -> Output:
-        try:
-            async with self._shell.timeout(command.give_up_s):
-                return await self._run_query(command)
-        except TimeoutError:
-            return self._shell.unreachable_error(f"no response within {command.give_up_s:g} s").to_output()
-
     async def _run_query(self, command: Command) -> Output:
-        argv, stdin = query_argv_and_stdin(command)
         try:
             return await self._shell.run_with_reconnect(
-                argv, stdin, as_root=command.as_root, timeout_s=command.timeout_s, file_bytes=command.file_bytes
+                *query_argv_and_stdin(command),
+                as_root=command.as_root,
+                timeout_s=command.timeout_s,
+                label=" ".join(command.argv),
+                file_bytes=command.file_bytes,
             )
         except SshError as error:
-            return await self._diagnose_timeout(command) if error.failure is Failure.TIMEOUT else error.to_output()
-
-    async def _diagnose_timeout(self, command: Command) -> Output:
-        """Run `true` to find out whether the command was slow or the host has become unreachable."""
-        try:
-            await self._shell.run_once(
-                ("true",), b"", as_root=command.as_root, timeout_s=self._shell.login_timeout_s, file_bytes=0
-            )
-        except SshError:
-            return Output(None, failure=Failure.UNREACHABLE, detail=f"{self.name}: the connection stopped responding")
-        detail = f"{self.name}: {' '.join(command.argv)} took longer than {command.timeout_s:g} s"
-        return Output(None, failure=Failure.TIMEOUT, detail=detail, limit_s=command.timeout_s)
+            return replace(error.to_output(), limit_s=command.timeout_s)
 
     def _scale_timeout(self, command: Command) -> Command:
         """Apply `--host-timeout` to a command's timeout. An operator's hook keeps its configured timeout."""
@@ -190,29 +183,42 @@ class SshRemote:
 
         Raises HostReadError if the file cannot be read to its end, or is larger than ``max_bytes``.
         """
-        return self._stream(format_function_call("exec", "cat", "--", path), path, max_bytes)
+        return self._stream(format_function_call("cat", "--", path), path, max_bytes, path)
 
     def stream(self, command: Command, max_bytes: int) -> AsyncIterator[bytes]:
         """Yield the output of a query that is too large for memory. Raises HostReadError, as `read` does."""
         return self._stream(query_line(self._scale_timeout(command)), f"the output of {command.argv[0]}", max_bytes)
 
-    async def _stream(self, script: str, what: str, max_bytes: int) -> AsyncIterator[bytes]:
-        try:
-            async with self._shell.open_channel(script) as process:
-                process.stdin.write_eof()
-                while chunk := await self._shell.with_stall_timeout(process.stdout.read(CHUNK_BYTES)):
-                    max_bytes -= len(chunk)
-                    if max_bytes < 0:
-                        raise HostReadError(
-                            f"{self.name}: {what} is longer than expected: it is growing, or the host is faulty"
-                        )
-                    yield chunk
-                stderr = await self._shell.with_stall_timeout(wait_and_read_stderr(process))
-                exit_code = self._shell.exit_code(process)
-        except (SshError, asyncssh.Error, OSError) as error:
-            raise HostReadError(f"{self.name}: cannot read {what}: {reason_for(error, CONNECTION_LOST)}") from error
-        if exit_code:
-            raise HostReadError(f"{self.name}: cannot read {what}: {stderr.decode('utf-8', 'replace').strip()}")
+    async def _stream(self, script: str, what: str, max_bytes: int, path: str | None = None) -> AsyncIterator[bytes]:
+        """After a broken connection, a file continues. A query is repeated only if none of its output has arrived."""
+        done_bytes = 0
+        failed_tries = 0
+        while True:
+            can_retry = False
+            try:
+                await self._shell.connection.wait_until_open()
+                can_retry = True
+                async with self._shell.call(wrap_script(script)) as (stdout, stderr):
+                    while chunk := await self._shell.with_stall_timeout(stdout.read(CHUNK_BYTES)):
+                        done_bytes += len(chunk)
+                        if done_bytes > max_bytes:
+                            raise HostReadError(
+                                f"{self.name}: {what} is longer than expected: it is growing, or the host is faulty"
+                            )
+                        can_retry = path is not None
+                        failed_tries = 0
+                        yield chunk
+                    message = await self._shell.with_stall_timeout(read_to_end(stderr, MAX_DIAGNOSTIC_BYTES))
+                break
+            except SshError as error:
+                failed_tries += 1
+                if not (can_retry and is_worth_retrying(error)) or failed_tries == MAX_TRIES:
+                    reason = error.detail.removeprefix(f"{self.name}: ")
+                    raise HostReadError(f"{self.name}: cannot read {what}: {reason}") from error
+            if path:
+                script = format_function_call("tail", "-c", f"+{done_bytes + 1}", "--", path)
+        if stdout.exit_code:
+            raise HostReadError(f"{self.name}: cannot read {what}: {message.decode('utf-8', 'replace').strip()}")
 
     async def settle(self, run: str, attempt: str, wait_s: float) -> SettleResult:
         """Take over the host for this attempt, and return the recorded state of the run's actions there.
@@ -224,8 +230,9 @@ class SshRemote:
         self._run, self._fenced_by = run, ""
         attempt_arguments = (self._host.paths.state, run, attempt)
         values = (*attempt_arguments, math.ceil(wait_s))
+        timeout_s = wait_s + self._shell.timeouts.factor * SLACK_S
         try:
-            output = await self._shell.call_function(self._functions, "settle", *values, timeout_s=wait_s + SLACK_S)
+            output = await self._shell.call_function(self._functions, "settle", *values, timeout_s=timeout_s)
             settled = parse_settle(output.text)
         except SshError as error:
             return SettleResult(failure=error.failure, detail=error.detail)
@@ -270,9 +277,8 @@ class SshRemote:
             try:
                 async with self._shell.open_channel(script) as process:
                     while not self._fenced_by:
-                        process.stdin.write(b"\n")
-                        async with asyncio.timeout(interval_s):
-                            response = (await process.stdout.readline()).decode("utf-8", "replace").split()
+                        await self._shell.deliver(process, b"\n")
+                        response = (await process.stdout.readline()).decode("utf-8", "replace").split()
                         if not response:
                             raise self._shell.unreachable_error("the heartbeat's channel has closed")
                         if response[0] == "fenced":

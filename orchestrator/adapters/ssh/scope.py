@@ -13,6 +13,7 @@ from contextvars import ContextVar
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Protocol
 
+from orchestrator.adapters.liveness import LivenessMonitor
 from orchestrator.adapters.ssh.login_slots import (
     FIRST_GREETING_S,
     MAX_CONCURRENT_LOGINS,
@@ -61,6 +62,9 @@ class LoginScope:
     slots: LoginSlots = field(default_factory=lambda: LoginSlots(MAX_CONCURRENT_LOGINS, FIRST_GREETING_S))
     proxy_slots: LoginSlots = field(default_factory=lambda: LoginSlots(MAX_PROXIED_LOGINS, MAX_LOGIN_SLOT_S))
     _gates: dict[Endpoint | None, PasswordGate] = field(default_factory=dict)
+
+    def __post_init__(self) -> None:
+        self.monitor = LivenessMonitor(self.uplink)
 
     def gate_for(self, endpoint: Endpoint) -> PasswordGate:
         """Return the gate that the cluster's hosts share. A bastion or a store has its own accounts and gate."""

@@ -9,8 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections import deque
-from collections.abc import Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable
 
 import asyncssh
 
@@ -20,76 +19,86 @@ from orchestrator.adapters.ssh.interpreter import MAX_REMEMBERED_BYTES, Interpre
 from orchestrator.adapters.ssh.streams import Process
 from orchestrator.core.model.outcome import Failure
 
-MAX_USED_SHELLS = 3
-"""How many shells are kept after their calls. A run seldom has more calls to one host at once."""
-_OPENING_BYTES = 600
-"""About how much is sent to open a session and start its command."""
+MAX_IDLE_SHELLS = 5
+"""A run seldom has more calls to one host at once."""
+_OPENING_BYTES = 1600
+"""About how much is sent to open a session and start a shell in it."""
 
 
-class ReadyShells:
-    """The shells that wait for a script on one host. ``start`` is a function that starts one, or raises SshError."""
+class ShellPool:
+    """The root shells on one host. ``start`` is a function that starts one, or raises SshError.
+
+    Attributes:
+        waiting: How many calls are waiting for a shell.
+    """
 
     def __init__(self, start: Callable[[], Awaitable[Interpreter]]) -> None:
+        self.waiting = 0
         self._start = start
-        self._target_count = 0
-        self._shells: deque[asyncio.Task[Interpreter]] = deque()
+        self._spare_count = 0
+        self._idle: list[Interpreter] = []
+        self._starting: list[asyncio.Task[SshError | None]] = []
+        self._has_changed = asyncio.Event()
 
-    def keep(self, count: int) -> None:
-        """Keep ``count`` shells waiting from now on."""
-        self._target_count = count
-        while len(self._shells) < self._target_count:
-            self._shells.append(asyncio.ensure_future(self._start()))
+    def keep_spare(self, count: int) -> None:
+        self._spare_count = count
+        self._fill()
 
-    async def take(self) -> Interpreter | None:
-        """Take a waiting shell and start a replacement. Return None if no shell is waiting."""
-        shell = None
-        while self._shells and shell is None:
-            with contextlib.suppress(SshError):
-                process = await self._shells.popleft()
-                shell = None if process.is_closing() else process  # skip a shell whose connection has broken
-        self.keep(self._target_count)
-        return shell
-
-    def drop(self) -> None:
-        """Close the waiting shells and stop replacing them, for example because the host allows only a few sessions."""
-        self._target_count = 0
-        while self._shells:
-            task = self._shells.popleft()
-            task.add_done_callback(_close_if_started)
-            task.cancel()
-
-
-def _close_if_started(task: asyncio.Future[Interpreter]) -> None:
-    if not task.cancelled() and not task.exception():
-        task.result().close()
-
-
-class UsedShells:
-    """The shells on one host that have ended a call, and still have its scripts."""
-
-    def __init__(self) -> None:
-        self._shells: list[Interpreter] = []
-
-    def take(self, text: bytes) -> Interpreter | None:
+    def take_idle(self, text: bytes) -> Interpreter | None:
         """Take the shell that lacks the least of the text. Among equals, leave those that remember more."""
-        self._shells = [shell for shell in self._shells if not shell.is_closing()]
-        if len(self._shells) > 1:
-            self._shells.sort(key=lambda shell: (shell.missing_bytes(text), shell.remembered_bytes))
-        return self._shells.pop(0) if self._shells else None
+        self._idle = [shell for shell in self._idle if not shell.is_closing()]
+        if len(self._idle) > 1:
+            self._idle.sort(key=lambda shell: (shell.missing_bytes(text), shell.remembered_bytes))
+        return self._idle.pop(0) if self._idle else None
+
+    async def take(self, text: bytes) -> Interpreter:
+        """Take the first shell that is free. With a slow sudo, a call ends sooner than a new shell starts."""
+        self.waiting += 1
+        starts: list[asyncio.Task[SshError | None]] = []
+        try:
+            while not (shell := self.take_idle(text)):
+                for start in starts:
+                    if start.done() and not start.cancelled() and (error := start.result()):
+                        raise error
+                self._fill()
+                starts = self._starting.copy()
+                self._has_changed.clear()
+                await self._has_changed.wait()
+        finally:
+            self.waiting -= 1
+        self._fill()
+        return shell
 
     def give_back(self, shell: Interpreter) -> None:
         if shell.remembered_bytes > MAX_REMEMBERED_BYTES:
             shell.close()
             return
-        self._shells.append(shell)
-        if len(self._shells) > MAX_USED_SHELLS:
-            emptiest = min(self._shells, key=lambda shell: shell.remembered_bytes)
-            self._shells.remove(emptiest)
+        self._idle.append(shell)
+        self._has_changed.set()
+        if len(self._idle) > MAX_IDLE_SHELLS + self.waiting and (emptiest := self.take_idle(b"")):
             emptiest.close()
 
     def drop(self) -> None:
-        while self._shells:
-            self._shells.pop().close()
+        """Close the shells that no call waits for, and keep no spare ones. The host may allow only a few sessions."""
+        self._spare_count = 0
+        while len(self._idle) > self.waiting:
+            self._idle.pop().close()
+        while len(self._starting) > self.waiting:
+            self._starting.pop().cancel()
+
+    def _fill(self) -> None:
+        self._starting = [start for start in self._starting if not start.done()]
+        while len(self._idle) + len(self._starting) < max(self.waiting, self._spare_count):
+            self._starting.append(asyncio.create_task(self._add_shell()))
+
+    async def _add_shell(self) -> SshError | None:
+        try:
+            self.give_back(await self._start())
+        except SshError as error:
+            return error
+        finally:
+            self._has_changed.set()
+        return None
 
 
 MAX_CONNECTIONS = 4
@@ -127,17 +136,14 @@ class SessionOpener:
             turn += 1
             if (client := await self._connect(connection)) is None:
                 continue
-            parcel = await uplink.admit(name, _OPENING_BYTES, connection.priority)
+            parcel = await uplink.admit(name, _OPENING_BYTES, connection.peer.priority)
             try:
-                async with uplink.timeout(name, self._timeouts.connect_timeout_s):
+                async with self.acknowledgement():
                     process = await client.create_process(command_line, encoding=None)
             except asyncssh.ChannelOpenError:
                 self._on_refused()
                 if client.is_closed() or uplink.host_time_s(name) > deadline_s:
                     raise
-            except TimeoutError as error:
-                connection.abort()
-                raise SshError(Failure.UNREACHABLE, f"{name}: the connection stopped responding") from error
             else:
                 uplink.confirm(parcel)
                 return process
@@ -145,6 +151,20 @@ class SessionOpener:
                 self._connections.append(connection.clone())
             else:
                 await asyncio.sleep(0.05)
+
+    @contextlib.asynccontextmanager
+    async def acknowledgement(self) -> AsyncIterator[None]:
+        """Limit the wait for a reply that takes no work. If there is none, drop the connections and raise SshError.
+
+        The limit runs only while pings get replies, so they come from a gateway that has lost the host.
+        """
+        name = self._first_connection.endpoint.name
+        try:
+            async with self._first_connection.uplink.timeout(name, self._timeouts.connect_timeout_s):
+                yield
+        except TimeoutError as error:
+            self.abort()
+            raise SshError(Failure.UNREACHABLE, f"{name}: the connection stopped responding") from error
 
     async def _connect(self, connection: Connection) -> asyncssh.SSHClientConnection | None:
         """Return the open asyncssh connection, or None if the host does not accept an additional connection.
@@ -159,6 +179,7 @@ class SessionOpener:
             if connection in self._connections:
                 self._connections.remove(connection)
             self._max_connections = len(self._connections)
+            connection.monitor.remove(connection.peer)
             return None
 
     def abort(self) -> None:

@@ -3,7 +3,8 @@
 Commands run in shells that stay open; see `interpreter`. A new shell first prints a fixed line, the start marker. The
 marker shows that the shell has started, and separates its output from the output of login scripts and sudo.
 
-Every time limit counts from delivery, on the host's clock of `UplinkGate`.
+Every time limit counts from delivery, on the host's clock of `UplinkGate`. `adapters.liveness` pauses that clock
+and replaces the connection if the host stops responding.
 """
 
 from __future__ import annotations
@@ -27,14 +28,15 @@ from orchestrator.adapters.ssh.command_text import (
     wrap_streaming_script,
 )
 from orchestrator.adapters.ssh.connection import Connection, Timeouts
-from orchestrator.adapters.ssh.delivery import send
+from orchestrator.adapters.ssh.delivery import Upload
 from orchestrator.adapters.ssh.errors import SshError, is_worth_retrying
 from orchestrator.adapters.ssh.interpreter import START_SCRIPT, Interpreter
 from orchestrator.adapters.ssh.passwords import WrongPasswordError
-from orchestrator.adapters.ssh.sessions import ReadyShells, SessionOpener, UsedShells
+from orchestrator.adapters.ssh.sessions import SessionOpener, ShellPool
 from orchestrator.adapters.ssh.streams import (
     CHUNK_BYTES,
     MAX_DIAGNOSTIC_BYTES,
+    CallOutput,
     OutputTooLongError,
     Process,
     Watcher,
@@ -81,7 +83,9 @@ _NO_RIGHTS = re.compile(r"not in the sudoers|not allowed to|may not run|I'm afra
 _WRONG_PASSWORD = re.compile(r"incorrect (password|authentication)|Authentication failed")
 """Matches the errors of sudo and sudo-rs when the password was wrong."""
 
-_MAX_TRIES = 5
+MAX_TRIES = 5
+_PACKET_BYTES = 300
+"""What SSH adds to a call, through a bastion."""
 
 T = TypeVar("T")
 Authenticate = Callable[[str], contextlib.AbstractAsyncContextManager[str]]
@@ -110,9 +114,8 @@ class Shell:
         self._become = SudoPrefix.NONE
         self._password = b""
         self._channels = asyncio.Semaphore(MAX_CHANNELS)
-        self._ready_shells = ReadyShells(self._start_shell)
-        self._used_shells = UsedShells()
-        self._sessions = SessionOpener(connection, timeouts, self._drop_idle_shells)
+        self.pool = ShellPool(self._start_shell)
+        self._sessions = SessionOpener(connection, timeouts, self.pool.drop)
 
     @property
     def login_timeout_s(self) -> float:
@@ -161,7 +164,7 @@ class Shell:
         """
         name, password_line = self.connection.endpoint.name, password.encode() + b"\n"
         try:
-            with _convert_connection_errors(self.connection):
+            with _convert_connection_errors(self.connection), self.connection.monitor.watching(name):
                 process = await self._sessions.start(_CHECK_PASSWORD)
                 with contextlib.closing(process):
                     async with self.timeout(self.login_timeout_s):
@@ -182,55 +185,71 @@ class Shell:
 
     def keep_shells_ready(self) -> None:
         """Keep shells waiting from now on, so that a call costs one round trip instead of four."""
-        self._ready_shells.keep(READY_SHELL_COUNT)
+        self.pool.keep_spare(READY_SHELL_COUNT)
 
     async def close(self) -> None:
-        self._drop_idle_shells()
+        self.pool.drop()
         await self._sessions.close()
 
-    def _drop_idle_shells(self) -> None:
-        self._ready_shells.drop()
-        self._used_shells.drop()
+    @contextlib.asynccontextmanager
+    async def _borrow(self, text: bytes, *, as_root: bool = True) -> AsyncIterator[Interpreter]:
+        """Yield a shell for the text, and watch the connection meanwhile. Raises SshError."""
+        with self.connection.monitor.watching(self.connection.endpoint.name):
+            async with self._channels:
+                shell = await (self.pool.take(text) if as_root else self._start_shell(as_root=False))
+                with contextlib.ExitStack() as cleanup:
+                    cleanup.callback(shell.close)
+                    yield shell
+                    if as_root:
+                        cleanup.pop_all()
+                        self.pool.give_back(shell)
 
     @contextlib.asynccontextmanager
     async def open_channel(self, script: str) -> AsyncIterator[Process]:
-        """Start a script as root, and yield its process so that the caller can stream its input and output.
-
-        Raises SshError if the script cannot be started or the connection stops responding.
-        """
-        async with self._channels:
-            shell = await self._ready_shells.take() or await self._start_shell()
-            process = shell.process
-            try:
+        """Start a script as root, and yield its process so that the caller can stream its input. Raises SshError."""
+        await self.connection.wait_until_open()
+        async with self._borrow(b"") as shell:  # the script uses up its shell, so take the emptiest one
+            with contextlib.closing(shell):
                 with _convert_connection_errors(self.connection):
-                    await self._deliver(process, shell.hand_over(wrap_streaming_script(script)))
-                    await self._wait_for_stream(process)
-                yield process
-            except TimeoutError as error:
-                raise self.unreachable_error("the connection stopped responding") from error
-            finally:
-                process.channel.abort()  # `close` would hang if the host does not read its input
+                    await self.with_stall_timeout(self._hand_over(shell, script))
+                yield shell.process
 
-    async def _wait_for_stream(self, process: Process) -> None:
-        """Read the start marker of a streaming script, and nothing after it. Raises SshError or TimeoutError."""
-        try:
-            async with self.timeout(self.login_timeout_s):
-                await process.stdout.readexactly(len(START_MARKER))
-                await process.stderr.readexactly(len(START_MARKER))
-        except asyncio.IncompleteReadError as error:
-            raise self.unreachable_error("the connection broke before the command started") from error
+    async def _hand_over(self, shell: Interpreter, script: str) -> None:
+        await self.deliver(shell.process, shell.hand_over(wrap_streaming_script(script)))
+        await shell.process.stdout.readexactly(len(START_MARKER))
+        await shell.process.stderr.readexactly(len(START_MARKER))
 
-    async def _deliver(self, process: Process, data: bytes) -> None:
-        """Send the data, and wait until the host's sshd has it. Raises SshError if the connection is dead."""
-        connection = self.connection
-        receipt = await send(connection.uplink, connection.endpoint.name, connection.priority, process, data)
-        try:
-            async with self.timeout(self.timeouts.connect_timeout_s):
-                await asyncio.wait((receipt,))
-        except TimeoutError as error:
-            self._sessions.abort()
-            self._used_shells.drop()
-            raise self.unreachable_error("the connection stopped responding") from error
+    @contextlib.asynccontextmanager
+    async def upload_to(self, process: Process) -> AsyncIterator[Upload]:
+        """Yield an upload to a process of ``open_channel``. Raises SshError."""
+        shell = self.pool.take_idle(b"") or await self._start_shell(as_root=False)
+        with contextlib.closing(shell):
+            yield Upload(self.connection.uplink, process, shell.process)
+
+    async def deliver(self, process: Process, request: bytes) -> None:
+        """Send a request in its turn, and read the two newlines that acknowledge it. Raises SshError."""
+        peer = self.connection.peer
+        parcel = await self.connection.uplink.admit(peer.name, len(request) + _PACKET_BYTES, peer.priority)
+        with _convert_connection_errors(self.connection):
+            process.stdin.write(request)
+            async with self._sessions.acknowledgement():
+                await process.stdout.readexactly(1)
+            await process.stdout.readexactly(1)
+        self.connection.uplink.confirm(parcel)
+
+    @contextlib.asynccontextmanager
+    async def call(self, text: bytes, *, as_root: bool = True) -> AsyncIterator[tuple[CallOutput, CallOutput]]:
+        """Run the text, and yield its stdout and stderr, which the caller must read to their ends. Raises SshError.
+
+        The shell stays open, and marks those ends. If it exited instead, sudo's `log_output` would drop the last bytes.
+        """
+        async with self._borrow(text, as_root=as_root) as shell:
+            request, stdout, stderr = shell.call(text)
+            await self.with_stall_timeout(self.deliver(shell.process, request))
+            with _convert_connection_errors(self.connection):
+                yield stdout, stderr
+            if stdout.exit_code is None:
+                raise self.unreachable_error("the connection broke before the command ended")
 
     async def _start_shell(self, *, as_root: bool = True) -> Interpreter:
         """Start a shell, with sudo if it must run as root and the login user is not root. Raises SshError."""
@@ -243,11 +262,12 @@ class Shell:
                 process = await self._sessions.start(become.value + shlex.join(STDIN_SHELL_ARGV))
                 on_failure.callback(process.close)
                 async with self.timeout(self.login_timeout_s):
-                    await self._deliver(process, password + START_SCRIPT)
+                    with contextlib.suppress(BrokenPipeError):  # the process has ended, and its output says why
+                        process.stdin.write(password + START_SCRIPT)
                     unpacker = await self._read_greeting(process, as_root=as_root)
                 on_failure.pop_all()
         except TimeoutError as error:
-            reason = f"starting a shell took longer than {self.login_timeout_s:g} s"
+            reason = f"starting {'sudo' if become.value else 'a shell'} took longer than {self.login_timeout_s:g} s"
             raise SshError(Failure.TIMEOUT, f"{self.connection.endpoint.name}: {reason}") from error
         return Interpreter(process, has_gzip=unpacker.startswith(b"gzip"))
 
@@ -265,55 +285,6 @@ class Shell:
         if not line.endswith(b"\n"):
             line += await process.stdout.readline()
         return line
-
-    async def run_once(
-        self,
-        argv: Sequence[str],
-        stdin: bytes,
-        *,
-        as_root: bool,
-        timeout_s: float,
-        file_bytes: int,
-        watcher: Watcher | None = None,
-    ) -> Output:
-        """Run a command once and return its output.
-
-        If the command prints the content of a file, ``file_bytes`` is that file's maximum size. Otherwise it is 0, and
-        the usual limits on output apply. Raises SshError if the host is unreachable, if sudo refuses, or if the command
-        times out or prints too much.
-        """
-        text = shell_input(argv, stdin)
-        async with self._channels:
-            shell = None
-            if as_root:
-                shell = self._used_shells.take(text) or await self._ready_shells.take()
-            shell = shell or await self._start_shell(as_root=as_root)
-            with contextlib.ExitStack() as cleanup:
-                cleanup.callback(shell.close)
-                try:
-                    async with self.timeout(timeout_s):
-                        output = await self._call(shell, text, file_bytes, watcher)
-                except TimeoutError as error:
-                    reason = f"{shlex.join(argv[:6])} took longer than {timeout_s:g} s"
-                    raise SshError(Failure.TIMEOUT, f"{self.connection.endpoint.name}: {reason}") from error
-                if as_root:
-                    cleanup.pop_all()
-                    self._used_shells.give_back(shell)
-        return output
-
-    async def _call(self, shell: Interpreter, text: bytes, file_bytes: int, watcher: Watcher | None) -> Output:
-        request, stdout_stream, stderr_stream = shell.call(text)
-        with _convert_connection_errors(self.connection):
-            await self._deliver(shell.process, request)
-            stdout, stderr = await asyncio.gather(
-                read_to_end(stdout_stream, file_bytes or MAX_OUTPUT_BYTES, watcher),
-                read_to_end(stderr_stream, MAX_DIAGNOSTIC_BYTES),
-            )
-        if stdout_stream.exit_code is None:
-            raise self.unreachable_error("the connection broke before the command ended")
-        if not file_bytes and estimate_parse_memory(stdout) > MAX_PARSE_MEMORY_BYTES:
-            raise SshError(Failure.TOO_LONG, f"{self.connection.endpoint.name}: {MEMORY_LIMIT_MESSAGE}")
-        return Output(stdout_stream.exit_code, stdout, stderr)
 
     def _start_error(self, process: Process, output: bytes, *, as_root: bool = True) -> SshError:
         """Return an error that explains why the host did not start the shell."""
@@ -337,20 +308,34 @@ class Shell:
         *,
         as_root: bool = True,
         timeout_s: float,
+        label: str = "",
         file_bytes: int = 0,
         watcher: Watcher | None = None,
     ) -> Output:
-        """Run a command like ``run_once``, and repeat it over a new connection if the connection breaks."""
-        for _ in range(_MAX_TRIES):
+        """Run a command and return its output. Repeat it over a new connection if the connection breaks.
+
+        If the command prints the content of a file, ``file_bytes`` is that file's maximum size. Raises SshError if the
+        host is unreachable, if sudo refuses, or if the command times out or prints too much.
+        """
+        for _ in range(MAX_TRIES):
+            await self.connection.wait_until_open()
             try:
-                return await self.run_once(
-                    argv, stdin, as_root=as_root, timeout_s=timeout_s, file_bytes=file_bytes, watcher=watcher
-                )
+                async with self.call(shell_input(argv, stdin), as_root=as_root) as (out, err), self.timeout(timeout_s):
+                    stdout, stderr = await asyncio.gather(
+                        read_to_end(out, file_bytes or MAX_OUTPUT_BYTES, watcher),
+                        read_to_end(err, MAX_DIAGNOSTIC_BYTES),
+                    )
+            except TimeoutError as error:
+                reason = f"{label or shlex.join(argv)} took longer than {timeout_s:g} s"
+                raise SshError(Failure.TIMEOUT, f"{self.connection.endpoint.name}: {reason}") from error
             except SshError as error:
-                if not is_worth_retrying(error):
-                    raise
-            await self.connection.reopen()
-        raise self.unreachable_error(f"the connection broke {_MAX_TRIES} times")
+                if is_worth_retrying(error):
+                    continue
+                raise
+            if not file_bytes and estimate_parse_memory(stdout) > MAX_PARSE_MEMORY_BYTES:
+                raise SshError(Failure.TOO_LONG, f"{self.connection.endpoint.name}: {MEMORY_LIMIT_MESSAGE}")
+            return Output(out.exit_code, stdout, stderr)
+        raise self.unreachable_error(f"the connection broke {MAX_TRIES} times")
 
     async def call_function(
         self,
@@ -368,7 +353,7 @@ class Shell:
         time limit, because a timeout is treated as a broken connection.
         """
         text = wrap_script(f"{functions}\n{format_function_call(name, *values)}\n{after}")
-        for _ in range(_MAX_TRIES):
+        for _ in range(MAX_TRIES):
             try:
                 return await self.run_with_reconnect(STDIN_SHELL_ARGV, text, timeout_s=timeout_s, watcher=watcher)
             except SshError as error:
@@ -380,10 +365,11 @@ class Shell:
     async def with_stall_timeout(self, operation: Awaitable[T]) -> T:
         """Await the transfer of one chunk of a file, and return its result. Raises SshError if it takes too long."""
         try:
-            async with asyncio.timeout(self.timeouts.stall_s):
+            async with self.timeout(self.timeouts.stall_s):
                 return await operation
         except TimeoutError as error:
-            raise self.unreachable_error(f"no data for {self.timeouts.stall_s:g} s") from error
+            reason = f"no data for {self.timeouts.stall_s:g} s"
+            raise SshError(Failure.TIMEOUT, f"{self.connection.endpoint.name}: {reason}") from error
 
     def exit_code(self, process: Process) -> int:
         """Return a process's exit status. As in a shell, death by a signal gives 128 plus the signal's number.
@@ -429,6 +415,6 @@ def _convert_connection_errors(connection: Connection) -> Iterator[None]:
         raise
     except OutputTooLongError as error:
         raise SshError(Failure.TOO_LONG, f"{connection.endpoint.name}: {error}") from error
-    except (asyncssh.Error, OSError) as error:
+    except (asyncssh.Error, OSError, EOFError) as error:
         reason = reason_for(error, CONNECTION_LOST)
         raise SshError(Failure.UNREACHABLE, f"{connection.endpoint.name}: {reason}") from error

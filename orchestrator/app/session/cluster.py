@@ -23,8 +23,8 @@ from orchestrator.core.text import join_names, pluralize
 from orchestrator.core.timeouts import BRIEFLY_SILENT_S, HOST_TIMEOUT_ENV, QUERY_S, WORKERS_S, parse_host_timeout
 from orchestrator.core.transfer.relay import Relay
 from orchestrator.distros import DISTROS
+from orchestrator.engine.deadline import SharedDeadline
 from orchestrator.engine.observe import KnownFacts, Observation, observe, raise_if_unreachable
-from orchestrator.engine.patience import Patience
 from orchestrator.engine.stop import StopState
 from orchestrator.errors import RefusedError, Render, render_nothing
 from orchestrator.ports import Connections, FileDistributor, Remote, Reporter
@@ -76,7 +76,8 @@ class Cluster:
     inventory_path: str = ""
     render: Render = render_nothing
     archived_keys: tuple[bytes, ...] = field(default=(), repr=False)
-    patience: Patience = field(default_factory=Patience)
+    deadline: SharedDeadline = field(default_factory=SharedDeadline)
+    sudo_checked: set[str] = field(default_factory=set)  # the hosts that `warn_of_sudo_log` has queried
     _known: KnownFacts = field(default_factory=KnownFacts)
 
     @property
@@ -108,7 +109,7 @@ class Cluster:
                 login.cancel()
 
     async def _await_login(self, worker: str, login: Awaitable[Connections]) -> None:
-        opened = await self.patience.wait(worker, login)
+        opened = await self.deadline.wait(worker, login)
         if opened is None:
             self._give_up(worker)
         else:
@@ -118,7 +119,7 @@ class Cluster:
         return self.inventory.host(host).role is Role.WORKER
 
     def _give_up(self, worker: str) -> Output:
-        failure = self.patience.failure(worker)
+        failure = self.deadline.failure(worker)
         self.connections.give_up(worker, failure)
         return failure
 
@@ -147,7 +148,7 @@ class Cluster:
         """Like ``query``, for a script that every host is asked. A worker that misses the limit is not asked again."""
         if not self._is_worker(host):
             return await self.query(host, script)
-        return await self.patience.wait(host, self.query(host, script)) or self._give_up(host)
+        return await self.deadline.wait(host, self.query(host, script)) or self._give_up(host)
 
     async def observe(
         self,
@@ -175,7 +176,7 @@ class Cluster:
             only=hosts,
             known=None if afresh else self._known,
             with_members=with_members,
-            patience=self.patience,
+            deadline=self.deadline,
             wait_for=lambda host: self.connect([host], are_needed=host not in optional),
         )
         if all_must_answer:
@@ -281,13 +282,14 @@ async def open_cluster(
     stop = StopState()
     with stop_on_signals(stop):
         async with ConnectionPool(
-            inventory, templates, SudoPasswords(inventory, reporter).password_for, timeouts=timeouts
+            inventory, templates, SudoPasswords(inventory, reporter).password_for, timeouts=timeouts, note=reporter.note
         ) as pool:
+            connections = Connections()
             cluster = Cluster(
                 inventory=inventory,
                 distro=distro,
                 scripts=Scripts(templates),
-                connections=Connections(uplink=pool.uplink),
+                connections=connections,
                 clock=SystemClock(),
                 reporter=reporter,
                 stop=stop,
@@ -301,7 +303,9 @@ async def open_cluster(
                 started_s=started_s,
                 inventory_path=inventory_path,
                 render=render,
-                patience=Patience(timeouts.factor * WORKERS_S, pool.uplink, is_asking),
+                deadline=SharedDeadline(
+                    timeouts.factor * WORKERS_S, connections.remotes, lambda host: is_asking() or pool.is_held_up(host)
+                ),
             )
             reporter.note(f"connecting to {pluralize(len(names), 'host')}")
             notice = asyncio.get_running_loop().call_later(

@@ -62,7 +62,7 @@ from orchestrator.core.runs.status import is_released
 from orchestrator.core.runs.workers import may_have_restarted_workers
 from orchestrator.core.text import pluralize
 from orchestrator.core.timeouts import SETTLE_WAIT_S
-from orchestrator.engine.patience import while_responding
+from orchestrator.engine.deadline import while_reachable
 from orchestrator.engine.pod_steps import read_replaced_pods
 from orchestrator.errors import (
     LockedError,
@@ -235,7 +235,7 @@ async def _pods_since_restore(loaded: LoadedRun, facts_by_host: Mapping[str, Hos
     cluster = loaded.cluster
     restore = loaded.plan
     pods = await read_host_pods(cluster, restore.volumes)
-    replaced = await read_replaced_pods(restore, cluster.remotes, cluster.patience.uplink)
+    replaced = await read_replaced_pods(restore, cluster.remotes, cluster.deadline)
     census = rollback_census(restore, cluster.inventory, facts_by_host, pods, has_replaced_pods=bool(replaced))
     return await with_services(cluster, restore, facts_by_host, census)
 
@@ -429,10 +429,10 @@ async def _fence_workers(target: LoadedRun, attempt: str) -> None:
     hosts = {host.name for host in cluster.inventory.workers}
     if not may_have_restarted_workers(plan, target.state.records):
         has_stopped = has_phase_started(target.state.records, PhaseName.DOWN)
-        replaced = await read_replaced_pods(plan, cluster.remotes, cluster.patience.uplink) if has_stopped else {}
+        replaced = await read_replaced_pods(plan, cluster.remotes, cluster.deadline) if has_stopped else {}
         hosts &= {step.host for step in due_steps(plan, StepName.API_KUBELET, replaced)}
     await cluster.connect(sorted(hosts))
     remotes = [remote for name, remote in cluster.remotes.items() if name in hosts]
     await asyncio.gather(
-        *(while_responding(remote, remote.settle(plan.run, attempt, SETTLE_WAIT_S)) for remote in remotes)
+        *(while_reachable(remote, remote.settle(plan.run, attempt, SETTLE_WAIT_S)) for remote in remotes)
     )

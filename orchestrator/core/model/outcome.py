@@ -30,7 +30,6 @@ class Command:
             host, or they would keep the lock for as long as they run.
         file_bytes: For a query that prints a file instead of text, the maximum size of that file.
         is_hook: Whether the command is an operator's hook, whose timeout `--host-timeout` does not scale.
-        give_up_s: If set, a query fails as unreachable this long after its delivery; see `ports.Remote.query`.
     """
 
     argv: tuple[str, ...]
@@ -41,7 +40,6 @@ class Command:
     leaves_daemon: bool = False
     file_bytes: int = 0
     is_hook: bool = False
-    give_up_s: float = 0.0
 
     @property
     def words(self) -> tuple[str, ...]:

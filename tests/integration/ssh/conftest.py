@@ -28,7 +28,7 @@ from orchestrator.core.model.outcome import ActionResult, Command, Output
 from orchestrator.ports import Remote
 
 TEXTS = read_templates()
-SHORT_TIMEOUTS = Timeouts(connect_timeout_s=5, reconnect_s=15, keepalive_s=1, heartbeat_s=0.3, join_s=1)
+SHORT_TIMEOUTS = Timeouts(connect_timeout_s=5, reconnect_s=15, heartbeat_s=0.3, join_s=1)
 """Like the production timeouts, but shorter."""
 
 

@@ -182,7 +182,7 @@ async def test_typing_does_not_count_as_the_time_of_a_login(laptop: Laptop, sshd
     laptop.monkeypatch.setattr("orchestrator.adapters.ssh.dialogue.APPROVAL_S", 2)
     laptop.answers = ["code-1"]
     laptop.typing_s = 4.5
-    assert await failures(timeouts=Timeouts(connect_timeout_s=2, silent_s=1, keepalive_s=0.5)) == ""
+    assert await failures(timeouts=Timeouts(connect_timeout_s=2, silent_s=1, ping_s=0.5)) == ""
     assert len(laptop.prompts) == 1
 
 

@@ -478,7 +478,7 @@ async def test_vanished_host_becomes_unreachable(server: Sshd) -> None:
 
 async def test_frozen_connection_is_replaced(server: Sshd, tmp_path: Path) -> None:
     ran = tmp_path / "ran"
-    timeouts = Timeouts(connect_timeout_s=3, reconnect_s=30, keepalive_s=60)
+    timeouts = Timeouts(connect_timeout_s=3, reconnect_s=30, ping_s=0.5)
     async with connect(host(server, state=tmp_path / "state"), patience=timeouts) as (_, remote):
         assert not isinstance(remote, Output)
         await remote.settle("run", "1-aaaa", 5)
@@ -491,7 +491,7 @@ async def test_frozen_connection_is_replaced(server: Sshd, tmp_path: Path) -> No
 
 async def test_action_is_reattached_after_frozen_connection(server: Sshd, tmp_path: Path) -> None:
     ran = tmp_path / "ran"
-    timeouts = Timeouts(connect_timeout_s=3, reconnect_s=30, keepalive_s=0.3)
+    timeouts = Timeouts(connect_timeout_s=3, reconnect_s=30, ping_s=0.5)
     async with connect(host(server, state=tmp_path / "state"), patience=timeouts) as (_, remote):
         assert not isinstance(remote, Output)
         await remote.settle("run", "1-aaaa", 5)

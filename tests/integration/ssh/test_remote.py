@@ -712,13 +712,13 @@ async def test_read_of_missing_file_raises(remote: Remote, site: Site) -> None:
         [chunk async for chunk in remote.read(str(site.directory / "nothing-here"))]
 
 
-async def test_read_raises_after_lost_connection(remote: Remote, site: Site) -> None:
-    (site.directory / "big").write_bytes(bytes(50_000_000))
-    reading = remote.read(str(site.directory / "big"))
-    await anext(reading)
+async def test_read_continues_after_lost_connection(remote: Remote, site: Site) -> None:
+    data = os.urandom(20_000_000)
+    (site.directory / "big").write_bytes(data)
+    reading = remote.read(str(site.directory / "big"), len(data))
+    first = await anext(reading)
     site.drop_connections()
-    with pytest.raises(HostReadError, match="big"):
-        [chunk async for chunk in reading]
+    assert first + b"".join([chunk async for chunk in reading]) == data
 
 
 async def test_push_copies_file_from_another_host(remote: Remote, site: Site) -> None:

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import os
+import shutil
 import subprocess
+import tempfile
 from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager
 from pathlib import Path
@@ -22,10 +24,11 @@ from tests.support.logins import log_in_all
 pytestmark = pytest.mark.e2e
 
 PASSWORD = 'it\'s $ecret; "grüße" \\n'
-NO_PASSWORD, WITH_PASSWORD, PTY, NO_RIGHTS, SHELL, TTY, FAILLOCK = (
-    f"orch-{kind}-{os.getpid()}" for kind in ("free", "password", "pty", "nobody", "shell", "tty", "counted")
+NO_PASSWORD, WITH_PASSWORD, PTY, NO_RIGHTS, SHELL, TTY, FAILLOCK, LOGGED = (
+    f"orch-{kind}-{os.getpid()}" for kind in ("free", "password", "pty", "nobody", "shell", "tty", "counted", "logged")
 )
 """Login names that no other test run on this machine uses."""
+IO_LOG = Path(tempfile.gettempdir()) / LOGGED
 RULES = {
     NO_PASSWORD: "{name} ALL=(ALL) NOPASSWD: ALL\n",
     WITH_PASSWORD: "{name} ALL=(ALL) ALL\n",
@@ -34,6 +37,7 @@ RULES = {
     SHELL: "{name} ALL=(ALL) ALL, NOPASSWD: /bin/sh, /usr/bin/sh\n",
     TTY: "Defaults:{name} requiretty\n{name} ALL=(ALL) NOPASSWD: ALL\n",
     FAILLOCK: "Defaults:{name} pam_service={name}\n{name} ALL=(ALL) ALL\n",
+    LOGGED: f"Defaults:{{name}} log_output, iolog_dir={IO_LOG}\n{{name}} ALL=(ALL) NOPASSWD: ALL\n",
 }
 ATTEMPT = "1-aaaa"
 
@@ -45,6 +49,7 @@ def users() -> Iterator[None]:
     yield
     for name in RULES:
         remove_user(name)
+    shutil.rmtree(IO_LOG, ignore_errors=True)
 
 
 @asynccontextmanager
@@ -138,6 +143,20 @@ async def test_sudo_warning_is_not_a_refusal(sshd: Sshd, user: str) -> None:
 async def test_every_operation_works_through_sudo(sshd: Sshd, user: str, tmp_path: Path) -> None:
     async with login(sshd, user, state=tmp_path / "state") as (remote, _):
         await check_every_operation(remote, tmp_path)
+
+
+async def test_download_is_complete_with_log_output(sshd: Sshd, tmp_path: Path) -> None:
+    """With an I/O log, sudo drops the output that it has not passed on when its command exits."""
+    data = bytes(range(256)) * 32_000
+    (tmp_path / "file").write_bytes(data)
+    async with login(sshd, LOGGED) as (remote, _):
+        for _ in range(5):
+            received = b""
+            async for chunk in remote.read(str(tmp_path / "file")):
+                received += chunk
+                await asyncio.sleep(0.005)
+            assert received == data
+    assert list(IO_LOG.rglob("stdout"))
 
 
 @pytest.mark.parametrize("user", [WITH_PASSWORD, PTY], ids=["password", "pty"])

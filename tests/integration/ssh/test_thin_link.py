@@ -17,7 +17,7 @@ from orchestrator.adapters.push_source import BytesSource, FileSource
 from orchestrator.adapters.ssh.connection import Timeouts
 from orchestrator.adapters.ssh.pool import ConnectionPool
 from orchestrator.core.inventory.inventory import Role
-from orchestrator.core.model.outcome import ActionResult, Command, Failure
+from orchestrator.core.model.outcome import ActionResult, Command
 from orchestrator.core.scripts import Scripts
 from orchestrator.ports import Remote
 from tests.integration.ssh.conftest import TEXTS, check_every_operation, host, inventory
@@ -37,7 +37,6 @@ class Link:
     sshd: Sshd
     bytes_per_s: float = 1e9
     sent_bytes: int = 0
-    is_cut: bool = False
     closed: asyncio.Event = field(default_factory=asyncio.Event)
 
     async def forward(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -51,8 +50,7 @@ class Link:
                 if is_up:
                     self.sent_bytes += len(data)
                     await asyncio.sleep(len(data) / self.bytes_per_s)
-                if not self.is_cut:
-                    writer.write(data)
+                writer.write(data)
 
 
 @pytest.fixture(scope="module")
@@ -64,7 +62,7 @@ def server(public_directory: Path) -> Iterator[Sshd]:
 
 
 @asynccontextmanager
-async def cluster(link: Link, directory: Path, workers: int) -> AsyncIterator[ConnectionPool]:
+async def cluster(link: Link, directory: Path, workers: int, ping_s: float = 600) -> AsyncIterator[ConnectionPool]:
     """Yield a pool that has logged in to master-1, and knows the workers w0, w1 and so on."""
     sshd = link.sshd
     proxy = await asyncio.start_server(link.forward, "127.0.0.1", 0)
@@ -77,7 +75,7 @@ async def cluster(link: Link, directory: Path, workers: int) -> AsyncIterator[Co
     for name in (f"w{number}" for number in range(workers)):
         files = (str(sshd.known_hosts), str(directory / name))  # equal endpoints would share a connection
         hosts.append(host(sshd, name=name, role=Role.WORKER, jump="gate", known_hosts=files, state=directory / name))
-    timeouts = Timeouts(join_s=1, heartbeat_s=600, keepalive_s=600)
+    timeouts = Timeouts(join_s=1, heartbeat_s=600, ping_s=ping_s)
     try:
         async with ConnectionPool(inventory(*hosts), TEXTS, None, timeouts=timeouts) as pool:
             master = (await pool.open(["master-1"])).remotes["master-1"]
@@ -129,8 +127,8 @@ async def test_nobody_is_given_up_on_a_thin_link(server: Sshd, tmp_path: Path) -
     link = Link(server, bytes_per_s=500_000 / 8)
     names = [f"w{number}" for number in range(24)]
     (tmp_path / "snapshot").write_bytes(os.urandom(500_000))
-    facts = replace(without_effect("observe/host.sh"), give_up_s=4)
-    async with cluster(link, tmp_path, len(names)) as pool:
+    facts = replace(without_effect("observe/host.sh"), timeout_s=4)
+    async with cluster(link, tmp_path, len(names), ping_s=2) as pool:
         remotes = (await pool.open(["master-1", *names], are_needed=False)).remotes
         master = remotes["master-1"]
         assert (await master.settle("run", ATTEMPT, 5)).ok
@@ -141,15 +139,6 @@ async def test_nobody_is_given_up_on_a_thin_link(server: Sshd, tmp_path: Path) -
             assert (await asyncio.wait_for(master.query(Command(("true",))), 4)).exit_code == 0
         assert [output.detail for output in await asking] == [""] * len(names)
         assert (await pushing).result is ActionResult.DONE
-
-
-async def test_silent_host_is_given_up_without_a_reconnect(server: Sshd, tmp_path: Path) -> None:
-    link = Link(server)
-    async with cluster(link, tmp_path, 1) as pool:
-        worker = (await pool.open(["w0"])).remotes["w0"]
-        link.is_cut = True
-        output = await asyncio.wait_for(worker.query(Command(("true",), give_up_s=0.5)), 5)
-    assert output.failure is Failure.UNREACHABLE
 
 
 async def test_calls_in_one_shell_see_nothing_of_each_other(remote: Remote) -> None:

@@ -95,3 +95,13 @@ def test_cancelled_calls_leave_nothing_in_the_queue() -> None:
         assert await asyncio.wait_for(link.call("w199"), 5)
 
     run_in_virtual_time(scenario())
+
+
+@pytest.mark.parametrize("mbit_s", [0.5, 4])
+def test_throughput_recovers_after_the_latency_rises(mbit_s: float) -> None:
+    async def scenario() -> float:
+        link = Link(mbit_s, round_trip_s=0.02)
+        asyncio.get_running_loop().call_later(2, setattr, link, "round_trip_s", 0.6)
+        return max(await link.call_workers(1000)) / link.sending_s(1000)
+
+    assert run_in_virtual_time(scenario()) < 1.25

@@ -7,6 +7,7 @@ import asyncio
 import pytest
 
 from orchestrator.engine import fence
+from orchestrator.engine.deadline import SharedDeadline
 from orchestrator.errors import LockedError
 from tests.support import builders
 
@@ -23,8 +24,7 @@ class Master:
         yield self.attempt
 
 
-async def test_hung_master_does_not_hide_a_newer_attempt(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(fence, "FENCE_QUERY_S", 0.2)
+async def test_hung_master_does_not_hide_a_newer_attempt() -> None:
     remotes = {"master-1": Master(None), "master-2": Master(b"1-a1b2c3"), "master-3": Master(b"2-d4e5f6")}
     with pytest.raises(LockedError, match="master-3"):
-        await fence.Fence(builders.plan(), "1-a1b2c3", remotes).raise_if_fenced()
+        await fence.Fence(builders.plan(), "1-a1b2c3", remotes, SharedDeadline(0.2)).raise_if_fenced()

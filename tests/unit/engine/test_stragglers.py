@@ -26,6 +26,7 @@ class Master:
 
     def __init__(self, exit_code):
         self.exit_code = exit_code
+        self.is_unreachable = exit_code is None
 
     async def query(self, command):
         return SimpleNamespace(exit_code=self.exit_code)

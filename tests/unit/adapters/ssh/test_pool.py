@@ -69,6 +69,12 @@ class Connection:
     def get_extra_info(self, name: str, default: str) -> str:
         return default
 
+    def data_received(self, data: bytes) -> None:
+        pass
+
+    async def create_session(self, *_: object, **__: object) -> None:
+        pass
+
     def is_closed(self) -> bool:
         return False
 

@@ -1,0 +1,34 @@
+"""The two signs of life of an SSH connection: bytes that arrive, and the reply to a ping."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Callable
+
+import asyncssh
+
+
+class _EmptySession(asyncssh.SSHClientSession[bytes]):
+    def connection_made(self, chan: asyncssh.SSHClientChannel[bytes]) -> None:
+        chan.close()
+        raise InterruptedError  # asyncssh would go on to request a shell
+
+
+async def ping(connection: asyncssh.SSHClientConnection | None) -> bool:
+    """Open a session without a command, and return whether sshd has replied. A refusal is a reply too."""
+    if connection is None:
+        return False
+    with contextlib.suppress(asyncssh.Error, OSError):
+        await connection.create_session(_EmptySession, encoding=None)
+    return not connection.is_closed()
+
+
+def call_on_bytes(connection: asyncssh.SSHClientConnection, callback: Callable[[], None]) -> None:
+    """Wrap the connection's `asyncio.Protocol.data_received`. On a slow link, one SSH packet can take seconds."""
+    receive = connection.data_received
+
+    def data_received(data: bytes, datatype: asyncssh.DataType = None) -> None:
+        callback()
+        receive(data, datatype)
+
+    connection.data_received = data_received  # type: ignore[method-assign]
