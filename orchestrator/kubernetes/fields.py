@@ -50,12 +50,19 @@ def open_object(value: bytes) -> Message:
     """Return the top-level message of a stored value. Raises ``ObjectError`` if it is encrypted or malformed."""
     if value.startswith(PROTOBUF_PREFIX):
         return _nested(memoryview(value)[len(PROTOBUF_PREFIX) :], _RAW)
+    return read_document(value)
+
+
+def read_document(value: bytes) -> dict[str, Any]:
+    """Decode a value that is stored as JSON or CBOR. Raises ``ObjectError`` if it is encrypted or malformed."""
+    if encryption := encryption_key_name(value):
+        raise ObjectError(f"the object is encrypted at rest: {' '.join(encryption).strip()}")
     if value.startswith(CBOR_PREFIX):
         return read_cbor(value)
     try:
         decoded = json.loads(value)
     except (ValueError, RecursionError) as error:
-        raise ObjectError(f"the value starts with {value[:12]!r}: neither {PROTOBUF_PREFIX!r} nor JSON") from error
+        raise ObjectError("the value is neither protobuf, CBOR nor JSON") from error
     if not isinstance(decoded, dict):
         raise ObjectError("the value is JSON, but not an object")
     return decoded

@@ -17,7 +17,7 @@ from typing import Any
 from google.protobuf.message import DecodeError
 
 from orchestrator.etcd.descriptors import message_classes
-from orchestrator.kubernetes.fields import PROTOBUF_PREFIX, ObjectError, open_object
+from orchestrator.kubernetes.fields import PROTOBUF_PREFIX, ObjectError, read_document
 
 Outline = Any
 Patch = Mapping[str, Any]
@@ -193,7 +193,13 @@ _MESSAGES = {
     "Placement": "1 nodeName string",
 }
 _ENVELOPES = {f"Stored{kind}": f"2 raw {kind}" for kind in (*KINDS.values(), *OTHER_KINDS.values(), *VIEWS, CUSTOM)}
-_CLASSES = message_classes(_MESSAGES | _ENVELOPES)
+_ANY_KIND = {
+    "StoredAnyKind": "1 typeMeta bytes, 2 raw AnyKind",
+    "AnyKind": "1 metadata RawMeta, 2 spec bytes",
+    "RawMeta": "5 uid bytes, 9 deletionTimestamp bytes, 13 ownerReferences []RawOwner, 17 managedFields bytes",
+    "RawOwner": "4 uid bytes",
+}
+_CLASSES = message_classes(_MESSAGES | _ENVELOPES | _ANY_KIND)
 _MESSAGES_OF_0_6 = {
     "Owner": "1 kind string, 3 name string, 4 uid string, 6 controller bool",
     "NodeSpec": "1 podCIDR string, 7 podCIDRs []string",
@@ -210,12 +216,17 @@ def read_outline(kind: str, value: bytes) -> Outline:
     if value.startswith(PROTOBUF_PREFIX):
         return _read_envelope(kind, value, _CLASSES).raw
     outline = _CLASSES[kind]()
-    document = _read_document(value)
+    document = read_document(value)
     try:
         _merge_into_outline(outline, document)
     except (TypeError, ValueError, AttributeError, IndexError) as error:
         raise ObjectError("a field of the object has the wrong type") from error
     return outline
+
+
+def read_any_kind(value: bytes) -> Outline:
+    """Return the envelope of a protobuf value, with its type and its spec left as bytes. Raises ObjectError."""
+    return _read_envelope("AnyKind", value, _CLASSES)
 
 
 def patch_object(kind: str, value: bytes, patch: Patch, *, as_of_0_6: bool = False) -> bytes:
@@ -224,7 +235,7 @@ def patch_object(kind: str, value: bytes, patch: Patch, *, as_of_0_6: bool = Fal
         envelope = _read_envelope(kind, value, _classes_of_0_6() if as_of_0_6 else _CLASSES)
         _merge_into_outline(envelope.raw, patch)
         return PROTOBUF_PREFIX + bytes(envelope.SerializeToString(deterministic=True))
-    return json.dumps(_merge_documents(_read_document(value), patch)).encode()
+    return json.dumps(_merge_documents(read_document(value), patch)).encode()
 
 
 def as_document(outline: Outline) -> dict[str, Any]:
@@ -279,12 +290,6 @@ def _read_envelope(kind: str, value: bytes, classes: Mapping[str, Any]) -> Outli
         return classes[f"Stored{kind}"].FromString(value[len(PROTOBUF_PREFIX) :])
     except DecodeError as error:
         raise ObjectError("the object is damaged") from error
-
-
-def _read_document(value: bytes) -> Patch:
-    document = open_object(value)
-    assert isinstance(document, dict)
-    return document
 
 
 def _merge_into_outline(outline: Outline, document: Patch) -> None:

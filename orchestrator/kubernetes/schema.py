@@ -21,15 +21,13 @@ from typing import Any, NamedTuple
 
 from orchestrator.etcd import wire
 from orchestrator.kubernetes.fields import (
-    CBOR_PREFIX,
     METADATA,
     PROTOBUF_PREFIX,
     SPEC,
     STATUS,
     ObjectError,
-    encryption_key_name,
     open_envelope,
-    read_cbor,
+    read_document,
 )
 from orchestrator.reasons import reason_for
 
@@ -95,11 +93,9 @@ class Schema:
 
         With ``only_metadata``, the other fields may be left out.
         """
-        if encryption := encryption_key_name(value):
-            raise ObjectError(f"the object is encrypted at rest: {' '.join(encryption).strip()}")
         if not value.startswith(PROTOBUF_PREFIX):
-            decoded = read_cbor(value) if value.startswith(CBOR_PREFIX) else _json(value)
-            if not isinstance(decoded, dict) or not isinstance(decoded.get("metadata") or {}, dict):
+            decoded = read_document(value)
+            if not isinstance(decoded.get("metadata") or {}, dict):
                 raise ObjectError("the value is not an object of Kubernetes")
             return DecodedObject(decoded)
         type_name, message = open_envelope(value)
@@ -233,7 +229,7 @@ def _double(value: wire.Value | None) -> float:
     return int(number) if number.is_integer() else number
 
 
-def _json(raw: bytes | memoryview) -> Json:
+def _json(raw: memoryview) -> Json:
     try:
         return json.loads(bytes(raw)) if raw else None
     except (ValueError, RecursionError) as error:

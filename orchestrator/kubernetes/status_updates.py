@@ -7,21 +7,9 @@ from __future__ import annotations
 
 from typing import Any, NamedTuple
 
-from google.protobuf.message import DecodeError
-
-from orchestrator.etcd.descriptors import message_classes
 from orchestrator.kubernetes.fields import PROTOBUF_PREFIX, ObjectError, read_type_name
+from orchestrator.kubernetes.outlines import Outline, read_any_kind
 from orchestrator.kubernetes.schema import Schema
-
-# The other fields of the metadata are kept as unknown ones, so they are compared too.
-_parse_envelope = message_classes(
-    {
-        "Envelope": "1 type bytes, 2 object Object",
-        "Object": "1 metadata Metadata, 2 spec bytes",
-        "Metadata": "5 uid bytes, 9 deletion_time bytes, 13 owners []Owner, 17 managed_fields bytes",
-        "Owner": "4 uid bytes",
-    }
-)["Envelope"].FromString
 
 
 class Identity(NamedTuple):
@@ -39,19 +27,22 @@ def read_status_update(old: bytes, new: bytes, schema: Schema) -> Identity | Non
     if not (old.startswith(PROTOBUF_PREFIX) and new.startswith(PROTOBUF_PREFIX)):
         return None
     try:
-        before, after = _parse_envelope(old[len(PROTOBUF_PREFIX) :]), _parse_envelope(new[len(PROTOBUF_PREFIX) :])
-        if before.type != after.type or read_type_name(after.type) not in schema.kinds_with_spec_and_status:
+        before = read_any_kind(old)
+        after = read_any_kind(new)
+        if before.typeMeta != after.typeMeta or read_type_name(after.typeMeta) not in schema.kinds_with_spec_and_status:
             return None
-    except (DecodeError, ObjectError):
+    except ObjectError:
         return None
-    before, after = before.object, after.object
+    before = before.raw
+    after = after.raw
     metadata = after.metadata
-    if metadata.deletion_time or before.spec != after.spec or _encode(before.metadata) != _encode(metadata):
+    if metadata.deletionTimestamp or before.spec != after.spec or _encode(before.metadata) != _encode(metadata):
         return None
-    owners = [owner.uid.decode("utf-8", "replace") for owner in metadata.owners[:]]
+    owners = [owner.uid.decode("utf-8", "replace") for owner in metadata.ownerReferences[:]]
     return Identity(metadata.uid.decode("utf-8", "replace"), tuple(owners))
 
 
-def _encode(metadata: Any) -> Any:
-    metadata.ClearField("managed_fields")
+def _encode(metadata: Outline) -> Any:
+    """Encode all but the field managers. An outline keeps its unknown fields, so those are compared too."""
+    metadata.ClearField("managedFields")
     return metadata.SerializeToString()

@@ -68,10 +68,10 @@ def test_lease_without_renewal_has_no_time() -> None:
 @pytest.mark.parametrize(
     ("value", "reason"),
     [
-        (b"", "starts with b''"),
+        (b"", "nor JSON"),
         (b'{"kind":"Node"}', "expected Lease, got Node"),
         (b"[]", "not an object"),
-        (b"k8s:enc:aescbc:v1:key1:\x00", "k8s:enc"),
+        (b"k8s:enc:aescbc:v1:key1:\x00", "encrypted at rest: aescbc key1"),
         (node_bytes("worker-1", True, MOMENT), "got v1 Node"),
         (lease_bytes("worker-1", "worker-1", MOMENT)[:-60], "damaged"),
     ],

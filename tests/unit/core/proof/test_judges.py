@@ -194,7 +194,7 @@ def test_majority_of_reachable_masters_decides() -> None:
         (Output(0, facts_output(leases=range_response(None))), "cannot read its Node: not found in etcd"),
         (
             Output(0, facts_output(leases=range_response(b"k8s:enc:aescbc:"))),
-            "cannot read its Node: the value starts with",
+            "cannot read its Node: the object is encrypted at rest",
         ),
         (Output(0, facts_output(leases="")), "cannot read its Node: invalid response from etcd"),
         (Output(0), "cannot read its Node"),
