@@ -628,11 +628,6 @@ class Plan(Frozen):
         return self.applications.leaders or ()
 
     @property
-    def raises_revision(self) -> bool:
-        """Whether the restore has a revision bump, by the restore tool or in the copy of the snapshot."""
-        return self.bump is not None
-
-    @property
     def is_bump_in_copy(self) -> bool:
         if self.snapshot is None or self.copied_from is None or self.bump is None:
             return False

@@ -39,7 +39,7 @@ async def test_policy_off_keeps_the_file_as_it_is(session):
 
     planned = await plan(session)
 
-    assert not planned.raises_revision
+    assert planned.bump is None
     assert not planned.has_copy
     assert planned.snapshot.sha256 == SHA256
 
