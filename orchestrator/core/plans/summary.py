@@ -18,6 +18,7 @@ from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.cost import Cost
 from orchestrator.core.model.plan import Estimate, MasterFacts, StrategyName
 from orchestrator.core.model.replay import ReplayFacts, describe_left_out
+from orchestrator.core.plans.outage_time import estimate_outage_s
 from orchestrator.core.plans.pods import estimate_pod_wait_s
 from orchestrator.core.plans.restart_time import estimate_restart_s, estimate_workers_s
 from orchestrator.core.text import join_names, pluralize, printable
@@ -90,8 +91,8 @@ def restored_members(
 def left_out_warnings(inventory: Inventory, strategy: StrategyName, members: Sized = ()) -> tuple[str, ...]:
     """Return the warnings that masters which are left out of the restore must never boot from their old disks.
 
-    ``members`` are the members of the restored cluster. Do not reword these warnings. The function ``leave_out`` looks
-    for their exact text in stored plans, including the plans of earlier releases.
+    ``members`` are the members of the restored cluster. ``leave_out`` replaces these warnings in stored plans, so a
+    released wording that changes belongs in `frozen_text.LEFT_OUT_WARNINGS`.
     """
     gone = [host.name for host in inventory.left_out]
     remaining = len(inventory.masters)
@@ -195,7 +196,7 @@ def estimate_restore(
     """Estimate the transfer size and the duration of a restore.
 
     ``origin`` is set if the snapshot is already on a master, and ``relay`` says how the masters can forward it to each
-    other. Only the aided strategy copies data during the outage.
+    other.
     """
     masters = [facts_by_host[host.name] for host in inventory.masters]
     names = [host.name for host in inventory.masters]
@@ -204,7 +205,7 @@ def estimate_restore(
     largest_bytes = max((facts.volume.data_bytes for facts in masters), default=0)
     restore_s = (largest_bytes + 3 * snapshot.size_bytes + WAL_BYTES) // COPY_BYTES_PER_S
     pods_s = estimate_pod_wait_s(inventory, pods) if pods else 0
-    outage_s = RESTART_S + pods_s + (restore_s if strategy == "aided" else 0)
+    outage_s = estimate_outage_s(strategy, restore_s=restore_s, pods_s=pods_s)
     workers_s = estimate_workers_s(inventory, facts_by_host)
     if pods and pods.parking and pods.parking.pods:
         workers_s += USUAL_RELIST_S

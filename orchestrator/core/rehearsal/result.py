@@ -5,9 +5,10 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass
 
+from orchestrator.core.model.plan import StrategyName
+from orchestrator.core.plans.outage_time import estimate_outage_s
 from orchestrator.core.rehearsal.api import ApiRehearsal
 from orchestrator.core.rehearsal.rebuild import RebuildTrial
-from orchestrator.core.timeouts import RESTART_S
 from orchestrator.etcd.members import HashKv, ResponseError, parse_hash_kv
 from orchestrator.etcd.snapshot import SnapshotFacts
 
@@ -48,22 +49,14 @@ class Rehearsal:
         """Whether etcd serves exactly the content of the snapshot file."""
         return (self.served_hash.revision, self.served_hash.hash_kv) == (self.snapshot.revision, self.snapshot.hash_kv)
 
-    @property
-    def manual_outage_s(self) -> float:
-        """The estimated outage of a real restore with etcd's own tool, on masters as fast as this machine.
+    def outage_s(self, strategy: StrategyName) -> int:
+        """Estimate the outage of a real restore, on masters as fast as this machine.
 
-        With this strategy, called manual, the data is restored before the outage. The members then start one by one.
+        Copying the old data and copying the snapshot each take about as long as the rehearsed restore. With either
+        strategy, the members may have to start one by one.
         """
-        return RESTART_S + max(1, len(self.snapshot.members)) * self.start_s
-
-    @property
-    def aided_outage_s(self) -> float:
-        """The estimated outage of a real restore in which the distribution's agent restores all masters at once.
-
-        With this strategy, called aided, three things happen during the outage: the old data is copied, the snapshot is
-        handed to the agent, and the agent restores it. Each of these takes about as long as the rehearsed restore.
-        """
-        return RESTART_S + 3 * self.restore_s + self.start_s
+        members = max(1, len(self.snapshot.members))
+        return estimate_outage_s(strategy, restore_s=3 * self.restore_s, start_s=members * self.start_s)
 
     @property
     def is_good(self) -> bool:

@@ -80,7 +80,8 @@ def rehearsal_lines(rehearsal: Rehearsal) -> Iterator[tuple[str, str]]:
     restore_time, start_time = format_duration(rehearsal.restore_s), format_duration(rehearsal.start_s)
     yield "time", f"{restore_time} to restore, {start_time} until etcd responded"
     if rehearsal.is_good:
-        manual, aided = format_duration(rehearsal.manual_outage_s), format_duration(rehearsal.aided_outage_s)
+        manual = format_duration(rehearsal.outage_s("manual"))
+        aided = format_duration(rehearsal.outage_s("aided"))
         yield (
             "downtime",
             f"control plane outage of about {manual} in a real restore ({aided} if aided), on masters this fast",
@@ -147,8 +148,8 @@ def rehearsal_json(path: str, rehearsal: Rehearsal) -> RehearsalDocument:
         size_bytes=snapshot.size_bytes,
         restore_s=round(rehearsal.restore_s, 1),
         start_s=round(rehearsal.start_s, 1),
-        manual_outage_s=round(rehearsal.manual_outage_s),
-        aided_outage_s=round(rehearsal.aided_outage_s),
+        manual_outage_s=rehearsal.outage_s("manual"),
+        aided_outage_s=rehearsal.outage_s("aided"),
         api=rehearsal.api,
         rebuild=rehearsal.rebuild,
     )

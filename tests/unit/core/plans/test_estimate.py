@@ -9,7 +9,9 @@ from orchestrator.core.hosts.parse_host import parse_boot_s
 from orchestrator.core.inventory.declared import Restart
 from orchestrator.core.plans.restart_time import better_batch
 from orchestrator.core.plans.summary import estimate_restore
+from orchestrator.core.rehearsal.result import Rehearsal
 from orchestrator.core.report.plan.overview import summary_lines
+from orchestrator.etcd.members import HashKv
 from tests.support.builders import inventory, masters, plan, snapshot_facts
 
 
@@ -26,6 +28,14 @@ def test_estimate_for_two_reboots_is_within_a_factor_of_two(times_s, run_s):
     worker = HostFacts("worker-1", machine=MachineFacts(boot_s=parse_boot_s(text)))
     estimate = estimate_restore(inventory(), snapshot_facts(size_bytes=20 << 20), {**masters(), worker.host: worker})
     assert run_s / 2 <= estimate.total_s <= run_s * 2
+
+
+@pytest.mark.parametrize("members", [1, 3, 5])
+@pytest.mark.parametrize("restore_s", [0, 1, 20])
+def test_aided_outage_is_longer_by_the_copies_and_the_restore(members, restore_s):
+    served = HashKv.model_validate({"header": {"revision": 1}, "compact_revision": -1})
+    rehearsal = Rehearsal(snapshot_facts(members), served, "3.5.21", restore_s, start_s=4)
+    assert rehearsal.outage_s("aided") == rehearsal.outage_s("manual") + 3 * restore_s
 
 
 def test_long_restart_names_the_key_its_value_and_the_shorter_time():
