@@ -44,14 +44,17 @@ class SnapshotFault(Enum):
 
 
 class SnapshotError(RefusedError):
-    """The file is not an intact snapshot. The caller adds the file's path to the message.
+    """The file is not an intact snapshot. Given a ``path``, the message includes it and the remedy.
 
     ``fault`` is the kind of defect, and ``remedy`` tells the operator what to do.
     """
 
-    def __init__(self, fault: SnapshotFault, message: str, remedy: str = SAVE_AGAIN) -> None:
-        super().__init__(message)
-        self.fault, self.remedy = fault, remedy
+    def __init__(self, fault: SnapshotFault, reason: str, remedy: str = SAVE_AGAIN, path: str | None = None) -> None:
+        self.fault = fault
+        self.reason = reason
+        self.remedy = remedy
+        self.without_path = f"{reason}; {remedy}" if path else reason
+        super().__init__(f"snapshot {path}: {self.without_path}" if path else reason)
 
 
 @dataclass(frozen=True, slots=True)

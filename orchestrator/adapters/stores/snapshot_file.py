@@ -42,7 +42,7 @@ def open_snapshot(
     try:
         return read_snapshot(buffer, *consumers, allow_unhashed=allow_unhashed, get_digest=hash_thread.result)
     except SnapshotError as error:
-        raise SnapshotError(error.fault, f"snapshot {path}: {error.message}; {error.remedy}") from error
+        raise SnapshotError(error.fault, error.reason, error.remedy, str(path)) from error
     finally:
         hash_thread.join()
 

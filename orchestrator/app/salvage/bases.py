@@ -134,7 +134,7 @@ class Bases:
         try:
             await self._fetch(database, spool)
         except SnapshotJobError as error:
-            self.search.rejected[str(database)] = str(error).removeprefix("the snapshot failed: ")
+            self.search.rejected[str(database)] = error.reason
             return None
         is_wanted = self._is_wanted(database)
         is_alone = is_wanted or self.remains.is_own(database) or posixpath.basename(database.path) != "db"
@@ -197,7 +197,7 @@ class Bases:
         try:
             path = await self._open_on_master(candidate)
         except SnapshotJobError as error:
-            self.remains.failed[host] = str(error).removeprefix("the snapshot failed: ")
+            self.remains.failed[host] = error.reason
             self.cluster.reporter.note(f"{host}: {error}")
             return
         start = "an empty database" if candidate.starts_empty else "the database"

@@ -149,7 +149,7 @@ class Search:
         try:
             return _read(base.file.path, allow_unhashed=base.allow_unhashed)
         except (SnapshotError, CorruptError, WireError) as error:
-            self.rejected[base.file.address] = str(error).replace(f"snapshot {base.file.path}: ", "")
+            self.rejected[base.file.address] = error.without_path if isinstance(error, SnapshotError) else str(error)
             return None
 
     async def try_base(

@@ -28,7 +28,7 @@ from orchestrator.core.model.call import Script
 from orchestrator.core.model.outcome import ActionResult, Command
 from orchestrator.core.plans.steps import step_script
 from orchestrator.etcd.live import KeyConsumer
-from orchestrator.etcd.snapshot import SnapshotError, SnapshotFacts
+from orchestrator.etcd.snapshot import SAVE_AGAIN, SnapshotError, SnapshotFacts
 from orchestrator.kubernetes.contents import ContentsReader
 from orchestrator.ports import HostReadError, Remote
 
@@ -40,7 +40,11 @@ _TAKE, _STAGE_ETCD = "backup.take", "stage.etcd"
 
 
 class SnapshotJobError(Exception):
-    """A master could not provide a snapshot. The message gives the reason."""
+    """A master could not provide a snapshot. ``reason`` is the message without its ``heading``."""
+
+    def __init__(self, reason: str, heading: str | None = None) -> None:
+        super().__init__(f"{heading}: {reason}" if heading else reason)
+        self.reason = reason
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,7 +67,7 @@ class RemoteSnapshotJob:
         """Run a script on the master as the step named ``step``, and return its output."""
         outcome = await self.remote.run_action(step, self.attempt, self.cluster.command(script))
         if outcome.result is not ActionResult.DONE:
-            raise SnapshotJobError(f"the snapshot failed: {outcome.last_line}")
+            raise SnapshotJobError(outcome.last_line, heading="the snapshot failed")
         return outcome.log
 
     async def stage_etcd(self, etcd: EtcdConfig, runtime: str, local_binary: Path | None) -> str:
@@ -158,7 +162,6 @@ def verify_download(part: Path, *consumers: KeyConsumer) -> SnapshotFacts:
     try:
         facts = open_snapshot(part, reader, *consumers).facts
     except SnapshotError as error:
-        raise SnapshotJobError(
-            error.message.replace(f"snapshot {part}: ", "").removesuffix(f"; {error.remedy}")
-        ) from error
+        # A new snapshot has no other copy to suggest.
+        raise SnapshotJobError(error.reason if error.remedy == SAVE_AGAIN else error.without_path) from error
     return facts.model_copy(update=reader.result().cluster_facts)

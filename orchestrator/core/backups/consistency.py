@@ -8,8 +8,6 @@ from dataclasses import dataclass
 from orchestrator.core.text import join_names
 from orchestrator.etcd.snapshot import SnapshotFacts
 
-_OTHER_CLUSTER = "cluster id"
-
 
 @dataclass(frozen=True, slots=True)
 class ComparisonPoint:
@@ -46,16 +44,14 @@ class ConsistencyResult:
         equal: The largest group of masters whose snapshots agree.
         differing: For each master outside that group, how its snapshot differs.
         missing: The masters that provided no snapshot.
+        is_split: Whether the snapshots have different cluster ids.
     """
 
     revision: int | None
     equal: tuple[str, ...]
     differing: Mapping[str, str]
     missing: tuple[str, ...]
-
-    @property
-    def is_split(self) -> bool:
-        return any(reason.startswith(_OTHER_CLUSTER) for reason in self.differing.values())
+    is_split: bool = False
 
     @property
     def is_proven(self) -> bool:
@@ -97,7 +93,7 @@ def compare_snapshots(
     differing = {}
     for content in contents:
         if content.cluster_id != cluster_id:
-            differing[content.host] = f"{_OTHER_CLUSTER} {content.cluster_id}, not {cluster_id}"
+            differing[content.host] = f"cluster id {content.cluster_id}, not {cluster_id}"
         elif content.hash_kv != hash_kv:
             differing[content.host] = f"HashKV {content.hash_kv}, not {hash_kv}"
     present = {content.host for content in contents}
@@ -106,4 +102,5 @@ def compare_snapshots(
         equal=tuple(host for host in masters if host in groups[majority]),
         differing=differing,
         missing=tuple(host for host in masters if host not in present),
+        is_split=any(content.cluster_id != cluster_id for content in contents),
     )

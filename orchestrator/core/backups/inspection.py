@@ -119,6 +119,7 @@ def etcd_lines(inspection: Inspection) -> Lines:
     """Return labelled lines with the snapshot's etcd statistics, under the names that etcd's own tools use."""
     snapshot, details = inspection.snapshot, inspection.details
     checksum_note = "" if snapshot.hashed else f" ({UNHASHED_NOTE})"
+    compacted = "never" if snapshot.compacted_revision == -1 else f"at {snapshot.compacted_revision}"
     lines = [
         ("file", inspection.path),
         ("size", f"{format_size(snapshot.size_bytes)} ({snapshot.size_bytes:,} bytes)"),
@@ -127,10 +128,7 @@ def etcd_lines(inspection: Inspection) -> Lines:
             "hash",
             f"{details.status_hash:x}, as `etcdutl snapshot status` prints it; it identifies this file, not its data",
         ),
-        (
-            "revision",
-            f"{snapshot.last_entry_revision}, compacted at {snapshot.compacted_revision}".replace("at -1", "never"),
-        ),
+        ("revision", f"{snapshot.last_entry_revision}, compacted {compacted}"),
         (
             "keys",
             f"{snapshot.live_keys:,} live (totalKey of etcd 3.6), {snapshot.total_entries:,} entries (3.4 and 3.5)",

@@ -6,10 +6,8 @@ from enum import StrEnum
 
 from pydantic import Field
 
+from orchestrator.core.model.frozen_text import NO_FLAGS_COMPARED
 from orchestrator.frozen import Frozen
-
-WHOLE_CONTROL_PLANE = "the control plane's images, flags and files"
-"""How `uncompared` begins if no flag was compared. Stored plans have no other record of that."""
 
 
 class Aspect(StrEnum):
@@ -96,7 +94,7 @@ class PlannedSettings(Frozen):
 
     @property
     def are_compared(self) -> bool:
-        return not self.uncompared.startswith(WHOLE_CONTROL_PLANE)
+        return not self.uncompared.startswith(NO_FLAGS_COMPARED)
 
     @property
     def versions_differ(self) -> bool:

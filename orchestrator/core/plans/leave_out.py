@@ -8,9 +8,6 @@ The run installs systemd drop-ins that keep a master's services down until that 
 that boots anyway therefore stays down, unless it had passed that step.
 
 If too few masters remain for a quorum, the run can only be undone. A new run then restores the remaining masters.
-
-Do not reword the notes that this module writes into phases. A resumed run compares the reduced plan on the hosts, which
-an earlier release may have written, with the reduced plan that this release computes.
 """
 
 from __future__ import annotations
@@ -18,6 +15,7 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 
 from orchestrator.core.inventory.inventory import Inventory
+from orchestrator.core.model.frozen_text import LEFT_OUT_WARNINGS
 from orchestrator.core.model.hooks import LocalHook
 from orchestrator.core.model.plan import PLAN_FORMAT, Judge, Pause, Phase, Plan, PlanKind, Probe, Push, Step
 from orchestrator.core.model.step_name import RELIST_STEPS, PhaseName, StepName
@@ -39,12 +37,17 @@ def leave_out(plan: Plan, names: Collection[str]) -> Plan:
     masters = tuple(host.name for host in inventory.masters)
     phases = tuple(_reduce_phase(phase, gone, masters) for phase in plan.phases)
     facts = tuple(fact for fact in plan.facts if fact.host not in gone)
-    old_warnings = left_out_warnings(plan.inventory, plan.strategy, plan.members)
     new_warnings = left_out_warnings(inventory, plan.strategy, plan.members)
-    lost = (*(text for text in plan.lost if text not in old_warnings), *new_warnings)
+    lost = (*(text for text in plan.lost if not _is_left_out_warning(text, plan)), *new_warnings)
     phases = drop_waits_without_quorum(plan.kind, inventory, phases)
     changes = {"inventory": inventory, "phases": phases, "facts": facts, "lost": lost}
     return plan.model_copy(update=changes | ({"format": PLAN_FORMAT} if plan.can_run else {}))
+
+
+def _is_left_out_warning(text: str, plan: Plan) -> bool:
+    if text in left_out_warnings(plan.inventory, plan.strategy, plan.members):
+        return True
+    return any(part in text for part in LEFT_OUT_WARNINGS[plan.strategy])
 
 
 def refuse_minority(plan: Plan, way_out: NextStep) -> None:

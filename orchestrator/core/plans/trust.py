@@ -41,16 +41,22 @@ def _leave_out_listed(plan: Plan, names: Collection[str]) -> Plan:
 
 
 def _is_same(one: Plan | None, other: Plan | None) -> bool:
-    """Return whether two plans do the same thing.
-
-    The warnings in ``Plan.lost`` are ignored, because their wording depends on the order in which masters were left
-    out.
-    """
+    """Return whether two plans do the same thing."""
     if one is None or other is None:
         return False
-    # Leaving out a master rewrites these two fields, and each release does that in its own way.
-    ignored = {"lost": (), "format": 0}
-    return one is other or one.model_copy(update=ignored) == other.model_copy(update=ignored)
+    return one is other or _comparable(one) == _comparable(other)
+
+
+def _comparable(plan: Plan) -> Plan:
+    """Return the plan without the format and the sentences that ``leave_out`` writes.
+
+    They depend on the release, and on the order in which masters were left out.
+    """
+    phases = []
+    for phase in plan.phases:
+        may_be_reduced = plan.inventory.left_out and phase.barrier is None
+        phases.append(phase.model_copy(update={"note": ""}) if may_be_reduced else phase)
+    return plan.model_copy(update={"lost": (), "format": 0, "phases": tuple(phases)})
 
 
 def _describe_variants(plans_by_host: Mapping[str, Plan | None]) -> list[str]:

@@ -11,6 +11,7 @@ from collections.abc import Collection
 from dataclasses import dataclass, field, replace
 
 from orchestrator.core.hosts.logs import log_message
+from orchestrator.core.model.frozen_text import HOST_BOOTING, KUBELET_EXIT, KUBELET_NOT_RESTARTED, POD_EXIT
 from orchestrator.core.model.outcome import ProbeAnswer, ProbeVerdict
 from orchestrator.core.proof.restored import explain_no_response
 
@@ -19,13 +20,9 @@ EXIT_GRACE_S = 20.0
 
 _MAX_POD_EXITS = 3
 """How many exits of a pod one wait must see. The first two may have a cause that has gone since the wait began."""
-_POD_EXIT = re.compile(r"([a-z-]{1,40}) keeps exiting \(restart ([0-9]+)\)")
 _POD_REMEDY = "waiting will not help: read its log in /var/log/pods, and check the limits and flags in its manifest"
 
-_KUBELET_EXIT = re.compile(r"kubelet exits at every start \(([0-9]+) times\)")
 _KUBELET_REMEDY = "waiting will not help: correct that on the host, and systemd starts kubelet again"
-_BOOTING = "the host is still booting"
-_NOT_RESTARTED = "systemd has stopped restarting kubelet"
 
 _PASSING = re.compile(r"resolve |lookup |: timeout|i/o timeout|deadline exceeded|no space left|cannot allocate|locked")
 _RESTART = "then restart kubelet there, or etcd's unit"
@@ -52,7 +49,7 @@ _REMEDIES = (
 
 def explain_lasting_exit(fatal_log_line: str) -> str | None:
     """Return etcd's complaint and what it means, or None if waiting may help."""
-    if _KUBELET_EXIT.match(fatal_log_line):
+    if KUBELET_EXIT.match(fatal_log_line):
         return f"{explain_no_response(fatal_log_line)}; {_KUBELET_REMEDY}"
     message = log_message(fatal_log_line)
     if _PASSING.search(message):
@@ -67,11 +64,11 @@ def as_final(verdict: ProbeVerdict, hosts: Collection[str]) -> ProbeVerdict:
     """Return the verdict with which a wait for ``hosts`` ends. If members cannot start, it names only those."""
     dying = {}
     for host, reason in verdict.reasons.items():
-        if reason.startswith(_NOT_RESTARTED):
+        if reason.startswith(KUBELET_NOT_RESTARTED):
             dying[host] = reason
-        elif _KUBELET_EXIT.search(reason) and not verdict.exits:  # the wait for the API servers, or for a worker
+        elif KUBELET_EXIT.search(reason) and not verdict.exits:  # the wait for the API servers, or for a worker
             dying[host] = f"{reason}; {_KUBELET_REMEDY}"
-        elif _POD_EXIT.search(reason):
+        elif POD_EXIT.search(reason):
             dying[host] = f"{reason}; {_POD_REMEDY}"
     if dying and verdict.answer is ProbeAnswer.NO:
         # While one host serves, repairing the others is better than undoing the run.
@@ -101,9 +98,9 @@ class ExitWatch:
         if verdict.answer is ProbeAnswer.UNKNOWN:
             return False
         for host, reason in verdict.reasons.items():
-            for component, restart in _POD_EXIT.findall(reason):
+            for component, restart in POD_EXIT.findall(reason):
                 self._pod_exits.setdefault((host, component), set()).add(restart)
-            for count in _KUBELET_EXIT.findall(reason):
+            for count in KUBELET_EXIT.findall(reason):
                 self._pod_exits.setdefault((host, "kubelet"), set()).add(count)
         if any(len(restarts) >= _MAX_POD_EXITS for restarts in self._pod_exits.values()):
             return True
@@ -126,14 +123,14 @@ class KubeletWatch:
 
     def is_hopeless(self, verdict: ProbeVerdict, now_s: float) -> bool:
         reason = "".join(verdict.reasons.values())
-        if reason.startswith(_BOOTING) or not _is_kubelet_exit(reason):
+        if reason.startswith(HOST_BOOTING) or not _is_kubelet_exit(reason):
             return False
         if self._first_seen_s is None:
             self._first_seen_s = now_s
-        self._counts.update(_KUBELET_EXIT.findall(reason))
-        is_lasting = reason.startswith(_NOT_RESTARTED) or len(self._counts) >= _MAX_POD_EXITS
+        self._counts.update(KUBELET_EXIT.findall(reason))
+        is_lasting = reason.startswith(KUBELET_NOT_RESTARTED) or len(self._counts) >= _MAX_POD_EXITS
         return is_lasting and now_s - self._first_seen_s >= EXIT_GRACE_S
 
 
 def _is_kubelet_exit(reason: str) -> bool:
-    return reason.startswith(_NOT_RESTARTED) or bool(_KUBELET_EXIT.search(reason))
+    return reason.startswith(KUBELET_NOT_RESTARTED) or bool(KUBELET_EXIT.search(reason))

@@ -23,6 +23,7 @@ from dataclasses import dataclass
 from typing import TypeVar
 
 from orchestrator.core.hosts.logs import log_message
+from orchestrator.core.model.frozen_text import KUBELET_EXIT
 from orchestrator.core.model.outcome import ProbeAnswer, ProbeVerdict
 from orchestrator.core.model.proof import Proof, RestoredState
 from orchestrator.core.proof.snapshot_hashes import missing_hash_reason
@@ -301,7 +302,7 @@ def explain_no_response(fatal_log_line: str) -> str:
 
     ``fatal_log_line`` is the newest fatal line in the member's log. It is empty if there is none.
     """
-    if fatal_log_line.startswith("kubelet exits"):  # see `lib/kubernetes/kubelet_exits.sh`
+    if KUBELET_EXIT.match(fatal_log_line):
         return " ".join(fatal_log_line.split())
     message = " ".join(log_message(fatal_log_line).split())
     if message:

@@ -9,7 +9,7 @@ from orchestrator.core.hosts.distro import Distro
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent, StaticPod
 from orchestrator.core.inventory.inventory import Host, Inventory, Role
-from orchestrator.core.model.settings import WHOLE_CONTROL_PLANE, Aspect, PlannedSettings
+from orchestrator.core.model.settings import Aspect, PlannedSettings
 from orchestrator.core.settings.compare import Comparison, compare
 from orchestrator.core.settings.describe import describe_uncompared
 from orchestrator.core.settings.old_manifests import manifests_sha256, old_image, runs_as_unit
@@ -96,10 +96,11 @@ def _with_cluster_versions(
 
 
 def _describe_gaps(snapshot: SnapshotSettings, comparisons: Mapping[str, Comparison]) -> str:
+    everything = "the control plane's images, flags and files"  # must be in `frozen_text.NO_FLAGS_COMPARED`
     if not snapshot.pods:
-        return f"{WHOLE_CONTROL_PLANE}: the snapshot has no readable mirror pods"
+        return f"{everything}: the snapshot has no readable mirror pods"
     if not any(comparison.has_flags for comparison in comparisons.values()):
-        return f"{WHOLE_CONTROL_PLANE}: no host has both a mirror pod in the snapshot and readable settings today"
+        return f"{everything}: no host has both a mirror pod in the snapshot and readable settings today"
     hosts_by_gap: dict[str, list[str]] = {}
     for host, comparison in comparisons.items():
         if gap := describe_uncompared(filter(_is_usually_recorded, comparison.uncompared)):

@@ -165,6 +165,14 @@ def test_leaving_out_during_run_equals_planning_without_master() -> None:
     assert derived.inventory.host(LOST).role is Role.LEFT_OUT
 
 
+def test_warning_of_earlier_release_is_replaced() -> None:
+    released = "redundancy: until others join, the restored cluster has 4 members; it survives the loss of 1 member"
+    stored = leave_out(plan(), ["master-3"]).model_copy(update={"strategy": "manual", "lost": ("data", released)})
+    lost = leave_out(stored, ["master-2"]).lost
+    assert "data" in lost
+    assert released not in lost
+
+
 def test_leave_out_is_idempotent() -> None:
     once = leave_out(plan(), [LOST])
     assert leave_out(once, [LOST]) == once

@@ -71,6 +71,14 @@ def test_reduced_plan_is_accepted_if_operator_leaves_out_same_master() -> None:
     assert agreed_plan(reported, ["master-3"]) == new
 
 
+def test_reduced_plans_agree_although_releases_word_their_notes_differently() -> None:
+    reduced = leave_out(plan(), ["master-3"])
+    phases = tuple(phase if phase.barrier else phase.model_copy(update={"note": "other"}) for phase in reduced.phases)
+    reworded = reduced.model_copy(update={"phases": phases})
+    assert reworded != reduced
+    assert agreed_plan({"master-1": plan(), "master-2": reworded}, ["master-3"]) == reduced
+
+
 def test_left_out_master_may_have_older_plan() -> None:
     old, new = plan(), leave_out(plan(), ["master-3"])
     assert agreed_plan({"master-1": new, "master-2": new, "master-3": old}, ()) == new

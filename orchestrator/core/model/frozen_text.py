@@ -1,0 +1,31 @@
+"""Text by which stored plans, and the output of their scripts, are recognized. Use it only for reading.
+
+A resumed run executes the scripts in its plan, which any release may have written. So never change or remove a pattern
+here. To reword such a message, add the new wording as an alternative.
+"""
+
+from __future__ import annotations
+
+import re
+
+POD_EXIT = re.compile(r"([a-z-]{1,40}) keeps exiting \(restart ([0-9]+)\)")
+"""Printed by `lib/kubernetes/keeps_exiting.sh`."""
+KUBELET_EXIT = re.compile(r"kubelet exits at every start \(([0-9]+) times\)")
+"""Printed by `lib/kubernetes/kubelet_exits.sh`."""
+HOST_BOOTING = ("the host is still booting",)
+"""Printed by `workers/is_restarted.sh`."""
+KUBELET_NOT_RESTARTED = ("systemd has stopped restarting kubelet",)
+"""Printed by `workers/is_restarted.sh`."""
+
+NO_FLAGS_COMPARED = ("the control plane's images, flags and files",)
+"""How `PlannedSettings.uncompared` begins if no flag was compared. A plan has no other record of that."""
+
+LEFT_OUT_WARNINGS = {
+    "aided": (" is left out: never start it on its old disk. The restored cluster may have the old one's id",),
+    "manual": (
+        "redundancy: until others join, the restored cluster has ",
+        ". Together they are a quorum of the old cluster, ",
+        ". The restored cluster refuses old members, ",
+    ),
+}
+"""Parts of the warnings about left-out masters in the `Plan.lost` of earlier releases, by strategy."""
