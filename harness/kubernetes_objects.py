@@ -79,10 +79,10 @@ def configmap_bytes(namespace: str, name: str, uid: str, data: dict[str, str]) -
     return _stored("v1", "ConfigMap", _metadata(name, namespace, uid) + entries)
 
 
-def volume_bytes(name: str, driver: str, handle: str, claim: tuple[str, str], storage_class: str = "fast") -> bytes:
+def volume_bytes(name: str, driver: str, handle: str, pvc: tuple[str, str], storage_class: str = "fast") -> bytes:
     """Return a v1 PersistentVolume of a CSI driver, bound to the claim (namespace, name)."""
     source = _message(22, _text(1, driver) + _text(2, handle))
-    reference = _text(1, "PersistentVolumeClaim") + _text(2, claim[0]) + _text(3, claim[1])
+    reference = _text(1, "PersistentVolumeClaim") + _text(2, pvc[0]) + _text(3, pvc[1])
     capacity = _message(1, _text(1, "storage") + _message(2, _text(1, "10Gi")))
     spec = capacity + _message(2, source) + _text(3, "ReadWriteOnce") + _message(4, reference) + _text(6, storage_class)
     return _stored("v1", "PersistentVolume", _metadata(name, "", "") + _message(2, spec))
@@ -94,7 +94,7 @@ def disk_bytes(name: str, disk: str) -> bytes:
     return _stored("v1", "PersistentVolume", _metadata(name, "", "") + _message(2, _message(2, source)))
 
 
-def claim_bytes(namespace: str, name: str, volume: str, storage_class: str = "fast") -> bytes:
+def pvc_bytes(namespace: str, name: str, volume: str, storage_class: str = "fast") -> bytes:
     """Return a v1 PersistentVolumeClaim, bound to the volume."""
     spec = _text(1, "ReadWriteOnce") + _text(3, volume) + _text(5, storage_class)
     return _stored("v1", "PersistentVolumeClaim", _metadata(name, namespace, "") + _message(2, spec))

@@ -149,7 +149,7 @@ class LoginError(OrchestratorError):
     is_lasting = True
 
 
-class UnprovenError(OrchestratorError):
+class UnverifiedError(OrchestratorError):
     """The restore was applied, but it could not be verified that every etcd member has the snapshot's data."""
 
     exit_code = 20

@@ -211,12 +211,12 @@ class LivenessMonitor:
             self._start(self._await_reply(peer))
 
     async def _await_reply(self, peer: WatchedPeer) -> None:
-        parcel = await self.uplink.admit(peer.name, _PING_BYTES, peer.priority)
+        ticket = await self.uplink.admit(peer.name, _PING_BYTES, peer.priority)
         has_replied = await peer.send_ping()
         peer.is_pinging = False
         if not has_replied:
             return
-        self.uplink.confirm(parcel)
+        self.uplink.confirm(ticket)
         if peer.login:
             peer.login.cancel()
         peer.confirmed_s = peer.pinged_s

@@ -31,7 +31,7 @@ class Priority(Enum):
 
 
 @dataclass(eq=False, slots=True)
-class Parcel:
+class SendTicket:
     """Bytes for one host. ``turn`` is done once they may be sent."""
 
     host: str
@@ -71,8 +71,8 @@ class UplinkGate:
     """
 
     def __init__(self) -> None:
-        self._queues: dict[Priority, deque[Parcel]] = {Priority.UPLOAD: deque(), Priority.WORKER: deque()}
-        self._on_the_way: dict[Parcel, asyncio.TimerHandle] = {}
+        self._queues: dict[Priority, deque[SendTicket]] = {Priority.UPLOAD: deque(), Priority.WORKER: deque()}
+        self._on_the_way: dict[SendTicket, asyncio.TimerHandle] = {}
         self._on_the_way_bytes = 0
         self._confirmed: deque[tuple[float, int]] = deque()  # time and size
         self._confirmed_bytes = 0
@@ -98,30 +98,30 @@ class UplinkGate:
         """Whether the bytes in flight could delay a reply by more than a second on the slowest link."""
         return self._on_the_way_bytes > MIN_WINDOW_BYTES / WINDOW_S
 
-    async def admit(self, host: str, size_bytes: int, priority: Priority) -> Parcel:
+    async def admit(self, host: str, size_bytes: int, priority: Priority) -> SendTicket:
         """Wait until the bytes may be sent. The host's clock stands still until they are delivered."""
-        parcel = Parcel(host, size_bytes, asyncio.get_running_loop().create_future())
+        ticket = SendTicket(host, size_bytes, asyncio.get_running_loop().create_future())
         self.clocks[host].stop()
         if priority is Priority.MASTER:
-            self._send(parcel)
+            self._send(ticket)
         else:
-            self._queues[priority].append(parcel)
+            self._queues[priority].append(ticket)
             self._send_waiting()
         try:
-            await parcel.turn
+            await ticket.turn
         except asyncio.CancelledError:
-            if parcel.turn.cancelled():
+            if ticket.turn.cancelled():
                 self.clocks[host].resume()
-            self.forget(parcel)
+            self.forget(ticket)
             raise
-        return parcel
+        return ticket
 
-    def confirm(self, parcel: Parcel) -> None:
+    def confirm(self, ticket: SendTicket) -> None:
         """Record that the host has received the parcel."""
-        self._measure_latency(parcel.in_flight_bytes, _now_s() - parcel.sent_s)
-        self._confirmed.append((_now_s(), parcel.size_bytes))
-        self._confirmed_bytes += parcel.size_bytes
-        for delivered in self._delivered_with(parcel):
+        self._measure_latency(ticket.in_flight_bytes, _now_s() - ticket.sent_s)
+        self._confirmed.append((_now_s(), ticket.size_bytes))
+        self._confirmed_bytes += ticket.size_bytes
+        for delivered in self._delivered_with(ticket):
             self._remove(delivered)
         self._send_waiting()
 
@@ -139,10 +139,11 @@ class UplinkGate:
             self._round_trip_s = max(self._round_trip_s, few_s - few_bytes * abs(s_per_byte))
             self._first_slow = None
 
-    def forget(self, parcel: Parcel) -> None:
+    def forget(self, ticket: SendTicket) -> None:
         """Stop counting a parcel that may never be confirmed. This does nothing if the parcel no longer counts."""
-        if parcel in self._on_the_way:
-            self._remove(parcel)
+        if ticket in self._on_the_way:
+            self._first_slow = None
+            self._remove(ticket)
             self._send_waiting()
 
     def is_waiting(self, host: str) -> bool:
@@ -182,41 +183,41 @@ class UplinkGate:
             finally:
                 timer.cancel()
 
-    def _delivered_with(self, confirmed: Parcel) -> list[Parcel]:
+    def _delivered_with(self, confirmed: SendTicket) -> list[SendTicket]:
         """Return the parcel and those that it has overtaken. A fair router lets a small one pass a far larger one."""
         if confirmed not in self._on_the_way:
             return []
         delivered = []
-        for parcel in self._on_the_way:
-            if parcel.size_bytes <= 2 * confirmed.size_bytes:
-                delivered.append(parcel)
-            if parcel is confirmed:
+        for ticket in self._on_the_way:
+            if ticket.size_bytes <= 2 * confirmed.size_bytes:
+                delivered.append(ticket)
+            if ticket is confirmed:
                 break
         return delivered
 
     def _send_waiting(self) -> None:
         for queue in self._queues.values():
             while queue and self._on_the_way_bytes < self.window_bytes:
-                parcel = queue.popleft()
-                if not parcel.turn.cancelled():
-                    self._send(parcel)
+                ticket = queue.popleft()
+                if not ticket.turn.cancelled():
+                    self._send(ticket)
 
-    def _send(self, parcel: Parcel) -> None:
-        parcel.sent_s = _now_s()
-        self._on_the_way_bytes += parcel.size_bytes
-        parcel.in_flight_bytes = self._on_the_way_bytes
+    def _send(self, ticket: SendTicket) -> None:
+        ticket.sent_s = _now_s()
+        self._on_the_way_bytes += ticket.size_bytes
+        ticket.in_flight_bytes = self._on_the_way_bytes
         # The window shrinks when the link fails. That must not stretch the time for the bytes that were sent before.
         s_per_byte = WINDOW_S / max(self.window_bytes, MIN_WINDOW_BYTES)
-        after_others_s = max(0.0, self._drained_at_s - _now_s()) + s_per_byte * parcel.size_bytes
+        after_others_s = max(0.0, self._drained_at_s - _now_s()) + s_per_byte * ticket.size_bytes
         longest_s = min(after_others_s, s_per_byte * self._on_the_way_bytes)
         self._drained_at_s = _now_s() + longest_s
-        self._on_the_way[parcel] = asyncio.get_running_loop().call_later(longest_s, self.forget, parcel)
-        parcel.turn.set_result(None)
+        self._on_the_way[ticket] = asyncio.get_running_loop().call_later(longest_s, self.forget, ticket)
+        ticket.turn.set_result(None)
 
-    def _remove(self, parcel: Parcel) -> None:
-        self._on_the_way.pop(parcel).cancel()
-        self._on_the_way_bytes -= parcel.size_bytes
-        self.clocks[parcel.host].resume()
+    def _remove(self, ticket: SendTicket) -> None:
+        self._on_the_way.pop(ticket).cancel()
+        self._on_the_way_bytes -= ticket.size_bytes
+        self.clocks[ticket.host].resume()
 
 
 def _now_s() -> float:

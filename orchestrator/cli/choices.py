@@ -19,7 +19,7 @@ Value = tuple[str, ...] | int
 """The values of an option, or how often a flag is given."""
 
 _ACCESS = {"inventory", "kubeconfig", "host_timeout", "identity", "encryption_config", "etcd"}
-_SITUATION = _ACCESS | {"without", "gone", "at", "wal"}
+_CLUSTER_OPTIONS = _ACCESS | {"without", "gone", "at", "wal"}
 """The choices that hold for every command that has the option."""
 _DISPLAY = {"json", "quiet", "verbose"}
 _CONFIRMATIONS = {"confirm", "destroyed", "volumes_done"}
@@ -139,7 +139,7 @@ def _retry(step: NextStep, typed: Choices) -> Choices | None:
 
 def _follow_up(step: NextStep, typed: Choices, inventory: str) -> Choices | None:
     accepted = options_of(step.command)
-    inherited = typed.options.keys() - _THIS_TIME_ONLY if step.kind == "variant" else _SITUATION
+    inherited = typed.options.keys() - _THIS_TIME_ONLY if step.kind == "variant" else _CLUSTER_OPTIONS
     options = {name: value for name, value in typed.options.items() if name in inherited and name in accepted}
     changes = {"inventory": inventory, **step.options} if inventory else step.options
     suggested = _changed(Choices(step.command, step.arguments, options), changes)

@@ -127,7 +127,7 @@ def status(
         show(run_command(schedules.read_schedule_status, prometheus, session), session, as_json)
         return
     request = schedules.NagiosRequest(warn_after, critical_after, prometheus)
-    result = run_command(schedules.judge_for_nagios, request, session)
+    result = run_command(schedules.evaluate_for_nagios, request, session)
     print_whole(stdout_console(), printable(result.line))
     raise typer.Exit(result.code)
 

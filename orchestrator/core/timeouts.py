@@ -131,7 +131,7 @@ STOPPED_DWELL_S = 2.0
 RESOLVE_WAIT_S = 10.0
 """Waiting for a name to resolve. A hosts file entry works at once, but a caching resolver may take a few seconds."""
 
-PROOF_WAIT_S = 600.0
+VERIFICATION_WAIT_S = 600.0
 """Waiting for a restored member to respond on its peer port, so that its data can be verified. This covers the start of
 the container runtime and kubelet, and a restore of up to 8 GiB inside the pod."""
 

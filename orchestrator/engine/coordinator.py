@@ -6,7 +6,7 @@ runs each phase's steps and waits at the phase's barrier.
 All decisions are made in `core`:
 
 - `core.runs.progress` works out what is already done from the markers.
-- `core.proof.judges` interprets the output of probes.
+- `core.verification.evaluators` interprets the output of probes.
 - The plan gives the next step.
 """
 
@@ -19,7 +19,7 @@ from typing import Any, TypeVar
 
 from orchestrator.core.model.outcome import ActionResult, ProbeAnswer, ProbeVerdict
 from orchestrator.core.model.plan import Order, Pause, Phase, Plan, Probe, Push, Step
-from orchestrator.core.model.proof import Proof
+from orchestrator.core.model.restored_state import VerifiedHash
 from orchestrator.core.model.step_name import PhaseName, step_phase
 from orchestrator.core.runs.api_access import no_access_error
 from orchestrator.core.runs.late import (
@@ -42,13 +42,14 @@ from orchestrator.core.runs.progress import (
 )
 from orchestrator.core.runs.result import RunResult, StepResult
 from orchestrator.core.runs.status import missing_markers
-from orchestrator.core.runs.way_out import barrier_is_stuck, steps_are_stuck, with_way_out, with_way_past_steps
+from orchestrator.core.runs.unresumable import barrier_is_stuck, steps_are_stuck, with_fallback, with_way_past_steps
 from orchestrator.core.runs.workers import may_have_restarted_workers
 from orchestrator.core.text import group_reasons, one_per_line
 from orchestrator.engine.actions import ActionRunner
 from orchestrator.engine.deadline import SharedDeadline
 from orchestrator.engine.fence import Fence
 from orchestrator.engine.hooks import HookRunner
+from orchestrator.engine.late_masters import LateMasters
 from orchestrator.engine.parked_pods import ParkedPods
 from orchestrator.engine.pod_steps import PodSteps
 from orchestrator.engine.probes import Prober
@@ -57,7 +58,6 @@ from orchestrator.engine.relists import Relists
 from orchestrator.engine.rolling import RollingRestart
 from orchestrator.engine.steps import StepRunner
 from orchestrator.engine.stop import StopState
-from orchestrator.engine.stragglers import Stragglers
 from orchestrator.engine.transfer import TransferManager
 from orchestrator.errors import HaltedError, InterruptedRunError, LockedError, OrchestratorError, Render, render_nothing
 from orchestrator.ports import Clock, Journal, PushSource, Remote, Reporter, SnapshotHasher, Workers
@@ -101,8 +101,8 @@ class Coordinator:
     deadline: SharedDeadline = field(default_factory=SharedDeadline)
     transfers: TransferManager | None = None
     hasher: SnapshotHasher | None = None
-    wait_for_leaders: Callable[[Proof | None], Awaitable[bool]] | None = None
-    prove_api: Callable[[Proof | None, frozenset[str]], Awaitable[OrchestratorError | None]] | None = None
+    wait_for_leaders: Callable[[VerifiedHash | None], Awaitable[bool]] | None = None
+    verify_api: Callable[[VerifiedHash | None, frozenset[str]], Awaitable[OrchestratorError | None]] | None = None
     before_outage: Callable[[], None] | None = None
     after_api_stop: Callable[[], Awaitable[None]] | None = None
     late: frozenset[str] = frozenset()
@@ -113,7 +113,7 @@ class Coordinator:
     may_have_restarted_workers: bool = field(default=False, init=False)
     _prober: Prober = field(init=False)
     _fence: Fence = field(init=False)
-    _stragglers: Stragglers = field(init=False)
+    _late_masters: LateMasters = field(init=False)
     _actions: ActionRunner = field(init=False)
     _runner: StepRunner = field(init=False)
     _pod_steps: PodSteps = field(init=False)
@@ -125,7 +125,7 @@ class Coordinator:
     def __post_init__(self) -> None:
         self._prober = Prober(self.plan, self.remotes, self.clock, self.stop, self.hasher)
         self._fence = Fence(self.plan, self.attempt, self.remotes, self.deadline)
-        self._stragglers = Stragglers(
+        self._late_masters = LateMasters(
             self.plan, self.attempt, self.remotes, self.reporter, self.clock, self.late, self.render
         )
         self._actions = ActionRunner(
@@ -157,7 +157,7 @@ class Coordinator:
             self.plan,
             self._runner,
             self._pod_steps.run_optional,
-            self._stragglers,
+            self._late_masters,
             self.clock,
             self.reporter,
             self.stop,
@@ -171,7 +171,7 @@ class Coordinator:
         except LockedError:
             raise
         except OrchestratorError as error:
-            self.result.has_late_master = bool(self._stragglers.hosts)
+            self.result.has_late_master = bool(self._late_masters.hosts)
             if not isinstance(error, InterruptedRunError):
                 await self._fence.raise_if_fenced()
             await asyncio.gather(self._relists.after_failure(), self._pod_steps.after_failure())
@@ -207,10 +207,10 @@ class Coordinator:
         self.may_have_restarted_workers = may_have_restarted_workers(self.plan, records)
         for host in stopped:
             self.remotes[host].warm_up()
-        await self._stragglers.write_markers()
+        await self._late_masters.write_markers()
         missed = missed_phases(self.plan, records)
         for phase in missed:
-            if without_late(phase, self._stragglers.hosts).steps:
+            if without_late(phase, self._late_masters.hosts).steps:
                 await self._run_without_late(phase)
         self._recorder.discard_etcd_stop_time()
         for phase in self.plan.phases[next_phase(self.plan, records) :]:
@@ -221,39 +221,39 @@ class Coordinator:
                 await self._run_workers_phase(phase)
                 continue
             await self._pod_steps.before(phase)
-            await self._parked.before(phase, self._stragglers.hosts)
+            await self._parked.before(phase, self._late_masters.hosts)
             self._relists.before(phase)
             await self._run_without_late(phase)
             if self.after_api_stop and phase.name is PhaseName.STOP:
                 await self.after_api_stop()
-        self._stragglers.require_none_late()
+        self._late_masters.require_none_late()
         return self.result
 
     async def _run_workers_phase(self, phase: Phase) -> None:
         """Prove the API, and then restart the workers. Held kubelets and parked pods are released meanwhile."""
-        await self._parked.before(phase, self._stragglers.hosts)
-        proving = asyncio.ensure_future(self._prove_api())
+        await self._parked.before(phase, self._late_masters.hosts)
+        verifying = asyncio.ensure_future(self._verify_api())
         examining = asyncio.ensure_future(self._examine_workers(phase))
         try:
             await self._pod_steps.before(phase)
-            unproven = await proving
+            unverified = await verifying
             self._raise_if_stop_requested()
-            if unproven and phase.steps:
+            if unverified and phase.steps:
                 self.result.are_restarts_withheld = True
-                self.result.next_step = unproven.next_step
-                raise unproven
+                self.result.next_step = unverified.next_step
+                raise unverified
             await self._relists.finish()
             plan = await examining
         finally:
-            proving.cancel()
+            verifying.cancel()
             examining.cancel()
         if plan:
             self._runner = self._runner.for_plan(plan)
             phase = plan.phase(phase.name) or phase
         await self._run_without_late(phase)
 
-    async def _prove_api(self) -> OrchestratorError | None:
-        return await self.prove_api(self.result.proof, self._stragglers.hosts) if self.prove_api else None
+    async def _verify_api(self) -> OrchestratorError | None:
+        return await self.verify_api(self.result.verified_hash, self._late_masters.hosts) if self.verify_api else None
 
     async def _examine_workers(self, phase: Phase) -> Plan | None:
         """Plan the restarts of a resumed run again. It has not asked the workers, so that the masters need not wait."""
@@ -279,11 +279,11 @@ class Coordinator:
 
     async def _run_without_late(self, phase: Phase) -> None:
         if self._runner.must_recheck:
-            await self._stragglers.skip_unreachable_after_pause(phase)
-        await self._run_phase(without_late(phase, self._stragglers.hosts))
+            await self._late_masters.skip_unreachable_after_pause(phase)
+        await self._run_phase(without_late(phase, self._late_masters.hosts))
         # Record the late masters before the next phase starts. A marker of that phase is taken to mean that every
         # master has finished this phase, unless the master is recorded as late.
-        await self._stragglers.write_markers()
+        await self._late_masters.write_markers()
 
     async def _run_phase(self, phase: Phase) -> None:
         self._raise_if_stop_requested()
@@ -297,7 +297,7 @@ class Coordinator:
                 reasons = [f"{host}: {reason}" for host, reason in verdict.reasons.items()]
                 text = one_per_line(f"phase {phase.name}: the result of earlier phases has changed", reasons)
                 error = HaltedError(text, suggest_resume(self.plan.run))
-                raise error if verdict.unreachable else with_way_out(error, self.plan, phase.name)
+                raise error if verdict.unreachable else with_fallback(error, self.plan, phase.name)
         started_at_s = self.clock.monotonic()
         if phase.order is Order.ROLLING:
             await self._run_rolling(phase)
@@ -316,9 +316,9 @@ class Coordinator:
 
     async def _await_leaders(self) -> None:
         # With a late master, the attempt ends without a result that could show the time.
-        if self.wait_for_leaders is None or self._stragglers.hosts:
+        if self.wait_for_leaders is None or self._late_masters.hosts:
             return
-        if await self.wait_for_leaders(self.result.proof):
+        if await self.wait_for_leaders(self.result.verified_hash):
             self._recorder.controllers_lead()
 
     async def _run_steps(self, phase: Phase) -> None:
@@ -335,7 +335,7 @@ class Coordinator:
         self._raise_if_stop_requested()
         failed = [result for result in results if not result.ok]
         if failed:
-            await self._release_claims(phase, [result.step.host for result in results if result.ok])
+            await self._release_run_locks(phase, [result.step.host for result in results if result.ok])
             any_succeeded = any(result.ok for result in results)
             late_candidates = [
                 result.step.host for result in failed if any_succeeded and result.outcome and can_wait(result.step)
@@ -344,17 +344,17 @@ class Coordinator:
                 step_failure_error(phase.name, failed, self.plan.run), phase, late_candidates
             )
             if steps_are_stuck(self.plan, phase, failed):
-                raise with_way_past_steps(error, self.plan, phase, failed, self._stragglers.hosts)
+                raise with_way_past_steps(error, self.plan, phase, failed, self._late_masters.hosts)
             raise error
 
     async def _run_chain(self, steps: Sequence[Step], phase: Phase) -> Sequence[StepResult]:
-        return await self._stragglers.run_or_skip(phase, steps, lambda: self._runner.run_in_order(steps, phase))
+        return await self._late_masters.run_or_skip(phase, steps, lambda: self._runner.run_in_order(steps, phase))
 
     def _with_late_advice(self, error: OrchestratorError, phase: Phase, hosts: Sequence[str]) -> OrchestratorError:
         """Return the error with advice on how to continue without these hosts, if the phase needs only a quorum."""
         if not hosts or not phase.by_quorum:
             return error
-        return with_late_advice(error, self.plan, {*hosts, *self._stragglers.hosts}, is_resumed=self._is_resumed)
+        return with_late_advice(error, self.plan, {*hosts, *self._late_masters.hosts}, is_resumed=self._is_resumed)
 
     @property
     def _is_resumed(self) -> bool:
@@ -393,7 +393,7 @@ class Coordinator:
         self.result.next_step = error.next_step
         raise error
 
-    async def _release_claims(self, failed_phase: Phase, hosts: Sequence[str]) -> None:
+    async def _release_run_locks(self, failed_phase: Phase, hosts: Sequence[str]) -> None:
         """If the claim phase failed on some masters, release ``hosts``, the masters that this attempt did claim."""
         for step in give_back_steps(self.plan, failed_phase, hosts):
             await self.remotes[step.host].run_action(GIVE_BACK, self.attempt, self._actions.command(step))
@@ -410,9 +410,9 @@ class Coordinator:
         since = self._barrier_passed_at_s.get(barrier.since) if barrier.since else None
         verdict = None
         while verdict is None:
-            probe = probe_without_hosts(barrier, self._stragglers.hosts)
+            probe = probe_without_hosts(barrier, self._late_masters.hosts)
             hosts = {query.host for query in probe.looks}
-            verdict = await self._stragglers.wait_or_skip_stragglers(
+            verdict = await self._late_masters.wait_or_skip_late_masters(
                 phase, hosts, self._prober.poll(probe, on_poll, since)
             )
         self._log("barrier", phase=phase.name, answer=verdict.answer, reasons=verdict.reasons)
@@ -424,7 +424,7 @@ class Coordinator:
                 barrier_error(phase.name, verdict, self.plan.run), phase, verdict.unreachable
             )
             is_stuck = barrier_is_stuck(self.plan, phase, verdict, self._fence.records)
-            raise with_way_out(error, self.plan, phase.name) if is_stuck else error
+            raise with_fallback(error, self.plan, phase.name) if is_stuck else error
         self._recorder.barrier_passed(phase, verdict, now)
 
     def _log(self, kind: str, **fields: object) -> None:

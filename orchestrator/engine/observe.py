@@ -11,8 +11,8 @@ from orchestrator.core.checks.hosts import LOGIN_REFUSED_REMEDY, UNREACHABLE_REM
 from orchestrator.core.hosts.distro import Distro
 from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.hosts.membership import Membership
 from orchestrator.core.hosts.new_cluster import mark_new_clusters, suspect_new_clusters
-from orchestrator.core.hosts.roster import Roster
 from orchestrator.core.inventory.inventory import Host, Inventory, Role
 from orchestrator.core.model.outcome import MAX_OUTPUT_BYTES, Failure, Output
 from orchestrator.core.text import group_reasons, one_per_line, with_advice
@@ -124,24 +124,24 @@ async def observe(
             facts_by_host[host.name] = result
         else:
             unreachable[host.name] = result
-    marked = await _mark_new_clusters(Roster(inventory, facts_by_host), connections, scripts, clock)
+    marked = await _mark_new_clusters(Membership(inventory, facts_by_host), connections, scripts, clock)
     return Observation(marked, unreachable)
 
 
 async def _mark_new_clusters(
-    roster: Roster, connections: Connections, scripts: Mapping[str, str], clock: WallClock
+    membership: Membership, connections: Connections, scripts: Mapping[str, str], clock: WallClock
 ) -> dict[str, HostFacts]:
     """Detect etcd members that have bootstrapped a new, empty cluster, and discard the status that they reported.
 
     A member is suspect if its cluster has fewer members than there are masters. A query then checks whether another
     master's database knows the suspect's kube-system namespace. Usually there is no suspect, so no query is sent.
     """
-    checks = list(suspect_new_clusters(roster, clock.time()))
+    checks = list(suspect_new_clusters(membership, clock.time()))
     results = await asyncio.gather(
         *(connections.query(check.other, check.query.command(scripts[check.query.file])) for check in checks)
     )
     confirmed = [check for check, output in zip(checks, results, strict=True) if output.text.strip() == "no"]
-    return mark_new_clusters(roster.facts, confirmed)
+    return mark_new_clusters(membership.facts, confirmed)
 
 
 def raise_if_unreachable(failures: Mapping[str, Output], remedy: str | None = None) -> None:

@@ -13,7 +13,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 
 from orchestrator.core import timeouts
-from orchestrator.core.model.parking import ParkedPod, Rival
+from orchestrator.core.model.parking import ParkedPod, ReplacementPod
 from orchestrator.core.model.plan import Phase, Plan, Query
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.runs.parked_pods import (
@@ -28,7 +28,7 @@ from orchestrator.core.runs.parked_pods import (
     planned_queries,
     refusals,
     release_item,
-    rival_item,
+    replacement_item,
     with_pods,
 )
 from orchestrator.core.runs.pod_steps import is_serving_phase
@@ -102,7 +102,7 @@ class ParkedPods:
     _serving_since_s: float | None = None
     _parked: dict[str, ParkedPod] = field(init=False)
     _destroyed: set[str] = field(init=False)
-    _gone: set[Rival] = field(default_factory=set)
+    _gone: set[ReplacementPod] = field(default_factory=set)
     _refusals: dict[str, str] = field(default_factory=dict)
     _silent_hosts: set[str] = field(default_factory=set)
     _has_news: asyncio.Event = field(default_factory=asyncio.Event)
@@ -179,12 +179,14 @@ class ParkedPods:
         if self._serving_since_s is None:
             return False
         untried = [pod for pod in self._parked.values() if pod.uid not in self._refusals]
-        return any(not self._rivals(pod) for pod in untried)
+        return any(not self._replacements(pod) for pod in untried)
 
     def _awaited_names(self) -> list[str]:
         silent = self._unasked_hosts()
         pods = self._parked.values()
-        return [pod.name for pod in pods if silent.isdisjoint(rival.host for rival in self._rivals(pod))]
+        return [
+            pod.name for pod in pods if silent.isdisjoint(replacement.host for replacement in self._replacements(pod))
+        ]
 
     def _unasked_hosts(self) -> set[str]:
         inventory = self.plan.inventory
@@ -192,15 +194,15 @@ class ParkedPods:
         asked = {host.name for host in (*inventory.hosts_to_stop, *inventory.workers)}.difference(self.uncontacted)
         return (hosts - asked) | self._silent_hosts
 
-    def _rivals(self, pod: ParkedPod) -> list[Rival]:
+    def _replacements(self, pod: ParkedPod) -> list[ReplacementPod]:
         """Return the rivals that may be left. The operator has confirmed that a left-out master is destroyed."""
-        not_seen_gone = [rival for rival in pod.rivals if rival not in self._gone]
-        return [rival for rival in not_seen_gone if rival.host not in self._destroyed]
+        not_seen_gone = [replacement for replacement in pod.rivals if replacement not in self._gone]
+        return [replacement for replacement in not_seen_gone if replacement.host not in self._destroyed]
 
     def _describe(self, pod: ParkedPod, unasked: Collection[str]) -> str:
         if self._serving_since_s is None:
             return "no API server has listed the parked pods"
-        return self._refusals.get(pod.uid) or describe_wait(self._rivals(pod), unasked)
+        return self._refusals.get(pod.uid) or describe_wait(self._replacements(pod), unasked)
 
     async def _refresh(self) -> bool:
         pods = await self._api.still_parked()
@@ -220,7 +222,10 @@ class ParkedPods:
     async def _release_all(self) -> None:
         await self._await_api()
         async with asyncio.TaskGroup() as group:
-            watches = [group.create_task(self._watch(query, rivals)) for query, rivals in self._rivals_by_host()]
+            watches = [
+                group.create_task(self._watch(query, replacements))
+                for query, replacements in self._replacements_by_host()
+            ]
             while self._parked:
                 self._has_news.clear()
                 await self._release_free_pods()
@@ -230,26 +235,30 @@ class ParkedPods:
             for watch in watches:
                 watch.cancel()
 
-    def _rivals_by_host(self) -> Iterable[tuple[Query, set[Rival]]]:
-        rivals: dict[str, set[Rival]] = defaultdict(set)
+    def _replacements_by_host(self) -> Iterable[tuple[Query, set[ReplacementPod]]]:
+        replacements: dict[str, set[ReplacementPod]] = defaultdict(set)
         for pod in self._parked.values():
-            for rival in self._rivals(pod):
-                rivals[rival.host].add(rival)
-        asked = rivals.keys() - self._unasked_hosts()
-        return [(query, rivals[query.host]) for query in planned_queries(self.plan, GONE_SCRIPT) if query.host in asked]
+            for replacement in self._replacements(pod):
+                replacements[replacement.host].add(replacement)
+        asked = replacements.keys() - self._unasked_hosts()
+        return [
+            (query, replacements[query.host])
+            for query in planned_queries(self.plan, GONE_SCRIPT)
+            if query.host in asked
+        ]
 
-    async def _watch(self, query: Query, rivals: set[Rival]) -> None:
+    async def _watch(self, query: Query, replacements: set[ReplacementPod]) -> None:
         """Ask one host until its rivals are gone. The script waits on the host, so it answers at once when one is."""
-        while rivals:
-            lines = await self._ask_for_gone(query, rivals)
+        while replacements:
+            lines = await self._ask_for_gone(query, replacements)
             if lines is None:
                 self._silent_hosts.add(query.host)
                 gone = set()
             else:
                 self._silent_hosts.discard(query.host)
-                gone = {rival for rival in rivals if rival_item(rival) in lines}
+                gone = {replacement for replacement in replacements if replacement_item(replacement) in lines}
             if gone:
-                rivals -= gone
+                replacements -= gone
                 self._gone |= gone
                 self._has_news.set()
             elif query.host in self.remotes:
@@ -257,15 +266,15 @@ class ParkedPods:
             else:
                 await self.clock.sleep(timeouts.RECONNECT_S)
 
-    async def _ask_for_gone(self, query: Query, rivals: set[Rival]) -> list[str] | None:
+    async def _ask_for_gone(self, query: Query, replacements: set[ReplacementPod]) -> list[str] | None:
         await self.workers.connect(query.host, again=True)
         if query.host not in self.remotes:
             return None
-        script = with_pods(query, sorted(map(rival_item, rivals)))
+        script = with_pods(query, sorted(map(replacement_item, replacements)))
         return complete_lines(await self.remotes[query.host].query(self.plan.command(script)))
 
     async def _release_free_pods(self) -> None:
-        free = [pod for pod in self._parked.values() if not self._rivals(pod)]
+        free = [pod for pod in self._parked.values() if not self._replacements(pod)]
         free.sort(key=lambda pod: pod.uid in self._refusals)  # a pod that a slow webhook refuses must not delay others
         for start in range(0, len(free), RELEASES_PER_CALL):
             pods = free[start : start + RELEASES_PER_CALL]

@@ -8,11 +8,11 @@ from dataclasses import dataclass, field, replace
 
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.outcome import Output, ProbeAnswer, ProbeVerdict
-from orchestrator.core.model.plan import Judge, Plan, Probe, Query
-from orchestrator.core.proof.agreement import read_agreement_output
-from orchestrator.core.proof.exits import ExitWatch, KubeletWatch, as_final
-from orchestrator.core.proof.judges import judge_probe, needs_snapshots
+from orchestrator.core.model.plan import Evaluator, Plan, Probe, Query
 from orchestrator.core.timeouts import MAX_QUERY_SKEW_S, POLL_PER_WORKER_S
+from orchestrator.core.verification.agreement import read_agreement_output
+from orchestrator.core.verification.evaluators import evaluate_probe, needs_snapshots
+from orchestrator.core.verification.exits import ExitWatch, KubeletWatch, as_final
 from orchestrator.engine.stop import StopState
 from orchestrator.ports import Clock, Remote, SnapshotHasher
 
@@ -41,13 +41,13 @@ class Prober:
 
     async def run_once(self, probe: Probe) -> ProbeVerdict:
         """Run all queries of the probe concurrently, and return the judge's verdict."""
-        if probe.judge is Judge.NODE:
+        if probe.judge is Evaluator.NODE:
             return await self._check_node(probe)
         outputs = await asyncio.gather(*(self.run_query(query) for query in probe.looks))
         if needs_snapshots(probe, outputs):
             pairs = zip(probe.looks, outputs, strict=True)
             outputs = await asyncio.gather(*(self._with_hashes(query, output) for query, output in pairs))
-        verdict = judge_probe(probe, outputs, hashed=not probe.in_turn)
+        verdict = evaluate_probe(probe, outputs, hashed=not probe.in_turn)
         if outputs and all(output.is_final for output in outputs):
             return replace(verdict, is_final=True)
         return await self._hash_one_by_one(probe) if probe.in_turn and verdict.answer is ProbeAnswer.YES else verdict
@@ -57,16 +57,16 @@ class Prober:
         on_worker, *on_masters = probe.looks
         worker_output = await self.run_query(on_worker)
         if worker_output.exit_code != 0:
-            verdict = judge_probe(probe.model_copy(update={"looks": (on_worker,)}), [worker_output])
+            verdict = evaluate_probe(probe.model_copy(update={"looks": (on_worker,)}), [worker_output])
             return replace(verdict, is_final=worker_output.is_final)
         async with self.node_turn:
             await self.clock.sleep(POLL_PER_WORKER_S)
         outputs = await asyncio.gather(*map(self.run_query, on_masters))
-        verdict = judge_probe(probe, [worker_output, *outputs])
+        verdict = evaluate_probe(probe, [worker_output, *outputs])
         if verdict.answer is not ProbeAnswer.YES:
             return verdict
         # kubelet renews its Lease before it reads its checkpoints, and may have exited since.
-        return judge_probe(probe, [await self.run_query(on_worker), *outputs])
+        return evaluate_probe(probe, [await self.run_query(on_worker), *outputs])
 
     async def _hash_one_by_one(self, probe: Probe) -> ProbeVerdict:
         """Hash the etcd members one at a time, all at the first member's latest revision.
@@ -81,7 +81,7 @@ class Prober:
             output = await self.remotes[query.host].query(self.plan.command(call))
             outputs.append(await self._with_hashes(query, output))
             revision = revision or next((entry.revision for entry in read_agreement_output(outputs[-1].text).hashes), 0)
-        verdict = judge_probe(probe, outputs)
+        verdict = evaluate_probe(probe, outputs)
         hashes = {
             (entry.revision, entry.compacted_revision, entry.hash_kv)
             for output in outputs
@@ -129,7 +129,7 @@ class Prober:
         deadline = self.clock.monotonic() + probe.wait_s
         hosts = [query.host for query in probe.looks]
         exits: ExitWatch | KubeletWatch = ExitWatch(self.started_earlier)
-        if probe.judge is Judge.NODE:
+        if probe.judge is Evaluator.NODE:
             hosts = hosts[:1]  # the masters only report on the worker
             exits = KubeletWatch()
         while True:

@@ -50,7 +50,7 @@ class ResultRecorder:
         if phase.name is PhaseName.STOP:
             self._result.etcd_down_at_s = at_s
         if phase.name is PhaseName.START:
-            self._result.proof = verdict.proof
+            self._result.verified_hash = verdict.verified_hash
             self._result.etcd_up_at_s = at_s
 
     def phase_ended(self, phase: Phase) -> None:

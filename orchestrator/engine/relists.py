@@ -12,12 +12,12 @@ from orchestrator.core import timeouts
 from orchestrator.core.inventory.declared import Restart
 from orchestrator.core.model.plan import Phase, Plan, Query, Step
 from orchestrator.core.model.step_name import RELIST_STEPS, StepName
-from orchestrator.core.proof.api_queries import API_READY_SCRIPT
 from orchestrator.core.runs.parked_pods import planned_queries
 from orchestrator.core.runs.pod_steps import relist_queues
+from orchestrator.core.verification.api_queries import API_READY_SCRIPT
+from orchestrator.engine.late_masters import LateMasters
 from orchestrator.engine.steps import StepRunner
 from orchestrator.engine.stop import StopState
-from orchestrator.engine.stragglers import Stragglers
 from orchestrator.ports import Clock, Reporter
 
 
@@ -28,7 +28,7 @@ class Relists:
     plan: Plan
     runner: StepRunner
     run_step: Callable[[Step, Phase], Awaitable[str | None]]
-    stragglers: Stragglers
+    late_masters: LateMasters
     clock: Clock
     reporter: Reporter
     stop: StopState
@@ -63,7 +63,7 @@ class Relists:
     @property
     def _may_restart(self) -> bool:
         # A restarted kubelet could list its pods from a late master's old API server.
-        if self.stop.requested or self.stragglers.hosts:
+        if self.stop.requested or self.late_masters.hosts:
             return False
         return self.plan.inventory.policies.workers.restart is not Restart.NONE
 
@@ -104,7 +104,7 @@ class Relists:
     async def _stop_dns(self, steps: Sequence[Step], phase: Phase) -> None:
         with suppress(TimeoutError):
             await asyncio.wait_for(self._is_dns_due.wait(), timeouts.PAUSED_KUBELET_S)
-        due = [step for step in steps if step.name == StepName.API_DNS and step.host not in self.stragglers.hosts]
+        due = [step for step in steps if step.name == StepName.API_DNS and step.host not in self.late_masters.hosts]
         await asyncio.gather(*(self.run_step(step, phase) for step in due))
 
     def _batches(self, steps: Sequence[Step]) -> Iterator[Sequence[Step]]:

@@ -14,7 +14,7 @@ from itertools import islice
 
 from orchestrator.core.model.outcome import Output, ProbeAnswer
 from orchestrator.core.model.plan import Phase, Plan, Step
-from orchestrator.core.runs.api_access import NoAccess, is_overridden, judge_access
+from orchestrator.core.runs.api_access import NoAccess, evaluate_access, is_overridden
 from orchestrator.core.runs.result import StepResult
 from orchestrator.core.runs.workers import seconds_left, unknown_workers
 from orchestrator.core.text import group_reasons, truncate_list
@@ -192,7 +192,7 @@ class RollingRestart:
         return await self.runner.prober.run_query(step.requires.looks[0])
 
     def _access_fault(self, host: str, output: Output) -> NoAccess | None:
-        fault = judge_access(output)
+        fault = evaluate_access(output)
         if fault and is_overridden(self.plan, self.overrides, host, fault):
             return None
         return fault

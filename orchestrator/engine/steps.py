@@ -20,9 +20,9 @@ from orchestrator.core.runs.markers import attempt_number
 from orchestrator.core.runs.progress import (
     PriorResult,
     batchable_step_count,
+    evaluate_past,
     is_confirmed,
     is_optional,
-    judge_past,
     records_for_step,
     rerun_refusal,
     starts_outage,
@@ -84,7 +84,7 @@ class StepRunner:
         A step's first execution skips the probe for "already done", because every round trip prolongs the outage.
         """
         first = steps[0]
-        history = judge_past(first, records_for_step(first, self.fence.records))
+        history = evaluate_past(first, records_for_step(first, self.fence.records))
         confirmed = is_confirmed(first, history, self.actions.hooks.confirmation_flags)
         if result := await self._check_before_action(first, history, confirmed=confirmed):
             return [result]
@@ -225,7 +225,7 @@ class StepRunner:
             reason=result.reason,
         )
         self.actions.reporter.step(result.step.host, result.step.id, state, result.reason)
-        history = judge_past(result.step, records_for_step(result.step, self.fence.records))
+        history = evaluate_past(result.step, records_for_step(result.step, self.fence.records))
         # A step that is refused before it runs counts as a repeated failure too, because `resume` cannot get past it.
         was_refused = result.outcome is None and result.answer is ProbeAnswer.NO
         return replace(result, is_repeat=was_refused or history in (PriorResult.DONE, PriorResult.FAILED))

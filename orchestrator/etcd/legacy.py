@@ -5,7 +5,7 @@ version of a member that is down may be unknown when the plan is made.
 
 | before | difference                                   | handled in                                     |
 | ------ | -------------------------------------------- | ---------------------------------------------- |
-| 3.4.4  | no `/members/hashkv` on the peer port        | `hashkv.sh`, `core/proof/snapshot_hashes.py`   |
+| 3.4.4  | no `/members/hashkv` on the peer port        | `hashkv.sh`, `core/verification/snapshot_hashes.py`   |
 | 3.4    | the gateway's prefix is `/v3alpha`           | `query_client.sh`, `stream_snapshot.sh`        |
 | 3.4    | the status lists no alarms                   | `query_client.sh`                              |
 | 3.4    | no learners                                  | `core/plans/join/rejoin.py`                         |

@@ -32,7 +32,7 @@ from orchestrator.kubernetes.fields import (
 )
 from orchestrator.kubernetes.nodes import read_lease
 from orchestrator.kubernetes.registry import KeyCounter, KnownDirectory, parse_key
-from orchestrator.kubernetes.volumes import Volume, VolumeClaim, read_claim, read_volume
+from orchestrator.kubernetes.volumes import Pvc, Volume, read_pvc, read_volume
 
 T = TypeVar("T")
 
@@ -104,7 +104,7 @@ class Contents(Frozen):
     nodes: tuple[str, ...]
     master_leases: tuple[str, ...]
     volumes: tuple[Volume, ...]
-    claims: tuple[VolumeClaim, ...]
+    claims: tuple[Pvc, ...]
     definitions: tuple[Definition, ...]
     webhooks: tuple[Webhook, ...]
     encryption: tuple[Encryption, ...]
@@ -209,7 +209,7 @@ class ContentsReader:
             nodes=self._names(prefix, b"minions"),
             master_leases=self._names(prefix, b"masterleases"),
             volumes=tuple(self._values_of(prefix, b"persistentvolumes", Volume)),
-            claims=tuple(self._values_of(prefix, b"persistentvolumeclaims/", VolumeClaim)),
+            claims=tuple(self._values_of(prefix, b"persistentvolumeclaims/", Pvc)),
             definitions=tuple(self._values_of(prefix, b"apiextensions.k8s.io/customresourcedefinitions", Definition)),
             webhooks=tuple(hook for hooks in self._values_of(prefix, b"", tuple) for hook in hooks),
             encryption=tuple(
@@ -276,7 +276,7 @@ def read_uid(value: bytes) -> str:
 _READERS: dict[bytes, Callable[[bytes], object]] = {
     b"leases": lambda value: read_lease(value).renewed_at_utc,
     b"persistentvolumes": read_volume,
-    b"persistentvolumeclaims": read_claim,
+    b"persistentvolumeclaims": read_pvc,
     b"apiextensions.k8s.io": _definition,
     b"mutatingwebhookconfigurations": _webhooks("mutating"),
     b"validatingwebhookconfigurations": _webhooks("validating"),

@@ -61,7 +61,7 @@ class Volume(Frozen):
     claim: str
 
 
-class VolumeClaim(Frozen):
+class Pvc(Frozen):
     """A PersistentVolumeClaim. ``volume`` is the name of its PersistentVolume, or empty until it is bound."""
 
     namespace: str
@@ -75,24 +75,24 @@ def read_volume(value: bytes) -> Volume:
     volume = open_object(value)
     spec = get_message(volume, SPEC)
     driver, handle = _source(get_message(spec, _SOURCE))
-    claim = get_message(spec, _CLAIM_REF)
+    pvc = get_message(spec, _CLAIM_REF)
     return Volume(
         name=get_text(volume, METADATA, NAME),
         storage_class=get_text(spec, _CLASS),
         driver=driver,
         handle=handle,
-        claim=f"{get_text(claim, _REF_NAMESPACE)}/{get_text(claim, _REF_NAME)}" if claim else "",
+        claim=f"{get_text(pvc, _REF_NAMESPACE)}/{get_text(pvc, _REF_NAME)}" if pvc else "",
     )
 
 
-def read_claim(value: bytes) -> VolumeClaim:
+def read_pvc(value: bytes) -> Pvc:
     """Read a PersistentVolumeClaim. Raises ``ObjectError``."""
-    claim = open_object(value)
-    return VolumeClaim(
-        namespace=get_text(claim, METADATA, _NAMESPACE),
-        name=get_text(claim, METADATA, NAME),
-        storage_class=get_text(claim, SPEC, _CLAIMED_CLASS),
-        volume=get_text(claim, SPEC, _VOLUME_NAME),
+    pvc = open_object(value)
+    return Pvc(
+        namespace=get_text(pvc, METADATA, _NAMESPACE),
+        name=get_text(pvc, METADATA, NAME),
+        storage_class=get_text(pvc, SPEC, _CLAIMED_CLASS),
+        volume=get_text(pvc, SPEC, _VOLUME_NAME),
     )
 
 

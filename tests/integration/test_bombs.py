@@ -16,7 +16,7 @@ from orchestrator.core.backups.salvage import read_candidate
 from orchestrator.core.cost.comparison import KeyComparison, merge_namespaces
 from orchestrator.core.cost.live_keys import KEYS_PER_PAGE, MAX_KEYS, KeyPage, check_page_size, read_key_page
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.proof.evidence import KeyCensus
+from orchestrator.core.verification.evidence import KeyStatistics
 from orchestrator.etcd.keyindex import KeyIndex
 from orchestrator.etcd.members import ResponseError
 from orchestrator.etcd.wal import WalError
@@ -100,7 +100,7 @@ def test_comparison_refuses_too_many_distinct_names() -> None:
 @pytest.mark.parametrize("key_pattern", [b"kind%d/a", b"minions/%d", b"masterleases/%d", b"leases/kube-node-lease/%d"])
 def test_census_refuses_too_many_distinct_names(key_pattern: bytes) -> None:
     with pytest.raises(ResponseError, match="names in its keys"):
-        add_many(KeyCensus("/registry/", 1).add, b"/registry/" + key_pattern)
+        add_many(KeyStatistics("/registry/", 1).add, b"/registry/" + key_pattern)
 
 
 def test_many_namespaces_are_all_counted() -> None:

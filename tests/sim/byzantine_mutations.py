@@ -12,11 +12,11 @@ from orchestrator.app.runs.history import RunState
 from orchestrator.app.stored_runs import loading, resumable
 from orchestrator.core.inventory.declared import Volumes
 from orchestrator.core.model.outcome import Output, ProbeVerdict
-from orchestrator.core.model.plan import Judge, Plan, Probe
-from orchestrator.core.proof import restored
-from orchestrator.core.proof.judges import judge_probe
+from orchestrator.core.model.plan import Evaluator, Plan, Probe
 from orchestrator.core.runs.markers import RecordsByHost, attempt_number
 from orchestrator.core.runs.phases import last_started_phase
+from orchestrator.core.verification import restored
+from orchestrator.core.verification.evaluators import evaluate_probe
 from orchestrator.engine import coordinator
 from orchestrator.engine import probes as engine_probes
 from orchestrator.errors import LockedError
@@ -60,13 +60,13 @@ def forged_attempt_then_resumed() -> Iterator[ScenarioResult]:
 def member_files_not_listed() -> Iterator[ScenarioResult]:
     """Let the vendor's agent ignore the restore while no master lists its member's files."""
 
-    async def proof_without_files(world: World, host: SimHost, call: ScriptCall) -> int:
-        code = await probes.report_proof(world, host, call)
+    async def verification_without_files(world: World, host: SimHost, call: ScriptCall) -> int:
+        code = await probes.report_verification(world, host, call)
         call.output[:] = [line for line in call.output if f"{MARK} files\n" not in line]
         return code
 
     with pytest.MonkeyPatch.context() as patch:
-        patch.setitem(probes.PROBES, "start/is_restored.sh", proof_without_files)
+        patch.setitem(probes.PROBES, "start/is_restored.sh", verification_without_files)
         yield run_scenario(vendor=VendorBehaviour(ignores_restore=True), max_laptops=1)
 
 
@@ -132,7 +132,7 @@ def trust_first_plan(patch: Patch) -> None:
 
 
 def trust_one_undone_marker(patch: Patch) -> None:
-    patch.setattr(history, "open_runs", lambda claims, known: tuple(sorted(set(claims.values()))))
+    patch.setattr(history, "open_runs", lambda run_locks, known: tuple(sorted(set(run_locks.values()))))
 
 
 def trust_one_attempt_number(patch: Patch) -> None:
@@ -155,9 +155,9 @@ def mutate_outputs(change: Callable[[list[Output]], list[Output]]) -> Callable[[
     """Return a mutation that alters the hosts' outputs for probes that are judged by exit status."""
 
     def mutated(probe: Probe, outputs: Sequence[Output], *, hashed: bool = True) -> ProbeVerdict:
-        return judge_probe(probe, change(list(outputs)) if probe.judge is Judge.EXIT else outputs, hashed=hashed)
+        return evaluate_probe(probe, change(list(outputs)) if probe.judge is Evaluator.EXIT else outputs, hashed=hashed)
 
-    return lambda patch: patch.setattr(engine_probes, "judge_probe", mutated)
+    return lambda patch: patch.setattr(engine_probes, "evaluate_probe", mutated)
 
 
 def pass_unreachable_hosts(outputs: list[Output]) -> list[Output]:
@@ -168,7 +168,7 @@ def pass_all_if_one_passes(outputs: list[Output]) -> list[Output]:
     return [Output(0)] * len(outputs) if any(output.exit_code == 0 for output in outputs) else outputs
 
 
-def prove_without_evidence(patch: Patch) -> None:
+def verify_without_evidence(patch: Patch) -> None:
     patch.setattr(restored, "has_member_files", lambda files: True)
 
 
@@ -221,7 +221,7 @@ BYZANTINE_MUTATIONS = {
     "one passing host opens a barrier": Mutation(
         mutate_outputs(pass_all_if_one_passes), restore_db_replaced_in_pause(unreachable=False), STARTS_TOO_EARLY
     ),
-    "a proof needs no evidence": Mutation(prove_without_evidence, member_files_not_listed, "master-1 is not restored"),
+    "a proof needs no evidence": Mutation(verify_without_evidence, member_files_not_listed, "master-1 is not restored"),
     "a partial copy counts as the old data": Mutation(
         keep_by_a_copy, fault_in_each_call(KEEP, fault=DIED), "no complete copy of the old data exists"
     ),

@@ -35,7 +35,7 @@ def forge_plan(world: World, host: SimHost) -> None:
     host.disk.write(f"{STATE}/{RUN}/plan.json", canonical_json(forged_plan(world, host.name, RUN)).encode())
 
 
-def forge_claim(world: World, host: SimHost) -> None:
+def forge_run_lock(world: World, host: SimHost) -> None:
     """Forge a run that holds this host, with a plan and a heartbeat that never expires."""
     host.disk.write(
         f"{STATE}/{FORGED_RUN}/plan.json", canonical_json(forged_plan(world, host.name, FORGED_RUN)).encode()

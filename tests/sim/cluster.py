@@ -10,10 +10,10 @@ from orchestrator.core.checks.bump import AUTO_REVISIONS
 from orchestrator.core.hosts.distro import Distro
 from orchestrator.core.hosts.etcd_tools import RestoreTool, ToolLocation
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.hosts.pods import PodCensus
+from orchestrator.core.hosts.pods import PodListing
 from orchestrator.core.inventory.declared import LateMaster, Paths
 from orchestrator.core.inventory.inventory import Host, Inventory
-from orchestrator.core.model.parking import ParkedPod, Parking, Rival
+from orchestrator.core.model.parking import ParkedPod, Parking, ReplacementPod
 from orchestrator.core.model.plan import Estimate, Plan, PlanKind, StrategyName
 from orchestrator.core.plans.manual import cluster_token
 from orchestrator.core.plans.master import build_masters
@@ -41,7 +41,11 @@ SNAPSHOT_FILE = to_file(SNAPSHOT)
 INVENTORY = builders.inventory(3, 1)
 MAX_MASTERS = 7
 PARKING = Parking(
-    pods=(ParkedPod(name="shop/db-0", uid="db-old", node="worker-2", rivals=(Rival(host="worker-1", uid="db-new"),)),),
+    pods=(
+        ParkedPod(
+            name="shop/db-0", uid="db-old", node="worker-2", rivals=(ReplacementPod(host="worker-1", uid="db-new"),)
+        ),
+    ),
     grace_s=30,
 )
 
@@ -79,7 +83,7 @@ class SimDistro(Distro):
         reported = super().read_host(host, facts, clock_offset_s)
         view = master_views.get(host.name, HostFacts(host.name))
         return builders.altered(
-            view, claim=reported.markers.claim, hold=reported.markers.hold, attempts=reported.markers.attempts
+            view, run_lock=reported.markers.run_lock, hold=reported.markers.hold, attempts=reported.markers.attempts
         )
 
     def volume_query(self, host: Host, view: HostFacts) -> None:
@@ -127,11 +131,11 @@ def make_plan(
     restore_strategy = make_strategy(
         strategy, snapshot_facts(), build_masters(inventory, views, run), KUBLR, run, bump=bump
     )
-    census = PodCensus(known_by_node=BOUND[RESTORED])
+    pod_listing = PodListing(known_by_node=BOUND[RESTORED])
     if parks:
         views = {name: with_login(view) for name, view in views.items()}
-        census = replace(census, parking=complete_parking(PARKING, inventory, views, census))
-    phases = RestorePlanner(inventory, views, KUBLR, restore_strategy, run, laptop, pods=census).phases()
+        pod_listing = replace(pod_listing, parking=complete_parking(PARKING, inventory, views, pod_listing))
+    phases = RestorePlanner(inventory, views, KUBLR, restore_strategy, run, laptop, pods=pod_listing).phases()
     return Plan(
         kind=PlanKind.RESTORE,
         strategy=strategy,
@@ -146,7 +150,7 @@ def make_plan(
         snapshot_path="/backups/etcd.db",
         facts=binding_facts(inventory, views),
         estimate=Estimate(upload_bytes=0, kept_bytes=0, outage_s=0, total_s=0),
-        parking=census.parking,
+        parking=pod_listing.parking,
         files=scripts_used_by(phases, builders.scripts()),
         phases=phases,
     )

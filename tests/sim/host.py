@@ -91,7 +91,7 @@ class SimHost:
         self.pods_since_s = 0.0
         self.data_step = ""
         self.data_version = ""  # of the old data; empty if it cannot be read
-        self.complaints: dict[str, str] = {}  # with which etcd exits, by the raft log of its data
+        self.error_messages: dict[str, str] = {}  # with which etcd exits, by the raft log of its data
         self.last_words = ""
         self._boots_at_s = 0.0
         self.first_inode = 0
@@ -245,8 +245,8 @@ class SimHost:
                 self.disk.create(DB, to_file(MemberHistory("new", EMPTY, ())))
                 self.disk.create(WAL, EMPTY)
             etcd = self.load(MEMBER)
-            if complaint := self.complaints.get(etcd.log):
-                self.last_words = f"{asyncio.get_running_loop().time()} stderr F panic: {complaint}"
+            if error_message := self.error_messages.get(etcd.log):
+                self.last_words = f"{asyncio.get_running_loop().time()} stderr F panic: {error_message}"
                 self.pod = None
             else:
                 self.last_words = ""

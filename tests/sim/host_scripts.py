@@ -17,7 +17,7 @@ from tests.sim.hooks import run_hook
 from tests.sim.host import SimHost
 from tests.sim.world import World
 
-REFUSED, CLAIMED_BY_OTHER = 3, 11
+REFUSED, LOCKED_BY_OTHER = 3, 11
 HASH_TRIES, HASH_QUICK_TRIES = 570, 300
 
 SimScript = Callable[[World, SimHost, ScriptCall], Awaitable[int]]
@@ -30,31 +30,31 @@ def now_s() -> float:
 # --- claim, release ---------------------------------------------------------------------------------------
 
 
-async def claim(world: World, host: SimHost, call: ScriptCall) -> int:
-    disk, host_claim, run_claim = host.disk, f"{call.state}/claim", f"{call.run_dir}/claim"
+async def take_run_lock(world: World, host: SimHost, call: ScriptCall) -> int:
+    disk, host_run_lock, own_run_lock = host.disk, f"{call.state}/claim", f"{call.run_dir}/claim"
     undone = call["undone"]
-    is_claimed = disk.is_file(host_claim)
-    if is_claimed and not any(f'"run":"{run}"' in disk.text(host_claim) for run in (call.run, undone or call.run)):
-        call.print_line(disk.text(host_claim))
-        return CLAIMED_BY_OTHER
+    is_claimed = disk.is_file(host_run_lock)
+    if is_claimed and not any(f'"run":"{run}"' in disk.text(host_run_lock) for run in (call.run, undone or call.run)):
+        call.print_line(disk.text(host_run_lock))
+        return LOCKED_BY_OTHER
     if undone and disk.is_dir(f"{call.state}/{undone}"):
         await _fence(host, call, undone)
     sha256 = disk.sha256(f"{call.run_dir}/plan.json")
     disk.write(
-        f"{run_claim}.part",
+        f"{own_run_lock}.part",
         f'{{"format":1,"run":"{call.run}","attempt":"{call.attempt}","laptop":"{call["laptop"]}",'
         f'"plan_sha256":"{sha256}","taken_at_utc":"2026-11-22T03:10:09Z"}}\n',
         synced=False,
     )
-    disk.sync(f"{run_claim}.part")
+    disk.sync(f"{own_run_lock}.part")
     await call.pause()
     if is_claimed:
-        disk.move(f"{run_claim}.part", host_claim)
+        disk.move(f"{own_run_lock}.part", host_run_lock)
     else:
-        disk.move(f"{run_claim}.part", run_claim)
+        disk.move(f"{own_run_lock}.part", own_run_lock)
         await call.pause()
-        if not disk.link(run_claim, host_claim):
-            return CLAIMED_BY_OTHER
+        if not disk.link(own_run_lock, host_run_lock):
+            return LOCKED_BY_OTHER
     await call.pause()
     disk.write(f"{call.state}/alive", "")
     host.alive_at_s = now_s()
@@ -78,13 +78,13 @@ async def _fence(host: SimHost, call: ScriptCall, undone: str) -> None:
 
 
 async def release(world: World, host: SimHost, call: ScriptCall) -> int:
-    claim = f"{call.state}/claim"
-    if f'"run":"{call.run}"' in host.disk.text(claim):
-        host.disk.move(claim, f"{call.run_dir}/claim.released")
+    lock_path = f"{call.state}/claim"
+    if f'"run":"{call.run}"' in host.disk.text(lock_path):
+        host.disk.move(lock_path, f"{call.run_dir}/claim.released")
         await call.pause()
     host.disk.remove(f"{call.run_dir}/claim")
     host.disk.remove(f"{call.run_dir}/reserve")
-    if not host.disk.is_file(claim):
+    if not host.disk.is_file(lock_path):
         host.disk.remove(f"{call.state}/alive")
     return 0
 
@@ -405,7 +405,7 @@ ACTIONS: dict[str, SimScript] = {
     "api/lift.sh": lift,
     "api/leases.sh": release_leases,
     "claim/end_heartbeat.sh": stop_heartbeat,
-    "claim/take.sh": claim,
+    "claim/take.sh": take_run_lock,
     "commit/schedule.sh": schedule,
     "env": hook,
     "keep/copy.sh": keep,

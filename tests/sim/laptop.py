@@ -115,7 +115,7 @@ async def status(world: World, run: str) -> StatusSummary:
     state = await require_run(cluster, run)
     plan = await state.read_likely_plan(cluster)
     summary = summarize_status(
-        plan, state.records, state.claims, state.undone_by, down=await down_in_run(cluster, state, plan)
+        plan, state.records, state.run_locks, state.undone_by, down=await down_in_run(cluster, state, plan)
     )
     return with_exits(summary, await find_lasting_exits(cluster, plan, state.records))
 

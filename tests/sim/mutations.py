@@ -27,17 +27,17 @@ from orchestrator.core.model.outcome import (
     ProbeVerdict,
     SettleResult,
 )
-from orchestrator.core.model.plan import Judge, Phase, Plan, Probe, Step
+from orchestrator.core.model.plan import Evaluator, Phase, Plan, Probe, Step
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.plans import manual as plans_manual
-from orchestrator.core.proof.judges import judge_probe, read_restore_output
-from orchestrator.core.runs.progress import PriorResult, judge_past
+from orchestrator.core.runs.progress import PriorResult, evaluate_past
+from orchestrator.core.verification.evaluators import evaluate_probe, read_restore_output
 from orchestrator.engine import coordinator, steps
+from orchestrator.engine import late_masters as engine_late
 from orchestrator.engine import probes as engine_probes
-from orchestrator.engine import stragglers as engine_late
 from orchestrator.engine.coordinator import Coordinator
 from orchestrator.engine.hooks import HookRunner
-from orchestrator.engine.stragglers import Stragglers
+from orchestrator.engine.late_masters import LateMasters
 from orchestrator.etcd.ids import ClusterIds, predict_ids
 from tests.sim import actions, host_scripts, probes, scenario
 from tests.sim import manual as sim_manual
@@ -164,7 +164,7 @@ def leave_failed_hosts_behind(patch: Patch) -> None:
     patch.setattr(Coordinator, "_wait_at_barrier", barrier)
 
 
-def treat_returned_claim_as_released(patch: Patch) -> None:
+def treat_returned_run_lock_as_released(patch: Patch) -> None:
     """Record a returned claim as the run's final release, and disable the checks for missing markers."""
     patch.setattr(coordinator, "GIVE_BACK", "release.claim")
     patch.setattr(resumable, "require_markers", lambda *_: None)
@@ -179,20 +179,20 @@ def treat_dead_action_as_done(patch: Patch) -> None:
     def past(step: Step, records: Sequence[ActionRecord]) -> PriorResult:
         return PriorResult.DONE if any(record.step == step.name for record in records) else PriorResult.NEVER
 
-    patch.setattr(steps, "judge_past", past)
+    patch.setattr(steps, "evaluate_past", past)
 
 
-def prove_by_health_alone(patch: Patch) -> None:
+def verify_by_health_alone(patch: Patch) -> None:
     def healthy(probe: Probe, outputs: list[Output], *, hashed: bool = True) -> ProbeVerdict:
-        if probe.judge not in (Judge.MEMBER, Judge.AGREE):
-            return judge_probe(probe, outputs, hashed=hashed)
+        if probe.judge not in (Evaluator.MEMBER, Evaluator.AGREE):
+            return evaluate_probe(probe, outputs, hashed=hashed)
         members = [read_restore_output(output) for output in outputs]
         all_healthy = all(
-            member.hashkv_now if probe.judge is Judge.MEMBER else '"true"' in member.health for member in members
+            member.hashkv_now if probe.judge is Evaluator.MEMBER else '"true"' in member.health for member in members
         )
         return ProbeVerdict(ProbeAnswer.YES if all_healthy else ProbeAnswer.NO)
 
-    patch.setattr(engine_probes, "judge_probe", healthy)
+    patch.setattr(engine_probes, "evaluate_probe", healthy)
 
 
 # --- mutations of the plan --------------------------------------------------------------------------------
@@ -334,15 +334,15 @@ def leave_etcd_to_docker(patch: Patch) -> None:
     patch.setitem(host_scripts.ACTIONS, "down/processes.sh", host_scripts.true)
 
 
-def steal_claim(patch: Patch) -> None:
-    async def claim(world: World, host: SimHost, call: ScriptCall) -> int:
+def steal_run_lock(patch: Patch) -> None:
+    async def take_run_lock(world: World, host: SimHost, call: ScriptCall) -> int:
         host.disk.remove(f"{STATE}/claim")
-        return await host_scripts.claim(world, host, call)
+        return await host_scripts.take_run_lock(world, host, call)
 
     async def claimed(world: World, host: SimHost, call: ScriptCall) -> int:
         return 0 if f'"{call["run"]}"' in host.disk.text(f"{STATE}/{call['run']}/claim") else 1
 
-    patch.setitem(host_scripts.ACTIONS, "claim/take.sh", claim)
+    patch.setitem(host_scripts.ACTIONS, "claim/take.sh", take_run_lock)
     patch.setitem(probes.PROBES, "claim/is_ours.sh", claimed)
 
 
@@ -364,11 +364,11 @@ def settle_without_waiting(patch: Patch) -> None:
 
 
 def treat_interrupted_hook_as_failed(patch: Patch) -> None:
-    def judge(step: Step, records: Sequence[ActionRecord]) -> PriorResult:
-        past = judge_past(step, records)
+    def evaluate(step: Step, records: Sequence[ActionRecord]) -> PriorResult:
+        past = evaluate_past(step, records)
         return PriorResult.FAILED if past is PriorResult.DIED and isinstance(step.act, Hook | LocalHook) else past
 
-    patch.setattr(steps, "judge_past", judge)
+    patch.setattr(steps, "evaluate_past", evaluate)
 
 
 def skip_hook_start_marker(patch: Patch) -> None:
@@ -396,7 +396,7 @@ def record_hook_on_first_master_only(patch: Patch) -> None:
     patch.setattr(HookRunner, "_write_marker", record)
 
 
-def start_hooks_without_claim_check(patch: Patch) -> None:
+def start_hooks_without_run_lock_check(patch: Patch) -> None:
     async def always_ours(self: HookRunner) -> ActionOutcome:
         return ActionOutcome(ActionResult.DONE, 0)
 
@@ -457,7 +457,9 @@ def trust_plan_with_most_left_out(patch: Patch) -> None:
 def trust_one_heartbeat(patch: Patch) -> None:
     for module in (history, takeover):
         patch.setattr(
-            module, "median_live_claim", lambda claims: next((claim for claim in claims if claim.is_held), None)
+            module,
+            "median_live_run_lock",
+            lambda run_locks: next((run_lock for run_lock in run_locks if run_lock.is_held), None),
         )
 
 
@@ -475,7 +477,7 @@ def forgery_after_crash(name: str, forgery: Forgery) -> Scenarios:
 
 def allow_late_master_in_any_phase(patch: Patch) -> None:
     """Continue without an unreachable master, although its old API server may be alive and uses all members."""
-    patch.setattr(Stragglers, "_allows_skipping", lambda late, phase: True)
+    patch.setattr(LateMasters, "_allows_skipping", lambda late, phase: True)
 
 
 def allow_late_master_without_hold(patch: Patch) -> None:
@@ -491,7 +493,7 @@ def skip_missed_phases(patch: Patch) -> None:
 
 
 def complete_without_late_master(patch: Patch) -> None:
-    patch.setattr(Stragglers, "require_none_late", lambda late: None)
+    patch.setattr(LateMasters, "require_none_late", lambda late: None)
 
 
 def late_at(step_name: str, masters: int = 3) -> Scenarios:
@@ -532,7 +534,7 @@ MUTATIONS = {
         STARTS_TOO_EARLY,
     ),
     "a returned claim counts as released": Mutation(
-        treat_returned_claim_as_released, fault_in_each_call("claim.take", fault=REBOOTS), "is not restored"
+        treat_returned_run_lock_as_released, fault_in_each_call("claim.take", fault=REBOOTS), "is not restored"
     ),
     "a run is resumed from its first phase": Mutation(
         resume_from_the_first_phase, fault_in_each_call("api.proven", fault=DONE), "never finishes"
@@ -541,7 +543,7 @@ MUTATIONS = {
         treat_dead_action_as_done, fault_in_each_call(KEEP, fault=DIED), "never finishes: phase keep: "
     ),
     "the proof checks only health": Mutation(
-        prove_by_health_alone, without_faults(VendorBehaviour(ignores_restore=True)), "is not restored"
+        verify_by_health_alone, without_faults(VendorBehaviour(ignores_restore=True)), "is not restored"
     ),
     "each master starts as it is committed": Mutation(
         mutate_plan(start_each_as_it_is_committed),
@@ -604,7 +606,7 @@ MUTATIONS = {
         record_hook_on_first_master_only, master_lost_after_hook, "runs again on laptop"
     ),
     "a hook starts on a laptop that has slept": Mutation(
-        start_hooks_without_claim_check, laptop_sleeps_before_hook, "although the operator has confirmed it as done"
+        start_hooks_without_run_lock_check, laptop_sleeps_before_hook, "although the operator has confirmed it as done"
     ),
     "a hook is skipped": Mutation(
         skip_hooks,
@@ -625,5 +627,5 @@ MUTATIONS = {
     "lost members stay in the list": Mutation(
         list_the_lost_members, two_of_three_masters_lost, "never finishes: phase start"
     ),
-    "another run's claim is stolen": Mutation(steal_claim, concurrent_restores, "two runs are active at once"),
+    "another run's claim is stolen": Mutation(steal_run_lock, concurrent_restores, "two runs are active at once"),
 }

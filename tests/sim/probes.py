@@ -115,7 +115,7 @@ async def is_set_aside(world: World, host: SimHost, call: ScriptCall) -> int:
     return 1
 
 
-async def report_proof(world: World, host: SimHost, call: ScriptCall) -> int:
+async def report_verification(world: World, host: SimHost, call: ScriptCall) -> int:
     directory, data, member, revision = f"{call['state']}/{call['run']}", call["data"], call["member"], call["revision"]
     deadline_s = now_s() + (5 if host.disk.files_under(call["starts"]) else 0)
     while not host.etcd and now_s() < deadline_s:
@@ -199,7 +199,7 @@ async def report_node_lease(world: World, host: SimHost, call: ScriptCall) -> in
     return 0
 
 
-def report_claim(host: SimHost, call: ScriptCall, state: str) -> None:
+def report_run_lock(host: SimHost, call: ScriptCall, state: str) -> None:
     """Print what `run_facts.sh` prints: the run that holds the host, and the attempts that the host knows."""
     disk = host.disk
     if not disk.is_dir(state):
@@ -221,7 +221,7 @@ def report_claim(host: SimHost, call: ScriptCall, state: str) -> None:
 async def report_run(world: World, host: SimHost, call: ScriptCall) -> int:
     state, run = call["state"], call["run"]
     disk = host.disk
-    report_claim(host, call, state)
+    report_run_lock(host, call, state)
     if not run and disk.is_file(f"{state}/claim"):
         run = json.loads(disk.text(f"{state}/claim"))["run"]
     run_dir = f"{state}/{run}"
@@ -249,7 +249,7 @@ PROBES: dict[str, SimScript] = TOOLS | {
     "observe/run.sh": report_run,
     "resolve/is_resolved.sh": is_resolved,
     "stage/is_received.sh": is_received,
-    "start/is_restored.sh": report_proof,
+    "start/is_restored.sh": report_verification,
     "stop/is_held.sh": is_held,
     "stop/is_inactive.sh": is_inactive,
     "stop/is_quiet.sh": is_quiet,

@@ -282,8 +282,8 @@ class SimRemote:
                 self._touch_heartbeat(create=False)
 
     def _touch_heartbeat(self, *, create: bool) -> None:
-        claim, alive = f"{STATE}/claim", f"{STATE}/alive"
-        if f'"run":"{self._run}"' not in self._host.disk.text(claim):
+        run_lock, alive = f"{STATE}/claim", f"{STATE}/alive"
+        if f'"run":"{self._run}"' not in self._host.disk.text(run_lock):
             return
         if create:
             self._host.disk.write(alive, "")

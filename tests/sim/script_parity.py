@@ -34,7 +34,7 @@ DROP_INS = {
     f"units/{unit}.d/50-orchestrator-hold.conf": "[Unit]\nConditionPathExists=!ROOT/state/hold\n" for unit in ("a", "b")
 }
 PLAN = {f"{RUN_DIR}/plan.json": "{}"}
-OWN_CLAIM, OTHER_CLAIM = (
+OWN_RUN_LOCK, OTHER_RUN_LOCK = (
     {"state/claim": f'{{"format":1,"run":"{run}","attempt":"1-x"}}\n'} for run in (RUN, OTHER_RUN)
 )
 BLOCK = f"# orchestrator {RUN} begin\n10.0.0.1\tetcd0\n# orchestrator {RUN} end\n"

@@ -14,10 +14,10 @@ from tests.sim.byzantine_responses import FalseResponse as ResponseKind
 from tests.sim.byzantine_state import (
     Forgery,
     forge_attempt,
-    forge_claim,
     forge_heartbeat,
     forge_on,
     forge_plan,
+    forge_run_lock,
     forge_undone_marker,
 )
 from tests.sim.conftest import Sampler
@@ -25,7 +25,7 @@ from tests.sim.faults import Fault, FaultKind
 from tests.sim.laptop import never_started
 from tests.sim.scenario import run_scenario
 
-FORGERIES = (forge_plan, forge_claim, forge_heartbeat, forge_undone_marker)
+FORGERIES = (forge_plan, forge_run_lock, forge_heartbeat, forge_undone_marker)
 
 
 @pytest.fixture

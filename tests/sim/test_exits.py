@@ -21,9 +21,9 @@ def in_world(story, vendor=None):
     run_in_virtual_time(main())
 
 
-def exit_on_old_data(world, complaint=DOWNGRADE):
+def exit_on_old_data(world, error_message=DOWNGRADE):
     for host in world.masters:
-        host.complaints[host.etcd.log] = complaint
+        host.error_messages[host.etcd.log] = error_message
 
 
 def test_rollback_onto_newer_data_is_refused():
@@ -69,7 +69,7 @@ def test_abort_whose_members_exit_leads_to_a_new_restore():
 def test_restore_whose_members_exit_leads_to_a_rollback():
     async def begin(world):
         for host in world.masters:
-            host.complaints[RESTORED] = DOWNGRADE
+            host.error_messages[RESTORED] = DOWNGRADE
         return await initial_restore()(world)
 
     scenario = follow_next_commands(begin)
@@ -79,13 +79,13 @@ def test_restore_whose_members_exit_leads_to_a_rollback():
 def test_others_serve_without_one_member_that_exits():
     async def story(world):
         broken = world.masters[0]
-        broken.complaints[RESTORED] = "flag provided but not defined: -feature-gates"
+        broken.error_messages[RESTORED] = "flag provided but not defined: -feature-gates"
         session = await restore(world, make_plan(INVENTORY, RUN, manual=True))
         assert session.error.next_step.options == {"late": [broken.name]}
         world.late = frozenset({broken.name})
         await resume(world, RUN)
         assert all(host.api for host in world.masters[1:])
-        broken.complaints.clear()
+        broken.error_messages.clear()
         world.late = frozenset()
         assert (await resume(world, RUN)).is_done
 
@@ -95,8 +95,8 @@ def test_others_serve_without_one_member_that_exits():
 def test_run_outwaits_an_exit_that_passes():
     async def story(world):
         for host in world.masters:
-            host.complaints[RESTORED] = "bind: address already in use"
-            asyncio.get_running_loop().call_later(300, host.complaints.clear)
+            host.error_messages[RESTORED] = "bind: address already in use"
+            asyncio.get_running_loop().call_later(300, host.error_messages.clear)
         assert (await initial_restore()(world)).is_done
 
     in_world(story)

@@ -163,8 +163,8 @@ def test_the_old_api_server_of_a_late_master_is_not_believed(refuses_bindings: b
 def test_the_pod_starts_within_seconds_of_its_rivals_end() -> None:
     async def story(world: World) -> None:
         session = asyncio.ensure_future(begin(world))
-        rival_host, pod_host = world.workers
-        while "db-new" in rival_host.pods.mounted or not rival_host.pods.mounted:
+        replacement_host, pod_host = world.workers
+        while "db-new" in replacement_host.pods.mounted or not replacement_host.pods.mounted:
             await asyncio.sleep(1)
         await asyncio.sleep(3)
         assert "db-old" in pod_host.pods.running
@@ -174,7 +174,7 @@ def test_the_pod_starts_within_seconds_of_its_rivals_end() -> None:
 
 
 def test_a_release_that_does_not_wait_is_a_violation(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(ParkedPods, "_rivals", lambda *_: [])
+    monkeypatch.setattr(ParkedPods, "_replacements", lambda *_: [])
     assert "db-old runs beside db-new" in run({}).violations
 
 

@@ -43,7 +43,7 @@ def test_restore_without_faults_is_proven() -> None:
     scenario = baseline()
     assert scenario.violations == []
     result = scenario.sessions[0].result
-    assert result and result.proof and result.proof.hash_kv == SNAPSHOT.hash_kv(SNAPSHOT.revision)
+    assert result and result.verified_hash and result.verified_hash.hash_kv == SNAPSHOT.hash_kv(SNAPSHOT.revision)
     for host, left in scenario.leftovers.items():
         assert "hosts file: 127.0.0.1\tlocalhost" in left, host
         assert not [
@@ -188,7 +188,7 @@ def test_etcd_that_outlives_docker_is_killed() -> None:
 
 def test_restore_ignored_by_vendor_is_unproven() -> None:
     scenario = run_scenario(vendor=VendorBehaviour(ignores_restore=True), max_laptops=2)
-    assert scenario.errors == ["UnprovenError", "UnprovenError"]
+    assert scenario.errors == ["UnverifiedError", "UnverifiedError"]
     assert "it ignored the restore" in str(scenario.sessions[0].error)
 
 
@@ -206,7 +206,7 @@ def test_a_master_that_starts_after_the_others_have_compacted_is_proven_by_them(
         scenario = run_scenario({number: Fault(fault_kind)}, wait_s=LATER_S, max_laptops=3)
         assert_baseline_state(scenario)
         result = scenario.sessions[-1].result
-        assert result and result.proof and result.proof.late
+        assert result and result.verified_hash and result.verified_hash.late
 
 
 WITH_PAUSE = builders.inventory(3, 1, volumes=Volumes.PAUSE)

@@ -18,8 +18,8 @@ from tests.sim.script_parity import (
     HOSTS,
     KEPT,
     MEMBER,
-    OTHER_CLAIM,
-    OWN_CLAIM,
+    OTHER_RUN_LOCK,
+    OWN_RUN_LOCK,
     PLAN,
     RUN_DIR,
     ParityCase,
@@ -52,24 +52,27 @@ IS_HELD: ScriptValues = IS_OURS | {"folder": "ROOT/units", "units": ("a", "b")}
 
 CASES = [
     ParityCase("a free host", "claim/take.sh", {"laptop": "ana@laptop"}, PLAN),
-    ParityCase("a host claimed by this run", "claim/take.sh", {"laptop": "ana@laptop"}, PLAN | OWN_CLAIM),
-    ParityCase("a host claimed by another run", "claim/take.sh", {"laptop": "ana@laptop"}, PLAN | OTHER_CLAIM),
+    ParityCase("a host claimed by this run", "claim/take.sh", {"laptop": "ana@laptop"}, PLAN | OWN_RUN_LOCK),
+    ParityCase("a host claimed by another run", "claim/take.sh", {"laptop": "ana@laptop"}, PLAN | OTHER_RUN_LOCK),
     ParityCase(
         "a claim that died before its link",
         "claim/take.sh",
         {"laptop": "ana@laptop"},
         PLAN | {f"{RUN_DIR}/claim": "{}\n"},
     ),
-    ParityCase("our heartbeat", "claim/end_heartbeat.sh", {}, OWN_CLAIM | {"state/alive": ""}),
-    ParityCase("another run's heartbeat", "claim/end_heartbeat.sh", {}, OTHER_CLAIM | {"state/alive": ""}),
+    ParityCase("our heartbeat", "claim/end_heartbeat.sh", {}, OWN_RUN_LOCK | {"state/alive": ""}),
+    ParityCase("another run's heartbeat", "claim/end_heartbeat.sh", {}, OTHER_RUN_LOCK | {"state/alive": ""}),
     ParityCase(
-        "a host claimed by this run", "release/claim.sh", {}, OWN_CLAIM | {"state/alive": "", f"{RUN_DIR}/claim": "x"}
+        "a host claimed by this run",
+        "release/claim.sh",
+        {},
+        OWN_RUN_LOCK | {"state/alive": "", f"{RUN_DIR}/claim": "x"},
     ),
     ParityCase(
         "a host claimed by another run",
         "release/claim.sh",
         {},
-        OTHER_CLAIM | {"state/alive": "", f"{RUN_DIR}/claim": "x"},
+        OTHER_RUN_LOCK | {"state/alive": "", f"{RUN_DIR}/claim": "x"},
     ),
     ParityCase("a release that died", "release/claim.sh", {}, {"state/alive": "", f"{RUN_DIR}/claim": "x"}),
     ParityCase(
@@ -155,8 +158,8 @@ CASES = [
         {f"{RUN_DIR}/safety.db": "x"},
     ),
     ParityCase("unclaimed", "claim/is_ours.sh", IS_OURS),
-    ParityCase("claimed by this run", "claim/is_ours.sh", IS_OURS, OWN_CLAIM),
-    ParityCase("claimed by another run", "claim/is_ours.sh", IS_OURS, OTHER_CLAIM),
+    ParityCase("claimed by this run", "claim/is_ours.sh", IS_OURS, OWN_RUN_LOCK),
+    ParityCase("claimed by another run", "claim/is_ours.sh", IS_OURS, OTHER_RUN_LOCK),
     ParityCase(
         "the expected file",
         "stage/is_received.sh",

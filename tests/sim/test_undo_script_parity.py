@@ -13,7 +13,7 @@ from tests.sim.script_parity import (
     HELD,
     KEPT,
     MEMBER,
-    OTHER_CLAIM,
+    OTHER_RUN_LOCK,
     PLAN,
     RUN_DIR,
     ParityCase,
@@ -48,10 +48,12 @@ IS_BACK = {f"{RUN_DIR}/returned": "a list\n"}
 UNCHANGED: ScriptValues = {"state": "ROOT/state", "run": UNDONE, "kept": f"ROOT/{UNDONE_KEPT}"}
 UNTOUCHED: ScriptValues = PUTBACK | {"state": "ROOT/state", "data": "ROOT/data"}
 UNSTARTED: ScriptValues = {"run": UNDONE, "starts": f"ROOT/{UNDONE_DIR}/steps/start."}
-UNDONE_CLAIM = PLAN | OTHER_CLAIM | {f"{UNDONE_DIR}/attempt": "3-x\n"}
+UNDONE_RUN_LOCK = PLAN | OTHER_RUN_LOCK | {f"{UNDONE_DIR}/attempt": "3-x\n"}
 
 CASES = [
-    ParityCase("claimed by the undone run", "claim/take.sh", {"laptop": "ana@laptop", "undone": UNDONE}, UNDONE_CLAIM),
+    ParityCase(
+        "claimed by the undone run", "claim/take.sh", {"laptop": "ana@laptop", "undone": UNDONE}, UNDONE_RUN_LOCK
+    ),
     ParityCase("released by the undone run", "claim/take.sh", {"laptop": "ana@laptop", "undone": UNDONE}, PLAN),
     ParityCase("lift the undone run's hold", "start/lift.sh", {"undone": UNDONE}, UNDONE_HOLD),
     ParityCase(

@@ -161,7 +161,7 @@ def start_without(name: str) -> Callable[[Phases], None]:
     return change
 
 
-def finish_unproven(phases: Phases) -> None:
+def finish_unverified(phases: Phases) -> None:
     phases[PhaseName.START] = phases[PhaseName.START].model_copy(update={"barrier": None})
 
 
@@ -244,7 +244,7 @@ def hide_held_masters(patch: Patch) -> None:
 
 
 def always_resume(patch: Patch) -> None:
-    patch.setattr(coordinator, "with_way_out", lambda error, *_: error)
+    patch.setattr(coordinator, "with_fallback", lambda error, *_: error)
 
 
 def stuck_rollback() -> Iterator[ScenarioResult]:
@@ -281,7 +281,7 @@ UNDO_MUTATIONS = {
         "runs on a copy of its old data",
     ),
     "a finish removes before it proves": Mutation(
-        mutate_undo_plan("finish", finish_unproven),
+        mutate_undo_plan("finish", finish_unverified),
         finished_with_one_down,
         "before all members agree",
     ),

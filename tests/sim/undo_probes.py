@@ -6,7 +6,7 @@ from tests.sim.actions import ScriptCall
 from tests.sim.history import MemberHistory
 from tests.sim.host import SimHost
 from tests.sim.host_scripts import SimScript
-from tests.sim.probes import hash_kv, hashkv_round, http_response, report_claim
+from tests.sim.probes import hash_kv, hashkv_round, http_response, report_run_lock
 from tests.sim.undo_actions import is_intact
 from tests.sim.world import World
 from tests.support.facts_text import fact
@@ -17,7 +17,7 @@ SCHEDULE_FILES = ("restore.db", "command")
 async def observe(world: World, host: SimHost, call: ScriptCall) -> int:
     """Print only the run that holds the host. The real script's other facts come from the simulator's fixed views."""
     call.print_line(fact("hostname", host.name))
-    report_claim(host, call, call["state"])
+    report_run_lock(host, call, call["state"])
     return 0
 
 

@@ -91,10 +91,10 @@ class Wire:
         return size_bytes
 
     async def send(self, host: str, size_bytes: int, *, is_heard: bool = True) -> None:
-        parcel = await self.gate.admit(host, size_bytes, _priority(host))
+        ticket = await self.gate.admit(host, size_bytes, _priority(host))
         await self.carry(size_bytes)
         if is_heard:
-            self.gate.confirm(parcel)
+            self.gate.confirm(ticket)
 
     async def carry(self, size_bytes: int) -> None:
         self._free_at_s = max(self._free_at_s, now_s()) + size_bytes / self.bytes_per_s

@@ -17,8 +17,8 @@ from orchestrator.core.checks.preflight import check_all
 from orchestrator.core.hosts.etcd_config import EtcdConfig, Tls
 from orchestrator.core.hosts.host_facts import Disk, HostFacts, LiveMember, MachineFacts, MemberFacts, VolumeFacts
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent, StaticPod
-from orchestrator.core.hosts.pods import PodCensus, host_volume_words
-from orchestrator.core.hosts.roster import Roster
+from orchestrator.core.hosts.membership import Membership
+from orchestrator.core.hosts.pods import PodListing, host_volume_words
 from orchestrator.core.hosts.trust import StartRequirements
 from orchestrator.core.inventory.declared import Policies, Restart, Units, Volumes, VolumesHook, WorkerPolicy
 from orchestrator.core.inventory.inventory import Host, Inventory, Role
@@ -122,8 +122,8 @@ def masters(count: int = 3, *, resolving: bool = True, quorum: bool = False) -> 
     }
 
 
-def roster(facts: Mapping[str, HostFacts]) -> Roster:
-    return Roster(inventory(len(facts)), facts)
+def membership(facts: Mapping[str, HostFacts]) -> Membership:
+    return Membership(inventory(len(facts)), facts)
 
 
 def self_contained(view: HostFacts, *etcd_servers: str, api_server: str = "https://127.0.0.1:6443") -> HostFacts:
@@ -218,7 +218,7 @@ def plan(
     strategy: StrategyName = "aided",
     origin: HostLocation | None = None,
     bump: Bump | None = None,
-    pods: PodCensus | None = None,
+    pods: PodListing | None = None,
 ) -> Plan:
     """Plan a restore of the cluster with the product's planner and checks."""
     cluster = cluster or inventory()

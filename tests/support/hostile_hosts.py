@@ -28,7 +28,7 @@ from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.finding import Finding
 from orchestrator.core.model.outcome import Output
 from orchestrator.core.model.plan import MasterFacts
-from orchestrator.core.model.proof import Proof, RestoredState
+from orchestrator.core.model.restored_state import RestoredState, VerifiedHash
 from orchestrator.distros import DISTROS
 from orchestrator.distros.rebuild.kubeadm_archive import read_lost_master
 from orchestrator.etcd.history import ScratchFile
@@ -48,7 +48,7 @@ PACKAGE = Path(orchestrator.__file__).parent
 PARSER_PACKAGES = (
     "core/hosts",
     "core/objects",
-    "core/proof",
+    "core/verification",
     "core/runs",
     "core/backups",
     "core/rehearsal",
@@ -152,7 +152,7 @@ ARGUMENT_FACTORIES: dict[object, Callable[[str], object]] = {
     Iterable[StaticPod]: lambda _: builders.PODS,
     MasterFacts: lambda _: PLAN.facts[0],
     RestoredState: lambda _: PLAN.restored,
-    Proof | None: lambda _: None,
+    VerifiedHash | None: lambda _: None,
     ClusterIds: lambda _: ClusterIds("1", {}),
     SnapshotFacts: lambda _: builders.snapshot_facts(),
 }

@@ -122,7 +122,7 @@ class ScriptedCluster:
         self.journal = Mock()
         self.reporter = Mock()
         self.before_outage = None
-        self.prove_api = None
+        self.verify_api = None
         self.workers = AsyncMock(**{"examine.return_value": None})
         self.result = RunResult()
         self.confirms_pause = True
@@ -141,7 +141,7 @@ class ScriptedCluster:
             confirm_pause=AsyncMock(return_value=self.confirms_pause),
             hooks=Mock(confirmation_flags=frozenset()),
             workers=self.workers,
-            prove_api=self.prove_api,
+            verify_api=self.verify_api,
             stop=self.stop,
             result=self.result,
         )

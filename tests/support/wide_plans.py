@@ -8,11 +8,11 @@ import uuid
 from dataclasses import replace
 
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.hosts.pods import HostPod, PodCensus
+from orchestrator.core.hosts.pods import HostPod, PodListing
 from orchestrator.core.inventory.declared import Restart, Volumes, VolumesHook
 from orchestrator.core.inventory.inventory import Host, Inventory, Role
 from orchestrator.core.model.applications import Applications, ReadyWorkload
-from orchestrator.core.model.parking import ParkedPod, Parking, Rival
+from orchestrator.core.model.parking import ParkedPod, Parking, ReplacementPod
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.plans.pods import complete_parking
 from orchestrator.etcd.details import Bump
@@ -34,18 +34,18 @@ def wide_plan(
     hosts = (*inventory.hosts, *(_worker(number, chance) for number in range(workers)))
     inventory = inventory.model_copy(update={"hosts": hosts})
     facts_by_host = builders.masters(5) | {host.name: HostFacts(host.name) for host in inventory.workers}
-    census = _census(inventory, volumes, chance)
+    pod_listing = _pod_listing(inventory, volumes, chance)
     parking = None
     if parks:
-        parking = complete_parking(_parking(inventory, census), inventory, facts_by_host, census)
-    plan = builders.plan(inventory, facts_by_host, bump=BUMP, pods=replace(census, parking=parking))
+        parking = complete_parking(_parking(inventory, pod_listing), inventory, facts_by_host, pod_listing)
+    plan = builders.plan(inventory, facts_by_host, bump=BUMP, pods=replace(pod_listing, parking=parking))
     ready = [
         ReadyWorkload(kind="Deployment", namespace=_namespace(number), name=f"service-{number}", replicas=30)
         for number in range(workers)
     ]
     changes = {
         "parking": parking,
-        "volumes": tuple(census.volumes),
+        "volumes": tuple(pod_listing.volumes),
         "host_keys": {host.name: _fingerprint(chance) for host in hosts},
         "applications": Applications(ready=tuple(ready), ready_before=tuple(ready)),
     }
@@ -66,7 +66,7 @@ def _namespace(deployment: int) -> str:
     return f"team-{deployment % 50}"
 
 
-def _census(inventory: Inventory, volume_count: int, chance: random.Random) -> PodCensus:
+def _pod_listing(inventory: Inventory, volume_count: int, chance: random.Random) -> PodListing:
     volumes = [
         Volume(name=f"disk-{number}", storage_class="", driver="hostPath", handle=f"/srv/disks/{number}", claim="a/b")
         for number in range(volume_count)
@@ -81,7 +81,7 @@ def _census(inventory: Inventory, volume_count: int, chance: random.Random) -> P
         by_host[worker.name] = pods
         known_by_node[worker.node] = [pod.uid for pod in pods[NEWER_PER_WORKER:]]
     sidecars = {f"{_namespace(number)}/service-{number}": "istio-proxy" for number in range(0, deployments, 3)}
-    return PodCensus(by_host, known_by_node, volumes, sidecars)
+    return PodListing(by_host, known_by_node, volumes, sidecars)
 
 
 def _pod(deployment: int, chance: random.Random) -> HostPod:
@@ -89,9 +89,11 @@ def _pod(deployment: int, chance: random.Random) -> HostPod:
     return HostPod(uid, _namespace(deployment), f"service-{deployment}-7d9c6b5f4-{uid[-5:]}", ("c1",))
 
 
-def _parking(inventory: Inventory, census: PodCensus) -> Parking:
+def _parking(inventory: Inventory, pod_listing: PodListing) -> Parking:
     parked = []
     for number, worker in enumerate(inventory.workers[:PARKED_PODS]):
-        rival = Rival(host=worker.name, uid=census.by_host[worker.name][0].uid)
-        parked.append(ParkedPod(name=f"shop/db-{number}", uid=rival.uid[::-1], node=worker.node, rivals=(rival,)))
+        replacement = ReplacementPod(host=worker.name, uid=pod_listing.by_host[worker.name][0].uid)
+        parked.append(
+            ParkedPod(name=f"shop/db-{number}", uid=replacement.uid[::-1], node=worker.node, rivals=(replacement,))
+        )
     return Parking(pods=tuple(parked), grace_s=30)

@@ -16,7 +16,7 @@ from orchestrator.core.backups.catalog import (
     read_backup_metadata,
 )
 from orchestrator.core.backups.schedule_status import read_schedule
-from orchestrator.core.hosts.parse_host import parse_claim
+from orchestrator.core.hosts.parse_host import parse_run_lock
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.plan import parse_plan
 from orchestrator.core.plans.leave_out import leave_out
@@ -110,7 +110,7 @@ def test_every_other_format_asks_for_an_upgrade(tmp_path):
             read(tmp_path / name)
     with pytest.raises(NewerFormatError):
         read_schedule("master-1", facts_text({"file:/backup-x.sh": "# format: 99\n"}))
-    assert UPGRADE in parse_claim('{"format":2}', "1").laptop
+    assert UPGRADE in parse_run_lock('{"format":2}', "1").laptop
 
 
 def test_newer_attempt_in_a_journal_is_named_and_skipped(tmp_path):

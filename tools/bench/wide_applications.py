@@ -52,8 +52,8 @@ class WideApplications:
         self._real.wait(lambda: "default" in apps.kubectl("get", "serviceaccounts"), "service account")
         apps.apply(
             manifests.volume("db-disk"),
-            manifests.claim("db", "db-disk"),
-            manifests.workload("StatefulSet", pod("db", WORKER, has_claim=True, FLUSH_S=_FLUSH_S)),
+            manifests.pvc("db", "db-disk"),
+            manifests.workload("StatefulSet", pod("db", WORKER, has_pvc=True, FLUSH_S=_FLUSH_S)),
             manifests.workload("Deployment", pod("cache", WORKER)),
             self._web(version=1),
         )

@@ -84,7 +84,7 @@ class DemoScenario:
             await asyncio.to_thread(newcomer.restore, self.cluster, self.snapshot)
         else:
             await self.restore(by_hand=arguments.by_hand)
-        await self.prove(backed_up, "as in the backup")
+        await self.verify(backed_up, "as in the backup")
         self.print_line(
             f"The {WRITES_AFTER_BACKUP} later ones and the {WRITES_AFTER_BACKUP} changes are "
             "gone, as the plan announced."
@@ -226,7 +226,7 @@ class DemoScenario:
         arguments += ["--at", "end", "--override", "quorum-healthy", "--confirm", NAME]
         await self.orchestrator("restore", *arguments, "--quiet")  # the first restore has shown the steps
         await self.type_command("kubectl", "get", "nodes,pods", "--all-namespaces")
-        await self.prove(before_disaster, "as before the disaster")
+        await self.verify(before_disaster, "as before the disaster")
         self.print_line(f"The {WRITES_AFTER_BACKUP} later ones and the {WRITES_AFTER_BACKUP} changes are back.")
 
     async def orchestrator(self, *arguments: str) -> None:
@@ -244,7 +244,7 @@ class DemoScenario:
         if code != 0:
             raise ScenarioError(f"{argv[0]} {argv[1]} ended with {code}")
 
-    async def prove(self, expected: dict[str, bytes], description: str) -> None:
+    async def verify(self, expected: dict[str, bytes], description: str) -> None:
         """Check that every member stores exactly the expected ConfigMaps. Raises ScenarioError."""
         self.print_heading("A check without the orchestrator: what each member stores.")
         for host in self.cluster.masters:

@@ -50,11 +50,11 @@ class Applications:
             manifests.volume("wiki-disk"),
             manifests.volume("archive-disk", "Delete"),
             manifests.volume("spare-disk"),
-            *(manifests.claim(app, f"{app}-disk") for app in ("db", "wiki", "archive")),
-            manifests.workload("StatefulSet", pod("db", WORKER, has_claim=True, FLUSH_S=self.flush_s)),
+            *(manifests.pvc(app, f"{app}-disk") for app in ("db", "wiki", "archive")),
+            manifests.workload("StatefulSet", pod("db", WORKER, has_pvc=True, FLUSH_S=self.flush_s)),
             manifests.workload("Deployment", pod("cache", WORKER)),
             manifests.job(pod("invoice", WORKER, DONE_WHEN="/lab/invoiced")),
-            pod("archive", WORKER, has_claim=True),
+            pod("archive", WORKER, has_pvc=True),
             _queue(MASTER),
             _web(self.web_replicas, version=1),
             _wiki(version=1),
@@ -108,7 +108,7 @@ class Applications:
         self.kubectl("wait", "cronjob/report", "--for=jsonpath={.status.lastSuccessfulTime}", "--timeout=5m")
 
     def rescue_and_bind_volumes(self) -> None:
-        self.apply(manifests.volume("archive-disk", "Retain"), manifests.claim("photos", "spare-disk"))
+        self.apply(manifests.volume("archive-disk", "Retain"), manifests.pvc("photos", "spare-disk"))
         self.kubectl("wait", "pvc/photos", "--for=jsonpath={.status.phase}=Bound", "--timeout=5m")
 
     def roll_out_web(self) -> None:
@@ -161,9 +161,9 @@ class Applications:
 
     def assert_volumes_are_kept(self) -> None:
         """End the rescued volume's pod, and let a stranger ask for the other volume before its owner does."""
-        self.apply(manifests.claim("stranger", "spare-disk"))
+        self.apply(manifests.pvc("stranger", "spare-disk"))
         self.kubectl("delete", "pod/archive")
-        self.apply(manifests.claim("photos", "spare-disk"))
+        self.apply(manifests.pvc("photos", "spare-disk"))
         self.kubectl("wait", "pv/spare-disk", "--for=jsonpath={.status.phase}=Bound", "--timeout=5m")
         assert self.get("pv/spare-disk")["spec"]["claimRef"]["name"] == "photos"
         self.kubectl("wait", "pv/archive-disk", "--for=jsonpath={.status.phase}=Released", "--timeout=5m")
@@ -193,4 +193,4 @@ def _web(replicas: int, version: int) -> Manifest:
 
 
 def _wiki(version: int) -> Manifest:
-    return manifests.workload("Deployment", pod("wiki", WORKER, version, has_claim=True), strategy={"type": "Recreate"})
+    return manifests.workload("Deployment", pod("wiki", WORKER, version, has_pvc=True), strategy={"type": "Recreate"})

@@ -31,7 +31,7 @@ class DelicateApplications:
         apps.apply(
             _sync(),
             manifests.local_volume(MOVED_DISK, (WORKER, MASTER)),
-            manifests.claim("store", MOVED_DISK),
+            manifests.pvc("store", MOVED_DISK),
             _store(MASTER),
             _ingress(version=1),
             _mailer(MASTER),
@@ -92,7 +92,7 @@ class DelicateApplications:
 
 
 def _store(host: str) -> Manifest:
-    return manifests.workload("StatefulSet", pod("store", host, has_claim=True, FLUSH_S=3))
+    return manifests.workload("StatefulSet", pod("store", host, has_pvc=True, FLUSH_S=3))
 
 
 def _ingress(version: int) -> Manifest:

@@ -29,7 +29,7 @@ def namespace(name: str) -> Manifest:
     return _object("v1", "Namespace", name)
 
 
-def pod(app: str, host: str, version: int = 1, *, has_claim: bool = False, **variables: object) -> Manifest:
+def pod(app: str, host: str, version: int = 1, *, has_pvc: bool = False, **variables: object) -> Manifest:
     """Return a pod, which is also the template of a workload. Its claim has the application's name."""
     values = {"APP": app, "VERSION": version, **variables}
     environment: list[Manifest] = [{"name": name, "value": str(value)} for name, value in values.items()]
@@ -38,7 +38,7 @@ def pod(app: str, host: str, version: int = 1, *, has_claim: bool = False, **var
         {"name": "busybox", "hostPath": {"path": "/bin/busybox"}},
         {"name": "lab", "hostPath": {"path": FOLDER}},
     ]
-    if has_claim:
+    if has_pvc:
         volumes.append({"name": "data", "persistentVolumeClaim": {"claimName": app}})
     container = {
         "name": app,
@@ -124,7 +124,7 @@ def local_volume(name: str, hosts: Sequence[str]) -> Manifest:
     return _object("v1", "PersistentVolume", name, spec=spec)
 
 
-def claim(name: str, storage_class: str) -> Manifest:
+def pvc(name: str, storage_class: str) -> Manifest:
     spec = {
         "storageClassName": storage_class,
         "accessModes": ["ReadWriteOnce"],

@@ -13,12 +13,12 @@ from orchestrator.adapters.screen.layout import (
     print_whole,
 )
 from orchestrator.adapters.screen.plan_tables import print_plan
-from orchestrator.core.model.proof import RestoredState
-from orchestrator.core.proof.evidence import Evidence, StaleKind
+from orchestrator.core.model.restored_state import RestoredState
 from orchestrator.core.report.plan.overview import PlanPreview
 from orchestrator.core.report.runs.evidence import evidence_lines, member_rows, resource_rows, stale_lines
 from orchestrator.core.report.runs.health import NOT_BACK_LABEL, UNCONFIRMED_LABEL, WEBHOOK_LABEL
 from orchestrator.core.report.runs.result import CompletedRun
+from orchestrator.core.verification.evidence import Evidence, StaleKind
 
 
 def print_result(console: Console, run: CompletedRun | PlanPreview) -> None:

@@ -53,7 +53,7 @@ def print_status(console: Console, status: RunStatus | RunList) -> None:
         print_next_command(console, status.render(option.step), label)
         print_text(console, option.meaning, " " * 6)
     print_heading(console, f"Run {plan.run}: {plan.kind} of {plan.inventory.cluster}, plan {plan.sha256[:12]}")
-    for line in holder_lines(plan.masters, status.claims, status.unreachable):
+    for line in holder_lines(plan.masters, status.run_locks, status.unreachable):
         print_text(console, line, "  ")
     console.print()
     print_columns(console, _phase_rows(plan, status.records))

@@ -183,7 +183,7 @@ class Connection:
         """Return at once, unless the first login is waiting for a slot. Thousands may wait, so they must not poll."""
         await self._is_not_queued.wait()
 
-    def patience_s(self, *, is_needed: bool) -> float:
+    def first_response_timeout_s(self, *, is_needed: bool) -> float:
         """Return how long a command waits for the first sign of life."""
         if self.endpoint.proxy_command:  # it may take seconds to start, and hides whether the host has accepted
             return math.inf if is_needed else self._timeouts.silent_s

@@ -9,7 +9,7 @@ from collections import deque
 import asyncssh
 
 from orchestrator.adapters.ssh.streams import Process
-from orchestrator.adapters.uplink import Parcel, Priority, UplinkGate
+from orchestrator.adapters.uplink import Priority, SendTicket, UplinkGate
 
 _PIECES_PER_WINDOW = 4
 _NO_HOST = ""
@@ -33,11 +33,11 @@ class Upload:
             await self._wait_for_receipts()
             piece = data[offset : offset + self._uplink.window_bytes // _PIECES_PER_WINDOW]
             offset += len(piece)
-            parcel = await self._uplink.admit(_NO_HOST, len(piece), Priority.UPLOAD)
+            ticket = await self._uplink.admit(_NO_HOST, len(piece), Priority.UPLOAD)
             self._process.stdin.write(piece)
             await self._process.stdin.drain()
             self._shell.stdin.write(b"echo\n")
-            self._unconfirmed.append((asyncio.create_task(self._await_receipt(parcel)), len(piece)))
+            self._unconfirmed.append((asyncio.create_task(self._await_receipt(ticket)), len(piece)))
             self._unconfirmed_bytes += len(piece)
 
     async def _wait_for_receipts(self) -> None:
@@ -47,8 +47,8 @@ class Upload:
             await asyncio.wait((receipt,))
             self._unconfirmed_bytes -= size_bytes
 
-    async def _await_receipt(self, parcel: Parcel) -> None:
+    async def _await_receipt(self, ticket: SendTicket) -> None:
         with contextlib.suppress(asyncssh.Error, OSError):
             if await self._shell.stdout.read(1):
-                self._uplink.confirm(parcel)
-        self._uplink.forget(parcel)
+                self._uplink.confirm(ticket)
+        self._uplink.forget(ticket)

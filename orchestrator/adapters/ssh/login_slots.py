@@ -54,12 +54,12 @@ class LoginSlots:
                     held.callback(self._worker_slots.release)
                 await self._slots.acquire()
                 held.callback(self._slots.release)
-            parcel = await uplink.admit(host, _FLIGHT_BYTES, priority)
-            held.callback(uplink.forget, parcel)
+            ticket = await uplink.admit(host, _FLIGHT_BYTES, priority)
+            held.callback(uplink.forget, ticket)
             watch = asyncio.create_task(self._release_when_slow(held.close, has_greeted))
             try:
                 yield
-                uplink.confirm(parcel)
+                uplink.confirm(ticket)
             finally:
                 watch.cancel()
 

@@ -241,7 +241,9 @@ class PendingLogin:
 
     def is_overdue(self, *, is_needed: bool) -> bool:
         silent = self._connection.silent_hop
-        return silent is not None and self._silent_ticks * _TICK_S >= silent.patience_s(is_needed=is_needed)
+        return silent is not None and self._silent_ticks * _TICK_S >= silent.first_response_timeout_s(
+            is_needed=is_needed
+        )
 
     def describe_silence(self) -> str:
         silent = self._connection.silent_hop or self._connection

@@ -136,7 +136,7 @@ class SessionOpener:
             turn += 1
             if (client := await self._connect(connection)) is None:
                 continue
-            parcel = await uplink.admit(name, _OPENING_BYTES, connection.peer.priority)
+            ticket = await uplink.admit(name, _OPENING_BYTES, connection.peer.priority)
             try:
                 async with self.acknowledgement():
                     process = await client.create_process(command_line, encoding=None)
@@ -145,7 +145,7 @@ class SessionOpener:
                 if client.is_closed() or uplink.host_time_s(name) > deadline_s:
                     raise
             else:
-                uplink.confirm(parcel)
+                uplink.confirm(ticket)
                 return process
             if turn >= len(self._connections) and len(self._connections) < self._max_connections:
                 self._connections.append(connection.clone())

@@ -229,13 +229,13 @@ class Shell:
     async def deliver(self, process: Process, request: bytes) -> None:
         """Send a request in its turn, and read the two newlines that acknowledge it. Raises SshError."""
         peer = self.connection.peer
-        parcel = await self.connection.uplink.admit(peer.name, len(request) + _PACKET_BYTES, peer.priority)
+        ticket = await self.connection.uplink.admit(peer.name, len(request) + _PACKET_BYTES, peer.priority)
         with _convert_connection_errors(self.connection):
             process.stdin.write(request)
             async with self._sessions.acknowledgement():
                 await process.stdout.readexactly(1)
             await process.stdout.readexactly(1)
-        self.connection.uplink.confirm(parcel)
+        self.connection.uplink.confirm(ticket)
 
     @contextlib.asynccontextmanager
     async def call(self, text: bytes, *, as_root: bool = True) -> AsyncIterator[tuple[CallOutput, CallOutput]]:

@@ -36,7 +36,7 @@ from orchestrator.adapters.stores.skipped_content import LINK, Layer, SkippedCon
 from orchestrator.adapters.stores.spool import cannot_write_error, create_private_file
 from orchestrator.adapters.zstandard import zstd
 from orchestrator.core.backups.catalog import EncodedFile, FileFingerprint
-from orchestrator.core.backups.foreign import ListedFile, Prospect, Skipped
+from orchestrator.core.backups.foreign import ListedFile, Skipped, SnapshotLikelihood
 from orchestrator.errors import OrchestratorError, RefusedError, UsageError
 from orchestrator.etcd.bbolt import read_metas
 from orchestrator.etcd.snapshot import SAVE_AGAIN
@@ -175,7 +175,7 @@ def _no_snapshot_error(source: Path, skipped: SkippedContent) -> RefusedError:
 def skip_by_content(file: ListedFile, head: bytes) -> Skipped | None:
     """Return why a file that starts with these bytes is skipped, or None if it is or contains a snapshot."""
     if head.startswith(age.MAGIC_PREFIXES):
-        return Skipped(file.name, "encrypted with age: name the file, and add --identity", Prospect.UNDECIDED)
+        return Skipped(file.name, "encrypted with age: name the file, and add --identity", SnapshotLikelihood.UNDECIDED)
     skipped = SkippedContent(file.name)
     is_damaged = False
     try:
@@ -186,11 +186,11 @@ def skip_by_content(file: ListedFile, head: bytes) -> Skipped | None:
     members = [str(member) for member in skipped.possible_snapshots[:1]]
     if needs_unpacking(head) and len(head) < file.size_bytes:
         reason = "; ".join((*members, "only its start was read: name the file to read all of it"))
-        return Skipped(file.name, reason, Prospect.UNDECIDED)
+        return Skipped(file.name, reason, SnapshotLikelihood.UNDECIDED)
     if members:
-        return Skipped(file.name, members[0], Prospect.UNREADABLE)
+        return Skipped(file.name, members[0], SnapshotLikelihood.UNREADABLE)
     if is_damaged:
-        return Skipped(file.name, "cannot be unpacked", Prospect.UNDECIDED)
+        return Skipped(file.name, "cannot be unpacked", SnapshotLikelihood.UNDECIDED)
     return Skipped(file.name, "no etcd snapshot in it")
 
 

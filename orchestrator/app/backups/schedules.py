@@ -18,7 +18,7 @@ from orchestrator.app.session.plan_header import assemble_plan, no_outage_estima
 from orchestrator.app.session.session import Session
 from orchestrator.app.sources.catalog import query_schedules
 from orchestrator.core.backups.monitoring import NagiosResult, nagios_result, prometheus_metrics
-from orchestrator.core.backups.rebuild_status import judge_rebuild
+from orchestrator.core.backups.rebuild_status import evaluate_rebuild
 from orchestrator.core.backups.schedule_status import MasterSchedule, backup_statuses
 from orchestrator.core.backups.schedules import (
     ScheduleSettings,
@@ -46,7 +46,7 @@ from orchestrator.core.text import (
 from orchestrator.core.times import parse_period
 from orchestrator.distros.host_files import config_paths
 from orchestrator.distros.join.kubeadm_facts import kubernetes_minor
-from orchestrator.distros.rebuild.mounts import judge_mounts
+from orchestrator.distros.rebuild.mounts import evaluate_mounts
 from orchestrator.errors import (
     OrchestratorError,
     RefusedError,
@@ -88,7 +88,7 @@ async def read_schedule_status(metrics_file: Path | None, session: Session) -> S
     cluster = await session.cluster()
     schedules, unreachable = await query_schedules(cluster)
     statuses = backup_statuses(schedules.values())
-    rebuild = judge_rebuild(schedules, unreachable)
+    rebuild = evaluate_rebuild(schedules, unreachable)
     if rebuild.is_possible:
         rebuild = rebuild.model_copy(update={"same_addresses_only": await _find_move_obstacle(cluster, schedules)})
     if not rebuild.secrets:  # a host with only an API server then has no part in the schedule
@@ -124,7 +124,7 @@ class NagiosRequest:
     metrics_file: Path | None
 
 
-async def judge_for_nagios(request: NagiosRequest, session: Session) -> NagiosResult:
+async def evaluate_for_nagios(request: NagiosRequest, session: Session) -> NagiosResult:
     try:
         warn_s, critical_s = parse_period(request.warn_after), parse_period(request.critical_after)
         status = await read_schedule_status(request.metrics_file, session)
@@ -145,7 +145,7 @@ async def plan_schedule(cluster: Cluster, terms: ScheduleSettings | None) -> Sch
     masters = {host.name for host in cluster.inventory.masters}
     observation = await cluster.observe({host.name for host in cluster.inventory.hosts_to_stop})
     facts_by_host = observation.facts_by_host
-    refusals.refuse_claimed(observation)
+    refusals.refuse_locked(observation)
     concerned = facts_by_host.keys() if terms and terms.with_secrets else masters & facts_by_host.keys()
     refusals.refuse_blocked(fault for name in sorted(concerned) for fault in facts_by_host[name].faults)
     installed, unreachable = await query_schedules(cluster)
@@ -159,7 +159,7 @@ async def plan_schedule(cluster: Cluster, terms: ScheduleSettings | None) -> Sch
             raise UsageError(f"--on {terms.master_count}: the inventory has {pluralize(len(masters), 'master')}")
         hosts = cluster.inventory.hosts_to_stop
         paths = {host.name: config_paths(cluster.distro, host, facts_by_host[host.name]) for host in hosts}
-        mounts = {host.name: judge_mounts(facts_by_host[host.name].pods) for host in hosts}
+        mounts = {host.name: evaluate_mounts(facts_by_host[host.name].pods) for host in hosts}
         desired = render_schedule_files(
             cluster.inventory, facts_by_host, cluster.distro, cluster.scripts, templates, terms, paths, mounts
         )

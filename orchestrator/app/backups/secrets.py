@@ -38,7 +38,7 @@ from orchestrator.core.text import (
 )
 from orchestrator.distros.host_files import config_paths, outermost_paths
 from orchestrator.distros.rebuild.host_needs import find_needs
-from orchestrator.errors import UnprovenError, suggest_command
+from orchestrator.errors import UnverifiedError, suggest_command
 from orchestrator.ports import BackupStore
 
 _MAX_ROUNDS = 5
@@ -82,7 +82,7 @@ async def store_secrets_archive(
     failed |= {host.name: "no response" for host in hosts if host.name not in directories}
     if not files:
         reasons = "; ".join(group_reasons(failed))
-        raise UnprovenError(
+        raise UnverifiedError(
             f"the snapshot is stored, but no master's files could be read: {reasons}", suggest_command("check")
         )
     specifications = filter(None, await asyncio.gather(*(_read_specification(cluster, host) for host in files)))

@@ -13,7 +13,7 @@ from orchestrator.adapters.stores.codec import CodecOptions, compress_and_encryp
 from orchestrator.adapters.stores.snapshot_file import open_snapshot
 from orchestrator.adapters.stores.spool import Spool
 from orchestrator.app.backups.secrets import store_secrets_archive
-from orchestrator.app.diagnosis.rivals import confirm_rivals
+from orchestrator.app.diagnosis.split_brain import confirm_split_brain
 from orchestrator.app.session import refusals
 from orchestrator.app.session.checking import find_lasting_blockers
 from orchestrator.app.session.cluster import Cluster
@@ -43,7 +43,7 @@ from orchestrator.core.backups.locations import Destination
 from orchestrator.core.backups.retention import backups_to_remove, replaced_backup
 from orchestrator.core.checks.split import guard_backup
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.hosts.roster import Roster
+from orchestrator.core.hosts.membership import Membership
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.report.backups.results import BackupResult
@@ -188,9 +188,9 @@ async def _take_snapshots(
     run = new_run_id(cluster.clock)
     snapshots: list[_SpooledSnapshot] = []
     facts_by_host = observation.facts_by_host
-    roster = Roster(cluster.inventory, facts_by_host)
-    candidates = backup_candidates(roster)
-    outsiders = [facts for side in roster.sides for facts in side.serving.values() if facts not in candidates]
+    membership = Membership(cluster.inventory, facts_by_host)
+    candidates = backup_candidates(membership)
+    outsiders = [facts for side in membership.sides for facts in side.serving.values() if facts not in candidates]
     failed = {host: f"no response: {reason}" for host, reason in observation.reasons.items() if host in parts}
     for facts in (*candidates, *outsiders):
         if facts in outsiders and not snapshots:  # theirs are only for the comparison
@@ -245,10 +245,10 @@ async def _observe_masters(cluster: Cluster, hosts: Iterable[Host]) -> Observati
     connected = masters & cluster.remotes.keys()
     cluster.reporter.note(f"checking {len(connected)} of {pluralize(len(masters), 'master')}")
     observation = await cluster.observe_until_quorum(masters)
-    refusals.refuse_claimed(observation)
+    refusals.refuse_locked(observation)
     refusals.refuse_ambiguous_etcd(observation)
-    roster = Roster(cluster.inventory, observation.facts_by_host)
-    for finding in enforce_guard(guard_backup(roster, await confirm_rivals(cluster, roster))):
+    membership = Membership(cluster.inventory, observation.facts_by_host)
+    for finding in enforce_guard(guard_backup(membership, await confirm_split_brain(cluster, membership))):
         cluster.reporter.note(f"warning: {finding.what}; {finding.remedy}")
     for fault in (
         fault

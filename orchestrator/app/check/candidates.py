@@ -11,8 +11,8 @@ from orchestrator.app.diagnosis.member_files import database_query, downloaded
 from orchestrator.app.session.optional import Unavailable, optional
 from orchestrator.app.session.session import Session
 from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
-from orchestrator.core.diagnosis.clues import Clues
-from orchestrator.core.diagnosis.holdings import Holdings, HoldingsReader
+from orchestrator.core.diagnosis.data_summary import DataSummary, DataSummaryReader
+from orchestrator.core.diagnosis.observed import Observations
 from orchestrator.core.diagnosis.state import Flaw, Source, SourceKind
 from orchestrator.core.hosts.queries import client_values
 from orchestrator.core.model.call import Script
@@ -22,19 +22,19 @@ from orchestrator.etcd.snapshot import SnapshotError
 
 
 async def read_candidates(
-    candidates: Sequence[Source], clues: Clues, identity: Path | None, session: Session
-) -> dict[str, Holdings | Flaw]:
+    candidates: Sequence[Source], observations: Observations, identity: Path | None, session: Session
+) -> dict[str, DataSummary | Flaw]:
     """Leave out a candidate that cannot be fetched: that says nothing against it."""
-    readings: dict[str, Holdings | Flaw] = {}
+    readings: dict[str, DataSummary | Flaw] = {}
     # The size of a copy is not known, and the members' databases may be empty.
-    sizes = [clues.roster.database_bytes, *(backup.size_bytes for backup in clues.backups.values())]
+    sizes = [observations.membership.database_bytes, *(backup.size_bytes for backup in observations.backups.values())]
     limit_s = reading_s(max(sizes))
     for source in candidates:
         has_no_database = source.flaw is Flaw.ABSENT or source.kind is SourceKind.WAL
         if has_no_database or (source.is_encrypted and not identity):
             continue
         session.reporter.note(f"reading {printable(source.address)}")
-        reading = await optional(_read(source, clues, identity, session), limit_s)
+        reading = await optional(_read(source, observations, identity, session), limit_s)
         if isinstance(reading, Unavailable):
             session.reporter.note(f"{printable(source.address)} was not read: {reading.reason}")
         else:
@@ -42,14 +42,16 @@ async def read_candidates(
     return readings
 
 
-async def _read(source: Source, clues: Clues, identity: Path | None, session: Session) -> Holdings | Flaw:
-    prefix = next(iter(clues.roster.configured.values())).api.etcd_prefix
+async def _read(
+    source: Source, observations: Observations, identity: Path | None, session: Session
+) -> DataSummary | Flaw:
+    prefix = next(iter(observations.membership.configured.values())).api.etcd_prefix
     if source.kind is SourceKind.BACKUP:
         backup = await load_snapshot(SnapshotRequest.parse(source.address, identity), session)
         return await _read_file(backup.path, prefix)
     cluster = await session.cluster(needs=())
     host, _, directory = source.address.partition(":")
-    member = clues.facts[host].member
+    member = observations.facts[host].member
     assert member.config is not None
     if source.kind is SourceKind.MEMBER and member.has_quorum:  # its file would change during the download
         values = {"member": member.config.member_path, **client_values(member.config)}
@@ -60,13 +62,13 @@ async def _read(source: Source, clues: Clues, identity: Path | None, session: Se
         return await _read_file(path, prefix)
 
 
-async def _read_file(path: Path, prefix: str) -> Holdings | Flaw:
+async def _read_file(path: Path, prefix: str) -> DataSummary | Flaw:
     try:
         return await asyncio.to_thread(_summarize, path, prefix, allow_unhashed=True)
     except SnapshotError:
         return Flaw.DAMAGED
 
 
-def _summarize(path: Path, prefix: str, *, allow_unhashed: bool) -> Holdings:
-    reader = HoldingsReader(prefix)
+def _summarize(path: Path, prefix: str, *, allow_unhashed: bool) -> DataSummary:
+    reader = DataSummaryReader(prefix)
     return reader.result(open_snapshot(path, reader, allow_unhashed=allow_unhashed).facts)

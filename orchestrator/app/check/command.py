@@ -5,20 +5,20 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from orchestrator.app.diagnosis.clues import examine_and_compare, first_clues, investigate
+from orchestrator.app.diagnosis.gather import examine_and_compare, first_observations, investigate
 from orchestrator.app.session import checking
 from orchestrator.app.session.health import report_full_database
 from orchestrator.app.session.optional import Unavailable, optional
-from orchestrator.app.session.refusals import refuse_claimed
+from orchestrator.app.session.refusals import refuse_locked
 from orchestrator.app.session.session import Session
 from orchestrator.app.session.snapshot_scan import scan_snapshot
 from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
 from orchestrator.app.sources.catalog import query_schedules, warn_of_unused_backups
 from orchestrator.core.checks.agreement import check_agreement, check_configured_version
 from orchestrator.core.diagnosis.advice import Diagnosis, diagnose
-from orchestrator.core.diagnosis.clues import Clues
 from orchestrator.core.diagnosis.dead_addresses import check_master_leases
 from orchestrator.core.diagnosis.findings import cause_findings
+from orchestrator.core.diagnosis.observed import Observations
 from orchestrator.core.diagnosis.verdict import FollowUp, Question, is_healthy
 from orchestrator.core.diagnosis.wal_archives import check_wal_archives
 from orchestrator.core.inventory.inventory import Inventory
@@ -59,35 +59,38 @@ async def check_cluster(request: CheckRequest, session: Session) -> CheckResult:
     )
     observation = preflight.observation
     if source and scan:
-        clues = first_clues(cluster, observation, source.address, scan.versions(source.metadata))
-        clues = replace(clues, snapshot_facts=scan.facts)
+        observations = first_observations(cluster, observation, source.address, scan.versions(source.metadata))
+        observations = replace(observations, snapshot_facts=scan.facts)
     else:
-        clues = first_clues(cluster, observation)
-    clues = await examine_and_compare(cluster, clues, even_if_large=request.compare_data)
-    findings = (*preflight.findings, *(clues.comparison or ()))
-    findings += tuple(check_master_leases(clues))
-    findings += await report_full_database(cluster, clues.roster.serving)
-    if any(facts.wal_archivers.strip() for facts in clues.facts.values()):
-        findings += tuple(check_wal_archives(cluster.inventory, clues.facts))
-    configured = max((vitals.configured_version for vitals in clues.vitals.values()), default="")
-    findings += (*check_agreement(cluster.inventory, clues.facts), *check_configured_version(configured, clues.facts))
-    clues = await investigate(cluster, clues)
-    clues = await _prepare_advice(clues, diagnose(clues, findings), request, session)
-    diagnosis = diagnose(clues, findings)
+        observations = first_observations(cluster, observation)
+    observations = await examine_and_compare(cluster, observations, even_if_large=request.compare_data)
+    findings = (*preflight.findings, *(observations.comparison or ()))
+    findings += tuple(check_master_leases(observations))
+    findings += await report_full_database(cluster, observations.membership.serving)
+    if any(facts.wal_archivers.strip() for facts in observations.facts.values()):
+        findings += tuple(check_wal_archives(cluster.inventory, observations.facts))
+    configured = max((host_health.configured_version for host_health in observations.host_health.values()), default="")
+    findings += (
+        *check_agreement(cluster.inventory, observations.facts),
+        *check_configured_version(configured, observations.facts),
+    )
+    observations = await investigate(cluster, observations)
+    observations = await _prepare_advice(observations, diagnose(observations, findings), request, session)
+    diagnosis = diagnose(observations, findings)
     if (diagnosis.verdict.if_lost or diagnosis.verdict).step is Question.WHERE_IS_A_BACKUP:
-        await warn_of_unused_backups(cluster, clues.schedules or {})
+        await warn_of_unused_backups(cluster, observations.schedules or {})
     restore = diagnosis.verdict.restore
     if restore and restore.with_secrets:
         from orchestrator.app.rebuild.trial import try_rebuild
 
         wanted = request.snapshot or SnapshotRequest.parse(restore.source.address, request.identity)
         findings = await try_rebuild(wanted, source, request.overrides, session)
-        diagnosis = diagnose(clues, findings)
+        diagnosis = diagnose(observations, findings)
     elif not is_healthy(diagnosis.state):
         from orchestrator.app.check.evidence import gather_evidence
 
-        gathering = gather_evidence(session, clues, diagnosis, scan.settings if scan else None)
-        evidence = await optional(gathering, reading_s(clues.roster.database_bytes))
+        gathering = gather_evidence(session, observations, diagnosis, scan.settings if scan else None)
+        evidence = await optional(gathering, reading_s(observations.membership.database_bytes))
         if isinstance(evidence, Unavailable):
             session.reporter.note(f"no evidence was gathered: {evidence.reason}")
         else:
@@ -100,20 +103,24 @@ async def check_cluster(request: CheckRequest, session: Session) -> CheckResult:
     )
 
 
-async def _prepare_advice(clues: Clues, draft: Diagnosis, request: CheckRequest, session: Session) -> Clues:
+async def _prepare_advice(
+    observations: Observations, draft: Diagnosis, request: CheckRequest, session: Session
+) -> Observations:
     """Add the clues that only some verdicts need."""
     if draft.candidates:
         from orchestrator.app.check.candidates import read_candidates
 
-        return replace(clues, readings=await read_candidates(draft.candidates, clues, request.identity, session))
-    if draft.verdict.follow_up is FollowUp.BACK_UP and clues.schedules is None:
+        return replace(
+            observations, readings=await read_candidates(draft.candidates, observations, request.identity, session)
+        )
+    if draft.verdict.follow_up is FollowUp.BACK_UP and observations.schedules is None:
         answer = await optional(query_schedules(await session.cluster(needs=())), reading_s(0))
         if isinstance(answer, Unavailable):
             session.reporter.note(f"the backup schedules were not read: {answer.reason}")
         else:
             schedules, _ = answer
-            return replace(clues, schedules=schedules)
-    return clues
+            return replace(observations, schedules=schedules)
+    return observations
 
 
 def _failure(
@@ -123,7 +130,7 @@ def _failure(
     is_silent = any(output.failure is Failure.UNREACHABLE for output in observation.unreachable.values())
     remedy = "" if is_silent and observation.facts_by_host else None
     try:
-        refuse_claimed(observation, request.take_over)
+        refuse_locked(observation, request.take_over)
         observation.require_reachable(inventory, remedy)
     except OrchestratorError as error:
         return error

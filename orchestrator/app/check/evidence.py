@@ -8,7 +8,7 @@ from dataclasses import replace
 
 from orchestrator.adapters.objects.kubernetes_schema import read_schema
 from orchestrator.adapters.stores.snapshot_file import open_snapshot
-from orchestrator.app.diagnosis.clues import ask, find_backups
+from orchestrator.app.diagnosis.gather import ask, find_backups
 from orchestrator.app.replay.changes import WalWrites, infer_writes
 from orchestrator.app.replay.wal import open_wal
 from orchestrator.app.session.session import Session
@@ -18,19 +18,19 @@ from orchestrator.core.changes.actions import ActionFinder
 from orchestrator.core.changes.changes import key_filter
 from orchestrator.core.changes.edits import ObjectReader, find_edits
 from orchestrator.core.diagnosis.advice import Diagnosis
-from orchestrator.core.diagnosis.clues import Clues
 from orchestrator.core.diagnosis.evidence import queries
 from orchestrator.core.diagnosis.evidence.changes import find_actions
 from orchestrator.core.diagnosis.evidence.ranking import weigh_evidence
 from orchestrator.core.diagnosis.evidence.traces import Lead, MirroredPod, Traces
 from orchestrator.core.diagnosis.observations.file_states import read_file_states
 from orchestrator.core.diagnosis.observations.stored_pods import read_stored_pods
+from orchestrator.core.diagnosis.observed import Observations
 from orchestrator.core.diagnosis.state import Indication
 from orchestrator.core.settings.snapshot import SnapshotSettings
 from orchestrator.errors import OrchestratorError
 from orchestrator.kubernetes.fields import without_keys
 
-_PATIENCE_S = 20
+_TIMEOUT_S = 20
 """How long the verdict waits for the WAL, and for a backup."""
 _ACTION_WINDOWS_S = (3600, 24 * 3600)
 """The WAL is read further back only if nobody has done anything lately."""
@@ -38,10 +38,10 @@ _MAX_BACKUP_BYTES = 256 << 20
 
 
 async def gather_evidence(
-    session: Session, clues: Clues, diagnosis: Diagnosis, named: SnapshotSettings | None
+    session: Session, observations: Observations, diagnosis: Diagnosis, named: SnapshotSettings | None
 ) -> tuple[Indication, ...]:
     """``named`` has the settings of the operator's `--snapshot`."""
-    traces = Traces(clues, diagnosis.state, backup=named)
+    traces = Traces(observations, diagnosis.state, backup=named)
     if not queries.needs_evidence(traces, diagnosis.verdict):
         return ()
     cluster = await session.cluster(needs=())
@@ -51,7 +51,7 @@ async def gather_evidence(
         ask(cluster, queries.mirror_queries(traces), read_mirrored_pods),
     )
     traces = replace(traces, files=files, mirrored=mirrored)
-    has_cause = queries.has_proven_cause(diagnosis.state, diagnosis.verdict)
+    has_cause = queries.has_confirmed_cause(diagnosis.state, diagnosis.verdict)
     if not has_cause and queries.needs_backup(traces):
         traces = await _with_backup(traces, session)
     if not has_cause and queries.needs_actions(traces):
@@ -70,7 +70,7 @@ def read_mirrored_pods(facts: Mapping[str, str]) -> list[MirroredPod]:
 
 
 async def _with_backup(traces: Traces, session: Session) -> Traces:
-    backups = traces.clues.backups or await find_backups(await session.cluster(needs=()))
+    backups = traces.observations.backups or await find_backups(await session.cluster(needs=()))
     if not backups:
         return traces
     address = max(backups, key=lambda address: backups[address].taken_at_s)
@@ -79,7 +79,7 @@ async def _with_backup(traces: Traces, session: Session) -> Traces:
         return unread
     reader = SettingsReader()
     try:
-        async with asyncio.timeout(_PATIENCE_S):
+        async with asyncio.timeout(_TIMEOUT_S):
             source = await load_snapshot(SnapshotRequest.parse(address, None), session)
         open_snapshot(source.path, reader)
     except TimeoutError:
@@ -91,8 +91,8 @@ async def _with_backup(traces: Traces, session: Session) -> Traces:
 
 async def _with_actions(traces: Traces, session: Session) -> Traces:
     try:
-        async with asyncio.timeout(_PATIENCE_S):
-            return replace(traces, actions=await _read_actions(session, traces.clues.now_s))
+        async with asyncio.timeout(_TIMEOUT_S):
+            return replace(traces, actions=await _read_actions(session, traces.observations.now_s))
     except TimeoutError:
         return traces.with_gap("The WAL took too long to read; `changes` lists what people have last done.")
     except OrchestratorError as error:

@@ -171,7 +171,7 @@ async def _status(task: ClusterTask, session: Session) -> ClusterOutcome:
     if state := await history.lookup_run(cluster, None):
         plan, now_s = await state.read_likely_plan(cluster), cluster.clock.time()
         assessment = summarize_status(
-            plan, state.records, state.claims, state.undone_by, find_outage(plan, state.events), now_s
+            plan, state.records, state.run_locks, state.undone_by, find_outage(plan, state.events), now_s
         )
         raise HaltedError(f"run {state.run}: {assessment.sentence}", suggest_command("status"))
     _, backup = await find_newest_backup(policy, session)

@@ -5,9 +5,9 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from orchestrator.app.diagnosis.clues import diagnose_control_plane
-from orchestrator.app.diagnosis.rivals import confirm_rivals
-from orchestrator.app.join.carried_settings import NewcomerRun
+from orchestrator.app.diagnosis.gather import diagnose_control_plane
+from orchestrator.app.diagnosis.split_brain import confirm_split_brain
+from orchestrator.app.join.carried_settings import NewMasterRun
 from orchestrator.app.join.empty_machine import plan_replacement
 from orchestrator.app.restore.checks import describe_tool
 from orchestrator.app.restore.relay_links import discover_relay_links
@@ -38,7 +38,7 @@ from orchestrator.core.diagnosis.advice import Diagnosis
 from orchestrator.core.diagnosis.findings import verdict_findings
 from orchestrator.core.hosts.distro import service_name
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.hosts.roster import Roster
+from orchestrator.core.hosts.membership import Membership
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.finding import Finding, apply_overrides
 from orchestrator.core.model.plan import Plan, PlanKind
@@ -71,7 +71,7 @@ async def join(request: JoinRequest, session: Session) -> CompletedRun | PlanPre
     if request.dry_run:
         return preview_plan(session, plan, suggest_variant("join", request.host))
     await confirm_plan(session, plan)
-    completed = await run_plan(cluster, plan, Attempt(extension=NewcomerRun if plan.newcomer else RunExtension))
+    completed = await run_plan(cluster, plan, Attempt(extension=NewMasterRun if plan.newcomer else RunExtension))
     await report_agent_result(cluster, plan, request.host)
     return completed
 
@@ -83,27 +83,27 @@ async def plan_join(cluster: Cluster, host: str, overrides: frozenset[str], etcd
     """
     tool = describe_tool(etcd) if etcd else None
     whole = cluster
-    roster = await _read_roster(whole)
-    split = enforce_guard(guard_join(roster, await confirm_rivals(whole, roster), host), overrides)
-    cluster = await _restrict_to_participants(whole, roster, host)
+    membership = await _read_membership(whole)
+    split = enforce_guard(guard_join(membership, await confirm_split_brain(whole, membership), host), overrides)
+    cluster = await _restrict_to_participants(whole, membership, host)
     masters = [master.name for master in cluster.inventory.masters]
     # An agent mounts the data volume, so the join must not create a missing one.
     has_agent = cluster.distro.etcd.aided
     method = replace(checking.method_without_tool(cluster), joining="" if has_agent else host)
     preflight = await checking.run_preflight(cluster, None, overrides | RESTORE_ONLY_CHECKS, method)
-    refusals.refuse_claimed(preflight.observation)
+    refusals.refuse_locked(preflight.observation)
     facts_by_host = {name: preflight.observation.facts_by_host[name] for name in masters}
-    aided = has_agent and agent_can_join(roster, host)
-    peers = list(healthy_peers(roster, host).values())
+    aided = has_agent and agent_can_join(membership, host)
+    peers = list(healthy_peers(membership, host).values())
     join_findings = (
-        *check_join(roster, host, aided=aided),
+        *check_join(membership, host, aided=aided),
         *check_can_join(facts_by_host[host], peers),
         *check_kept_settings(facts_by_host[host], peers),
     )
     join_findings = tuple(apply_overrides(finding, overrides) for finding in join_findings)
     join_findings += tuple(check_join_disk_space(cluster.inventory.host(host), facts_by_host, aided=aided))
     if has_agent and not aided:
-        join_findings += tuple(check_join_past_agent(Roster(cluster.inventory, facts_by_host), host))
+        join_findings += tuple(check_join_past_agent(Membership(cluster.inventory, facts_by_host), host))
     findings = split + join_findings + _relevant_findings(preflight.findings, masters)
     findings = await _refuse_or_advise(whole, findings)
     run = new_run_id(cluster.clock)
@@ -154,23 +154,23 @@ async def _diagnose(cluster: Cluster) -> tuple[Diagnosis, list[Finding]]:
     return diagnosis, list(verdict_findings(diagnosis))
 
 
-async def _read_roster(cluster: Cluster) -> Roster:
+async def _read_membership(cluster: Cluster) -> Membership:
     observation = await cluster.observe([master.name for master in cluster.inventory.masters], all_must_answer=False)
-    refusals.refuse_claimed(observation)
-    return Roster(cluster.inventory, observation.facts_by_host)
+    refusals.refuse_locked(observation)
+    return Membership(cluster.inventory, observation.facts_by_host)
 
 
-async def _restrict_to_participants(cluster: Cluster, roster: Roster, host: str) -> Cluster:
+async def _restrict_to_participants(cluster: Cluster, membership: Membership, host: str) -> Cluster:
     """Return the cluster with only the joining master and the masters that form the quorum.
 
     The remaining masters are left out, because they may be lost or may join later.
     """
-    peers = tuple(healthy_peers(roster, host))
+    peers = tuple(healthy_peers(membership, host))
     if not peers:
         return cluster
-    if host in roster.facts:
-        await _require_etcd_unit(cluster, roster.facts[host], roster.facts[peers[0]])
-        _require_etcd_config(cluster, roster.facts[host], peers)
+    if host in membership.facts:
+        await _require_etcd_unit(cluster, membership.facts[host], membership.facts[peers[0]])
+        _require_etcd_config(cluster, membership.facts[host], peers)
     return cluster.leave_out([master.name for master in cluster.inventory.masters if master.name not in (host, *peers)])
 
 

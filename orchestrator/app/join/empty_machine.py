@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Collection, Iterable, Mapping
 
-from orchestrator.app.diagnosis.rivals import confirm_rivals
+from orchestrator.app.diagnosis.split_brain import confirm_split_brain
 from orchestrator.app.join.webhook_reach import confirm_pass
 from orchestrator.app.restore.relay_links import discover_relay_links
 from orchestrator.app.session import refusals
@@ -15,7 +15,7 @@ from orchestrator.app.session.plan_header import assemble_plan, no_outage_estima
 from orchestrator.app.session.refusals import enforce_guard
 from orchestrator.core.checks.join.empty_machine import check_replacement, unexplained_members
 from orchestrator.core.checks.join.member import healthy_peers
-from orchestrator.core.checks.join.newcomer import check_newcomer, expected_settings, remaining_differences
+from orchestrator.core.checks.join.new_master import check_new_master, expected_settings, remaining_differences
 from orchestrator.core.checks.split import guard_join
 from orchestrator.core.hosts.bare import can_sponsor, is_empty
 from orchestrator.core.hosts.fact_blocks import parse_facts
@@ -32,8 +32,8 @@ from orchestrator.core.hosts.join.kubeadm import (
     needed_paths,
     runtime_socket,
 )
+from orchestrator.core.hosts.membership import Membership
 from orchestrator.core.hosts.network import peer_address, url_host
-from orchestrator.core.hosts.roster import Roster
 from orchestrator.core.hosts.start_requirements import format_requirements
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.check_name import Check
@@ -41,7 +41,7 @@ from orchestrator.core.model.finding import Finding, apply_overrides, sort_findi
 from orchestrator.core.model.plan import Plan, PlanKind
 from orchestrator.core.model.script_header import ScriptValues
 from orchestrator.core.plans.join.empty_machine import ReplacementPlanner, describe_removals
-from orchestrator.core.plans.join.newcomer import plan_newcomer
+from orchestrator.core.plans.join.new_master import plan_new_master
 from orchestrator.core.plans.join.webhook_pass import FIRST_MINOR_WITH_CONDITIONS, WebhookPass, read_live_pass
 from orchestrator.core.plans.master import build_masters
 from orchestrator.core.plans.summary import COPY_BYTES_PER_S
@@ -61,21 +61,21 @@ async def plan_replacement(
     masters = [master.name for master in cluster.inventory.masters]
     observation = await _observe(cluster, masters, host)
     observed = observation.facts_by_host
-    roster = Roster(cluster.inventory, observed)
-    peers = healthy_peers(roster, host)
+    membership = Membership(cluster.inventory, observed)
+    peers = healthy_peers(membership, host)
     if host not in observed or not is_empty(observed[host]) or not any(map(can_sponsor, peers.values())):
         return None
-    refusals.refuse_claimed(observation)
-    split = enforce_guard(guard_join(roster, await confirm_rivals(cluster, roster), host), overrides)
+    refusals.refuse_locked(observation)
+    split = enforce_guard(guard_join(membership, await confirm_split_brain(cluster, membership), host), overrides)
     cluster = cluster.leave_out([name for name in masters if name not in (host, *peers)])
     cluster.reporter.note(f"{host} is empty: checking what kubeadm needs")
     new = await _examine(cluster, observed[host], peers, gone)
     run = new_run_id(cluster.clock)
     ignores_objections = Check.KUBEADM_PREFLIGHT in overrides
-    newcomer = plan_newcomer(new, run, ignores_objections=ignores_objections)
-    carried = carry_settings(newcomer, peers)
+    new_master = plan_new_master(new, run, ignores_objections=ignores_objections)
+    carried = carry_settings(new_master, peers)
     expected = expected_settings(new, carried.pods, carried.kubelet_flags)
-    findings = (*split, *check_replacement(new, cluster.inventory, peers), *check_newcomer(new, expected, peers))
+    findings = (*split, *check_replacement(new, cluster.inventory, peers), *check_new_master(new, expected, peers))
     passing, announced = await _pass_webhooks(cluster, new)
     findings = _refuse_blocked(cluster, new, (*findings, *announced), overrides)
     healthy = build_masters(cluster.inventory.leave_out([host]), peers, run)
@@ -94,15 +94,15 @@ async def plan_replacement(
         overrides=tuple(sorted(overrides)),
         findings=findings,
         lost=describe_removals(new),
-        newcomer=newcomer.model_copy(update={"accepted": remaining_differences(new, expected)}),
+        newcomer=new_master.model_copy(update={"accepted": remaining_differences(new, expected)}),
     )
 
 
 async def _observe(cluster: Cluster, masters: Collection[str], host: str) -> Observation:
     """Gather the masters' facts. Do without a silent master only if etcd has no member that could be on it."""
     observation = await cluster.observe(masters, all_must_answer=False, optional=set(masters) - {host})
-    roster = Roster(cluster.inventory, observation.facts_by_host)
-    peers = [peer.member for peer in healthy_peers(roster, host).values()]
+    membership = Membership(cluster.inventory, observation.facts_by_host)
+    peers = [peer.member for peer in healthy_peers(membership, host).values()]
     knows_only_peers = all(peer.live and len(peer.live.members) == len(peers) for peer in peers)
     if peers and knows_only_peers:
         return observation

@@ -97,7 +97,7 @@ async def _find_among_connected(session: Session, cluster: Cluster) -> HostApiCl
     observation = await cluster.observe(
         declared.keys() & cluster.remotes.keys(), all_must_answer=False, with_members=False
     )
-    refusals.refuse_claimed(observation)
+    refusals.refuse_locked(observation)
     faults = group_reasons(observation.reasons)
     restricted: list[HostApiClient] = []
     for name, facts in observation.facts_by_host.items():

@@ -120,18 +120,18 @@ class ChangeLog:
 
         Return whether anything was found. The actions must then be found again.
         """
-        known = (len(self.earlier.proven), dict(self.earlier.unproven))
-        lacking = sorted(filter(self.earlier.lacks_proof, edits), key=lambda edit: edit.revision)
+        known = (len(self.earlier.verified), dict(self.earlier.unverified))
+        lacking = sorted(filter(self.earlier.lacks_verification, edits), key=lambda edit: edit.revision)
         if lacking:
             await self.ask_members()
         while True:
-            writes = [edit.write for edit in lacking if edit.write.key not in self.earlier.proven]
+            writes = [edit.write for edit in lacking if edit.write.key not in self.earlier.verified]
             backup = await self._search.read_next(writes) if writes else None
             if backup is None:
                 break
             if not self._add_backup(backup):
                 self._search.drop_last()
-        return known != (len(self.earlier.proven), self.earlier.unproven)
+        return known != (len(self.earlier.verified), self.earlier.unverified)
 
     async def any_snapshot(self) -> ParsedSnapshot | None:
         """Return a snapshot for the objects that the WAL does not write, such as old CRDs."""
@@ -146,7 +146,7 @@ class ChangeLog:
         base = await self.any_snapshot()
         stored = values_at(Past(base, log, self.writes.prefix, decrypt), revision) if base else {}
         logged = {key: value for key, value in logged_values(log, revision, decrypt).items() if value != LOST_VALUE}
-        values: dict[bytes, Value | None] = {**stored, **self.writes.earlier, **self.earlier.proven, **logged}
+        values: dict[bytes, Value | None] = {**stored, **self.writes.earlier, **self.earlier.verified, **logged}
         if self.present:  # its history is exact, whereas the WAL's writes are inferred
             values |= {key: value for key, value in stored.items() if value}
         return {key: value for key, value in values.items() if value is not None}

@@ -11,7 +11,7 @@ from orchestrator.app.session.session import Session
 from orchestrator.app.session.terminal import interruptible
 from orchestrator.core.changes.actions import HELM_WAIT_S, Action, ActionFinder, listed_edits
 from orchestrator.core.changes.changes import ChangeFilter, list_changes
-from orchestrator.core.changes.earlier import describe_unproven
+from orchestrator.core.changes.earlier import describe_unverified
 from orchestrator.core.changes.edits import Edit
 from orchestrator.core.replay.timeline import find_resource
 from orchestrator.core.report.changes.actions import ActionFormat
@@ -56,7 +56,7 @@ async def find_changes(request: ChangesRequest, session: Session) -> ChangesResu
     if await log.look_for_earlier(_with_consequences(_listed(found, wanted))):
         found = await log.find_actions(wanted, first)
     listed = _listed(found, wanted)
-    log.notes += describe_unproven(log.earlier.unproven_origins(_with_consequences(listed)))
+    log.notes += describe_unverified(log.earlier.unverified_origins(_with_consequences(listed)))
     if any(edit.lacks_old for _, edits in listed for edit in edits):
         advice = "another backup may have them" if log.backup else "--snapshot BACKUP may have them"
         log.notes.append(f"some earlier values are older than the WAL and the members' history; {advice}")

@@ -9,7 +9,7 @@ from orchestrator.app.objects.live_api import LiveApi
 from orchestrator.core.hosts.api_calls import ApiRequest, ApiResponse
 from orchestrator.core.objects.created import Object
 from orchestrator.core.objects.owners import discovery_request
-from orchestrator.core.objects.recovery import VOLUME_CLAIMS, ObjectsByKey
+from orchestrator.core.objects.recovery import PVCS, ObjectsByKey
 from orchestrator.core.objects.served_versions import api_group, group_versions
 from orchestrator.kubernetes.registry import ObjectKey, api_resource
 
@@ -49,8 +49,8 @@ async def objects_in(live: LiveApi, namespace: str) -> ObjectsByKey | None:
     return contents
 
 
-async def claims_in(live: LiveApi, namespace: str) -> ObjectsByKey | None:
-    return await objects_at(live, VOLUME_CLAIMS, f"/api/v1/namespaces/{namespace}/{VOLUME_CLAIMS}")
+async def pvcs_in(live: LiveApi, namespace: str) -> ObjectsByKey | None:
+    return await objects_at(live, PVCS, f"/api/v1/namespaces/{namespace}/{PVCS}")
 
 
 async def objects_at(live: LiveApi, resource: str, path: str) -> ObjectsByKey | None:

@@ -60,12 +60,12 @@ class LiveApi:
         """
         responses: list[ApiResponse] = []
         for start in range(0, len(requests), BATCH_SIZE):
-            responses += await self._send_patiently(requests[start : start + BATCH_SIZE])
+            responses += await self._send_with_retries(requests[start : start + BATCH_SIZE])
             if verb:
                 self.report_progress(len(responses), len(requests), verb)
         return responses
 
-    async def _send_patiently(self, requests: Sequence[ApiRequest]) -> list[ApiResponse]:
+    async def _send_with_retries(self, requests: Sequence[ApiRequest]) -> list[ApiResponse]:
         """Repeat the requests that a busy API server turns away, until it has taken none for ``THROTTLED_S``."""
         responses = list(await self.api.send_requests(requests))
         waited_s = 0

@@ -22,11 +22,11 @@ from orchestrator.app.objects.contents import objects_at, objects_in, objects_of
 from orchestrator.app.objects.live_api import LiveApi
 from orchestrator.app.objects.reading import open_intact_store
 from orchestrator.app.objects.recovery_apply import apply_recovery, recovery_error
-from orchestrator.app.objects.recovery_blocks import find_deletions, find_way_out, list_steps, review_assigned
-from orchestrator.app.objects.recovery_claims import find_claim_steps, wait_for_claims
+from orchestrator.app.objects.recovery_blocks import find_deletions, find_unblock_steps, list_steps, review_assigned
 from orchestrator.app.objects.recovery_plan import plan_recovery
+from orchestrator.app.objects.recovery_pvcs import find_pvc_steps, wait_for_pvcs
 from orchestrator.app.objects.recovery_source import RecoveryRequest, RecoverySource
-from orchestrator.app.objects.undo_source import ActionRequest, check_unproven, load_undo
+from orchestrator.app.objects.undo_source import ActionRequest, check_unverified, load_undo
 from orchestrator.app.replay.without_backup import HistoryRequest, reconstruct_objects
 from orchestrator.app.session.confirm import confirm_name
 from orchestrator.app.session.encryption_keys import KeySource
@@ -96,12 +96,12 @@ async def recover_objects(request: RecoverRequest, session: Session) -> Recovery
                 print_summary(stderr_console(), replace(result, is_preview=True))
                 await confirm_name(result.cluster, request.confirm)
             outcome = await apply_recovery(live, result.plan)
-            result = replace(result, outcome=await wait_for_claims(live, result.plan, outcome))
+            result = replace(result, outcome=await wait_for_pvcs(live, result.plan, outcome))
         options = {**result.options, "confirm": request.confirm}
         # Only now, because the recovery may have created the workloads that use the claims.
-        claim_steps = await find_claim_steps(live, result.plan, options)
-        way = await find_way_out(live, result.plan, result.outcome, result.deletions)
-        result = replace(result, claim_steps=claim_steps, steps=list_steps(way, result.plan, selection, options))
+        pvc_steps = await find_pvc_steps(live, result.plan, options)
+        way = await find_unblock_steps(live, result.plan, result.outcome, result.deletions)
+        result = replace(result, pvc_steps=pvc_steps, steps=list_steps(way, result.plan, selection, options))
     except asyncio.CancelledError as error:  # `resume` does not apply: `recover` stores no progress on the hosts
         message = "interrupted; the objects created so far remain, and the same command continues the recovery"
         raise interruption_error(message) from error
@@ -120,7 +120,7 @@ async def recover_objects(request: RecoverRequest, session: Session) -> Recovery
         next_step = suggest_retry(keep_immutable=True)
     if not next_step and result.undo:
         next_step = result.undo.next_step(result.plan)
-    has_steps = bool(result.steps or claim_steps)
+    has_steps = bool(result.steps or pvc_steps)
     failure = recovery_error(result.plan, result.outcome or RecoveryOutcome({}), next_step, has_steps=has_steps)
     if failure is None and result.undo:
         failure = result.undo.unfinished_error()
@@ -153,14 +153,14 @@ async def _plan(request: RecoverRequest, session: Session) -> tuple[RecoveryResu
     keys = await KeySource.open(request.encryption_config, session)
     selection = request.selection
     undo: Undo | None = None
-    unproven: dict[ObjectKey, str] = {}
+    unverified: dict[ObjectKey, str] = {}
     match request.source:
         case SnapshotRequest():
             snapshot = await load_snapshot(request.source, session, keys)
         case HistoryRequest():
             snapshot = await reconstruct_objects(request.source, keys, session)
         case ActionRequest():
-            snapshot, undo, unproven = await load_undo(
+            snapshot, undo, unverified = await load_undo(
                 request.source, selection.resources, selection.namespaces, keys, session
             )
             refuse_half_command(undo)
@@ -173,7 +173,7 @@ async def _plan(request: RecoverRequest, session: Session) -> tuple[RecoveryResu
     plan = await review_assigned(live, plan, selection)
     deletions = await find_deletions(live, plan)
     plan = replace(plan, items=explain_deletions(plan.items, deletions))
-    check_unproven(unproven, plan, selection.overrides, session, dry_run=request.dry_run)
+    check_unverified(unverified, plan, selection.overrides, session, dry_run=request.dry_run)
     options = _follow_up_options(request, snapshot)
     kubectl = _kubectl_command(api, request)
     report = None

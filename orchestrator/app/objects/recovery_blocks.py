@@ -5,19 +5,19 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import replace
 
-from orchestrator.app.objects.contents import claims_in, objects_in, objects_of
+from orchestrator.app.objects.contents import objects_in, objects_of, pvcs_in
 from orchestrator.app.objects.live_api import LiveApi
-from orchestrator.app.objects.recovery_claims import list_claim_users
+from orchestrator.app.objects.recovery_pvcs import list_pvc_users
 from orchestrator.app.objects.recovery_source import RecoveryRequest
 from orchestrator.app.objects.recovery_webhooks import find_deadlocked, find_unresponsive
 from orchestrator.core.objects.blockers import OTHER_CLUSTER_OVERRIDE
-from orchestrator.core.objects.claim_users import stop_users
 from orchestrator.core.objects.deletions import Deletions, find_dependents, is_terminating, volumes_of
 from orchestrator.core.objects.moved_services import is_side_effect, lost_addresses, plan_moved_service
+from orchestrator.core.objects.pvc_users import stop_users
 from orchestrator.core.objects.recovery import (
     CRDS,
     NAMESPACES,
-    VOLUME_CLAIMS,
+    PVCS,
     VOLUMES,
     ObjectsByKey,
     RecoveryAction,
@@ -26,8 +26,8 @@ from orchestrator.core.objects.recovery import (
 )
 from orchestrator.core.objects.service_addresses import services_by_address
 from orchestrator.core.objects.shortfalls import mark_shortfall
-from orchestrator.core.objects.volumes import reserved_claim
-from orchestrator.core.objects.way_out import Instruction, WayOut, make_room, recover_only
+from orchestrator.core.objects.unblock import Instruction, UnblockSteps, make_room, recover_only
+from orchestrator.core.objects.volumes import reserved_pvc
 from orchestrator.core.objects.webhooks import bypass
 from orchestrator.errors import Change, suggest_retry
 from orchestrator.kubernetes.registry import ObjectKey
@@ -40,8 +40,8 @@ async def find_deletions(live: LiveApi, plan: RecoveryPlan) -> Deletions:
     wanted = {item.key for item in plan.items if item.action in (RecoveryAction.CREATE, RecoveryAction.CONFLICT)}
     volumes = await _read(live, volumes_of({key: plan.stored[key] for key in wanted & plan.stored.keys()} | held))
     held |= _being_deleted(volumes)
-    claims = [reserved_claim(value) for key, value in held.items() if key.resource == VOLUMES]
-    held |= _being_deleted(await _read(live, list(filter(None, claims))))
+    pvcs = [reserved_pvc(value) for key, value in held.items() if key.resource == VOLUMES]
+    held |= _being_deleted(await _read(live, list(filter(None, pvcs))))
     contents = await _find_contents(live, held)
     # A namespace's deletion may have removed a claim whose volume is still there.
     doomed = {key: value for key, value in plan.stored.items() if ObjectKey(NAMESPACES, "", key.namespace) in held}
@@ -70,10 +70,10 @@ async def _find_contents(live: LiveApi, held: ObjectsByKey) -> dict[ObjectKey, O
     owners: dict[str, dict[ObjectKey, Mapping[str, object]]] = {}
     for key, value in held.items():
         if key.resource == NAMESPACES:
-            contents[key] = await objects_in(live, key.name) or await claims_in(live, key.name)
+            contents[key] = await objects_in(live, key.name) or await pvcs_in(live, key.name)
         elif key.resource == CRDS:
             contents[key] = await objects_of(live, value)
-        elif key.resource in (VOLUMES, VOLUME_CLAIMS):
+        elif key.resource in (VOLUMES, PVCS):
             contents[key] = {}
         elif key.namespace:  # a cluster-wide owner may have dependents anywhere, which is too much to list
             owners.setdefault(key.namespace, {})[key] = value
@@ -105,33 +105,33 @@ async def review_assigned(live: LiveApi, plan: RecoveryPlan, request: RecoveryRe
     return replace(plan, items=tuple(items))
 
 
-async def find_way_out(
+async def find_unblock_steps(
     live: LiveApi, plan: RecoveryPlan, outcome: RecoveryOutcome | None, deletions: Deletions
-) -> WayOut:
+) -> UnblockSteps:
     # The webhooks come first, because they may reject the other steps too.
     if outcome is None:
         way = bypass(await find_deadlocked(live, plan, plan.rejections))
     else:
         way = bypass(find_unresponsive(live, outcome.failed))
     if deletions.held:
-        way.extend(deletions.way_out(await _stop_pods(live, deletions)))
+        way.extend(deletions.unblock_steps(await _stop_pods(live, deletions)))
     way.extend(make_room(plan.items))
     return way
 
 
-async def _stop_pods(live: LiveApi, deletions: Deletions) -> WayOut:
-    way = WayOut()
-    claims = [key for key in deletions.held if key.resource == VOLUME_CLAIMS]
-    for namespace in sorted({key.namespace for key in claims}):
+async def _stop_pods(live: LiveApi, deletions: Deletions) -> UnblockSteps:
+    way = UnblockSteps()
+    pvcs = [key for key in deletions.held if key.resource == PVCS]
+    for namespace in sorted({key.namespace for key in pvcs}):
         if ObjectKey(NAMESPACES, "", namespace) in deletions.held:  # its pods are being deleted anyway
             continue
-        names = [key.name for key in claims if key.namespace == namespace]
-        way.extend(stop_users(namespace, names, await list_claim_users(live, namespace)))
+        names = [key.name for key in pvcs if key.namespace == namespace]
+        way.extend(stop_users(namespace, names, await list_pvc_users(live, namespace)))
     return way
 
 
 def list_steps(
-    way: WayOut, plan: RecoveryPlan, request: RecoveryRequest, options: Mapping[str, Change]
+    way: UnblockSteps, plan: RecoveryPlan, request: RecoveryRequest, options: Mapping[str, Change]
 ) -> tuple[Instruction, ...]:
     """Return a way out with its recoveries. ``options`` lead to the same snapshot and moment."""
     if not way.before:
@@ -142,7 +142,7 @@ def list_steps(
     targets = request.undo or {}
     edited = {key for key, target in targets.items() if not target.was_deleted}
     first = [key for key in way.removed if key in edited]
-    if any(key.resource == VOLUME_CLAIMS for key in plan.stored):
+    if any(key.resource == PVCS for key in plan.stored):
         # A volume comes back before its claim, whose recovery would otherwise take the disk for deleted.
         first = [key for key in way.removed if key.resource == VOLUMES] + first
     recoveries = recover_only(dict.fromkeys(first), options, is_undo=plan.is_undo)

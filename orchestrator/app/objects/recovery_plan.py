@@ -24,7 +24,7 @@ from orchestrator.core.objects.dependencies import (
     token_service_account,
 )
 from orchestrator.core.objects.derived import SOURCE_VERSIONS, is_derived_from, presumed_source
-from orchestrator.core.objects.displaced_claims import displaced_volumes, plan_displaced_claim
+from orchestrator.core.objects.displaced_pvcs import displaced_volumes, plan_displaced_pvc
 from orchestrator.core.objects.owners import (
     distinct_owners,
     live_uid,
@@ -64,13 +64,13 @@ from orchestrator.core.objects.service_addresses import (
 )
 from orchestrator.core.objects.skip_rules import is_generated, objects_to_skip
 from orchestrator.core.objects.volumes import (
-    claim_of,
     plan_rebinding,
     plan_volume_binding,
+    pvc_of,
     requested_volume,
     stored_binding,
     unbound_volume,
-    with_live_claim,
+    with_live_pvc,
 )
 from orchestrator.core.text import pluralize
 from orchestrator.kubernetes.registry import ObjectKey
@@ -140,13 +140,13 @@ class _RecoveryPlanner:
         )
         chosen = {key: value for key, value in chosen.items() if key not in needed}
         items = await self._with_prerequisites([*items, *await self._compare(chosen, parent_objects)])
-        items = [guard_unnamed_write(item, unnamed.get(item.key)) for item in await self._with_displaced_claims(items)]
+        items = [guard_unnamed_write(item, unnamed.get(item.key)) for item in await self._with_displaced_pvcs(items)]
         items = [block_doomed(item, self.responses) for item in items]
         created = {item.key: self.stored[item.key] for item in items if item.action is RecoveryAction.CREATE}
         check_not_being_deleted(created, self.request.overrides)
         items = [_with_named_remark(item, skip_reasons) if item.key in created else item for item in items]
         items = await self._with_addresses(await self._with_volumes(self._with_owners(items)))
-        items, refused = await self._dry_run([*await self._with_live_claims(items), *await self._rebindings(items)])
+        items, refused = await self._dry_run([*await self._with_live_pvcs(items), *await self._rebindings(items)])
         unreadable = await self._plan_unreadable(selection)
         ordered = sort_for_writing(
             (*map(self._with_changed_fields, items), *unreadable, *map(RecoveryItem, skips, skips.values()))
@@ -281,7 +281,7 @@ class _RecoveryPlanner:
             item = guard_whole_write(item, target, live, overwrites=self.request.replaces)
         return replace(item, managed_fields=managed_fields_to_restore(value) if item.action in WRITE_ACTIONS else ())
 
-    async def _with_displaced_claims(self, items: list[RecoveryItem]) -> list[RecoveryItem]:
+    async def _with_displaced_pvcs(self, items: list[RecoveryItem]) -> list[RecoveryItem]:
         volumes = {}
         for item in items:
             names = displaced_volumes(item.key, self.stored[item.key], self.responses[item.key])
@@ -291,18 +291,16 @@ class _RecoveryPlanner:
         stored = await self.source.read_supporting(live)
         empty = self.request.empty_volumes
         displaced = {
-            claim: plan_displaced_claim(
-                claim, {key.name: live[key] for key in keys}, stored.get(keys[0]), allow_empty=empty
-            )
-            for claim, keys in volumes.items()
+            pvc: plan_displaced_pvc(pvc, {key.name: live[key] for key in keys}, stored.get(keys[0]), allow_empty=empty)
+            for pvc, keys in volumes.items()
         }
         return [displaced.get(item.key, item) for item in items]
 
-    async def _with_live_claims(self, items: list[RecoveryItem]) -> list[RecoveryItem]:
-        claims = [claim_of(item) for item in items]
-        live = await self.live.get_core_objects(filter(None, claims))
-        pairs = zip(items, claims, strict=True)
-        return [with_live_claim(item, live[claim]) if claim else item for item, claim in pairs]
+    async def _with_live_pvcs(self, items: list[RecoveryItem]) -> list[RecoveryItem]:
+        pvcs = [pvc_of(item) for item in items]
+        live = await self.live.get_core_objects(filter(None, pvcs))
+        pairs = zip(items, pvcs, strict=True)
+        return [with_live_pvc(item, live[pvc]) if pvc else item for item, pvc in pairs]
 
     async def _rebindings(self, items: Sequence[RecoveryItem]) -> list[RecoveryItem]:
         """Return the repairs of broken bindings whose volume is not written anyway."""
@@ -317,7 +315,7 @@ class _RecoveryPlanner:
             if binding and binding[0] not in excluded:
                 bindings.add(binding)
         live = await self.live.get_core_objects(key for pair in bindings for key in pair)
-        repairs = (plan_rebinding(volume, live[volume], claim, live[claim]) for volume, claim in bindings)
+        repairs = (plan_rebinding(volume, live[volume], pvc, live[pvc]) for volume, pvc in bindings)
         return [repair for repair in repairs if repair]
 
     def _with_owners(self, items: list[RecoveryItem]) -> list[RecoveryItem]:

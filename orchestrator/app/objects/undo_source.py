@@ -13,7 +13,7 @@ from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.session import Session
 from orchestrator.app.session.terminal import interruptible
 from orchestrator.core.changes.changes import ChangeFilter, ChangeVerb
-from orchestrator.core.changes.earlier import UNPROVEN_OVERRIDE, describe_unproven
+from orchestrator.core.changes.earlier import UNVERIFIED_OVERRIDE, describe_unverified
 from orchestrator.core.changes.neighbours import context_start
 from orchestrator.core.changes.revisions import RevisionRange
 from orchestrator.core.changes.undo import Undo, plan_undo
@@ -52,19 +52,19 @@ async def load_undo(
     for note in log.notes:
         session.warn(note)
     description = f"the state before revisions {revisions}"
-    unproven = log.earlier.unproven_origins(undo.edits)
-    return write_objects({**values, **undo.earlier}, revision, description, session.new_spool()), undo, unproven
+    unverified = log.earlier.unverified_origins(undo.edits)
+    return write_objects({**values, **undo.earlier}, revision, description, session.new_spool()), undo, unverified
 
 
-def check_unproven(
+def check_unverified(
     origins: Mapping[ObjectKey, str], plan: RecoveryPlan, overrides: Sequence[str], session: Session, *, dry_run: bool
 ) -> None:
     """Raise RefusedError if the plan relies on unproven values that the operator has not accepted."""
     used = [item.key for item in plan.items if item.action not in _SKIPPED]
-    doubts = describe_unproven({key: origins[key] for key in used if key in origins})
-    if doubts and not dry_run and UNPROVEN_OVERRIDE not in overrides:
+    doubts = describe_unverified({key: origins[key] for key in used if key in origins})
+    if doubts and not dry_run and UNVERIFIED_OVERRIDE not in overrides:
         message = f"{'; '.join(doubts)}. Review the plan with --dry-run, or accept the value"
-        raise RefusedError(message, suggest_retry(override=(*overrides, UNPROVEN_OVERRIDE)))
+        raise RefusedError(message, suggest_retry(override=(*overrides, UNVERIFIED_OVERRIDE)))
     for doubt in doubts:
         session.warn(doubt)
 

@@ -76,9 +76,9 @@ class PreparedOldSettings(PreparedRestore):
 
 @dataclass(frozen=True, slots=True)
 class OldSettings:
-    """The manifests that a restore puts back, and the hosts' facts with the manifests that they have ``today``."""
+    """The manifests that a restore puts back, and the hosts' facts with the manifests that they have ``current``."""
 
-    today: Mapping[str, HostFacts]
+    current: Mapping[str, HostFacts]
     changes: tuple[ManifestChange, ...]
     texts: ManifestTexts = field(repr=False)
 
@@ -87,15 +87,15 @@ class OldSettings:
     ) -> Iterator[Finding]:
         """Run the checks that only `--with-settings` needs. ``restored`` has the facts with the old manifests."""
         for host in inventory.hosts_to_stop:
-            yield from check_mirror_pods(snapshot, host, self.today[host.name])
-            yield from check_same_place(self.today[host.name], restored[host.name])
+            yield from check_mirror_pods(snapshot, host, self.current[host.name])
+            yield from check_same_place(self.current[host.name], restored[host.name])
         servers = kubernetes_versions(restored[host.name] for host in inventory.hosts_to_stop)
         yield from check_kubelet_versions(snapshot, inventory, restored, next(iter(servers), ""))
 
     def planned(
         self, snapshot: SnapshotSettings, cluster: Cluster, restored: Mapping[str, HostFacts]
     ) -> PlannedSettings:
-        settings = compare_with_snapshot(snapshot, cluster.inventory, self.today, cluster.distro)
+        settings = compare_with_snapshot(snapshot, cluster.inventory, self.current, cluster.distro)
         servers = kubernetes_versions(restored[host.name] for host in cluster.inventory.hosts_to_stop)
         return settings.model_copy(
             update={"are_restored": True, "manifests": self.changes, "serving_versions": servers}
@@ -107,8 +107,8 @@ async def find_old_settings(
 ) -> OldSettings:
     """Choose the manifests for the snapshot. Raises RefusedError if this cluster has none to replace."""
     cluster.reporter.note("looking for the manifests of the snapshot's time")
-    today = (await cluster.observe([host.name for host in cluster.inventory.hosts_to_stop])).facts_by_host
-    _require_manifests(compare_with_snapshot(snapshot, cluster.inventory, today, cluster.distro), cluster)
+    current = (await cluster.observe([host.name for host in cluster.inventory.hosts_to_stop])).facts_by_host
+    _require_manifests(compare_with_snapshot(snapshot, cluster.inventory, current, cluster.distro), cluster)
     hosts = cluster.inventory.hosts_to_stop
     archive = await _archive_beside(source, identity, cluster)
     backups = await asyncio.gather(*(kubeadm_backups(cluster, host) for host in hosts))
@@ -117,10 +117,10 @@ async def find_old_settings(
     for host, on_host in zip(hosts, backups, strict=True):
         archived = archived_manifests(archive, host) if archive else []
         mirrors = snapshot.pods.get(host.node, ())
-        for change, text in choose_manifests(host.role, today[host.name], mirrors, archived + on_host):
+        for change, text in choose_manifests(host.role, current[host.name], mirrors, archived + on_host):
             changes.append(change)
             texts.setdefault(host.name, {})[change.file] = text
-    return OldSettings(today, tuple(changes), texts)
+    return OldSettings(current, tuple(changes), texts)
 
 
 def _require_manifests(settings: PlannedSettings, cluster: Cluster) -> None:

@@ -87,7 +87,7 @@ async def plan_put_back(
     cluster.require_masters_connected()
     names = [host.name for host in cluster.inventory.hosts_to_stop]
     observation = await cluster.observe(names)
-    refusals.refuse_claimed(observation)
+    refusals.refuse_locked(observation)
     compared = await compare_hosts(cluster, archive, archive.files)
     states = {each.host.name: each.states for each in compared}
     differing = [each for each in compared if paths_to_write(each.states)]

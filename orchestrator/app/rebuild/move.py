@@ -42,7 +42,7 @@ from orchestrator.core.model.finding import Finding
 from orchestrator.core.model.rebuild import Move, Successor
 from orchestrator.core.model.script_header import ScriptValues
 from orchestrator.core.plans.rebuild.move import MovePlanner
-from orchestrator.core.plans.rebuild.planner import Outfit
+from orchestrator.core.plans.rebuild.planner import ControlPlaneFiles
 from orchestrator.core.plans.rebuild.successors import changes_nothing, choose_successors
 from orchestrator.distros.join.kubeadm_facts import read_machine, read_routes
 from orchestrator.distros.rebuild.balancers import find_lost_addresses
@@ -61,7 +61,7 @@ _WITH_ADDRESSES = ("configmaps", "daemonsets", "deployments", "networkpolicies")
 
 async def plan_move(
     cluster: Cluster, archive: Archive, scan: SnapshotScan, present: Mapping[str, HostFacts]
-) -> Outfit | None:
+) -> ControlPlaneFiles | None:
     """Return None unless kubeadm has set up the archived masters together with their etcd."""
     inventory = cluster.inventory
     lost, objects = await examine_lost_cluster(cluster, archive, scan)
@@ -72,7 +72,7 @@ async def plan_move(
     if not changes_nothing(move):
         cluster.reporter.note("the archive does not fit these machines as it is: checking what kubeadm needs")
     elif not any(master.balancer.interfaces for master in lost.masters.values()):
-        return Outfit(archive.files, findings=await _check_endpoint(cluster, lost, move, machines))
+        return ControlPlaneFiles(archive.files, findings=await _check_endpoint(cluster, lost, move, machines))
     findings, machines = await asyncio.gather(
         _check_endpoint(cluster, lost, move, machines),
         asyncio.gather(*(_examine(cluster, machine, lost) for machine in machines)),
@@ -80,7 +80,7 @@ async def plan_move(
     move = choose_successors(lost, machines, inventory)
     findings += tuple(check_interfaces(lost, move, machines))
     if changes_nothing(move):  # a machine may have shown the old providerID as its own
-        return Outfit(archive.files, findings=findings)
+        return ControlPlaneFiles(archive.files, findings=findings)
     read = partial(read_certificate, now_s=cluster.clock.time())
     successors = tuple(choose_serving_pair(each, archive.files[each.model], read) for each in move.successors)
     move = move.model_copy(update={"successors": successors})
@@ -98,7 +98,7 @@ async def plan_move(
                 findings += (finding.model_copy(update={"remedy": remedy}),)
     planner = MovePlanner(lost, move)
     move = move.model_copy(update={"summary": tuple(planner.describe())})
-    return Outfit(files, issued, planner.steps, findings, move)
+    return ControlPlaneFiles(files, issued, planner.steps, findings, move)
 
 
 async def check_provider_ids(

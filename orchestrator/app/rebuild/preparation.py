@@ -41,7 +41,7 @@ from orchestrator.core.model.finding import Finding, apply_overrides
 from orchestrator.core.model.plan import Phase, Plan
 from orchestrator.core.model.rebuild import Rebuild
 from orchestrator.core.plans.put_back import HostFileSet
-from orchestrator.core.plans.rebuild.planner import Outfit, RebuildPlanner
+from orchestrator.core.plans.rebuild.planner import ControlPlaneFiles, RebuildPlanner
 from orchestrator.core.plans.restore import RestorePlanner
 from orchestrator.core.plans.steps import query_script
 from orchestrator.core.text import join_names, printable
@@ -57,7 +57,7 @@ class HostsToRebuild:
     """The hosts to rebuild. ``present`` has their facts of today, and ``assumed`` turns them into the future's."""
 
     archive: Archive
-    outfit: Outfit
+    outfit: ControlPlaneFiles
     present: Mapping[str, HostFacts]
     changes: Mapping[str, HostFileSet]
     assumed: Mapping[str, ArchivedHost]
@@ -106,7 +106,7 @@ async def prepare_rebuild(
 
 async def choose_outfit(
     cluster: Cluster, archive: Archive, scan: SnapshotScan, present: Mapping[str, HostFacts]
-) -> Outfit:
+) -> ControlPlaneFiles:
     """Return the files for each host. Raises RefusedError if a host needs files, and the archive has none for it."""
     if outfit := await plan_move(cluster, archive, scan, present):
         return outfit
@@ -122,7 +122,7 @@ async def choose_outfit(
     asked = [name for name, url in endpoints.items() if url]
     views = await asyncio.gather(*(_look_at_endpoint(cluster, name, endpoints[name]) for name in asked))
     findings = check_archived_endpoint(dict(zip(asked, views, strict=True)), present.values())
-    return Outfit(archive.files, findings=(*findings, *await check_provider_ids(cluster, scan, present)))
+    return ControlPlaneFiles(archive.files, findings=(*findings, *await check_provider_ids(cluster, scan, present)))
 
 
 async def _look_at_endpoint(cluster: Cluster, host: str, url: str) -> EndpointView | None:
@@ -139,11 +139,11 @@ async def planned_files(cluster: Cluster, plan: Plan, identity: Path | None) -> 
     present = await _observe(cluster)
     overrides = frozenset(plan.overrides)
     prepared = await _prepare(cluster, archive, planned_outfit(plan, archive), present, EncryptedValues(), overrides)
-    today = {name: (change.archive.sha256, change.paths) for name, change in prepared.changes.items()}
+    current = {name: (change.archive.sha256, change.paths) for name, change in prepared.changes.items()}
     planned = {name: (host.sha256, host.paths) for name, host in plan.rebuilt_hosts.items()}
     # A plan that has already run is refused later, with a message that says so.
     is_used = any(plan.run in facts.markers.attempts for facts in present.values())
-    if today != planned and not is_used:
+    if current != planned and not is_used:
         raise stale_plan_error(plan, "the files on the hosts or in the archive changed")
     if not is_used:
         await _refuse_unfit_machines(cluster, prepared, overrides)
@@ -179,7 +179,7 @@ async def _observe(cluster: Cluster) -> dict[str, HostFacts]:
 async def _prepare(
     cluster: Cluster,
     archive: Archive,
-    outfit: Outfit,
+    outfit: ControlPlaneFiles,
     present: Mapping[str, HostFacts],
     encrypted: EncryptedValues,
     overrides: frozenset[str],

@@ -14,12 +14,12 @@ from orchestrator.core import timeouts
 from orchestrator.core.backups.host_files import HostFile
 from orchestrator.core.model.plan import Plan, Push
 from orchestrator.core.model.script_header import ScriptValues
-from orchestrator.core.plans.rebuild.planner import Outfit
+from orchestrator.core.plans.rebuild.planner import ControlPlaneFiles
 from orchestrator.core.plans.steps import query_script
 from orchestrator.core.report.runs.result import CompletedRun
 from orchestrator.core.text import group_reasons, one_per_line, printable
 from orchestrator.distros.rebuild.kubeadm_archive import adapt_files
-from orchestrator.errors import UnprovenError
+from orchestrator.errors import UnverifiedError
 from orchestrator.ports import PushSource
 
 _NO_LOG = "it has logged nothing; see journalctl -u kubelet"
@@ -38,11 +38,11 @@ class RebuildRun(BundleRun):
         # A step that waits in vain for a Node cannot tell that the balancer before the API servers is down.
         return group_reasons(await self._find_stopped_pods(0))
 
-    async def prove(self, completed: CompletedRun) -> CompletedRun:
+    async def verify(self, completed: CompletedRun) -> CompletedRun:
         faults = await self._find_stopped_pods(timeouts.STATIC_PODS_WAIT_S)
         if not faults:
             return completed
-        error = UnprovenError(one_per_line("the cluster is restored, but", group_reasons(faults)))
+        error = UnverifiedError(one_per_line("the cluster is restored, but", group_reasons(faults)))
         return replace(completed, static_pods=faults, error=completed.error or error)
 
     async def _find_stopped_pods(self, wait_s: int) -> dict[str, str]:
@@ -55,12 +55,12 @@ class RebuildRun(BundleRun):
         return {name: printable(fault) for name, fault in zip(pods, faults, strict=True) if fault}
 
 
-def planned_outfit(plan: Plan, archive: Archive) -> Outfit:
+def planned_outfit(plan: Plan, archive: Archive) -> ControlPlaneFiles:
     """Return the files from which the plan was made."""
     if plan.rebuild and plan.rebuild.move:
         files, issued = adapt_files(archive.files, plan.rebuild.move)
-        return Outfit(files, issued, move=plan.rebuild.move)
-    return Outfit(unchanged_files(plan, archive))
+        return ControlPlaneFiles(files, issued, move=plan.rebuild.move)
+    return ControlPlaneFiles(unchanged_files(plan, archive))
 
 
 async def _ask(cluster: Cluster, host: str, pods: Mapping[str, int], wait_s: int) -> str:

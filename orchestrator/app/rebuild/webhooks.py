@@ -25,7 +25,7 @@ from orchestrator.core.plans.join.webhook_pass import (
     read_node_network,
 )
 from orchestrator.core.plans.master import Machine
-from orchestrator.core.plans.rebuild.planner import Outfit
+from orchestrator.core.plans.rebuild.planner import ControlPlaneFiles
 from orchestrator.core.text import join_names, printable
 from orchestrator.distros.rebuild.kubeadm_archive import ArchivedFiles
 from orchestrator.kubernetes.store import StoredObject
@@ -34,7 +34,9 @@ _CONFIGURATIONS = ("mutatingwebhookconfigurations", "validatingwebhookconfigurat
 _WRITING_STEPS = (StepName.API_FORGET, StepName.API_REGISTER, StepName.API_ADDRESSES)
 
 
-async def pass_webhooks(cluster: Cluster, scan: SnapshotScan, outfit: Outfit, rebuilt: Collection[str]) -> Outfit:
+async def pass_webhooks(
+    cluster: Cluster, scan: SnapshotScan, outfit: ControlPlaneFiles, rebuilt: Collection[str]
+) -> ControlPlaneFiles:
     """Return the outfit with the findings and steps for the webhooks."""
     # A host without kubelet gets no pods, so its way to the Services does not depend on the API.
     nodes = [name for name in rebuilt if _has_kubelet(outfit.files[name])]
@@ -93,7 +95,9 @@ def _has_conditions(files: ArchivedFiles, scan: SnapshotScan) -> bool:
     return all(int(minor) >= FIRST_MINOR_WITH_CONDITIONS for minor in minors)
 
 
-def _steps(outfit: Outfit, passing: WebhookPass, nodes: Collection[str], machines: Sequence[Machine]) -> Iterator[Step]:
+def _steps(
+    outfit: ControlPlaneFiles, passing: WebhookPass, nodes: Collection[str], machines: Sequence[Machine]
+) -> Iterator[Step]:
     for step in outfit.steps(machines):
         yield passing.around(step) if step.name in _WRITING_STEPS else step
     successors = {each.host: each for each in outfit.move.successors} if outfit.move else {}

@@ -26,8 +26,8 @@ from orchestrator.core.rehearsal.api import (
     METADATA_ONLY_MEDIA_TYPE,
     ApiRehearsal,
     ResourceListing,
+    evaluate_listings,
     group_versions,
-    judge_listings,
     listable_resources,
     refuse_encrypted,
 )
@@ -109,7 +109,7 @@ def _list_all_resources(
     for version in group_versions(api.get("/apis")):
         paths = dict(listable_resources(version, api.get(version))) | paths  # all versions read the same objects
     listings = [_list_resource(api, resource, path) for resource, path in paths.items()]
-    return judge_listings(contents, listings, binary.version, ready_s)
+    return evaluate_listings(contents, listings, binary.version, ready_s)
 
 
 def _list_resource(api: TemporaryApiServer, resource: str, path: str) -> ResourceListing:

@@ -20,7 +20,7 @@ from orchestrator.app.rehearsal.binaries import RehearsalBinaries
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.ids import new_attempt_name
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
-from orchestrator.app.session.refusals import refuse_ambiguous_etcd, refuse_claimed
+from orchestrator.app.session.refusals import refuse_ambiguous_etcd, refuse_locked
 from orchestrator.core.hosts.host_facts import ApiServerFacts
 from orchestrator.core.inventory.inventory import Role
 from orchestrator.core.model.call import Script
@@ -191,7 +191,7 @@ async def _observe_host(cluster: Cluster, host: str) -> tuple[ScriptValues, ApiS
     if cluster.inventory.host(host).role not in (Role.MASTER, Role.API):
         return {}, ApiServerFacts(is_installed=False)
     observation = await cluster.observe({host})
-    refuse_claimed(observation)
+    refuse_locked(observation)
     refuse_ambiguous_etcd(observation)
     etcd, api = observation.facts_by_host[host].member.config, observation.facts_by_host[host].api
     values: ScriptValues = {

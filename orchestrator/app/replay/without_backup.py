@@ -17,13 +17,13 @@ from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.encryption_keys import KeySource
 from orchestrator.app.session.ids import new_run_id
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
-from orchestrator.app.session.refusals import refuse_claimed
+from orchestrator.app.session.refusals import refuse_locked
 from orchestrator.app.session.session import Session
 from orchestrator.app.sources.remote_snapshot import SnapshotJobError, take_snapshot
 from orchestrator.core.backups.catalog import backup_candidates
 from orchestrator.core.changes.changes import key_filter
 from orchestrator.core.changes.reconstruction import Past, Value, as_bucket, find_moment, values_at_moments
-from orchestrator.core.hosts.roster import Roster
+from orchestrator.core.hosts.membership import Membership
 from orchestrator.core.model.replay import UNCONFIRMED_TRANSACTION
 from orchestrator.core.replay.point import Point, describe_point
 from orchestrator.errors import RefusedError, suggest_command
@@ -70,8 +70,8 @@ async def reconstruct_objects(request: HistoryRequest, keys: KeySource, session:
 async def take_present_snapshot(cluster: Cluster, spool: Spool) -> Path:
     """Save the members' history before the next compaction discards it."""
     observation = await cluster.observe_until_quorum([host.name for host in cluster.inventory.masters])
-    refuse_claimed(observation)
-    candidates = backup_candidates(Roster(cluster.inventory, observation.facts_by_host))
+    refuse_locked(observation)
+    candidates = backup_candidates(Membership(cluster.inventory, observation.facts_by_host))
     serving = [facts for facts in candidates if facts.member.has_quorum]
     reasons = []
     for facts in serving:

@@ -90,7 +90,7 @@ async def _advise_on_outage(checked: CheckedRestore, cluster: Cluster) -> Advice
 
 
 async def _diagnose(checked: CheckedRestore, cluster: Cluster) -> tuple[Finding, ...]:
-    from orchestrator.app.diagnosis.clues import diagnose_for_plan
+    from orchestrator.app.diagnosis.gather import diagnose_for_plan
 
     preflight = checked.preflight
     versions = checked.scan.versions(checked.source.metadata)

@@ -19,8 +19,8 @@ from orchestrator.core import timeouts
 from orchestrator.core.applications.configuration import rewritten_sources
 from orchestrator.core.applications.earlier_restore import may_be_restored, pods_to_verify, with_earlier_restore
 from orchestrator.core.applications.forecast import ApplicationForecast, forecast_applications, no_forecast
-from orchestrator.core.applications.parking import unseen_rivals
-from orchestrator.core.applications.situation import Situation
+from orchestrator.core.applications.forecast_input import ForecastInput
+from orchestrator.core.applications.parking import unseen_replacements
 from orchestrator.core.cost.comparison import stopped_at_latest
 from orchestrator.core.hosts.history import is_of_other_cluster
 from orchestrator.core.hosts.host_facts import HostFacts
@@ -53,8 +53,8 @@ async def forecast_restore(
     """Return the forecast, or one that says why it failed. Only `--protect` depends on it, and raises RefusedError."""
 
     async def work() -> ApplicationForecast:
-        situation = await _gather_situation(cluster, checked, costing, host_pods, protects=protects)
-        return forecast_applications(replace(situation, can_park=can_park), protects=protects)
+        forecast_input = await _gather_forecast_input(cluster, checked, costing, host_pods, protects=protects)
+        return forecast_applications(replace(forecast_input, can_park=can_park), protects=protects)
 
     limit_s = timeouts.COPY_S if protects else timeouts.reading_s(checked.scan.facts.size_bytes)
     forecast = await optional(work(), limit_s)
@@ -65,14 +65,14 @@ async def forecast_restore(
     return no_forecast(checked.scan.outlines, forecast.reason)
 
 
-async def _gather_situation(
+async def _gather_forecast_input(
     cluster: Cluster,
     checked: CheckedRestore,
     costing: DetailedCost,
     host_pods: Mapping[str, Sequence[HostPod]],
     *,
     protects: bool,
-) -> Situation:
+) -> ForecastInput:
     scan = checked.scan
     masters = checked.masters
     # A master that has started a new cluster knows nothing of the applications.
@@ -97,7 +97,7 @@ async def _gather_situation(
     move = checked.prepared.move
     # A new machine may take the name of a Node that the run deletes.
     replaced_masters = set(move.gone_nodes if move else ()).difference(host.node for host in cluster.inventory.hosts)
-    situation = Situation(
+    forecast_input = ForecastInput(
         snapshot=scan.outlines,
         now_s=now_s,
         live=live,
@@ -115,7 +115,7 @@ async def _gather_situation(
         may_be_restored=is_after_restore(checked, costing),
         inherited=checked.predecessor.parking if checked.predecessor else Parking(),
     )
-    return with_earlier_restore(situation, costing.cost, _open_restore(checked))
+    return with_earlier_restore(forecast_input, costing.cost, _open_restore(checked))
 
 
 def _open_restore(checked: CheckedRestore) -> str | None:
@@ -194,7 +194,7 @@ async def _read_changes(
         elif (place := parse_key(snapshot.prefix, key)).resource == "pods":
             other_pods[place.full_name] = key
     created = other_pods.keys() - snapshot.names("Pod")
-    names = set(unseen_rivals(snapshot, created, host_pods))
+    names = set(unseen_replacements(snapshot, created, host_pods))
     if is_after_restore(checked, costing):
         names.update(pods_to_verify(snapshot, other_pods, host_pods))
     wanted += [other_pods[name] for name in sorted(names)]

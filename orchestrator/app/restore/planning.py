@@ -27,7 +27,7 @@ from orchestrator.core.applications.forecast import ApplicationForecast
 from orchestrator.core.checks.bump import bump_amount, tools_can_bump
 from orchestrator.core.checks.snapshot import check_other_machines
 from orchestrator.core.cost.comparison import count_objects
-from orchestrator.core.hosts.pods import PodCensus, host_volume_words
+from orchestrator.core.hosts.pods import PodListing, host_volume_words
 from orchestrator.core.model.applications import Protection, ProtectiveWrite
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.cost import Cost
@@ -69,13 +69,13 @@ async def make_plan(request: PlanRequest, source: ReadableSnapshot, session: Ses
 
 
 @dataclass(frozen=True, slots=True)
-class _Groundwork:
+class _PlanInputs:
     """What a plan needs besides the checks' results: the file for the masters, and what is known of the cluster."""
 
     sent: SentSnapshot
     bump: Bump | None
     relay: Relay
-    pods: PodCensus
+    pods: PodListing
     cost: Cost
     forecast: ApplicationForecast
     findings: Sequence[Finding]
@@ -97,14 +97,14 @@ async def _plan_checked(checked: CheckedRestore, session: Session) -> PlannedRes
     forecast = await forecast_leaders(cluster, checked, costing, host_pods, forecast)
     findings = refuse_endangered(forecast.applications.leaders or (), request.overrides)
     volumes = (*scan.contents.volumes, *forecast.newer_volumes)
-    pods = PodCensus(host_pods, forecast.known_by_node, volumes, forecast.sidecars)
+    pods = PodListing(host_pods, forecast.known_by_node, volumes, forecast.sidecars)
     if forecast.parking and not request.is_for_runbook:
         parking = complete_parking(forecast.parking, cluster.inventory, facts_by_host, pods)
         pods = replace(pods, parking=parking, services=forecast.services)
     writes = (*forecast.writes, *(pods.parking.writes if pods.parking else ()))
     sent, bump = await _prepare_file(session, checked, writes, forecast.live, bump_by)
     findings += check_other_machines(cluster.inventory, sent.contents, checked.prepared.move)
-    plan = _plan_restore(cluster, checked, _Groundwork(sent, bump, relay, pods, costing.cost, forecast, findings))
+    plan = _plan_restore(cluster, checked, _PlanInputs(sent, bump, relay, pods, costing.cost, forecast, findings))
     if checked.predecessor:
         plan = take_over_from(checked.predecessor, plan, cluster, facts_by_host)
     return PlannedRestore(PlanPreview(plan, costing.rows, lists_objects=request.lists_objects), sent.path, checked)
@@ -154,7 +154,7 @@ async def _compute_cost(request: PlanRequest, checked: CheckedRestore, session: 
     return DetailedCost(cost)
 
 
-def _plan_restore(cluster: Cluster, checked: CheckedRestore, work: _Groundwork) -> Plan:
+def _plan_restore(cluster: Cluster, checked: CheckedRestore, work: _PlanInputs) -> Plan:
     inventory = cluster.inventory
     facts_by_host = checked.preflight.observation.facts_by_host
     request = checked.prepared.request
@@ -222,7 +222,7 @@ def _findings(checked: CheckedRestore, further: Iterable[Finding]) -> tuple[Find
     return findings
 
 
-def _lost_data(checked: CheckedRestore, work: _Groundwork) -> tuple[str, ...]:
+def _lost_data(checked: CheckedRestore, work: _PlanInputs) -> tuple[str, ...]:
     source = checked.source
     writes = source.salvage_losses or describe_data_loss(checked.scan.facts, checked.masters, source.replay, work.cost)
     return (*writes, *describe_tenant_loss(work.sent.contents.tenants))

@@ -37,14 +37,14 @@ from orchestrator.core.health.workloads import (
     unconfirmed_nodes,
     unlisted_workloads,
 )
-from orchestrator.core.proof.api_check import ApiCheckResult
 from orchestrator.core.report.runs.health import describe_problems, describe_progress, describe_workload
 from orchestrator.core.report.runs.result import CompletedRun
 from orchestrator.core.text import format_duration
+from orchestrator.core.verification.api_check import ApiCheckResult
 
 LIMIT_S = 300.0
 """kubelet's longest pause before it restarts a container that has crashed, as many do while the API is away."""
-PATIENCE_S = 30.0
+GRACE_PERIOD_S = 30.0
 """How long a blocked pod is waited for once nothing else is starting, and how long a failed list is retried."""
 _POLL_S = 3.0
 _LABEL = "applications"
@@ -119,7 +119,7 @@ class _Wait:
                 last_starting_s = now_s
             elif PodOutlook.BLOCKED not in outlooks and PodOutlook.UNREPORTED not in outlooks:
                 return
-            deadline_s = min(self.began_s + LIMIT_S, last_starting_s + PATIENCE_S)
+            deadline_s = min(self.began_s + LIMIT_S, last_starting_s + GRACE_PERIOD_S)
             if now_s >= deadline_s or self.cluster.stop.requested:
                 return
             if not self.served.ready_nodes:  # no pod can start
@@ -137,7 +137,7 @@ class _Wait:
 
     async def _poll(self) -> Collection[PodOutlook]:
         try:
-            await self._judge_workloads()
+            await self._evaluate_workloads()
         except ListError as error:
             self.unchecked = [f"the workloads cannot be listed: {error}"]
             self.api.use_next_host()
@@ -148,7 +148,7 @@ class _Wait:
         self.cluster.reporter.step(_LABEL, _LABEL, "waiting", "; ".join(progress))
         return {outlook for shortfall in self.shortfalls.values() for outlook in shortfall.outlooks}
 
-    async def _judge_workloads(self) -> None:
+    async def _evaluate_workloads(self) -> None:
         live = unlisted_workloads(ready_workloads(self.plan))
         for kind in WORKLOAD_KINDS:
             workloads = await self.api.read_all(f"/apis/apps/v1/{kind.lower()}s", partial(read_workload, kind))

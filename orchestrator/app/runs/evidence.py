@@ -15,10 +15,10 @@ from orchestrator.core.cost.live_keys import newest_serving_member
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.cost import Cost
 from orchestrator.core.model.plan import MasterFacts, Plan, PlanKind
-from orchestrator.core.model.proof import Proof
-from orchestrator.core.proof.evidence import (
+from orchestrator.core.model.restored_state import VerifiedHash
+from orchestrator.core.verification.evidence import (
     Evidence,
-    KeyCensus,
+    KeyStatistics,
     MemberEvidence,
     contents_query,
     read_member_evidence,
@@ -27,7 +27,7 @@ from orchestrator.errors import OrchestratorError
 from orchestrator.etcd.members import ResponseError
 
 
-async def collect_evidence(cluster: Cluster, plan: Plan, proof: Proof | None) -> Evidence | None:
+async def collect_evidence(cluster: Cluster, plan: Plan, verified_hash: VerifiedHash | None) -> Evidence | None:
     """Collect the evidence for a restore that has passed its proof. Return None for any other kind of plan.
 
     This never fails: the evidence's ``missing`` field lists what could not be read.
@@ -42,7 +42,7 @@ async def collect_evidence(cluster: Cluster, plan: Plan, proof: Proof | None) ->
         return evidence.model_copy(update={"missing": (error.message,)})
     # Query one member at a time: the cluster is serving again, and computing a hash blocks a member's writes.
     members = [
-        await _query_member(cluster, plan, facts_by_host[planned.host], planned, proof)
+        await _query_member(cluster, plan, facts_by_host[planned.host], planned, verified_hash)
         for planned in plan.facts
         if planned.host in facts_by_host
     ]
@@ -86,12 +86,12 @@ async def _observe_masters(cluster: Cluster, plan: Plan) -> dict[str, HostFacts]
 
 
 async def _query_member(
-    cluster: Cluster, plan: Plan, facts: HostFacts, planned: MasterFacts, proof: Proof | None
+    cluster: Cluster, plan: Plan, facts: HostFacts, planned: MasterFacts, verified_hash: VerifiedHash | None
 ) -> MemberEvidence:
     restored = plan.restored
     assert facts.member.config is not None and restored is not None
     output = await cluster.query(planned.host, contents_query(facts.member.config, restored.revision))
-    return read_member_evidence(planned, output.text, restored, plan.predicted_ids, proof)
+    return read_member_evidence(planned, output.text, restored, plan.predicted_ids, verified_hash)
 
 
 async def _with_object_counts(
@@ -101,10 +101,10 @@ async def _with_object_counts(
     member = newest_serving_member(facts_by_host)
     if member is None or member.member.config is None:
         return evidence.model_copy(update={"missing": ("no member responds to clients: objects not counted",)})
-    census = KeyCensus(cost.prefix, evidence.revision)
+    key_statistics = KeyStatistics(cost.prefix, evidence.revision)
     try:
-        await read_live_keys(cluster, member, "counting", census.add)
+        await read_live_keys(cluster, member, "counting", key_statistics.add)
     except ResponseError as error:
         return evidence.model_copy(update={"missing": (f"cannot read the keys of {member.host}: {error}",)})
-    stale = census.stale_objects(member)
-    return evidence.model_copy(update={"resources": census.resource_counts(cost.counts), "stale": stale})
+    stale = key_statistics.stale_objects(member)
+    return evidence.model_copy(update={"resources": key_statistics.resource_counts(cost.counts), "stale": stale})

@@ -31,7 +31,7 @@ from orchestrator.app.runs.push_sources import PushSources
 from orchestrator.app.runs.served import (
     ControlPlaneCheck,
     api_error,
-    judge_with_recounts,
+    evaluate_with_recounts,
     old_pods_error,
     query_api_servers,
     query_old_pods,
@@ -48,10 +48,8 @@ from orchestrator.core.model.component import Component
 from orchestrator.core.model.hooks import PLAN_PATH_ENV, WHOLE_PLAN_FILE, LocalHook
 from orchestrator.core.model.outcome import ActionOutcome
 from orchestrator.core.model.plan import Pause, Plan, PlanKind, read_back_fault
-from orchestrator.core.model.proof import Proof
+from orchestrator.core.model.restored_state import VerifiedHash
 from orchestrator.core.model.step_name import PhaseName
-from orchestrator.core.proof.api_check import ApiCheckResult
-from orchestrator.core.proof.api_queries import leader_queries
 from orchestrator.core.report.runs.health import unhealthy_error
 from orchestrator.core.report.runs.result import CompletedRun, next_command
 from orchestrator.core.runs.down import still_down
@@ -59,6 +57,8 @@ from orchestrator.core.runs.result import RunResult
 from orchestrator.core.runs.timeline import Event, find_outage, merge_events, seconds_before
 from orchestrator.core.text import join_names, parse_rate, printable
 from orchestrator.core.timeouts import END_HEARTBEAT_S, LEADERS_POLL_S, LEADERS_WAIT_S, SERVED_WAIT_S
+from orchestrator.core.verification.api_check import ApiCheckResult
+from orchestrator.core.verification.api_queries import leader_queries
 from orchestrator.engine.coordinator import Coordinator
 from orchestrator.engine.hooks import HookRunner, RunLocalHook
 from orchestrator.engine.transfer import TransferManager
@@ -68,7 +68,7 @@ from orchestrator.errors import (
     LockedError,
     OrchestratorError,
     RefusedError,
-    UnprovenError,
+    UnverifiedError,
     suggest_command,
 )
 from orchestrator.ports import Clock
@@ -114,7 +114,7 @@ class Attempt:
     past: Sequence[Event] = ()
     stored: Plan | None = None
     before_outage: Callable[[], None] | None = None
-    needs_proven_api: bool = True
+    needs_verified_api: bool = True
     overrides: frozenset[str] = frozenset()
     extension: type[RunExtension] = RunExtension
 
@@ -135,7 +135,7 @@ async def run_plan(cluster: Cluster, plan: Plan, attempt: Attempt | None = None)
     await verify_presumed_lost(cluster, plan)
     extension = attempt.extension(cluster, plan, attempt.snapshot, attempt.options.identity)
     try:
-        completed = await extension.prove(await _run_attempt(cluster, plan, attempt, extension))
+        completed = await extension.verify(await _run_attempt(cluster, plan, attempt, extension))
         completed = await _with_applications(cluster, completed, attempt.options)
     except _ImmediateExitError:  # exit without waiting for notifications
         write_attempt_report(plan, cluster.clock)
@@ -209,8 +209,8 @@ async def _run_attempt(cluster: Cluster, plan: Plan, attempt: Attempt, extension
         deadline=cluster.deadline,
         transfers=transfers,
         hasher=MemberHasher(cluster, plan.restored),
-        wait_for_leaders=lambda proof: wait_for_leaders(cluster, plan, proof),
-        prove_api=check.run if attempt.needs_proven_api else None,
+        wait_for_leaders=lambda verified_hash: wait_for_leaders(cluster, plan, verified_hash),
+        verify_api=check.run if attempt.needs_verified_api else None,
         before_outage=attempt.before_outage,
         after_api_stop=lambda: halt_on_changed_leaders(cluster, plan),
         late=cluster.late,
@@ -310,10 +310,15 @@ async def _execute(
         _end_journal(journal, error=error.message, exit_code=error.exit_code)
         if coordinator.result.has_only_leftovers:
             return error
-        if coordinator.result.etcd_up_at_s and isinstance(error, HaltedError | UnprovenError):
+        if coordinator.result.etcd_up_at_s and isinstance(error, HaltedError | UnverifiedError):
             error.message = "\n  ".join((error.message, *await extension.explain_halt()))
         raise
-    _end_journal(journal, exit_code=0, proof=result.proof.as_texts() if result.proof else {}, outage_s=result.outage_s)
+    _end_journal(
+        journal,
+        exit_code=0,
+        verified_hash=result.verified_hash.as_texts() if result.verified_hash else {},
+        outage_s=result.outage_s,
+    )
     return None
 
 
@@ -347,7 +352,7 @@ async def _with_evidence(cluster: Cluster, completed: CompletedRun) -> Completed
     The end of the attempt is already in the journal, and no finding here changes that entry.
     """
     plan = completed.plan
-    proof = completed.result.proof
+    verified_hash = completed.result.verified_hash
     if completed.late_masters:  # their old API servers may still respond, from a cache
         cluster = replace(cluster, late=frozenset(completed.late_masters))
     if plan.kind.replaces_data:  # a resumed run may not have needed the workers so far
@@ -355,14 +360,14 @@ async def _with_evidence(cluster: Cluster, completed: CompletedRun) -> Completed
     # The result lists the failed workers and late masters. Skip their Nodes, so that only other problems are reported.
     unready = {host.name for host in plan.inventory.workers}.intersection(completed.result.failed_workers)
     verified_plan = plan.model_copy(update={"inventory": plan.inventory.leave_out(unready | cluster.late)})
-    responses = await query_api_servers(cluster, verified_plan, proof, SERVED_WAIT_S, completed.served)
+    responses = await query_api_servers(cluster, verified_plan, verified_hash, SERVED_WAIT_S, completed.served)
     # Count etcd's objects after querying the API servers, so that the count includes objects written in the meantime.
     evidence, (old_pods, unresponsive) = await asyncio.gather(
-        collect_evidence(cluster, plan, proof), query_old_pods(cluster, plan)
+        collect_evidence(cluster, plan, verified_hash), query_old_pods(cluster, plan)
     )
     served = None
     if responses:
-        served, evidence = await judge_with_recounts(cluster, verified_plan, responses, proof, evidence)
+        served, evidence = await evaluate_with_recounts(cluster, verified_plan, responses, verified_hash, evidence)
     if served and unresponsive:
         reason = f"pods with old watches on {join_names(unresponsive)}: no response"
         served = served.model_copy(update={"unchecked": (*served.unchecked, reason)})
@@ -442,9 +447,9 @@ def write_attempt_report(plan: Plan, clock: SystemClock, end: CompletedRun | Non
         return None
 
 
-async def wait_for_leaders(cluster: Cluster, plan: Plan, proof: Proof | None) -> bool:
+async def wait_for_leaders(cluster: Cluster, plan: Plan, verified_hash: VerifiedHash | None) -> bool:
     """Return whether both lead. If not, the run continues, and its final verification says what is wrong."""
-    queries = leader_queries(plan, proof)
+    queries = leader_queries(plan, verified_hash)
     hosts = [host for host in queries if host in cluster.remotes]
     deadline_s = cluster.clock.monotonic() + LEADERS_WAIT_S
     while hosts and not cluster.stop.requested and cluster.clock.monotonic() < deadline_s:

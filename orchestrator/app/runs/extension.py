@@ -37,6 +37,6 @@ class RunExtension:
         """Return further lines for the error of a run that has halted after etcd's start."""
         return []
 
-    async def prove(self, completed: CompletedRun) -> CompletedRun:
+    async def verify(self, completed: CompletedRun) -> CompletedRun:
         """Return the result with the feature's own proof."""
         return completed

@@ -13,14 +13,14 @@ from dataclasses import dataclass, field
 
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.core.hosts.fact_blocks import parse_facts
-from orchestrator.core.hosts.host_facts import Claim
-from orchestrator.core.hosts.parse_host import parse_claim
+from orchestrator.core.hosts.host_facts import RunLock
+from orchestrator.core.hosts.parse_host import parse_run_lock
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.outcome import ActionRecord
 from orchestrator.core.model.packed_plan import MAX_PLAN_BYTES
 from orchestrator.core.model.plan import Plan, estimate_plan_memory, fits_in_memory, parse_plan
-from orchestrator.core.plans.reconcile import median_live_claim, most_reported_plan, open_runs
+from orchestrator.core.plans.reconcile import median_live_run_lock, most_reported_plan, open_runs
 from orchestrator.core.runs.markers import (
     attempt_number,
     had_plan,
@@ -133,7 +133,7 @@ class RunState:
     """
 
     run: str
-    claims: dict[str, Claim]
+    run_locks: dict[str, RunLock]
     records: dict[str, tuple[ActionRecord, ...]]
     attempts: dict[str, str]
     plan_hashes: dict[str, str] = field(default_factory=dict)
@@ -251,7 +251,7 @@ def build_run_state(run: str, facts: dict[str, dict[str, str]], cluster: Cluster
     Step records are accepted from any host. Holds are accepted from the control plane hosts, which are the masters and
     any separate API server hosts. Everything else is accepted only from masters.
     """
-    claims = {}
+    run_locks = {}
     attempts = {}
     plan_hashes = {}
     undone = {}
@@ -260,9 +260,9 @@ def build_run_state(run: str, facts: dict[str, dict[str, str]], cluster: Cluster
         name = master.name
         fact = facts.get(name, {})
         if "claim" in fact:
-            claim = parse_claim(fact["claim"], fact.get("silent_s", ""))
-            if claim.run == run:
-                claims[name] = claim
+            run_lock = parse_run_lock(fact["claim"], fact.get("silent_s", ""))
+            if run_lock.run == run:
+                run_locks[name] = run_lock
         if words := fact.get("plan_sha256", "").split():
             plan_hashes[name] = words[0]
         if "undone" in fact:
@@ -280,7 +280,7 @@ def build_run_state(run: str, facts: dict[str, dict[str, str]], cluster: Cluster
     undos = open_runs(undone, runs_by_witness)
     return RunState(
         run=run,
-        claims=claims,
+        run_locks=run_locks,
         records=records,
         attempts=attempts,
         plan_hashes=plan_hashes,
@@ -305,12 +305,12 @@ def _step_events(
 
 def refuse_live_holder(state: RunState) -> None:
     """Raise LockedError if a process is still executing the run, as its fresh heartbeat shows."""
-    claim = median_live_claim(state.claims.values())
-    if not claim:
+    run_lock = median_live_run_lock(state.run_locks.values())
+    if not run_lock:
         return
-    host = next(host for host, host_claim in state.claims.items() if host_claim is claim)
+    host = next(host for host, host_run_lock in state.run_locks.items() if host_run_lock is run_lock)
     raise LockedError(
-        f"{host}: run {claim.run} is in progress on {claim.laptop}, last heartbeat {claim.silent_s} s ago; "
+        f"{host}: run {run_lock.run} is in progress on {run_lock.laptop}, last heartbeat {run_lock.silent_s} s ago; "
         "wait for it, or stop it there: after 60 s without a heartbeat it can be taken over",
-        suggest_command("status", claim.run),
+        suggest_command("status", run_lock.run),
     )

@@ -9,7 +9,7 @@ from contextlib import suppress
 from dataclasses import replace
 
 from orchestrator.adapters.runs.journal import read_journal
-from orchestrator.app.diagnosis.clues import diagnose_control_plane
+from orchestrator.app.diagnosis.gather import diagnose_control_plane
 from orchestrator.app.runs.history import (
     RunState,
     build_run_state,
@@ -28,7 +28,6 @@ from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.plans.steps import query_script
 from orchestrator.core.plans.trust import credible_records
-from orchestrator.core.proof.exits import explain_lasting_exit
 from orchestrator.core.report.runs.history import RunList
 from orchestrator.core.report.runs.status import RunStatus, summarize_status, with_exits
 from orchestrator.core.runs import past
@@ -40,6 +39,7 @@ from orchestrator.core.runs.result import StillParked
 from orchestrator.core.runs.status import is_released
 from orchestrator.core.runs.timeline import find_outage, merge_events
 from orchestrator.core.runs.workers import may_have_restarted_workers
+from orchestrator.core.verification.exits import explain_lasting_exit
 from orchestrator.engine.parked_pods import ParkedApi
 from orchestrator.errors import HaltedError
 
@@ -63,11 +63,13 @@ async def read_status(run: str | None, session: Session) -> RunStatus | RunList:
     events = tuple(read_journal(local_run_directory(plan.inventory.cluster, state.run)))
     outage = find_outage(plan, merge_events(events, state.events))
     down = await down_in_run(cluster, state, plan)
-    summary = summarize_status(plan, state.records, state.claims, state.undone_by, outage, cluster.clock.time(), down)
+    summary = summarize_status(
+        plan, state.records, state.run_locks, state.undone_by, outage, cluster.clock.time(), down
+    )
     return RunStatus(
         plan,
         state.records,
-        state.claims,
+        state.run_locks,
         with_exits(summary, await find_lasting_exits(cluster, plan, state.records)),
         events,
         state.undone_by,

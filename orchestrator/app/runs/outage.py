@@ -25,7 +25,7 @@ async def record_down_components(cluster: Cluster, error: OrchestratorError) -> 
     After Ctrl-C this is skipped, so that the operator does not wait for the hosts.
     """
     # The hosts had no claim or hold when they were last queried, and nothing ran afterwards without a confirmation.
-    if cluster.was_unclaimed and isinstance(error, NotConfirmedError):
+    if cluster.was_unlocked and isinstance(error, NotConfirmedError):
         error.down = {}
     if error.down is None and not isinstance(error, InterruptedRunError):
         with suppress(OrchestratorError, TimeoutError):

@@ -56,7 +56,7 @@ async def regenerate_report(cluster: Cluster, run: str | None) -> tuple[RunRepor
             now_utc,
             now_s,
             is_done=is_released(plan, state.records),
-            is_running=any(claim.is_held for claim in state.claims.values()),
+            is_running=any(run_lock.is_held for run_lock in state.run_locks.values()),
         )
     directory.mkdir(mode=0o700, parents=True, exist_ok=True)
     return report, write_report(directory, report)

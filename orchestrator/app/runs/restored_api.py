@@ -11,7 +11,7 @@ from orchestrator.core.health.lists import Item, ListError, ListPage, Object, Ov
 from orchestrator.core.hosts.api_calls import ApiRequest, ApiResponse, api_request_script, read_response_batch
 from orchestrator.core.model.outcome import Failure
 from orchestrator.core.model.plan import Plan
-from orchestrator.core.proof.api_queries import api_access, list_query
+from orchestrator.core.verification.api_queries import api_access, list_query
 
 PAGE_SIZE = 250
 _MAX_PAGES = 5000

@@ -15,28 +15,28 @@ from orchestrator.app.runs.evidence import count_objects, recount_objects
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.plan import Plan
-from orchestrator.core.model.proof import Proof
-from orchestrator.core.proof.api_check import (
+from orchestrator.core.model.restored_state import VerifiedHash
+from orchestrator.core.runs.progress import suggest_resume
+from orchestrator.core.text import pluralize, truncate_list, with_advice
+from orchestrator.core.timeouts import SERVED_POLL_S, SERVED_WAIT_S
+from orchestrator.core.verification.api_check import (
     ApiCheckResult,
     ApiFailure,
-    judge_api_servers,
+    evaluate_api_servers,
     liveness_failures,
     may_be_transient,
     server_failures,
 )
-from orchestrator.core.proof.api_queries import (
+from orchestrator.core.verification.api_queries import (
     ApiServerResponses,
     api_server_queries,
     read_api_responses,
     without_counts,
     without_watch,
 )
-from orchestrator.core.proof.evidence import Evidence
-from orchestrator.core.proof.old_pods import RESTART_OLD_PODS, OldPods, find_old_pods, pod_age_queries, read_ages
-from orchestrator.core.runs.progress import suggest_resume
-from orchestrator.core.text import pluralize, truncate_list, with_advice
-from orchestrator.core.timeouts import SERVED_POLL_S, SERVED_WAIT_S
-from orchestrator.errors import HaltedError, UnprovenError
+from orchestrator.core.verification.evidence import Evidence
+from orchestrator.core.verification.old_pods import RESTART_OLD_PODS, OldPods, find_old_pods, pod_age_queries, read_ages
+from orchestrator.errors import HaltedError, UnverifiedError
 
 VERIFY_LABEL = "verify"
 """The label under which progress is shown. It is not a phase of the plan, because it changes nothing."""
@@ -57,7 +57,7 @@ class ControlPlaneCheck:
     plan: Plan
     result: ApiCheckResult | None = None
 
-    async def run(self, proof: Proof | None, late: frozenset[str]) -> UnprovenError | None:
+    async def run(self, verified_hash: VerifiedHash | None, late: frozenset[str]) -> UnverifiedError | None:
         """Say that the control plane is back, or return the error for a run that then restarts no worker."""
         cluster = replace(self.cluster, late=late)
         scripts = {host: without_watch(script) for host, script in _queries(cluster, self.plan).items()}
@@ -65,23 +65,27 @@ class ControlPlaneCheck:
             return None
         reporter = cluster.reporter
         reporter.phase(VERIFY_LABEL, "etcd is proven; asking the API servers what they serve", tuple(scripts))
-        self.result = await self._poll(cluster, scripts, proof)
+        self.result = await self._poll(cluster, scripts, verified_hash)
         if error := api_error(self.result):
             advice = "no worker is restarted until `resume` finds the API working; `restart-workers` needs only /readyz"
-            return UnprovenError(with_advice(error.message, advice), suggest_resume(self.plan.run))
+            return UnverifiedError(with_advice(error.message, advice), suggest_resume(self.plan.run))
         if self.result.fully_queried:
             reporter.note("the control plane is back")
         elif any(server.is_ready for server in self.result.answers):
             reporter.note("the control plane is back, as far as /readyz shows")
         return None
 
-    async def _poll(self, cluster: Cluster, scripts: Mapping[str, Script], proof: Proof | None) -> ApiCheckResult:
+    async def _poll(
+        self, cluster: Cluster, scripts: Mapping[str, Script], verified_hash: VerifiedHash | None
+    ) -> ApiCheckResult:
         began_s = cluster.clock.monotonic()
         while True:
             responses = [response.without_nodes() for response in await _query_all(cluster, scripts)]
-            served = judge_api_servers(self.plan, responses, proof, None)
-            if may_be_transient(self.plan, served, proof):  # clients may have written since the API came back
-                served = judge_api_servers(self.plan, responses, proof, await count_objects(cluster, self.plan))
+            served = evaluate_api_servers(self.plan, responses, verified_hash, None)
+            if may_be_transient(self.plan, served, verified_hash):  # clients may have written since the API came back
+                served = evaluate_api_servers(
+                    self.plan, responses, verified_hash, await count_objects(cluster, self.plan)
+                )
             if not served.failures or cluster.stop.requested or cluster.clock.monotonic() - began_s >= SERVED_WAIT_S:
                 return served
             _show_failures(cluster, served.failures)
@@ -98,7 +102,11 @@ def _show_failures(cluster: Cluster, failures: Sequence[ApiFailure]) -> None:
 
 
 async def query_api_servers(
-    cluster: Cluster, plan: Plan, proof: Proof | None, wait_s: float, earlier: ApiCheckResult | None = None
+    cluster: Cluster,
+    plan: Plan,
+    verified_hash: VerifiedHash | None,
+    wait_s: float,
+    earlier: ApiCheckResult | None = None,
 ) -> tuple[ApiServerResponses, ...]:
     """Query all API servers, and retry for up to ``wait_s`` until their responses are as expected.
 
@@ -110,18 +118,18 @@ async def query_api_servers(
         return ()
     cluster.reporter.phase(VERIFY_LABEL, "check the Nodes, and the API servers' watches", tuple(scripts))
     if earlier is None or earlier.failures:
-        return await _poll_until_live(cluster, plan, scripts, proof, wait_s)
+        return await _poll_until_live(cluster, plan, scripts, verified_hash, wait_s)
     scripts = {host: without_counts(script) for host, script in scripts.items()}
-    responses = await _poll_until_live(cluster, plan, scripts, proof, wait_s)
+    responses = await _poll_until_live(cluster, plan, scripts, verified_hash, wait_s)
     return tuple(map(ApiServerResponses.with_counts_from, responses, earlier.answers))
 
 
 async def _poll_until_live(
-    cluster: Cluster, plan: Plan, scripts: Mapping[str, Script], proof: Proof | None, wait_s: float
+    cluster: Cluster, plan: Plan, scripts: Mapping[str, Script], verified_hash: VerifiedHash | None, wait_s: float
 ) -> tuple[ApiServerResponses, ...]:
     deadline = cluster.clock.monotonic() + wait_s
     responses = await _query_all(cluster, scripts)
-    while failures := liveness_failures(plan, responses, proof):
+    while failures := liveness_failures(plan, responses, verified_hash):
         if cluster.clock.monotonic() >= deadline or cluster.stop.requested:
             break
         _show_failures(cluster, failures)
@@ -138,11 +146,11 @@ async def _poll_until_live(
     return responses
 
 
-async def judge_with_recounts(
+async def evaluate_with_recounts(
     cluster: Cluster,
     plan: Plan,
     responses: Sequence[ApiServerResponses],
-    proof: Proof | None,
+    verified_hash: VerifiedHash | None,
     evidence: Evidence | None,
 ) -> tuple[ApiCheckResult, Evidence | None]:
     """Judge the API servers' responses, and return the result with the updated evidence.
@@ -150,10 +158,10 @@ async def judge_with_recounts(
     Short-lived objects can make an API server's counts differ from etcd's. While such differences are the only
     failures, the objects are counted again, up to a limit.
     """
-    served = judge_api_servers(plan, responses, proof, evidence)
+    served = evaluate_api_servers(plan, responses, verified_hash, evidence)
     scripts = api_server_queries(plan)
     for _ in range(_MAX_RECOUNTS):
-        if cluster.stop.requested or not may_be_transient(plan, served, proof):
+        if cluster.stop.requested or not may_be_transient(plan, served, verified_hash):
             break
         _show_failures(cluster, served.failures)
         await cluster.clock.sleep(_RECOUNT_INTERVAL_S)
@@ -161,8 +169,8 @@ async def judge_with_recounts(
             cluster, {old.host: without_watch(scripts[old.host]) for old in responses}, show_progress=False
         )
         evidence = evidence and await recount_objects(cluster, plan, evidence)
-        served = judge_api_servers(
-            plan, tuple(map(ApiServerResponses.with_renewals_from, newer, responses)), proof, evidence
+        served = evaluate_api_servers(
+            plan, tuple(map(ApiServerResponses.with_renewals_from, newer, responses)), verified_hash, evidence
         )
     return served, evidence
 
@@ -192,7 +200,7 @@ async def _query(cluster: Cluster, host: str, script: Script) -> ApiServerRespon
     return read_api_responses(host, output.text)
 
 
-def api_error(served: ApiCheckResult | None) -> UnprovenError | None:
+def api_error(served: ApiCheckResult | None) -> UnverifiedError | None:
     """Return the error to raise if the API servers failed their check, or else None.
 
     The error suggests a command that investigates the first failure.
@@ -200,7 +208,7 @@ def api_error(served: ApiCheckResult | None) -> UnprovenError | None:
     if served is None or not served.failures:
         return None
     failures = "; ".join(truncate_list([str(failure) for failure in served.failures]))
-    return UnprovenError(f"etcd is proven, the API is not: {failures}", served.next_step)
+    return UnverifiedError(f"etcd is proven, the API is not: {failures}", served.next_step)
 
 
 async def query_old_pods(cluster: Cluster, plan: Plan) -> tuple[OldPods, tuple[str, ...]]:

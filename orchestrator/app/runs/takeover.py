@@ -14,14 +14,14 @@ from orchestrator.adapters.runs.journal import is_abandoned
 from orchestrator.app.runs.history import RunState, refuse_live_holder, require_run
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.ids import local_run_directory
-from orchestrator.app.session.refusals import refuse_claimed
+from orchestrator.app.session.refusals import refuse_locked
 from orchestrator.core.hosts.host_facts import STALE_HEARTBEAT_S, HostFacts
 from orchestrator.core.model.parking import Parking
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.plans.master import build_masters
 from orchestrator.core.plans.pods import releases_after, with_kubelet_releases
-from orchestrator.core.plans.reconcile import median_live_claim
+from orchestrator.core.plans.reconcile import median_live_run_lock
 from orchestrator.core.plans.take_over import with_take_over
 from orchestrator.core.runs.markers import has_phase_started
 from orchestrator.core.scripts import scripts_used_by
@@ -69,7 +69,7 @@ async def find_predecessor(cluster: Cluster, run: str) -> Predecessor:
     Raises OrchestratorError if the run has no claim on any master.
     """
     state = await wait_until_abandoned(cluster, await require_run(cluster, run))
-    if not state.claims:
+    if not state.run_locks:
         raise RefusedError(f"run {run} holds no master: there is nothing to take over", suggest_command("status"))
     has_started_etcd = has_phase_started(state.records, PhaseName.START)
     try:
@@ -84,14 +84,14 @@ async def refuse_open_run(cluster: Cluster, observation: Observation, taken_over
     If that run can be taken over, the error explains how.
     """
     try:
-        refuse_claimed(observation, taken_over)
+        refuse_locked(observation, taken_over)
     except LockedError as error:
-        claims = [facts.markers.claim for facts in observation.facts_by_host.values() if facts.markers.claim]
-        is_running = any(claim.is_held for claim in claims)
-        runs = {claim.run for claim in claims}
+        run_locks = [facts.markers.run_lock for facts in observation.facts_by_host.values() if facts.markers.run_lock]
+        is_running = any(run_lock.is_held for run_lock in run_locks)
+        runs = {run_lock.run for run_lock in run_locks}
         if taken_over or is_running or len(runs) > 1:
             raise
-        run = claims[0].run
+        run = run_locks[0].run
         next_step = error.next_step
         with suppress(OrchestratorError):
             open_plan = await (await require_run(cluster, run)).read_likely_plan(cluster)
@@ -125,21 +125,21 @@ async def wait_until_abandoned(cluster: Cluster, state: RunState) -> RunState:
     Raises LockedError.
     """
     heartbeat_age_s = -1
-    while claim := median_live_claim(state.claims.values()):
-        assert claim.silent_s is not None
+    while run_lock := median_live_run_lock(state.run_locks.values()):
+        assert run_lock.silent_s is not None
         if is_abandoned(local_run_directory(cluster.inventory.cluster, state.run), state.newest_name):
             cluster.reporter.note(f"run {state.run}: its process on this laptop is gone; taking over")
             break
-        if claim.silent_s <= heartbeat_age_s:  # an unchanged age counts as alive, or this loop might never end
+        if run_lock.silent_s <= heartbeat_age_s:  # an unchanged age counts as alive, or this loop might never end
             refuse_live_holder(state)
-        heartbeat_age_s = claim.silent_s
+        heartbeat_age_s = run_lock.silent_s
         remaining_s = math.ceil(STALE_HEARTBEAT_S) - heartbeat_age_s
         cluster.reporter.note(
-            f"run {state.run}: the last heartbeat of {claim.laptop} was {heartbeat_age_s} s ago; "
+            f"run {state.run}: the last heartbeat of {run_lock.laptop} was {heartbeat_age_s} s ago; "
             f"taking over in {remaining_s} s unless another arrives"
         )
         await cluster.clock.sleep(min(HEARTBEAT_POLL_S, remaining_s))
         state = await require_run(cluster, state.run)
-        if not state.claims:
+        if not state.run_locks:
             raise LockedError(f"run {state.run} has ended meanwhile", suggest_command("status", state.run))
     return state

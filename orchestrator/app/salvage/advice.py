@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from orchestrator.app.salvage.remains import Remains
 from orchestrator.app.salvage.request import SalvageRequest
 from orchestrator.app.salvage.search import Salvaged, Search
+from orchestrator.app.salvage.surviving_data import SurvivingData
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.replay.sources import in_order_of_preference
 from orchestrator.core.text import group_reasons, printable
@@ -49,9 +49,9 @@ def _suggest_other(other: Salvaged, request: SalvageRequest, observation: Observ
 
 
 def nothing_salvaged_error(
-    search: Search, remains: Remains, request: SalvageRequest, observation: Observation
+    search: Search, surviving_data: SurvivingData, request: SalvageRequest, observation: Observation
 ) -> OrchestratorError:
-    reasons = {**remains.failed, **search.unused, **observation.reasons}
+    reasons = {**surviving_data.failed, **search.unused, **observation.reasons}
     text = "; ".join(group_reasons(reasons))
     message = f"nothing salvaged: {printable(text) or 'no database and no WAL was found'}"
     tried = f"{request.only_host}:{request.directory}"

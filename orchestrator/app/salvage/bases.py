@@ -10,9 +10,9 @@ from pathlib import Path
 
 from orchestrator.adapters.replay.files import write_snapshot
 from orchestrator.adapters.stores.spool import Spool
-from orchestrator.app.salvage.remains import Remains
 from orchestrator.app.salvage.request import SalvageRequest
 from orchestrator.app.salvage.search import Base, Search
+from orchestrator.app.salvage.surviving_data import SurvivingData
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.ids import new_run_id
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
@@ -52,7 +52,7 @@ class Bases:
     request: SalvageRequest
     session: Session
     cluster: Cluster
-    remains: Remains
+    surviving_data: SurvivingData
     search: Search
     spool: Spool
 
@@ -64,7 +64,7 @@ class Bases:
         if self.request.backup:
             await self._try_backups(self.request.backup, is_named=True)
         for backups in self._usual_backups():
-            if self.remains.masters and self._needs_more_backups():
+            if self.surviving_data.masters and self._needs_more_backups():
                 await self._try_backups(backups, is_named=False)
 
     def _usual_backups(self) -> Iterator[SnapshotRequest]:
@@ -76,32 +76,32 @@ class Bases:
         yield SnapshotRequest(LatestScheduled(), self.request.identity)
 
     async def _try_wanted_data(self) -> None:
-        for database in self.remains.databases:
+        for database in self.surviving_data.databases:
             if self._is_wanted(database):
                 await self._try_database(database)
         for source in in_order_of_preference(self.search.wanted_wals):
             await self._try_empty_database(source)
 
     async def _try_other_data(self) -> None:
-        for database in self.remains.databases:
+        for database in self.surviving_data.databases:
             if not self._is_wanted(database):
                 await self._try_database(database)
         if self.search.is_complete or await self.search.follows_a_restore():
             return
-        for source in in_order_of_preference(self.remains.wals):
+        for source in in_order_of_preference(self.surviving_data.wals):
             if not (self.request.wants(source) or source.kept_by):
                 await self._try_empty_database(source)
 
     def _needs_more_backups(self) -> bool:
         if not self.search.is_complete:
             return True
-        has_majority = self.cluster.inventory.is_majority(len(self.remains.candidates))
+        has_majority = self.cluster.inventory.is_majority(len(self.surviving_data.candidates))
         return not self.request.only_host and may_have_newer_backup(self.search.wanted_wals, has_majority=has_majority)
 
     def _is_wanted(self, database: StoredDatabase) -> bool:
         if self.request.directory:
             return is_within(database.path, self.request.directory)
-        return self.remains.is_own(database)
+        return self.surviving_data.is_own(database)
 
     def _may_get_further(self, database: StoredDatabase) -> bool:
         """Rule out what needs no download: a database is never ahead of its own intact WAL."""
@@ -109,9 +109,9 @@ class Bases:
             return True
         if self.request.directory:
             return False
-        if self.remains.is_own(database):
-            return self.remains.candidate_on(database.host) is None
-        own_wal = database.own_wal(self.remains.wals)
+        if self.surviving_data.is_own(database):
+            return self.surviving_data.candidate_on(database.host) is None
+        own_wal = database.own_wal(self.surviving_data.wals)
         is_behind = bool(own_wal and own_wal.end and own_wal.end[1] <= self.search.best.reach.index)
         return not (database.is_kept_by_run or is_behind)
 
@@ -123,11 +123,11 @@ class Bases:
         snapshot = self.search.open(base) if base else None
         if base and snapshot:
             await self.search.try_base(base, snapshot, spool)
-        candidate = self.remains.candidate_on(database.host) if self.remains.is_own(database) else None
+        candidate = self.surviving_data.candidate_on(database.host) if self.surviving_data.is_own(database) else None
         if candidate and snapshot:
             await self._try_with_etcd(candidate, snapshot, spool)
         elif candidate:
-            self.remains.failed[candidate.host] = "its database cannot be read"
+            self.surviving_data.failed[candidate.host] = "its database cannot be read"
 
     async def _download(self, database: StoredDatabase, spool: Spool) -> Base | None:
         self.cluster.reporter.note(f"reading {database}")
@@ -137,7 +137,7 @@ class Bases:
             self.search.rejected[str(database)] = error.reason
             return None
         is_wanted = self._is_wanted(database)
-        is_alone = is_wanted or self.remains.is_own(database) or posixpath.basename(database.path) != "db"
+        is_alone = is_wanted or self.surviving_data.is_own(database) or posixpath.basename(database.path) != "db"
         return Base(
             ReadableSnapshot(spool.part_path("base"), str(database), spool=spool),
             database.host,
@@ -148,9 +148,9 @@ class Bases:
         )
 
     async def _fetch(self, database: StoredDatabase, spool: Spool) -> None:
-        facts = self.remains.masters[database.host]
+        facts = self.surviving_data.masters[database.host]
         # A busy member changes a large file faster than it can be copied.
-        if self.remains.is_own(database) and facts.member.has_quorum and not facts.volume.is_unused:
+        if self.surviving_data.is_own(database) and facts.member.has_quorum and not facts.volume.is_unused:
             with suppress(SnapshotJobError):  # a copy may still work, as it needs no login to etcd
                 await take_snapshot(self.cluster, facts, spool, "base", new_run_id(self.cluster.clock))
                 return
@@ -166,19 +166,19 @@ class Bases:
         spool = self.session.new_spool()
         name = f"an empty database, where {source} begins"
         try:
-            buckets = empty_database(founding, self.remains.masters[source.host].member.version)
+            buckets = empty_database(founding, self.surviving_data.masters[source.host].member.version)
         except WalError as error:
             self.search.rejected[name] = str(error)
             return
         write_snapshot(spool.part_path("base"), buckets, _PAGE_BYTES, UNCONFIRMED_TRANSACTION)
         file = ReadableSnapshot(spool.part_path("base"), name, spool=spool)
         selector = "" if source.kind is WalPlace.ARCHIVE else str(source)
-        later = [other for other in self.remains.wals if other.segments[0].first_index > len(founding)]
+        later = [other for other in self.surviving_data.wals if other.segments[0].first_index > len(founding)]
         base = Base(file, source.host, selector=selector)
         if (snapshot := self.search.open(base)) is None:
             return
         await self.search.try_base(base, snapshot, spool, [source, *later])
-        if source.kind is WalPlace.LIVE and (candidate := self.remains.candidate_on(source.host)):
+        if source.kind is WalPlace.LIVE and (candidate := self.surviving_data.candidate_on(source.host)):
             await self._try_with_etcd(replace(candidate, starts_empty=True), snapshot, spool)
 
     async def _try_with_etcd(self, candidate: SalvageCandidate, database: ParsedSnapshot, spool: Spool) -> None:
@@ -191,13 +191,13 @@ class Bases:
             return
         own_wal = [source for source in self.search.wanted_wals if source.host == host]
         if reason := await self.search.find_mismatch(database, own_wal, spool):
-            self.remains.failed.setdefault(host, f"its WAL does not continue its database ({reason})")
+            self.surviving_data.failed.setdefault(host, f"its WAL does not continue its database ({reason})")
             return
         self.cluster.reporter.note(f"salvaging the data of {host}: {candidate.description}")
         try:
             path = await self._open_on_master(candidate)
         except SnapshotJobError as error:
-            self.remains.failed[host] = error.reason
+            self.surviving_data.failed[host] = error.reason
             self.cluster.reporter.note(f"{host}: {error}")
             return
         start = "an empty database" if candidate.starts_empty else "the database"
@@ -206,7 +206,7 @@ class Bases:
 
     async def _open_on_master(self, candidate: SalvageCandidate) -> Path:
         """Return the snapshot that etcd makes from a copy of the member's data. Raises SnapshotJobError."""
-        facts = self.remains.masters[candidate.host]
+        facts = self.surviving_data.masters[candidate.host]
         etcd = facts.member.config
         assert etcd is not None
         name = f"{self.request.path.stem}-{candidate.host}"

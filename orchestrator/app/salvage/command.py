@@ -12,13 +12,13 @@ from dataclasses import replace
 
 from orchestrator.adapters.objects.kubernetes_schema import read_schema
 from orchestrator.adapters.stores.directory import BackupDirectory
-from orchestrator.app.diagnosis.rivals import confirm_rivals
+from orchestrator.app.diagnosis.split_brain import confirm_split_brain
 from orchestrator.app.replay.wal import WalAccess
 from orchestrator.app.salvage.advice import nothing_salvaged_error, refuse_if_started_empty, suggest_plan
 from orchestrator.app.salvage.bases import Bases
-from orchestrator.app.salvage.remains import find_remains
 from orchestrator.app.salvage.request import SalvageRequest
 from orchestrator.app.salvage.search import Search
+from orchestrator.app.salvage.surviving_data import find_surviving_data
 from orchestrator.app.session import refusals
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
@@ -30,7 +30,7 @@ from orchestrator.app.sources.remote_snapshot import SnapshotJobError, verify_do
 from orchestrator.core.backups.catalog import describe_backup
 from orchestrator.core.checks.origin import is_data_of_master, without_origin
 from orchestrator.core.checks.split import guard_salvage
-from orchestrator.core.hosts.roster import Roster
+from orchestrator.core.hosts.membership import Membership
 from orchestrator.core.replay.salvage_choice import Standing
 from orchestrator.core.replay.sources import is_within
 from orchestrator.core.report.backups.results import SalvageResult
@@ -58,13 +58,15 @@ async def salvage(request: SalvageRequest, session: Session) -> SalvageResult:
         request = replace(request, includes_member=is_within(named.member.config.member_path, request.directory))
     at_utc = cluster.clock.now_utc()
     directory = BackupDirectory(request.path.parent)
-    remains = await find_remains(cluster, observation.facts_by_host, request)
-    wal = WalAccess(remains.wals, cluster.reporter, cluster, observation.facts_by_host, identity=request.identity)
-    search = Search(wal, [source for source in remains.wals if request.wants(source)], request.etcd)
+    surviving_data = await find_surviving_data(cluster, observation.facts_by_host, request)
+    wal = WalAccess(
+        surviving_data.wals, cluster.reporter, cluster, observation.facts_by_host, identity=request.identity
+    )
+    search = Search(wal, [source for source in surviving_data.wals if request.wants(source)], request.etcd)
     try:
-        await Bases(request, session, cluster, remains, search, directory.spool).try_all()
+        await Bases(request, session, cluster, surviving_data, search, directory.spool).try_all()
         if (best := search.best) is None:
-            raise nothing_salvaged_error(search, remains, request, observation)
+            raise nothing_salvaged_error(search, surviving_data, request, observation)
         if not request.directory:
             await refuse_if_started_empty(search, best, request, observation)
         part = best.path
@@ -74,7 +76,7 @@ async def salvage(request: SalvageRequest, session: Session) -> SalvageResult:
         settings = SettingsReader()
         root_ca = RootCaReader()
         snapshot = verify_download(part, settings, root_ca)
-        facts = remains.masters.get(best.base.host) or next(iter(remains.masters.values()))
+        facts = surviving_data.masters.get(best.base.host) or next(iter(surviving_data.masters.values()))
         cluster_id = next((source.owner.cluster_id for source in search.wanted_wals if source.owner), "")
         versions = settings.result().kubernetes_versions
         metadata = describe_backup(cluster.inventory.cluster, at_utc, facts, snapshot, cluster_id, versions)
@@ -85,13 +87,13 @@ async def salvage(request: SalvageRequest, session: Session) -> SalvageResult:
     except SnapshotJobError as error:
         raise OrchestratorError(f"nothing salvaged: {error}") from error
     finally:
-        for suffix in ("", *(f"-{host}" for host in remains.masters)):
+        for suffix in ("", *(f"-{host}" for host in surviving_data.masters)):
             directory.spool.discard(f"{request.path.stem}{suffix}")
     return SalvageResult(
         str(request.path),
         metadata,
-        remains.candidates,
-        remains.failed,
+        surviving_data.candidates,
+        surviving_data.failed,
         observation.reasons,
         best.reach.base,
         search.measure_loss(),
@@ -108,11 +110,11 @@ async def _observe_masters(cluster: Cluster, request: SalvageRequest) -> Observa
     a rival, and no other data is named.
     """
     observation = await cluster.observe([host.name for host in cluster.inventory.masters], all_must_answer=False)
-    refusals.refuse_claimed(observation)
+    refusals.refuse_locked(observation)
     refusals.refuse_ambiguous_etcd(observation)
     if not request.directory:
-        roster = Roster(cluster.inventory, observation.facts_by_host)
-        enforce_guard(guard_salvage(roster, await confirm_rivals(cluster, roster), request.only_host))
+        membership = Membership(cluster.inventory, observation.facts_by_host)
+        enforce_guard(guard_salvage(membership, await confirm_split_brain(cluster, membership), request.only_host))
     return observation
 
 

@@ -12,7 +12,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, replace
 
 from orchestrator.app.session.cluster import Cluster
-from orchestrator.app.session.refusals import refuse_blocked, refuse_claimed
+from orchestrator.app.session.refusals import refuse_blocked, refuse_locked
 from orchestrator.core.backups.catalog import recorded_kubernetes_versions
 from orchestrator.core.checks.backup_metadata import check_metadata
 from orchestrator.core.checks.bindings import check_snapshot_bindings
@@ -118,7 +118,7 @@ async def verify_presumed_lost(cluster: Cluster, plan: Plan) -> None:
         return
     cluster.reporter.note(f"making sure that there is no answer from {join_names(sorted(cluster.presumed_lost))}")
     observation = await cluster.observe(cluster.presumed_lost)
-    refuse_claimed(observation, plan.undoes)
+    refuse_locked(observation, plan.undoes)
     findings = [
         apply_overrides(finding, frozenset(plan.overrides))
         for finding in check_left_out_masters(cluster.inventory, observation.facts_by_host)

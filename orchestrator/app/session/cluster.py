@@ -72,7 +72,7 @@ class Cluster:
     log_in: Callable[[Sequence[str], bool], Awaitable[Connections]] | None = None
     presumed_lost: frozenset[str] = frozenset()
     started_s: float = 0.0
-    was_unclaimed: bool = False
+    was_unlocked: bool = False
     inventory_path: str = ""
     render: Render = render_nothing
     archived_keys: tuple[bytes, ...] = field(default=(), repr=False)
@@ -185,9 +185,11 @@ class Cluster:
             self.reporter.note(f"warning: {warning}")
         self.inventory = complete_inventory(self.inventory, observation.facts_by_host, {})
         unclaimed = {
-            name for name, facts in observation.facts_by_host.items() if not (facts.markers.claim or facts.markers.hold)
+            name
+            for name, facts in observation.facts_by_host.items()
+            if not (facts.markers.run_lock or facts.markers.hold)
         }
-        self.was_unclaimed = all(host.name in unclaimed for host in self.inventory.hosts_to_stop)
+        self.was_unlocked = all(host.name in unclaimed for host in self.inventory.hosts_to_stop)
         return observation
 
     def assuming(self, manifests: Mapping[str, Mapping[str, str]]) -> AbstractContextManager[None]:

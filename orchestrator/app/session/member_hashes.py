@@ -1,4 +1,4 @@
-"""Download the snapshots from which `core.proof.snapshot_hashes` computes the hashes of old etcd members."""
+"""Download the snapshots from which `core.verification.snapshot_hashes` computes the hashes of old etcd members."""
 
 from __future__ import annotations
 
@@ -12,10 +12,10 @@ from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.sudo_log import warn_of_sudo_log
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.outcome import Output
-from orchestrator.core.model.proof import RestoredState
-from orchestrator.core.proof import snapshot_hashes
+from orchestrator.core.model.restored_state import RestoredState
 from orchestrator.core.text import join_lines, printable
 from orchestrator.core.timeouts import COPY_S
+from orchestrator.core.verification import snapshot_hashes
 from orchestrator.errors import OrchestratorError
 from orchestrator.etcd.snapshot import ParsedSnapshot
 from orchestrator.ports import HostReadError

@@ -12,7 +12,7 @@ from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.applications import Applications, Protection
 from orchestrator.core.model.cost import Cost
 from orchestrator.core.model.finding import Finding
-from orchestrator.core.model.newcomer import Newcomer
+from orchestrator.core.model.new_master import NewMasterSettings
 from orchestrator.core.model.parking import Parking
 from orchestrator.core.model.plan import Estimate, Phase, Plan, PlanKind, StrategyName, ToolFile
 from orchestrator.core.model.rebuild import Rebuild
@@ -40,7 +40,7 @@ class OptionalPlanFields(TypedDict, total=False):
     snapshot_path: str
     settings: PlannedSettings
     rebuild: Rebuild | None
-    newcomer: Newcomer
+    newcomer: NewMasterSettings
     replay: ReplayFacts | None
     inventory_path: str
     overrides: tuple[str, ...]

@@ -12,16 +12,16 @@ from orchestrator.engine.observe import Observation
 from orchestrator.errors import Change, LockedError, NextStep, RefusedError, suggest_command, suggest_variant
 
 
-def refuse_claimed(observation: Observation, taken_over: str = "") -> None:
+def refuse_locked(observation: Observation, taken_over: str = "") -> None:
     """Raise LockedError if a host is claimed (reserved) by an unfinished run, such as a restore.
 
     Only one run is allowed at a time. The run with the id ``taken_over`` is tolerated, because the caller replaces it.
     """
     for name, facts in observation.facts_by_host.items():
-        if (claim := facts.markers.claim) and claim.run != taken_over:
+        if (run_lock := facts.markers.run_lock) and run_lock.run != taken_over:
             raise LockedError(
-                f"{name} is held by run {claim.run} of {claim.laptop} since {claim.taken_at_utc}",
-                suggest_command("status", claim.run),
+                f"{name} is held by run {run_lock.run} of {run_lock.laptop} since {run_lock.taken_at_utc}",
+                suggest_command("status", run_lock.run),
             )
 
 

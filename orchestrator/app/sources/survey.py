@@ -18,8 +18,8 @@ from orchestrator.core.backups.catalog import (
 )
 from orchestrator.core.backups.foreign import (
     ListedFile,
-    Prospect,
     Skipped,
+    SnapshotLikelihood,
     Survey,
     newest_first,
     skip_by_name,
@@ -54,7 +54,7 @@ async def survey_directory(
             if strip_backup_suffix(file.name):
                 return await _describe(directory, file, sizes.get(metadata_path_for(file.name), 0))
             if not reads_left:
-                return Skipped(file.name, "not opened", Prospect.UNDECIDED)
+                return Skipped(file.name, "not opened", SnapshotLikelihood.UNDECIDED)
             reads_left -= 1
             return await _recognise(directory, file)
 
@@ -76,7 +76,7 @@ async def _walk(directory: ReadableDirectory) -> tuple[list[ListedFile], list[Sk
         except OrchestratorError as error:
             if not path:
                 raise
-            skipped.append(Skipped(f"{path}/", error.message, Prospect.UNREADABLE))
+            skipped.append(Skipped(f"{path}/", error.message, SnapshotLikelihood.UNREADABLE))
             return
         files.extend(replace(file, name=posixpath.join(path, file.name)) for file in found)
         for name in sorted(names, reverse=True):  # if the limit is reached, the oldest dates are left
@@ -92,7 +92,7 @@ async def _walk(directory: ReadableDirectory) -> tuple[list[ListedFile], list[Sk
         remaining -= len(batch)
         await asyncio.gather(*map(visit, batch))
     reason = f"not searched, after {_MAX_DIRECTORIES} other directories"
-    skipped += [Skipped(f"{path}/", reason, Prospect.UNREADABLE) for path in pending]
+    skipped += [Skipped(f"{path}/", reason, SnapshotLikelihood.UNREADABLE) for path in pending]
     return files, skipped
 
 
@@ -115,9 +115,9 @@ async def _recognise(directory: ReadableDirectory, file: ListedFile) -> StoredBa
     try:
         head = await directory.read_head(file.name, min(file.size_bytes, HEAD_BYTES))
         skip = skip_by_content(file, head)
-        if skip and skip.prospect is Prospect.UNDECIDED:
+        if skip and skip.prospect is SnapshotLikelihood.UNDECIDED:
             head = await directory.read_head(file.name, min(file.size_bytes, _LONG_HEAD_BYTES))
             skip = skip_by_content(file, head)
     except OrchestratorError as error:
-        return Skipped(file.name, error.message, Prospect.UNREADABLE)
+        return Skipped(file.name, error.message, SnapshotLikelihood.UNREADABLE)
     return skip or StoredBackup(file.name, taken_at_s=0, good=False, file=file.name, size_bytes=file.size_bytes)

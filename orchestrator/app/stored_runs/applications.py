@@ -11,7 +11,7 @@ from orchestrator.app.session.live_keys import read_live_directory
 from orchestrator.core.applications.services import services_after_rollback, with_rollback_effects
 from orchestrator.core.cost.live_keys import newest_serving_member
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.hosts.pods import PodCensus
+from orchestrator.core.hosts.pods import PodListing
 from orchestrator.core.leaders.protection import leaders_after_rollback
 from orchestrator.core.leaders.wording import with_leaders
 from orchestrator.core.model.applications import Applications
@@ -21,8 +21,8 @@ from orchestrator.kubernetes.outline_store import OutlineStore
 
 
 async def with_services(
-    cluster: Cluster, restore: Plan, facts_by_host: Mapping[str, HostFacts], pods: PodCensus
-) -> PodCensus:
+    cluster: Cluster, restore: Plan, facts_by_host: Mapping[str, HostFacts], pods: PodListing
+) -> PodListing:
     """Add the Services whose pods a rollback replaces, if the live EndpointSlices can be read."""
     member = newest_serving_member(facts_by_host)
     if member is None or restore.cost is None or restore.parking is None:
@@ -37,7 +37,7 @@ async def with_services(
 
 
 async def forecast_rollback(
-    cluster: Cluster, restore: Plan, facts_by_host: Mapping[str, HostFacts], pods: PodCensus
+    cluster: Cluster, restore: Plan, facts_by_host: Mapping[str, HostFacts], pods: PodListing
 ) -> Applications:
     assert restore.applications is not None
     applications = with_rollback_effects(restore.applications.after_rollback(), pods.services)

@@ -14,7 +14,7 @@ from orchestrator.app.runs.snapshot_copy import StaleCopyError
 from orchestrator.app.runs.takeover import find_predecessor
 from orchestrator.app.session.checking import restore_method, run_preflight
 from orchestrator.app.session.cluster import Cluster
-from orchestrator.app.session.refusals import refuse_blocked, refuse_claimed
+from orchestrator.app.session.refusals import refuse_blocked, refuse_locked
 from orchestrator.app.session.session import Session
 from orchestrator.app.stored_runs.extensions import extension_for
 from orchestrator.core.checks.bump import stale_bump_reason
@@ -91,7 +91,7 @@ async def refuse_stale_plan(cluster: Cluster, plan: Plan, manifests: ManifestTex
             raise NotConfirmedError(
                 f"plan already used: run {plan.run} exists on {name}", suggest_command("status", plan.run)
             )
-    refuse_claimed(preflight.observation, plan.undoes)
+    refuse_locked(preflight.observation, plan.undoes)
     refuse_blocked(preflight.findings, restore_choices(plan), plan.overrides)
     changes = _describe_changes(cluster, plan, binding_facts(cluster.inventory, preflight.observation.facts_by_host))
     changes += await _changed_manifests(cluster, plan)
@@ -106,8 +106,10 @@ async def _changed_manifests(cluster: Cluster, plan: Plan) -> list[str]:
     if plan.settings is None:
         return []
     planned = plan.settings.manifests_sha256
-    today = (await cluster.observe(planned, with_members=False)).facts_by_host
-    return [f"{host}: a manifest changed" for host, facts in today.items() if manifests_sha256(facts) != planned[host]]
+    current = (await cluster.observe(planned, with_members=False)).facts_by_host
+    return [
+        f"{host}: a manifest changed" for host, facts in current.items() if manifests_sha256(facts) != planned[host]
+    ]
 
 
 def _describe_changes(cluster: Cluster, plan: Plan, current_facts: tuple[MasterFacts, ...]) -> list[str]:

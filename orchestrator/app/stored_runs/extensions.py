@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from orchestrator.app.join.carried_settings import NewcomerRun
+from orchestrator.app.join.carried_settings import NewMasterRun
 from orchestrator.app.old_settings.manifests import OldSettingsRun
 from orchestrator.app.put_back.bundles import BundleRun
 from orchestrator.app.rebuild.run import RebuildRun
@@ -18,5 +18,5 @@ def extension_for(plan: Plan) -> type[RunExtension]:
     if plan.manifests:
         return OldSettingsRun
     if plan.newcomer:
-        return NewcomerRun
+        return NewMasterRun
     return RunExtension

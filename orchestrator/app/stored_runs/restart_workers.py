@@ -32,8 +32,8 @@ from orchestrator.core.plans.workers import (
     plan_worker_restart,
 )
 from orchestrator.core.report.runs.result import CompletedRun
-from orchestrator.core.runs.api_access import access_finding, judge_access
-from orchestrator.core.runs.way_out import KEEP_RUNNING
+from orchestrator.core.runs.api_access import access_finding, evaluate_access
+from orchestrator.core.runs.unresumable import KEEP_RUNNING
 from orchestrator.core.text import with_advice
 from orchestrator.errors import (
     LockedError,
@@ -60,7 +60,7 @@ async def restart_workers(request: RestartRequest, session: Session) -> Complete
     cluster = with_restart_policy(cluster, request.policy)
     if unfinished:
         return await continue_run(
-            session, cluster, unfinished.run, Attempt(needs_proven_api=False, overrides=request.overrides)
+            session, cluster, unfinished.run, Attempt(needs_verified_api=False, overrides=request.overrides)
         )
     plan = await plan_workers(cluster, request.overrides)
     await confirm_plan(session, plan)
@@ -81,7 +81,7 @@ async def plan_workers(cluster: Cluster, overrides: frozenset[str] = frozenset()
     """Build a plan that only restarts the workers. Raises RefusedError if their pods might not start again."""
     overrides |= {Check.QUORUM_HEALTHY, Check.VOLUMES_POLICY, Check.STATE_IN_MEMORY}  # no master stops
     preflight = await checking.run_preflight(cluster, None, overrides, checking.method_without_tool(cluster))
-    refusals.refuse_claimed(preflight.observation)
+    refusals.refuse_locked(preflight.observation)
     refusals.refuse_blocked(preflight.findings)
     run = new_run_id(cluster.clock)
     facts_by_host = preflight.observation.facts_by_host
@@ -106,7 +106,7 @@ async def _check_api_access(cluster: Cluster, phases: Sequence[Phase]) -> list[F
         output = await cluster.query_briefly(query.host, query.call)
         if output.failure:
             return None
-        fault = judge_access(output)
+        fault = evaluate_access(output)
         return access_finding(query.host, fault) if fault else None
 
     (restart,) = (phase for phase in phases if phase.name is PhaseName.WORKERS)

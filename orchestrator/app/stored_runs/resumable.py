@@ -21,7 +21,7 @@ from orchestrator.core.plans.trust import foreign_parts
 from orchestrator.core.runs.late import late_masters, late_refusal_reason
 from orchestrator.core.runs.phases import last_started_phase
 from orchestrator.core.runs.status import is_released, masters_without_markers, missing_markers
-from orchestrator.core.runs.way_out import explain_way_out, way_out_command
+from orchestrator.core.runs.unresumable import explain_fallback, fallback_command
 from orchestrator.core.text import join_names, printable
 from orchestrator.errors import HaltedError, LockedError, RefusedError, suggest_command
 from orchestrator.formats import NEWER_RELEASE_MESSAGE, is_newer
@@ -62,13 +62,13 @@ def refuse_unrunnable(loaded: LoadedRun) -> None:
     plan = loaded.plan
     cluster = loaded.cluster
     refuse_undone(loaded.state)
-    next_step = way_out_command(plan, _current_phase(plan, loaded.state))
+    next_step = fallback_command(plan, _current_phase(plan, loaded.state))
     if not plan.can_run:
         if is_released(plan, loaded.state.records):
             raise RefusedError(f"run {plan.run} is complete: there is nothing to resume", suggest_command("runs"))
         raise HaltedError(
             f"run {plan.run} was planned by the first release of 0.1.0, whose steps this release cannot continue; "
-            f"{explain_way_out(next_step)}",
+            f"{explain_fallback(next_step)}",
             next_step,
         )
     foreign = () if loaded.is_ours else foreign_parts(plan, cluster.inventory, cluster.scripts)
@@ -81,7 +81,7 @@ def refuse_unrunnable(loaded: LoadedRun) -> None:
             f"the masters' plan of run {plan.run} has parts that are not from this program or from your inventory: "
             f"{join_names(foreign)}; it names {printable(plan.made_by)}, and this is {release_label()}; "
             "resume from the "
-            f"laptop that started the run, or with its build and inventory; otherwise {explain_way_out(next_step)}",
+            f"laptop that started the run, or with its build and inventory; otherwise {explain_fallback(next_step)}",
             next_step,
         )
 
@@ -105,14 +105,14 @@ def require_markers(plan: Plan, state: RunState, late: Collection[str]) -> None:
         raise HaltedError(
             "; ".join(f"{host}: {loss}" for host, loss in losses.items())
             + f"; put its {state_directory} back and resume, or give the run up",
-            way_out_command(plan, _current_phase(plan, state), avoid=losses),
+            fallback_command(plan, _current_phase(plan, state), avoid=losses),
         )
 
 
 def require_enough_masters(plan: Plan, state: RunState) -> None:
     """Raise RefusedError if too few masters are left to finish this restore."""
     if plan.kind is PlanKind.RESTORE:
-        refuse_minority(plan, way_out_command(plan, _current_phase(plan, state), avoid=_left_out_names(plan)))
+        refuse_minority(plan, fallback_command(plan, _current_phase(plan, state), avoid=_left_out_names(plan)))
 
 
 def require_late_allowed(plan: Plan, state: RunState, late: Collection[str]) -> None:

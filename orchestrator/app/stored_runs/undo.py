@@ -39,7 +39,7 @@ from orchestrator.core.checks.returning_files import (
 )
 from orchestrator.core.hosts.completion import complete_from_plan
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.hosts.pods import PodCensus, host_volume_words
+from orchestrator.core.hosts.pods import PodListing, host_volume_words
 from orchestrator.core.model.finding import Finding, apply_overrides
 from orchestrator.core.model.plan import Phase, Plan, PlanKind
 from orchestrator.core.model.step_name import PhaseName, StepName
@@ -50,7 +50,7 @@ from orchestrator.core.plans.trust import credible_records
 from orchestrator.core.plans.undo import abort, finish, rollback
 from orchestrator.core.plans.undo.finish import NothingLeftError
 from orchestrator.core.plans.undo.paths import with_planned_paths
-from orchestrator.core.plans.undo.pods import rollback_census, undo_parking
+from orchestrator.core.plans.undo.pods import rollback_pod_listing, undo_parking
 from orchestrator.core.plans.undo.target import UndoTarget, describe_undo_loss, estimate_undo
 from orchestrator.core.report.plan.overview import PlanPreview
 from orchestrator.core.report.runs.result import CompletedRun
@@ -100,7 +100,7 @@ class PlannedUndo:
     kind: PlanKind
     target: LoadedRun
     facts_by_host: Mapping[str, HostFacts]
-    pods: PodCensus
+    pods: PodListing
     other_runs: tuple[str, ...] = ()
     overrides: tuple[str, ...] = ()
 
@@ -206,12 +206,12 @@ async def _plan_undo(
     loaded.cluster.inventory = complete_from_plan(loaded.cluster.inventory, undone.inventory, facts_by_host)
     # Two competing runs may each have claimed some masters, and either run may be unlocked.
     if kind is not PlanKind.UNLOCK:
-        _refuse_other_claims(loaded, facts_by_host)
+        _refuse_other_run_locks(loaded, facts_by_host)
     past = next((past for past in runs if past.plan.run == undone.run), None)
     other_runs = (
         runs_finished_with(past, runs, include_earlier_undos=sweeps) if past and kind is PlanKind.FINISH else ()
     )
-    pods = PodCensus()
+    pods = PodListing()
     if kind is PlanKind.ROLLBACK and undone.kind is PlanKind.RESTORE:
         pods = await _pods_since_restore(loaded, facts_by_host)
     plan = await _build_plan(kind, loaded, facts_by_host, pods, new_run_id(cluster.clock), other_runs)
@@ -231,13 +231,15 @@ async def _plan_undo(
     return PlannedUndo(plan, kind, loaded, facts_by_host, pods, other_runs, overridden)
 
 
-async def _pods_since_restore(loaded: LoadedRun, facts_by_host: Mapping[str, HostFacts]) -> PodCensus:
+async def _pods_since_restore(loaded: LoadedRun, facts_by_host: Mapping[str, HostFacts]) -> PodListing:
     cluster = loaded.cluster
     restore = loaded.plan
     pods = await read_host_pods(cluster, restore.volumes)
     replaced = await read_replaced_pods(restore, cluster.remotes, cluster.deadline)
-    census = rollback_census(restore, cluster.inventory, facts_by_host, pods, has_replaced_pods=bool(replaced))
-    return await with_services(cluster, restore, facts_by_host, census)
+    pod_listing = rollback_pod_listing(
+        restore, cluster.inventory, facts_by_host, pods, has_replaced_pods=bool(replaced)
+    )
+    return await with_services(cluster, restore, facts_by_host, pod_listing)
 
 
 async def _check_start(undo: Plan, loaded: LoadedRun, facts_by_host: Mapping[str, HostFacts]) -> tuple[Finding, ...]:
@@ -321,14 +323,14 @@ def _suggest_again(undo: PlannedUndo) -> NextStep:
     return suggest_command(undo.kind, undo.target.plan.run, override=undo.overrides)
 
 
-def _refuse_other_claims(loaded: LoadedRun, facts_by_host: Mapping[str, HostFacts]) -> None:
+def _refuse_other_run_locks(loaded: LoadedRun, facts_by_host: Mapping[str, HostFacts]) -> None:
     """Raise LockedError if another run has claimed a master."""
     for name in (host.name for host in loaded.cluster.inventory.masters):
         facts = facts_by_host[name]
-        if facts.markers.claim and facts.markers.claim.run != loaded.plan.run:
+        if facts.markers.run_lock and facts.markers.run_lock.run != loaded.plan.run:
             raise LockedError(
-                f"{name} is held by run {facts.markers.claim.run} of {facts.markers.claim.laptop}",
-                suggest_command("status", facts.markers.claim.run),
+                f"{name} is held by run {facts.markers.run_lock.run} of {facts.markers.run_lock.laptop}",
+                suggest_command("status", facts.markers.run_lock.run),
             )
 
 
@@ -336,7 +338,7 @@ async def _build_plan(
     kind: PlanKind,
     loaded: LoadedRun,
     facts_by_host: Mapping[str, HostFacts],
-    pods: PodCensus,
+    pods: PodListing,
     run: str,
     other_runs: Sequence[str],
 ) -> Plan:
@@ -363,7 +365,7 @@ async def _build_plan(
         laptop=laptop_name(),
         records=state.records,
         leftovers=leftovers,
-        claims=state.claims,
+        run_locks=state.run_locks,
         holds=state.holds,
         other_leftovers={other: await find_leftovers(cluster, other, facts_by_host) for other in other_runs},
         down=await down_in_run(cluster, state, plan) if plan.undoes else {},

@@ -14,7 +14,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from hashlib import sha256
 
-from orchestrator.core.applications.situation import Harm, Situation
+from orchestrator.core.applications.forecast_input import ForecastInput, Harm
 from orchestrator.core.applications.volumes import VOLUME
 from orchestrator.core.applications.writes import WRITTEN_KINDS
 from orchestrator.core.model.applications import EffectKind, ProtectiveWrite, WriteKind
@@ -30,19 +30,19 @@ Attachments = dict[str, Outline]
 """By name, which stands for one disk on one Node."""
 
 
-def attachment_harms(situation: Situation, others: Iterable[Harm]) -> Iterator[Harm]:
+def attachment_harms(forecast_input: ForecastInput, others: Iterable[Harm]) -> Iterator[Harm]:
     """``others`` are the harms whose writes add the newer Nodes and volumes."""
     writes = [write for harm in others for write in harm.writes]
     carried = {(WRITTEN_KINDS[write.kind], write.name): write for write in writes if write.is_from_live}
-    stored = _by_volume(situation.snapshot)
-    live = _by_volume(situation.live) if situation.live else stored
+    stored = _by_volume(forecast_input.snapshot)
+    live = _by_volume(forecast_input.live) if forecast_input.live else stored
     for volume in {*stored, *live}:
-        if situation.is_deleted(VOLUME, volume):
+        if forecast_input.is_deleted(VOLUME, volume):
             continue  # its disk is named as missing
-        if harm := _moved_disk_harm(situation, volume, stored.get(volume, {}), live.get(volume, {}), carried):
+        if harm := _moved_disk_harm(forecast_input, volume, stored.get(volume, {}), live.get(volume, {}), carried):
             yield harm
-    if not situation.has_current_objects:
-        yield from _mounted_elsewhere_harms(situation, live)
+    if not forecast_input.has_current_objects:
+        yield from _mounted_elsewhere_harms(forecast_input, live)
 
 
 def _by_volume(store: OutlineStore) -> dict[str, Attachments]:
@@ -54,14 +54,14 @@ def _by_volume(store: OutlineStore) -> dict[str, Attachments]:
 
 
 def _moved_disk_harm(
-    situation: Situation,
+    forecast_input: ForecastInput,
     volume: str,
     stored: Attachments,
     live: Attachments,
     carried: Mapping[tuple[str, str], ProtectiveWrite],
 ) -> Harm | None:
     newer = {name: one for name, one in live.items() if not _is_same(stored.get(name), one)}
-    ended = {name: one for name, one in stored.items() if situation.is_deleted(ATTACHMENT, name)}
+    ended = {name: one for name, one in stored.items() if forecast_input.is_deleted(ATTACHMENT, name)}
     if newer:
         what = f"is attached to {_nodes(newer)} without the snapshot's knowledge, so its pod may not get it"
     elif ended:
@@ -71,11 +71,11 @@ def _moved_disk_harm(
     harm = Harm(EffectKind.DISK_MOVED, f"volume {volume}", what)
     writes: list[ProtectiveWrite] = []
     for name, attachment in newer.items():
-        assert situation.live is not None
+        assert forecast_input.live is not None
         node = attachment.spec.nodeName
-        disk = _disk_name(situation.live, name, attachment)
+        disk = _disk_name(forecast_input.live, name, attachment)
         needed = [(VOLUME, volume), ("Node", node)]
-        is_complete = all(key in carried or situation.snapshot.get(*key) for key in needed)
+        is_complete = all(key in carried or forecast_input.snapshot.get(*key) for key in needed)
         if disk is None or not is_complete:
             return harm
         writes += [carried[key] for key in needed if key in carried]
@@ -83,16 +83,16 @@ def _moved_disk_harm(
         writes.append(ProtectiveWrite(kind=WriteKind.MARK_ATTACHED, name=node, argument=disk))
     for name, attachment in ended.items():
         node = attachment.spec.nodeName
-        disk = _disk_name(situation.snapshot, name, attachment)
+        disk = _disk_name(forecast_input.snapshot, name, attachment)
         writes.append(ProtectiveWrite(kind=WriteKind.REMOVE_ATTACHMENT, name=name, argument=volume))
-        if disk and situation.snapshot.get("Node", node) and ("Node", node) not in carried:
+        if disk and forecast_input.snapshot.get("Node", node) and ("Node", node) not in carried:
             writes.append(ProtectiveWrite(kind=WriteKind.MARK_DETACHED, name=node, argument=disk))
     return Harm(harm.kind, harm.subject, what, tuple(writes))
 
 
-def _is_same(stored: Outline | None, today: Outline) -> bool:
+def _is_same(stored: Outline | None, live_object: Outline) -> bool:
     # A disk that has come back to its Node may have another device there.
-    return stored is not None and stored.status.attachmentMetadata == today.status.attachmentMetadata
+    return stored is not None and stored.status.attachmentMetadata == live_object.status.attachmentMetadata
 
 
 def _nodes(attachments: Attachments) -> str:
@@ -114,9 +114,9 @@ def _disk_name(store: OutlineStore, name: str, attachment: Outline) -> str | Non
     return None
 
 
-def _mounted_elsewhere_harms(situation: Situation, recorded: Mapping[str, Attachments]) -> Iterator[Harm]:
+def _mounted_elsewhere_harms(forecast_input: ForecastInput, recorded: Mapping[str, Attachments]) -> Iterator[Harm]:
     """Find what the objects lack: a host mounts a disk that they attach only to other Nodes."""
-    for node, pods in situation.pods_by_node.items():
+    for node, pods in forecast_input.pods_by_node.items():
         mounted = {volume for pod in pods for volume in pod.volumes}
         for volume in mounted & recorded.keys():
             if all(attachment.spec.nodeName != node for attachment in recorded[volume].values()):

@@ -9,8 +9,8 @@ from collections.abc import Iterator, Mapping
 from functools import cache, partial
 from typing import NamedTuple
 
+from orchestrator.core.applications.forecast_input import ForecastInput
 from orchestrator.core.applications.pod_groups import PodGroup, PodGroups, Workload
-from orchestrator.core.applications.situation import Situation
 from orchestrator.core.text import join_names
 from orchestrator.kubernetes.outline_store import OutlineStore
 from orchestrator.kubernetes.outlines import Outline
@@ -44,10 +44,10 @@ def rewritten_sources(snapshot: OutlineStore, live: OutlineStore) -> Iterator[Da
                 yield DataSource(kind, name)
 
 
-def older_configuration(situation: Situation, groups: PodGroups) -> dict[Workload, str]:
+def older_configuration(forecast_input: ForecastInput, groups: PodGroups) -> dict[Workload, str]:
     """Return the rest of a sentence about each workload whose configuration goes back."""
-    snapshot = situation.snapshot
-    live = situation.live
+    snapshot = forecast_input.snapshot
+    live = forecast_input.live
     if live is None:
         return {}
     rewritten = set(rewritten_sources(snapshot, live))
@@ -89,9 +89,9 @@ def _describe_exchange(snapshot: OutlineStore, live: OutlineStore, workload: Wor
     if live.value(*workload) == snapshot.value(*workload):
         return None
     stored = {source for source, _ in _template_uses(snapshot, workload)}
-    today = {source for source, _ in _template_uses(live, workload)}
-    if stored - today and today - stored:
-        return f"goes back from {_join(today - stored)} to {_join(stored - today)}"
+    live_object = {source for source, _ in _template_uses(live, workload)}
+    if stored - live_object and live_object - stored:
+        return f"goes back from {_join(live_object - stored)} to {_join(stored - live_object)}"
     return None
 
 
@@ -101,10 +101,10 @@ def _join(sources: set[DataSource]) -> str:
 
 def _changed_keys(snapshot: OutlineStore, live: OutlineStore, source: DataSource) -> set[str] | None:
     stored = snapshot.get(*source)
-    today = live.get(*source)
-    if stored is None or today is None:
+    live_object = live.get(*source)
+    if stored is None or live_object is None:
         return None
-    return {key for key, _ in _entries(stored) ^ _entries(today)}
+    return {key for key, _ in _entries(stored) ^ _entries(live_object)}
 
 
 def _entries(source: Outline) -> set[tuple[str, str | bytes]]:

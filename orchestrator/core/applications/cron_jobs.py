@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from itertools import chain
 
 from orchestrator.core.applications.cron import latest_slot
-from orchestrator.core.applications.situation import MADE_AGAIN, Harm, Situation
+from orchestrator.core.applications.forecast_input import MADE_AGAIN, ForecastInput, Harm
 from orchestrator.core.model.applications import EffectKind, ProtectiveWrite, WriteKind
 from orchestrator.core.text import format_utc
 from orchestrator.kubernetes.outlines import Outline, has_finished, is_terminating
@@ -20,72 +20,74 @@ UNTIL_STOP_S = 60
 """How long working controllers are expected to go on after the plan. A longer time would skip runs without need."""
 
 
-def cron_job_harms(situation: Situation) -> Iterator[Harm]:
-    seen_runs_s = _runs_on_hosts(situation)
-    for name, cron_job in situation.snapshot.items("CronJob"):
-        today = situation.live_object("CronJob", name)
-        if situation.is_replaced("CronJob", name):
+def cron_job_harms(forecast_input: ForecastInput) -> Iterator[Harm]:
+    seen_runs_s = _runs_on_hosts(forecast_input)
+    for name, cron_job in forecast_input.snapshot.items("CronJob"):
+        live_object = forecast_input.live_object("CronJob", name)
+        if forecast_input.is_replaced("CronJob", name):
             yield Harm(EffectKind.REMOVED, f"CronJob {name}", MADE_AGAIN)
-        if cron_job.spec.suspend and today and not today.spec.suspend:
+        if cron_job.spec.suspend and live_object and not live_object.spec.suspend:
             yield Harm(EffectKind.REMOVED, f"CronJob {name}", "is suspended again")
         elif not (cron_job.spec.suspend or is_terminating(cron_job)):
-            yield from _active_cron_job_harms(situation, name, cron_job, seen_runs_s.get(name, 0))
-    for name in situation.created("CronJob"):
+            yield from _active_cron_job_harms(forecast_input, name, cron_job, seen_runs_s.get(name, 0))
+    for name in forecast_input.created("CronJob"):
         yield Harm(EffectKind.REMOVED, f"CronJob {name}", "is removed: the snapshot does not have it")
 
 
-def _runs_on_hosts(situation: Situation) -> dict[str, int]:
+def _runs_on_hosts(forecast_input: ForecastInput) -> dict[str, int]:
     """Return the time of each CronJob's last run that has left a pod. Its name has that time, in minutes."""
     runs_s: dict[str, int] = {}
-    for pod in chain.from_iterable(situation.pods_by_node.values()):
+    for pod in chain.from_iterable(forecast_input.pods_by_node.values()):
         match = _SCHEDULED_POD.fullmatch(pod.name)
-        if match and 60 * int(match[2]) <= situation.now_s:
+        if match and 60 * int(match[2]) <= forecast_input.now_s:
             name = f"{pod.namespace}/{match[1]}"
             runs_s[name] = max(runs_s.get(name, 0), 60 * int(match[2]))
     return runs_s
 
 
-def _active_cron_job_harms(situation: Situation, name: str, cron_job: Outline, seen_s: int) -> Iterator[Harm]:
+def _active_cron_job_harms(forecast_input: ForecastInput, name: str, cron_job: Outline, seen_s: int) -> Iterator[Harm]:
     subject = f"CronJob {name}"
-    today = situation.live_object("CronJob", name)
-    if situation.is_deleted("CronJob", name):
+    live_object = forecast_input.live_object("CronJob", name)
+    if forecast_input.is_deleted("CronJob", name):
         yield Harm(EffectKind.RETURNS, subject, "is scheduled again")
-    elif today and today.spec.suspend:  # it may be what has caused the restore
+    elif live_object and live_object.spec.suspend:  # it may be what has caused the restore
         write = ProtectiveWrite(kind=WriteKind.SUSPEND_CRON_JOB, name=name)
         yield Harm(EffectKind.RUNS_AGAIN, subject, "is scheduled again: it was suspended since", (write,))
-    run = _forgotten_run(situation, cron_job, today, seen_s)
+    run = _forgotten_run(forecast_input, cron_job, live_object, seen_s)
     if run is None:
         return
     run_s, sentence = run
-    if _would_repeat(cron_job, run_s, situation.now_s):
-        is_done = _has_ended(situation, name, today, run_s)
+    if _would_repeat(cron_job, run_s, forecast_input.now_s):
+        is_done = _has_ended(forecast_input, name, live_object, run_s)
         write = ProtectiveWrite(kind=WriteKind.SKIP_RUNS, name=name, argument=format_utc(run_s), is_done=is_done)
         yield Harm(EffectKind.RUNS_AGAIN, subject, f"{sentence} {write.argument}", (write,))
 
 
-def _has_ended(situation: Situation, name: str, today: Outline | None, run_s: int) -> bool:
+def _has_ended(forecast_input: ForecastInput, name: str, live_object: Outline | None, run_s: int) -> bool:
     job_name = f"{name}-{run_s // 60}"
-    if job := situation.live_object("Job", job_name):
+    if job := forecast_input.live_object("Job", job_name):
         return has_finished(job)
-    has_started = today is not None and today.status.lastScheduleTime.seconds >= run_s
-    return has_started and situation.is_deleted("Job", job_name)  # as a finished run is, by a history limit or a TTL
+    has_started = live_object is not None and live_object.status.lastScheduleTime.seconds >= run_s
+    return has_started and forecast_input.is_deleted(
+        "Job", job_name
+    )  # as a finished run is, by a history limit or a TTL
 
 
 def _forgotten_run(
-    situation: Situation, cron_job: Outline, today: Outline | None, seen_s: int
+    forecast_input: ForecastInput, cron_job: Outline, live_object: Outline | None, seen_s: int
 ) -> tuple[int, str] | None:
     """Return the time of the last run that the snapshot lacks, and the start of a sentence about it."""
     ran_s = seen_s
-    if today:
-        ran_s = max(ran_s, today.status.lastScheduleTime.seconds)
+    if live_object:
+        ran_s = max(ran_s, live_object.status.lastScheduleTime.seconds)
     else:
-        due_s = _latest_slot(cron_job, situation.stopped_s or situation.now_s)
+        due_s = _latest_slot(cron_job, forecast_input.stopped_s or forecast_input.now_s)
         if due_s and due_s > ran_s:
             return due_s, "may run again: it was due at"
     has_run = ran_s > _last_run_s(cron_job)
-    if today and situation.stopped_s is None and not today.spec.suspend:
-        coming_s = _latest_slot(today, situation.now_s + UNTIL_STOP_S)
-        if coming_s and coming_s > situation.now_s - UNTIL_STOP_S:
+    if live_object and forecast_input.stopped_s is None and not live_object.spec.suspend:
+        coming_s = _latest_slot(live_object, forecast_input.now_s + UNTIL_STOP_S)
+        if coming_s and coming_s > forecast_input.now_s - UNTIL_STOP_S:
             return coming_s, "runs again: it has run since, and is due at" if has_run else "may run twice: it is due at"
     if has_run:
         return ran_s, "runs again: it last ran at"

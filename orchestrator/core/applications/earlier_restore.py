@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator
 from dataclasses import replace
 
-from orchestrator.core.applications.situation import Situation
+from orchestrator.core.applications.forecast_input import ForecastInput
 from orchestrator.core.hosts.history import was_placed_later
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.pods import HostPod, belongs_to_any
@@ -47,35 +47,35 @@ def recreated_deployments(store: OutlineStore) -> set[str]:
     return {name for name, deployment in store.items("Deployment") if is_recreated(deployment)}
 
 
-def with_earlier_restore(situation: Situation, cost: Cost, open_run: str | None) -> Situation:
+def with_earlier_restore(forecast_input: ForecastInput, cost: Cost, open_run: str | None) -> ForecastInput:
     """Add what an earlier restore has left. ``open_run`` is an unfinished run that may have replaced the data."""
-    situation = replace(situation, parked_before=tuple(_parked_before(situation)))
-    if situation.parked_before:
-        situation = replace(situation, may_be_restored=True)
-    if situation.live is None or not situation.may_be_restored:
-        return situation
-    return replace(situation, live_note=_describe_lag(situation, cost, open_run) or situation.live_note)
+    forecast_input = replace(forecast_input, parked_before=tuple(_parked_before(forecast_input)))
+    if forecast_input.parked_before:
+        forecast_input = replace(forecast_input, may_be_restored=True)
+    if forecast_input.live is None or not forecast_input.may_be_restored:
+        return forecast_input
+    return replace(forecast_input, live_note=_describe_lag(forecast_input, cost, open_run) or forecast_input.live_note)
 
 
-def _describe_lag(situation: Situation, cost: Cost, open_run: str | None) -> str | None:
+def _describe_lag(forecast_input: ForecastInput, cost: Cost, open_run: str | None) -> str | None:
     if open_run:
         return f"the live objects come from the unfinished run {open_run}"
-    if situation.parked_before:
+    if forecast_input.parked_before:
         return "the live objects come from an earlier restore, whose pods are still parked"
-    if unbound_running_pods(situation):
+    if unbound_running_pods(forecast_input):
         return "the live objects come from an earlier restore, and the hosts still run other pods"
     is_compared = bool(cost.compared_with) and cost.one_history
-    if is_compared and "leases" not in situation.changed_resources:
+    if is_compared and "leases" not in forecast_input.changed_resources:
         return "the live objects come from an earlier restore, and no kubelet has reported since"
     return None
 
 
-def _parked_before(situation: Situation) -> Iterator[ParkedPod]:
-    live = situation.live
+def _parked_before(forecast_input: ForecastInput) -> Iterator[ParkedPod]:
+    live = forecast_input.live
     if live is None:
-        running = {pod.uid for pod in situation.running_pods()}
-        for parked in situation.inherited.pods:
-            if situation.may_be_restored and parked.uid not in running:
+        running = {pod.uid for pod in forecast_input.running_pods()}
+        for parked in forecast_input.inherited.pods:
+            if forecast_input.may_be_restored and parked.uid not in running:
                 yield parked.model_copy(update={"rivals": ()})
         return
     scheduler = SCHEDULER.encode()
@@ -87,17 +87,17 @@ def _parked_before(situation: Situation) -> Iterator[ParkedPod]:
             yield ParkedPod(name=name, uid=pod.metadata.uid, node=pod.status.nominatedNodeName)
 
 
-def unbound_running_pods(situation: Situation) -> list[str]:
+def unbound_running_pods(forecast_input: ForecastInput) -> list[str]:
     """Return the UIDs of the running pods that must not run twice, unless the live objects bind them to their hosts."""
-    if not situation.may_be_restored:
+    if not forecast_input.may_be_restored:
         return []
-    recreated = recreated_deployments(situation.snapshot)
+    recreated = recreated_deployments(forecast_input.snapshot)
     uids = []
-    for node, pods in situation.pods_by_node.items():
+    for node, pods in forecast_input.pods_by_node.items():
         for pod in pods:
             if not pod.containers or not must_not_run_twice(pod, recreated):
                 continue
-            live = situation.live_object("Pod", f"{pod.namespace}/{pod.name}")
+            live = forecast_input.live_object("Pod", f"{pod.namespace}/{pod.name}")
             if live is None or (live.metadata.uid, live.spec.nodeName) != (pod.uid, node):
                 uids.append(pod.uid)
     return sorted(uids)

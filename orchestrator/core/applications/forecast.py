@@ -8,14 +8,14 @@ from dataclasses import dataclass, field
 from orchestrator.core.applications.attachments import attachment_harms
 from orchestrator.core.applications.configuration import older_configuration
 from orchestrator.core.applications.cron_jobs import UNTIL_STOP_S, cron_job_harms
+from orchestrator.core.applications.dependencies import deletion_harms, network_harms, webhook_harms
+from orchestrator.core.applications.forecast_input import ForecastInput, Harm
 from orchestrator.core.applications.jobs import job_harms
 from orchestrator.core.applications.nodes import node_harms, unwatched_stateful_sets
 from orchestrator.core.applications.operators import operator_harms
 from orchestrator.core.applications.parking import choose_parking
 from orchestrator.core.applications.pod_groups import PodGroup, PodGroups, Workload
 from orchestrator.core.applications.services import ServiceForecast, service_harms
-from orchestrator.core.applications.situation import Harm, Situation
-from orchestrator.core.applications.surroundings import deletion_harms, network_harms, webhook_harms
 from orchestrator.core.applications.volumes import newer_volumes, volume_harms
 from orchestrator.core.applications.workloads import (
     SERVING_KINDS,
@@ -73,61 +73,61 @@ def no_forecast(snapshot: OutlineStore, reason: str) -> ApplicationForecast:
     return ApplicationForecast(applications, None if snapshot.is_all_unreadable("Pod") else known_by_node)
 
 
-def forecast_applications(situation: Situation, *, protects: bool) -> ApplicationForecast:
-    groups = PodGroups(situation)
-    doubts = older_configuration(situation, groups)
-    endpoints = ServiceForecast(situation, groups)
+def forecast_applications(forecast_input: ForecastInput, *, protects: bool) -> ApplicationForecast:
+    groups = PodGroups(forecast_input)
+    doubts = older_configuration(forecast_input, groups)
+    endpoints = ServiceForecast(forecast_input, groups)
     harms = [
         *service_harms(endpoints.services),
-        *operator_harms(situation, groups),
-        *volume_harms(situation),
-        *deletion_harms(situation),
-        *job_harms(situation, groups),
-        *cron_job_harms(situation),
-        *workload_harms(situation, groups),
-        *webhook_harms(situation, groups),
-        *node_harms(situation, groups),
-        *network_harms(situation),
+        *operator_harms(forecast_input, groups),
+        *volume_harms(forecast_input),
+        *deletion_harms(forecast_input),
+        *job_harms(forecast_input, groups),
+        *cron_job_harms(forecast_input),
+        *workload_harms(forecast_input, groups),
+        *webhook_harms(forecast_input, groups),
+        *node_harms(forecast_input, groups),
+        *network_harms(forecast_input),
         *(Harm(EffectKind.OLDER_CONFIGURATION, str(workload), what) for workload, what in doubts.items()),
     ]
-    harms += list(attachment_harms(situation, harms))
-    choice = choose_parking(situation, groups, _written_pods(harms) if protects else ())
+    harms += list(attachment_harms(forecast_input, harms))
+    choice = choose_parking(forecast_input, groups, _written_pods(harms) if protects else ())
     harms += choice.harms
     harms.sort(key=lambda harm: (_RANKS[harm.kind], harm.subject, harm.what))
     effects: list[Effect] = []
     writes: list[ProtectiveWrite] = []
     for harm in harms:
-        is_writable = bool(harm.writes) and not _is_encrypted(situation, harm)
+        is_writable = bool(harm.writes) and not _is_encrypted(forecast_input, harm)
         if is_writable:
             writes += harm.writes
         is_preventable = is_writable and not harm.remains
         if not (protects and is_preventable):
             effects.append(Effect(kind=harm.kind, subject=harm.subject, what=harm.what, is_preventable=is_preventable))
-    would_help = bool(writes) or situation.skipped_database
+    would_help = bool(writes) or forecast_input.skipped_database
     if not protects:
         writes.clear()
-    workloads = {f"{kind} {name}" for kind in SERVING_KINDS for name in situation.snapshot.names(kind)}
-    silent_nodes = _silent_nodes(situation)
-    ready = ready_workloads(situation.snapshot)
+    workloads = {f"{kind} {name}" for kind in SERVING_KINDS for name in forecast_input.snapshot.names(kind)}
+    silent_nodes = _silent_nodes(forecast_input)
+    ready = ready_workloads(forecast_input.snapshot)
     applications = Applications(
         effects=tuple(effects),
         unaffected=len(workloads - {effect.subject for effect in effects}),
-        ready=(*_with_doubts(ready, doubts), *other_ready_workloads(situation.snapshot, groups, doubts)),
-        ready_before=_ready_today(situation, ready),
+        ready=(*_with_doubts(ready, doubts), *other_ready_workloads(forecast_input.snapshot, groups, doubts)),
+        ready_before=_ready_live_workloads(forecast_input, ready),
         needs_protection=would_help and not protects,
         silent_nodes=silent_nodes,
-        unknown=tuple(_unknowns(situation, groups, silent_nodes)),
+        unknown=tuple(_unknowns(forecast_input, groups, silent_nodes)),
     )
-    gaps = tuple(_gaps(situation, harms)) if protects else ()
-    known_by_node = _restored_pods(situation, groups, writes)
+    gaps = tuple(_gaps(forecast_input, harms)) if protects else ()
+    known_by_node = _restored_pods(forecast_input, groups, writes)
     return ApplicationForecast(
         applications,
         known_by_node,
         tuple(dict.fromkeys(writes)),
         gaps,
-        situation.live,
-        tuple(newer_volumes(situation)),
-        find_sidecars(situation, groups),
+        forecast_input.live,
+        tuple(newer_volumes(forecast_input)),
+        find_sidecars(forecast_input, groups),
         endpoints.add_to(choice.parking),
         endpoints.services,
     )
@@ -144,87 +144,89 @@ def _written_pods(harms: Sequence[Harm]) -> set[str]:
     return {write.name for write in writes if WRITTEN_KINDS[write.kind] == "Pod"}
 
 
-def _ready_today(situation: Situation, in_snapshot: Readiness) -> tuple[ReadyWorkload, ...] | None:
-    live = situation.live
+def _ready_live_workloads(forecast_input: ForecastInput, in_snapshot: Readiness) -> tuple[ReadyWorkload, ...] | None:
+    live = forecast_input.live
     if live is None:
         return None
-    unchanged = {key: workload for key, workload in in_snapshot.items() if live.shares(situation.snapshot, *key)}
+    unchanged = {key: workload for key, workload in in_snapshot.items() if live.shares(forecast_input.snapshot, *key)}
     return tuple(ready_workloads(live, unchanged).values())
 
 
-def _is_encrypted(situation: Situation, harm: Harm) -> bool:
-    return edits_encrypted_value(harm.writes, situation.snapshot, situation.live)
+def _is_encrypted(forecast_input: ForecastInput, harm: Harm) -> bool:
+    return edits_encrypted_value(harm.writes, forecast_input.snapshot, forecast_input.live)
 
 
 def _restored_pods(
-    situation: Situation, groups: PodGroups, writes: Sequence[ProtectiveWrite]
+    forecast_input: ForecastInput, groups: PodGroups, writes: Sequence[ProtectiveWrite]
 ) -> Mapping[str, Collection[str]] | None:
-    if situation.snapshot.is_all_unreadable("Pod"):
+    if forecast_input.snapshot.is_all_unreadable("Pod"):
         return None
-    pods = (situation.snapshot.get("Pod", write.name) for write in writes if write.kind is WriteKind.REMOVE_POD)
+    pods = (forecast_input.snapshot.get("Pod", write.name) for write in writes if write.kind is WriteKind.REMOVE_POD)
     removed = {pod.metadata.uid for pod in pods if pod}
     return {node: [uid for uid in uids if uid not in removed] for node, uids in groups.known_by_node.items()}
 
 
-def _silent_nodes(situation: Situation) -> tuple[str, ...]:
-    nodes = {*(situation.live or situation.snapshot).names("Node"), *situation.workers}
-    return tuple(sorted(nodes.difference(situation.pods_by_node)))
+def _silent_nodes(forecast_input: ForecastInput) -> tuple[str, ...]:
+    nodes = {*(forecast_input.live or forecast_input.snapshot).names("Node"), *forecast_input.workers}
+    return tuple(sorted(nodes.difference(forecast_input.pods_by_node)))
 
 
-def _unknowns(situation: Situation, groups: PodGroups, silent_nodes: Sequence[str]) -> Iterator[str]:
+def _unknowns(forecast_input: ForecastInput, groups: PodGroups, silent_nodes: Sequence[str]) -> Iterator[str]:
     if silent_nodes:
         yield f"unknown: what runs on {join_names(silent_nodes)} (no answer, or not in the inventory)"
-    if unwatched := unwatched_stateful_sets(situation, groups):
+    if unwatched := unwatched_stateful_sets(forecast_input, groups):
         yield f"unknown: whether a pod of {join_names(unwatched)} runs twice, on a Node that the inventory omits"
-    if situation.live is None:
-        yield f"unknown: changes that no running pod shows, because {situation.live_note}"
-    elif situation.live_note:
-        yield f"unknown: the last changes, because {situation.live_note}"
-    if unreadable := _describe_unreadable(situation):
+    if forecast_input.live is None:
+        yield f"unknown: changes that no running pod shows, because {forecast_input.live_note}"
+    elif forecast_input.live_note:
+        yield f"unknown: the last changes, because {forecast_input.live_note}"
+    if unreadable := _describe_unreadable(forecast_input):
         yield f"unknown: {unreadable}"
 
 
-def _describe_unreadable(situation: Situation) -> str | None:
-    unreadable = situation.snapshot.unreadable
-    if situation.live:
-        unreadable = situation.live.unreadable | unreadable
+def _describe_unreadable(forecast_input: ForecastInput) -> str | None:
+    unreadable = forecast_input.snapshot.unreadable
+    if forecast_input.live:
+        unreadable = forecast_input.live.unreadable | unreadable
     if not unreadable:
         return None
     kinds = join_names([pluralize(len(names), f"{kind} object") for kind, names in sorted(unreadable.items())])
     return f"{kinds} (damaged, or encrypted with a key that no master has)"
 
 
-def _gaps(situation: Situation, harms: Sequence[Harm]) -> Iterator[str]:
-    if situation.live is None:
-        yield f"Nodes and volumes that were made or changed since, because {situation.live_note}"
-    elif situation.live_note:
-        yield f"the last changes, because {situation.live_note}"
-    if encrypted := [harm.subject for harm in harms if _is_encrypted(situation, harm)]:
+def _gaps(forecast_input: ForecastInput, harms: Sequence[Harm]) -> Iterator[str]:
+    if forecast_input.live is None:
+        yield f"Nodes and volumes that were made or changed since, because {forecast_input.live_note}"
+    elif forecast_input.live_note:
+        yield f"the last changes, because {forecast_input.live_note}"
+    if encrypted := [harm.subject for harm in harms if _is_encrypted(forecast_input, harm)]:
         yield f"what is encrypted at rest: {join_names(list(dict.fromkeys(encrypted)))}"
-    if unreadable := _describe_unreadable(situation):
+    if unreadable := _describe_unreadable(forecast_input):
         yield unreadable
-    if situation.stopped_s is None:
-        end = format_utc(situation.now_s + UNTIL_STOP_S)
+    if forecast_input.stopped_s is None:
+        end = format_utc(forecast_input.now_s + UNTIL_STOP_S)
         yield f"what the cluster does after this plan, such as a CronJob's run after {end}"
 
 
-def find_sidecars(situation: Situation, groups: PodGroups) -> dict[str, str]:
+def find_sidecars(forecast_input: ForecastInput, groups: PodGroups) -> dict[str, str]:
     """Return the sidecars' names, joined with commas, by the start of their pods' `NAMESPACE/NAME`."""
     sidecars = {}
     for workload, group in groups.by_workload.items():
-        containers = [container for spec in _specs(situation, workload, group) for container in spec.initContainers]
+        containers = [
+            container for spec in _specs(forecast_input, workload, group) for container in spec.initContainers
+        ]
         names = [container.name for container in containers if container.restartPolicy == "Always"]
         if names:
             sidecars[workload.name] = ",".join(dict.fromkeys(names))
     return sidecars
 
 
-def _specs(situation: Situation, workload: Workload, group: PodGroup) -> Iterator[Outline]:
+def _specs(forecast_input: ForecastInput, workload: Workload, group: PodGroup) -> Iterator[Outline]:
     """Yield an older pod's spec, which has the sidecars that a webhook adds, and the template of the newer pods."""
     for name in group.stored[:1]:
-        if pod := situation.snapshot.get("Pod", name):
+        if pod := forecast_input.snapshot.get("Pod", name):
             yield pod.spec
     if group.newer and workload.kind in SERVING_KINDS:
-        controller = situation.live_object(*workload) or situation.snapshot.get(*workload)
+        controller = forecast_input.live_object(*workload) or forecast_input.snapshot.get(*workload)
         if controller:
             yield controller.spec.template.spec

@@ -7,65 +7,67 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
+from orchestrator.core.applications.forecast_input import ForecastInput
 from orchestrator.core.applications.pod_groups import PodGroups, Workload
-from orchestrator.core.applications.situation import Situation
 from orchestrator.core.hosts.pods import HostPod
 from orchestrator.kubernetes.outlines import Outline
 
 _TEMPLATE_KINDS = ("Deployment", "StatefulSet", "DaemonSet")
 
 
-def describe_images(situation: Situation, groups: PodGroups, workload: Workload) -> str | None:
+def describe_images(forecast_input: ForecastInput, groups: PodGroups, workload: Workload) -> str | None:
     """Name the first image that goes back. Pods are compared too: the snapshot may be from the middle of a rollout."""
-    today = situation.live_object(*workload) if workload.kind in _TEMPLATE_KINDS else None
-    if today and (stored := situation.snapshot.get(*workload)):
-        for _, new, old in _pair_images(_images(today.spec.template.spec), stored.spec.template.spec):
+    live_object = forecast_input.live_object(*workload) if workload.kind in _TEMPLATE_KINDS else None
+    if live_object and (stored := forecast_input.snapshot.get(*workload)):
+        for _, new, old in _pair_images(_images(live_object.spec.template.spec), stored.spec.template.spec):
             if new != old:
                 return f"goes back from {new} to {old}"
     group = groups.by_workload[workload]
     names = group.stored
     for newer in group.newer if names else ():
         name = f"{newer.namespace}/{newer.name}"
-        older = name if name in situation.snapshot.names("Pod") else names[0]
+        older = name if name in forecast_input.snapshot.names("Pod") else names[0]
         if workload.kind == "Deployment" and older.rpartition("-")[0] == name.rpartition("-")[0]:
             continue  # one ReplicaSet has made both
-        if change := _describe_pod_images(situation, newer, groups.running[newer.uid], older, today):
+        if change := _describe_pod_images(forecast_input, newer, groups.running[newer.uid], older, live_object):
             return change
     return None
 
 
 def _describe_pod_images(
-    situation: Situation, newer: HostPod, node: str, older: str, controller: Outline | None
+    forecast_input: ForecastInput, newer: HostPod, node: str, older: str, controller: Outline | None
 ) -> str | None:
-    pod = situation.snapshot.get("Pod", older)
+    pod = forecast_input.snapshot.get("Pod", older)
     if pod is None:
         return None
-    declared = _declared_images(situation, newer, controller)
+    declared = _declared_images(forecast_input, newer, controller)
     for container, reported, old in _pair_images(newer.images, pod.spec):
         if not _is_other_image(reported, old):
             continue
         new = _short_name(declared.get(container, reported))
-        if _is_other_image(new, old) and new not in _other_names(situation, older, container, old, node):
+        if _is_other_image(new, old) and new not in _other_names(forecast_input, older, container, old, node):
             return f"goes back from {new} to {old}"
     return None
 
 
-def _declared_images(situation: Situation, newer: HostPod, controller: Outline | None) -> Mapping[str, str]:
-    today = situation.live_object("Pod", f"{newer.namespace}/{newer.name}")
-    if today and today.metadata.uid == newer.uid:
-        return _images(today.spec)
-    if controller and situation.has_current_objects:
+def _declared_images(forecast_input: ForecastInput, newer: HostPod, controller: Outline | None) -> Mapping[str, str]:
+    live_object = forecast_input.live_object("Pod", f"{newer.namespace}/{newer.name}")
+    if live_object and live_object.metadata.uid == newer.uid:
+        return _images(live_object.spec)
+    if controller and forecast_input.has_current_objects:
         return _images(controller.spec.template.spec)
     return {}
 
 
-def _other_names(situation: Situation, pod_name: str, container: str, image: str, node_name: str) -> Iterator[str]:
+def _other_names(
+    forecast_input: ForecastInput, pod_name: str, container: str, image: str, node_name: str
+) -> Iterator[str]:
     """Yield what the runtimes called a container's image at the time of the snapshot."""
-    pod = situation.snapshot.get("Pod", pod_name, view="PodImages")
+    pod = forecast_input.snapshot.get("Pod", pod_name, view="PodImages")
     for status in (*pod.status.containerStatuses, *pod.status.initContainerStatuses) if pod else ():
         if status.name == container:
             yield _short_name(status.image)
-    node = situation.snapshot.get("Node", node_name, view="NodeImages")
+    node = forecast_input.snapshot.get("Node", node_name, view="NodeImages")
     for stored in node.status.images if node else ():
         names = [_short_name(name) for name in stored.names]
         if image in names:

@@ -13,8 +13,8 @@ import re
 from bisect import bisect_right
 from collections.abc import Iterable, Iterator, Sequence
 
+from orchestrator.core.applications.forecast_input import ForecastInput, Harm
 from orchestrator.core.applications.pod_groups import PodGroup, PodGroups, Workload
-from orchestrator.core.applications.situation import Harm, Situation
 from orchestrator.core.model.applications import EffectKind, ProtectiveWrite, WriteKind
 from orchestrator.core.text import pluralize
 from orchestrator.kubernetes.outlines import Outline, as_document, has_finished, is_terminating, qualified_kind
@@ -24,22 +24,22 @@ _INTERVAL = re.compile(r"([0-9]+)(?:-([0-9]+))?")
 _REPEATS = "repeats the work that it has done since"
 
 
-def job_harms(situation: Situation, groups: PodGroups) -> Iterator[Harm]:
-    for name, job in situation.snapshot.items("Job"):
+def job_harms(forecast_input: ForecastInput, groups: PodGroups) -> Iterator[Harm]:
+    for name, job in forecast_input.snapshot.items("Job"):
         if not (has_finished(job) or is_terminating(job)):
-            yield from _UnfinishedJob(situation, groups, name, job).harms()
+            yield from _UnfinishedJob(forecast_input, groups, name, job).harms()
     with_pods = {name for kind, name in groups.by_workload if kind == "Job"}
-    for name in with_pods.union(situation.live.names("Job") if situation.live else ()):
-        if what := _describe_end(situation, name, groups.by_workload.get(Workload("Job", name), PodGroup())):
+    for name in with_pods.union(forecast_input.live.names("Job") if forecast_input.live else ()):
+        if what := _describe_end(forecast_input, name, groups.by_workload.get(Workload("Job", name), PodGroup())):
             yield Harm(EffectKind.CUT_OFF, f"Job {name}", what)
 
 
-def _describe_end(situation: Situation, name: str, group: PodGroup) -> str | None:
-    is_older = name in situation.snapshot.names("Job")
-    if is_older and not situation.is_replaced("Job", name):
+def _describe_end(forecast_input: ForecastInput, name: str, group: PodGroup) -> str | None:
+    is_older = name in forecast_input.snapshot.names("Job")
+    if is_older and not forecast_input.is_replaced("Job", name):
         return describe_cut(group) if group.newer else None
-    today = situation.live_object("Job", name)
-    if not (group.newer or (today and _is_active(today))):
+    live_object = forecast_input.live_object("Job", name)
+    if not (group.newer or (live_object and _is_active(live_object))):
         return None
     if is_older:
         return "is removed before it has finished: the snapshot has an older Job of that name"
@@ -57,70 +57,70 @@ def _is_active(job: Outline) -> bool:
 class _UnfinishedJob:
     """A Job that has not finished in the snapshot."""
 
-    def __init__(self, situation: Situation, groups: PodGroups, name: str, job: Outline) -> None:
-        self.situation = situation
+    def __init__(self, forecast_input: ForecastInput, groups: PodGroups, name: str, job: Outline) -> None:
+        self.forecast_input = forecast_input
         self.name = name
         self.job = job
         self.group = groups.by_workload[Workload("Job", name)]
-        self.pods = {pod: situation.snapshot.get("Pod", pod) for pod in sorted(self.group.stored)}
+        self.pods = {pod: forecast_input.snapshot.get("Pod", pod) for pod in sorted(self.group.stored)}
         self.running = groups.running
         self.gone = set(self.group.gone)
-        self.is_gone = situation.is_deleted("Job", name) or situation.is_replaced("Job", name)
-        self.today = None if self.is_gone else situation.live_object("Job", name)
+        self.is_gone = forecast_input.is_deleted("Job", name) or forecast_input.is_replaced("Job", name)
+        self.live_object = None if self.is_gone else forecast_input.live_object("Job", name)
 
     def harms(self) -> Iterator[Harm]:
-        if self.today and has_finished(self.today):
-            yield self._finished_harm(self.today)
+        if self.live_object and has_finished(self.live_object):
+            yield self._finished_harm(self.live_object)
         elif not self.job.spec.suspend:
             yield from self._repetition_harms()
             if any(map(self._is_signalled, self.pods)):
                 what = "is interrupted by this run, and may then count as Complete without having finished"
                 yield Harm(EffectKind.FALSE_SUCCESS, f"Job {self.name}", what)
-        elif self.today and not self.today.spec.suspend:
+        elif self.live_object and not self.live_object.spec.suspend:
             yield self._harm("is suspended again, and starts over if it is resumed")
 
-    def _finished_harm(self, today: Outline) -> Harm:
+    def _finished_harm(self, live_object: Outline) -> Harm:
         # The plan stores the status, because a finished Job may be deleted before `apply` could read it again.
-        status = json.dumps(as_document(today.status), sort_keys=True)
+        status = json.dumps(as_document(live_object.status), sort_keys=True)
         write = ProtectiveWrite(kind=WriteKind.FINISH_JOB, name=self.name, argument=status)
         return self._harm("runs again: it has finished since", [write, *self._removals(self.pods)])
 
     def _repetition_harms(self) -> Iterator[Harm]:
-        today = self.today
+        live_object = self.live_object
         if self.is_gone:
             yield self._harm("runs again: it has finished or was deleted since", self._end_deleted())
             return
-        has_progressed = today is not None and today.status.succeeded > self.job.status.succeeded
-        if has_progressed and self._can_keep_indexes(today):
-            yield self._harm(_REPEATS, self._keep_indexes(today))
+        has_progressed = live_object is not None and live_object.status.succeeded > self.job.status.succeeded
+        if has_progressed and self._can_keep_indexes(live_object):
+            yield self._harm(_REPEATS, self._keep_indexes(live_object))
         elif has_progressed:
             # A count cannot be copied: nothing says which of the snapshot's pods it includes.
             yield self._harm(_REPEATS, self._hold(), remains=True)
-        if today and today.spec.suspend:
+        if live_object and live_object.spec.suspend:
             yield self._harm("runs again: it was suspended since", self._hold())
         elif not has_progressed and self._may_have_finished():
             yield self._harm("may run again: it had not finished in the snapshot", self._hold())
 
     def _may_have_finished(self) -> bool:
-        if self.today and self.situation.has_current_objects:
+        if self.live_object and self.forecast_input.has_current_objects:
             return False
-        is_seen_unfinished = self.today is not None or bool(self.group.kept)
+        is_seen_unfinished = self.live_object is not None or bool(self.group.kept)
         return bool(self.group.gone) or not is_seen_unfinished
 
-    def _can_keep_indexes(self, today: Outline) -> bool:
-        return bool(today.status.completedIndexes) and today.spec.completions == self.job.spec.completions
+    def _can_keep_indexes(self, live_object: Outline) -> bool:
+        return bool(live_object.status.completedIndexes) and live_object.spec.completions == self.job.spec.completions
 
-    def _keep_indexes(self, today: Outline) -> list[ProtectiveWrite]:
+    def _keep_indexes(self, live_object: Outline) -> list[ProtectiveWrite]:
         # The controller counts an index once, whatever pods remain, and makes no pod for a completed one.
-        indexes = today.status.completedIndexes
-        status = json.dumps({"completedIndexes": indexes, "succeeded": today.status.succeeded})
+        indexes = live_object.status.completedIndexes
+        status = json.dumps({"completedIndexes": indexes, "succeeded": live_object.status.succeeded})
         write = ProtectiveWrite(kind=WriteKind.KEEP_INDEXES, name=self.name, argument=status)
         return [write, *self._removals(_pods_of_indexes(self.pods, indexes))]
 
     def _end_deleted(self) -> list[ProtectiveWrite]:
         # A CronJob deletes its old runs. The deletion of any other Job may be what the restore is to undo.
         cron_job = self._cron_job()
-        if not cron_job or self.situation.is_deleted("CronJob", cron_job) or self._may_be_working():
+        if not cron_job or self.forecast_input.is_deleted("CronJob", cron_job) or self._may_be_working():
             return self._hold()
         return [ProtectiveWrite(kind=WriteKind.REMOVE_JOB, name=self.name), *self._removals(self.pods)]
 
@@ -136,7 +136,7 @@ class _UnfinishedJob:
         for owner in self.job.metadata.ownerReferences:
             name = f"{self.name.partition('/')[0]}/{owner.name}"
             is_cron_job = qualified_kind(owner.kind, owner.apiVersion) == "CronJob"
-            if is_cron_job and self.situation.snapshot.get("CronJob", name):
+            if is_cron_job and self.forecast_input.snapshot.get("CronJob", name):
                 return name
         return None
 
@@ -154,7 +154,7 @@ class _UnfinishedJob:
         if pod is None or pod.metadata.uid in self.running:
             return True
         node = pod.spec.nodeName
-        if not node or node in self.situation.pods_by_node or self.situation.has_left(node):
+        if not node or node in self.forecast_input.pods_by_node or self.forecast_input.has_left(node):
             return False
         return name not in self.gone
 
@@ -163,9 +163,9 @@ class _UnfinishedJob:
         pod = self.pods[name]
         if pod is None:
             return True
-        has_claim = any(volume.inlined.HasField("persistentVolumeClaim") for volume in pod.spec.volumes)
-        stops_for_claim = has_claim and self.situation.stops_for_volumes
-        is_stopped = stops_for_claim or pod.spec.nodeName in self.situation.restarted_nodes
+        has_pvc = any(volume.inlined.HasField("persistentVolumeClaim") for volume in pod.spec.volumes)
+        stops_for_pvc = has_pvc and self.forecast_input.stops_for_volumes
+        is_stopped = stops_for_pvc or pod.spec.nodeName in self.forecast_input.restarted_nodes
         return is_stopped and self._may_run(name)
 
     def _harm(self, what: str, writes: Sequence[ProtectiveWrite] = (), *, remains: bool = False) -> Harm:

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterator
 
+from orchestrator.core.applications.forecast_input import ForecastInput, Harm
 from orchestrator.core.applications.pod_groups import PodGroups
-from orchestrator.core.applications.situation import Harm, Situation
 from orchestrator.core.model.applications import EffectKind, ProtectiveWrite, WriteKind
 from orchestrator.core.text import join_names
 from orchestrator.kubernetes.outlines import Outline, is_terminating
@@ -26,35 +26,37 @@ _AUTOMATIC_TAINTS = (
 """Controllers keep these in step with a Node's state."""
 
 
-def node_harms(situation: Situation, groups: PodGroups) -> Iterator[Harm]:
-    yield from _newer_node_harms(situation)
-    yield from _left_node_harms(situation, groups)
-    yield from _restriction_harms(situation)
-    yield from _omitted_node_harms(situation, groups)
+def node_harms(forecast_input: ForecastInput, groups: PodGroups) -> Iterator[Harm]:
+    yield from _newer_node_harms(forecast_input)
+    yield from _left_node_harms(forecast_input, groups)
+    yield from _restriction_harms(forecast_input)
+    yield from _omitted_node_harms(forecast_input, groups)
 
 
-def _newer_node_harms(situation: Situation) -> Iterator[Harm]:
+def _newer_node_harms(forecast_input: ForecastInput) -> Iterator[Harm]:
     what = "joined since, and loses its labels, taints and address range"
-    known = {*situation.snapshot.names("Node"), *situation.created("Node")}
-    if not situation.has_current_objects:
-        for name in set(situation.workers) - known:
+    known = {*forecast_input.snapshot.names("Node"), *forecast_input.created("Node")}
+    if not forecast_input.has_current_objects:
+        for name in set(forecast_input.workers) - known:
             yield Harm(EffectKind.NODE_FORGOTTEN, f"Node {name}", what)
-    if situation.live is None:
+    if forecast_input.live is None:
         return
-    stored = {name: (node.metadata.uid, _ranges(node)) for name, node in situation.snapshot.items("Node")}
+    stored = {name: (node.metadata.uid, _ranges(node)) for name, node in forecast_input.snapshot.items("Node")}
     stored_uids = {uid for uid, _ in stored.values()}
     newer = {
         name: _ranges(node)
-        for name, node in situation.live.items("Node")
+        for name, node in forecast_input.live.items("Node")
         if node.metadata.uid not in stored_uids and not is_terminating(node)
     }
     staying = {name: ranges for name, (_, ranges) in stored.items() if name not in newer}
     for name, ranges in newer.items():
-        rival = next((other for other, taken in staying.items() if taken & ranges), "")
-        write = ProtectiveWrite(kind=WriteKind.KEEP_NODE, name=name, argument=rival, is_from_live=True)
+        replacement = next((other for other, taken in staying.items() if taken & ranges), "")
+        write = ProtectiveWrite(kind=WriteKind.KEEP_NODE, name=name, argument=replacement, is_from_live=True)
         yield Harm(EffectKind.NODE_FORGOTTEN, f"Node {name}", what, (write,))
-        if rival:
-            conflict = f"gets another address range, because {rival} has it in the snapshot: reboot {name} afterwards"
+        if replacement:
+            conflict = (
+                f"gets another address range, because {replacement} has it in the snapshot: reboot {name} afterwards"
+            )
             yield Harm(EffectKind.NODE_FORGOTTEN, f"Node {name}", conflict)
 
 
@@ -62,8 +64,8 @@ def _ranges(node: Outline) -> set[str]:
     return {node.spec.podCIDR, *node.spec.podCIDRs} - {""}
 
 
-def _left_node_harms(situation: Situation, groups: PodGroups) -> Iterator[Harm]:
-    left = set(filter(situation.has_left, situation.snapshot.names("Node")))
+def _left_node_harms(forecast_input: ForecastInput, groups: PodGroups) -> Iterator[Harm]:
+    left = set(filter(forecast_input.has_left, forecast_input.snapshot.names("Node")))
     if not left:
         return
     stranded = defaultdict(list)
@@ -71,26 +73,26 @@ def _left_node_harms(situation: Situation, groups: PodGroups) -> Iterator[Harm]:
         if workload.kind == "DaemonSet":  # its pod is needed nowhere else
             continue
         for name in group.stored:
-            if (node := _node_of(situation, name)) in left:
+            if (node := _node_of(forecast_input, name)) in left:
                 stranded[node].append(name)
     for node, names in stranded.items():
         what = f"has left, but comes back with {join_names(sorted(names))}: delete the Node, so that its pods move"
         yield Harm(EffectKind.NODE_LEFT, f"Node {node}", what)
 
 
-def _node_of(situation: Situation, name: str) -> str | None:
-    pod = situation.snapshot.get("Pod", name)
+def _node_of(forecast_input: ForecastInput, name: str) -> str | None:
+    pod = forecast_input.snapshot.get("Pod", name)
     return str(pod.spec.nodeName) if pod else None
 
 
-def _restriction_harms(situation: Situation) -> Iterator[Harm]:
-    for name, node in situation.snapshot.items("Node"):
-        today = situation.live_object("Node", name)
-        if today is None or today.metadata.uid != node.metadata.uid:
+def _restriction_harms(forecast_input: ForecastInput) -> Iterator[Harm]:
+    for name, node in forecast_input.snapshot.items("Node"):
+        live_object = forecast_input.live_object("Node", name)
+        if live_object is None or live_object.metadata.uid != node.metadata.uid:
             continue
-        if lost := _restrictions(today) - _restrictions(node):
+        if lost := _restrictions(live_object) - _restrictions(node):
             yield Harm(EffectKind.NODE_RESTRICTIONS, f"Node {name}", f"loses {join_names(sorted(lost))}")
-        if lifted := _restrictions(node) - _restrictions(today):
+        if lifted := _restrictions(node) - _restrictions(live_object):
             yield Harm(EffectKind.NODE_RESTRICTIONS, f"Node {name}", f"gets {join_names(sorted(lifted))} back")
 
 
@@ -103,35 +105,35 @@ def _restrictions(node: Outline) -> set[str]:
     return restrictions
 
 
-def _omitted_node_harms(situation: Situation, groups: PodGroups) -> Iterator[Harm]:
+def _omitted_node_harms(forecast_input: ForecastInput, groups: PodGroups) -> Iterator[Harm]:
     """Name the pods that may have a newer namesake on a host which the run neither asks nor waits for."""
-    omitted = situation.omitted_nodes()
-    if not omitted or situation.has_current_objects:  # those show where each namesake is
+    omitted = forecast_input.omitted_nodes()
+    if not omitted or forecast_input.has_current_objects:  # those show where each namesake is
         return
     nodes = join_names(sorted(omitted))
     for workload, group in groups.by_workload.items():
         if not workload.is_stateful_set:
             continue
         unlocated = set(group.stored) - {f"{pod.namespace}/{pod.name}" for pod in group.newer}
-        names = [name for name in unlocated if _may_be_replaced(situation, groups, name)]
+        names = [name for name in unlocated if _may_be_replaced(forecast_input, groups, name)]
         if names:
             what = f"may run {join_names(sorted(names))} twice: a newer pod may be on {nodes} (not in the inventory)"
             yield Harm(EffectKind.RUNS_TWICE, str(workload), what)
 
 
-def _may_be_replaced(situation: Situation, groups: PodGroups, name: str) -> bool:
+def _may_be_replaced(forecast_input: ForecastInput, groups: PodGroups, name: str) -> bool:
     """Return whether no host shows the snapshot's pod, and no object shows where its successor is."""
-    pod = situation.snapshot.get("Pod", name)
+    pod = forecast_input.snapshot.get("Pod", name)
     if pod and pod.metadata.uid in groups.running:
         return False
-    today = situation.live_object("Pod", name)
-    return not (today and today.spec.nodeName and situation.is_replaced("Pod", name))
+    live_object = forecast_input.live_object("Pod", name)
+    return not (live_object and live_object.spec.nodeName and forecast_input.is_replaced("Pod", name))
 
 
-def unwatched_stateful_sets(situation: Situation, groups: PodGroups) -> list[str]:
+def unwatched_stateful_sets(forecast_input: ForecastInput, groups: PodGroups) -> list[str]:
     """Return the StatefulSets that have a pod on an omitted Node, in the snapshot or today."""
-    omitted = situation.omitted_nodes()
-    stores = list(filter(None, (situation.snapshot, situation.live)))
+    omitted = forecast_input.omitted_nodes()
+    stores = list(filter(None, (forecast_input.snapshot, forecast_input.live)))
     subjects = set()
     for workload, group in groups.by_workload.items():
         if omitted and workload.is_stateful_set:

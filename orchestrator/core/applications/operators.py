@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator
 
+from orchestrator.core.applications.forecast_input import ForecastInput, Harm
 from orchestrator.core.applications.pod_groups import PodGroups, Workload
-from orchestrator.core.applications.situation import Harm, Situation
 from orchestrator.core.model.applications import EffectKind
 from orchestrator.core.text import join_names
 from orchestrator.kubernetes.outline_store import OutlineStore
@@ -20,8 +20,8 @@ _KNOWN_OWNERS = (
 )
 
 
-def operator_harms(situation: Situation, groups: PodGroups) -> Iterator[Harm]:
-    snapshot = situation.snapshot
+def operator_harms(forecast_input: ForecastInput, groups: PodGroups) -> Iterator[Harm]:
+    snapshot = forecast_input.snapshot
     replicas: Counter[Workload] = Counter()
     for workload, group in groups.by_workload.items():
         owner = _custom_owner(snapshot, workload)

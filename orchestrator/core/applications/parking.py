@@ -21,11 +21,11 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 
 from orchestrator.core.applications.earlier_restore import recreated_deployments, unbound_running_pods
+from orchestrator.core.applications.forecast_input import ForecastInput, Harm
 from orchestrator.core.applications.pod_groups import PodGroup, PodGroups, Workload
-from orchestrator.core.applications.situation import Harm, Situation
 from orchestrator.core.hosts.pods import HostPod, belongs_to_any
 from orchestrator.core.model.applications import EffectKind
-from orchestrator.core.model.parking import ParkedPod, Parking, Rival
+from orchestrator.core.model.parking import ParkedPod, Parking, ReplacementPod
 from orchestrator.core.text import join_names
 from orchestrator.kubernetes.fields import ENCRYPTED_PREFIX, ObjectError
 from orchestrator.kubernetes.outline_store import OutlineStore
@@ -90,9 +90,9 @@ class ParkingChoice:
         )
 
 
-def choose_parking(situation: Situation, groups: PodGroups, removed: Collection[str]) -> ParkingChoice:
+def choose_parking(forecast_input: ForecastInput, groups: PodGroups, removed: Collection[str]) -> ParkingChoice:
     """Decide about all pods but the ``removed`` ones, which `--protect` takes out of the copy or ends there."""
-    chooser = _Chooser(situation, groups)
+    chooser = _Chooser(forecast_input, groups)
     for workload, group in groups.by_workload.items():
         for name in chooser.candidates(group):
             if name not in removed:
@@ -105,7 +105,7 @@ def choose_parking(situation: Situation, groups: PodGroups, removed: Collection[
     return chooser.choice
 
 
-def unseen_rivals(snapshot: OutlineStore, created: Collection[str], host_pods: Iterable[HostPod]) -> list[str]:
+def unseen_replacements(snapshot: OutlineStore, created: Collection[str], host_pods: Iterable[HostPod]) -> list[str]:
     """Return the created pods that no host runs, and that may be rivals. Only their objects show where they are."""
     running = {f"{pod.namespace}/{pod.name}" for pod in host_pods if pod.containers}
     unseen = [name for name in created if name not in running]
@@ -113,10 +113,10 @@ def unseen_rivals(snapshot: OutlineStore, created: Collection[str], host_pods: I
         return []
     exclusive = {name for name, deployment in snapshot.items("Deployment") if _is_exclusive(deployment)}
 
-    def may_be_rival(name: str) -> bool:
+    def may_be_replacement(name: str) -> bool:
         return _has_ordinal(name) or belongs_to_any(name, exclusive)
 
-    return list(filter(may_be_rival, unseen))
+    return list(filter(may_be_replacement, unseen))
 
 
 def _has_ordinal(pod_name: str) -> bool:
@@ -131,13 +131,13 @@ def _is_exclusive(deployment: Outline) -> bool:
 class _NewerPods:
     """The newer pods, by what makes them rivals. The hosts know most of them, and today's objects know the rest."""
 
-    def __init__(self, situation: Situation, groups: PodGroups) -> None:
+    def __init__(self, forecast_input: ForecastInput, groups: PodGroups) -> None:
         self.by_name: dict[str, set[_NewerPod]] = defaultdict(set)
         self.by_workload: dict[Workload, set[_NewerPod]] = defaultdict(set)
         self.by_volume: dict[str, set[_NewerPod]] = defaultdict(set)
         # A pod that only restored objects show may have ended long ago.
-        self.confirmed = {*_on_hosts(situation, groups), *_inherited(situation, groups)}
-        for pod in (*self.confirmed, *_in_live_data(situation, groups)):
+        self.confirmed = {*_on_hosts(forecast_input, groups), *_inherited(forecast_input, groups)}
+        for pod in (*self.confirmed, *_in_live_data(forecast_input, groups)):
             self.by_name[pod.name].add(pod)
             self.by_workload[pod.workload].add(pod)
             for volume in pod.volumes:
@@ -145,14 +145,14 @@ class _NewerPods:
         self.namespaces = {name.partition("/")[0] for name in self.by_name}
 
 
-def _on_hosts(situation: Situation, groups: PodGroups) -> Iterator[_NewerPod]:
+def _on_hosts(forecast_input: ForecastInput, groups: PodGroups) -> Iterator[_NewerPod]:
     for workload, group in groups.by_workload.items():
         for pod in group.newer:
             yield _host_pod(pod, groups.running[pod.uid], workload)
-    if situation.has_current_objects and not situation.may_be_restored:
+    if forecast_input.has_current_objects and not forecast_input.may_be_restored:
         return
     # A pod between two crashes has no container, but it has its volumes, and starts again.
-    for node, pods in situation.pods_by_node.items():
+    for node, pods in forecast_input.pods_by_node.items():
         known = set(groups.known_by_node.get(node, ()))
         for pod in pods:
             if not pod.containers and pod.uid not in known:
@@ -163,87 +163,87 @@ def _host_pod(pod: HostPod, node: str, workload: Workload) -> _NewerPod:
     return _NewerPod(pod.uid, f"{pod.namespace}/{pod.name}", node, workload, frozenset(pod.volumes), pod.grace_s)
 
 
-def _inherited(situation: Situation, groups: PodGroups) -> Iterator[_NewerPod]:
+def _inherited(forecast_input: ForecastInput, groups: PodGroups) -> Iterator[_NewerPod]:
     """Yield the pods for which the open run still waits. Their hosts may be unreachable, or still have their mounts."""
-    if not situation.inherited.pods:
+    if not forecast_input.inherited.pods:
         return
-    node_by_host = {host: node for node, host in situation.hosts_by_node.items()}
-    volume_by_claim = _volumes_by_claim(situation.snapshot)
-    for parked in situation.inherited.pods:
-        if parked.uid in groups.running or _is_released(situation, parked):
+    node_by_host = {host: node for node, host in forecast_input.hosts_by_node.items()}
+    volume_by_pvc = _volumes_by_pvc(forecast_input.snapshot)
+    for parked in forecast_input.inherited.pods:
+        if parked.uid in groups.running or _is_released(forecast_input, parked):
             continue
-        stored = situation.snapshot.get("Pod", parked.name)
+        stored = forecast_input.snapshot.get("Pod", parked.name)
         is_same_pod = stored is not None and stored.metadata.uid == parked.uid
-        volumes = _volumes_of(parked.name, stored, volume_by_claim) if stored else frozenset()
+        volumes = _volumes_of(parked.name, stored, volume_by_pvc) if stored else frozenset()
         workload = groups.workload_of_name(parked.name)
-        for rival in parked.rivals:
-            node = node_by_host.get(rival.host)
-            if node is None or not _UID.fullmatch(rival.uid):  # that plan was read from a host, and is untrusted
+        for replacement in parked.rivals:
+            node = node_by_host.get(replacement.host)
+            if node is None or not _UID.fullmatch(replacement.uid):  # that plan was read from a host, and is untrusted
                 continue
-            if rival.uid:  # another snapshot may have the replacement pod itself
-                is_awaited = rival.uid not in groups.known_by_node.get(node, ())
+            if replacement.uid:  # another snapshot may have the replacement pod itself
+                is_awaited = replacement.uid not in groups.known_by_node.get(node, ())
             else:
-                is_awaited = is_same_pod and node not in situation.pods_by_node
+                is_awaited = is_same_pod and node not in forecast_input.pods_by_node
             if is_awaited:
-                yield _NewerPod(rival.uid, parked.name, node, workload, volumes, situation.inherited.grace_s)
+                yield _NewerPod(replacement.uid, parked.name, node, workload, volumes, forecast_input.inherited.grace_s)
 
 
-def _is_released(situation: Situation, parked: ParkedPod) -> bool:
-    live = situation.live_object("Pod", parked.name)
+def _is_released(forecast_input: ForecastInput, parked: ParkedPod) -> bool:
+    live = forecast_input.live_object("Pod", parked.name)
     if live is None or live.metadata.uid != parked.uid:
         return False
     return live.spec.schedulerName == SCHEDULER and not is_parked(live)
 
 
-def _in_live_data(situation: Situation, groups: PodGroups) -> Iterator[_NewerPod]:
+def _in_live_data(forecast_input: ForecastInput, groups: PodGroups) -> Iterator[_NewerPod]:
     """Yield the newer pods that no host runs: they are on a host that has not answered, or are yet to start."""
-    live = situation.live
+    live = forecast_input.live
     if live is None:
         return
-    running = {f"{pod.namespace}/{pod.name}" for pod in situation.running_pods()}
-    if situation.may_be_restored:  # the running pod of that name may be another pod
+    running = {f"{pod.namespace}/{pod.name}" for pod in forecast_input.running_pods()}
+    if forecast_input.may_be_restored:  # the running pod of that name may be another pod
         running.clear()
     known = {(node, uid) for node, uids in groups.known_by_node.items() for uid in uids}
-    volume_by_claim = _volumes_by_claim(live)
+    volume_by_pvc = _volumes_by_pvc(live)
     for name in live.names("Pod"):
-        if name in running or live.shares(situation.snapshot, "Pod", name):
+        if name in running or live.shares(forecast_input.snapshot, "Pod", name):
             continue
         pod = live.get("Pod", name)
         if pod is None or has_ended(pod) or (pod.spec.nodeName, pod.metadata.uid) in known:
             continue
         if groups.running.get(pod.metadata.uid) == pod.spec.nodeName:
             continue
-        volumes = _volumes_of(name, pod, volume_by_claim)
+        volumes = _volumes_of(name, pod, volume_by_pvc)
         yield _NewerPod(pod.metadata.uid, name, pod.spec.nodeName, groups.workload_of(name, pod), volumes)
 
 
-def _volumes_by_claim(store: OutlineStore) -> dict[str, str]:
+def _volumes_by_pvc(store: OutlineStore) -> dict[str, str]:
     references = {name: volume.spec.claimRef for name, volume in store.items("PersistentVolume")}
-    return {f"{claim.namespace}/{claim.name}": name for name, claim in references.items()}
+    return {f"{pvc.namespace}/{pvc.name}": name for name, pvc in references.items()}
 
 
-def _volumes_of(name: str, pod: Outline, volume_by_claim: dict[str, str]) -> frozenset[str]:
+def _volumes_of(name: str, pod: Outline, volume_by_pvc: dict[str, str]) -> frozenset[str]:
     namespace = name.partition("/")[0]
-    claims = [f"{namespace}/{volume.inlined.persistentVolumeClaim.claimName}" for volume in pod.spec.volumes]
-    return frozenset(volume_by_claim[claim] for claim in claims if claim in volume_by_claim)
+    pvcs = [f"{namespace}/{volume.inlined.persistentVolumeClaim.claimName}" for volume in pod.spec.volumes]
+    return frozenset(volume_by_pvc[pvc] for pvc in pvcs if pvc in volume_by_pvc)
 
 
 class _Chooser:
-    def __init__(self, situation: Situation, groups: PodGroups) -> None:
-        self._situation = situation
+    def __init__(self, forecast_input: ForecastInput, groups: PodGroups) -> None:
+        self._forecast_input = forecast_input
         self._groups = groups
-        self._snapshot = situation.snapshot
-        self._newer = _NewerPods(situation, groups)
-        self._volume_by_claim = _volumes_by_claim(self._snapshot)
-        self._on_hosts = {pod.uid for pods in situation.pods_by_node.values() for pod in pods}
-        self._omitted_nodes = situation.omitted_nodes()
-        self._silent_workers = sorted(set(situation.workers).difference(situation.pods_by_node))
+        self._snapshot = forecast_input.snapshot
+        self._newer = _NewerPods(forecast_input, groups)
+        self._volume_by_pvc = _volumes_by_pvc(self._snapshot)
+        self._on_hosts = {pod.uid for pods in forecast_input.pods_by_node.values() for pod in pods}
+        self._omitted_nodes = forecast_input.omitted_nodes()
+        self._silent_workers = sorted(set(forecast_input.workers).difference(forecast_input.pods_by_node))
         self._exposed: dict[Workload, set[str]] = defaultdict(set)  # the Nodes on which the run must stop its pods
-        self._parked_before = {pod.uid for pod in situation.parked_before}
+        self._parked_before = {pod.uid for pod in forecast_input.parked_before}
         self.choice = ParkingChoice(
             recreated=recreated_deployments(self._snapshot),
-            unbound=unbound_running_pods(situation),
-            parked_before=situation.parked_before,
+            unbound=unbound_running_pods(forecast_input),
+            parked_before=forecast_input.parked_before,
         )
 
     def candidates(self, group: PodGroup) -> Iterator[str]:
@@ -267,24 +267,24 @@ class _Chooser:
         if name in self._newer.by_name or pod.metadata.uid not in self._on_hosts:
             return True
         # Only its logs are left. Without an earlier restore, that means that it has crashed or finished.
-        return self._situation.may_be_restored and not runs_once(pod)
+        return self._forecast_input.may_be_restored and not runs_once(pod)
 
     def consider(self, name: str, workload: Workload, group: PodGroup) -> None:
         """Decide about one pod of the snapshot."""
         pod = self._snapshot.get("Pod", name)
         if pod is None or not (is_parked(pod) or self._must_not_run_twice(pod, workload)):
             return
-        volumes = _volumes_of(name, pod, self._volume_by_claim)
-        rivals = self._reachable(workload, self._find_rivals(name, pod, workload, volumes))
+        volumes = _volumes_of(name, pod, self._volume_by_pvc)
+        replacements = self._reachable(workload, self._find_replacements(name, pod, workload, volumes))
         has_stopped = name in group.gone or name in self._groups.idle
-        is_replaced = has_stopped or any(rival.name == name for rival in rivals)
-        suspects = self._suspected_workers(pod, rivals) if is_replaced or is_parked(pod) else []
-        if not (rivals or suspects or is_parked(pod)):
+        is_replaced = has_stopped or any(replacement.name == name for replacement in replacements)
+        suspects = self._suspected_workers(pod, replacements) if is_replaced or is_parked(pod) else []
+        if not (replacements or suspects or is_parked(pod)):
             return
         if (is_replaced or is_parked(pod)) and self._can_park(name, pod, workload):
-            self._park(name, pod, rivals, suspects, volumes)
+            self._park(name, pod, replacements, suspects, volumes)
             return
-        self._stop(rivals, suspects)
+        self._stop(replacements, suspects)
         self._exposed[workload].update(suspects)
         if is_parked(pod):
             what = "stays parked, as it was when the backup was taken: delete it to have it made anew"
@@ -312,13 +312,13 @@ class _Chooser:
         for workload, group in self._groups.by_workload.items():
             if not unreadable.isdisjoint(group.unknown):
                 newer = self._newer.by_workload.get(workload, ())
-                self._stop([pod for pod in newer if self._is_exclusive_today(pod)], ())
+                self._stop([pod for pod in newer if self._is_currently_exclusive(pod)], ())
         for node, pods in self._groups.doubtful_by_node.items():
             for pod in pods:
                 if pod.is_stateful:
                     self.choice.stopping[self._host(node)].add(pod.uid)
         if self._snapshot.is_all_unreadable("Pod"):
-            self._stop((), self._situation.workers)
+            self._stop((), self._forecast_input.workers)
 
     def report_duplicates(self, workload: Workload, group: PodGroup) -> None:
         """Report the pods that an earlier restore has started beside their replacements. It is too late to park."""
@@ -361,7 +361,7 @@ class _Chooser:
             return False
         return workload.kind not in ("Pod", "DaemonSet") and self._must_not_run_twice(pod, workload)
 
-    def _is_exclusive_today(self, pod: _NewerPod) -> bool:
+    def _is_currently_exclusive(self, pod: _NewerPod) -> bool:
         return bool(pod.volumes) or pod.workload.kind == "StatefulSet" or self._is_recreated(pod.workload)
 
     def _is_recreated(self, workload: Workload) -> bool:
@@ -373,41 +373,41 @@ class _Chooser:
         # Only a host recognizes the other disks that a pod can name directly.
         return any(newer.volumes for newer in self._newer.by_workload.get(workload, ()))
 
-    def _find_rivals(self, name: str, pod: Outline, workload: Workload, volumes: Iterable[str]) -> set[_NewerPod]:
-        rivals = set(self._newer.by_name.get(name, ()))
+    def _find_replacements(self, name: str, pod: Outline, workload: Workload, volumes: Iterable[str]) -> set[_NewerPod]:
+        replacements = set(self._newer.by_name.get(name, ()))
         for volume in volumes:
-            rivals.update(self._newer.by_volume.get(volume, ()))
+            replacements.update(self._newer.by_volume.get(volume, ()))
         if not has_identity(pod):  # any newer pod of its controller may have taken its place
-            rivals.update(self._newer.by_workload.get(workload, ()))
-        return rivals
+            replacements.update(self._newer.by_workload.get(workload, ()))
+        return replacements
 
-    def _reachable(self, workload: Workload, rivals: Iterable[_NewerPod]) -> list[_NewerPod]:
+    def _reachable(self, workload: Workload, replacements: Iterable[_NewerPod]) -> list[_NewerPod]:
         """Return the rivals whose end the run can see, and record the others."""
         reachable = []
-        for rival in sorted(rivals, key=lambda pod: (pod.uid, pod.node, sorted(pod.volumes))):
-            if not rival.node:
-                self.choice.unplaced.add(rival.uid)
-            elif rival.node in self._omitted_nodes:
-                what = f"may run twice: its newer pod is on {rival.node}, which the inventory omits"
+        for replacement in sorted(replacements, key=lambda pod: (pod.uid, pod.node, sorted(pod.volumes))):
+            if not replacement.node:
+                self.choice.unplaced.add(replacement.uid)
+            elif replacement.node in self._omitted_nodes:
+                what = f"may run twice: its newer pod is on {replacement.node}, which the inventory omits"
                 harm = Harm(EffectKind.RUNS_TWICE, str(workload), what)
                 if harm not in self.choice.harms:
                     self.choice.harms.append(harm)
-            elif self._is_listed(rival.node):
-                reachable.append(rival)
+            elif self._is_listed(replacement.node):
+                reachable.append(replacement)
         return reachable
 
     def _is_listed(self, node: str) -> bool:
-        return node in self._situation.hosts_by_node or node in self._situation.pods_by_node
+        return node in self._forecast_input.hosts_by_node or node in self._forecast_input.pods_by_node
 
-    def _suspected_workers(self, pod: Outline, rivals: Collection[_NewerPod]) -> list[str]:
+    def _suspected_workers(self, pod: Outline, replacements: Collection[_NewerPod]) -> list[str]:
         """Return the silent workers, if nothing else shows where the pod's successor is."""
-        situation = self._situation
-        if not self._newer.confirmed.isdisjoint(rivals):
+        forecast_input = self._forecast_input
+        if not self._newer.confirmed.isdisjoint(replacements):
             return []
-        if situation.live and not situation.may_be_restored:
+        if forecast_input.live and not forecast_input.may_be_restored:
             return []
         if pod.metadata.uid in self._parked_before:  # a completed run leaves a pod parked only for a skipped worker
-            skipped = filter(self._is_listed, situation.lost_nodes)
+            skipped = filter(self._is_listed, forecast_input.lost_nodes)
             return sorted({*self._silent_workers, *skipped})
         may_be_crashing = pod.metadata.uid in self._on_hosts
         if may_be_crashing or runs_once(pod):
@@ -415,7 +415,7 @@ class _Chooser:
         return self._silent_workers
 
     def _can_park(self, name: str, pod: Outline, workload: Workload) -> bool:
-        if not self._situation.can_park:
+        if not self._forecast_input.can_park:
             return False
         if self._snapshot.value("Pod", name).startswith(ENCRYPTED_PREFIX):  # its plaintext must not reach the masters
             return False
@@ -426,31 +426,31 @@ class _Chooser:
         return not (runs_once(pod) and pod.spec.nodeName and pod.metadata.uid in self._on_hosts)
 
     def _park(
-        self, name: str, pod: Outline, rivals: list[_NewerPod], suspects: Iterable[str], volumes: frozenset[str]
+        self, name: str, pod: Outline, replacements: list[_NewerPod], suspects: Iterable[str], volumes: frozenset[str]
     ) -> None:
         uid = pod.metadata.uid
-        node = self._next_node(pod, rivals)
-        others = [rival for rival in rivals if (rival.uid, rival.node) != (uid, node)]
-        awaited = [Rival(host=self._host(worker)) for worker in suspects]
-        for rival in others:
-            has_other_mounts = bool(rival.uid) and rival.node != node
-            mounts = self._mount_names(volumes & rival.volumes) if has_other_mounts else ()
-            awaited.append(Rival(host=self._host(rival.node), uid=rival.uid, mounts=mounts))
-            self.choice.grace_s = max(self.choice.grace_s, rival.grace_s)
+        node = self._next_node(pod, replacements)
+        others = [replacement for replacement in replacements if (replacement.uid, replacement.node) != (uid, node)]
+        awaited = [ReplacementPod(host=self._host(worker)) for worker in suspects]
+        for replacement in others:
+            has_other_mounts = bool(replacement.uid) and replacement.node != node
+            mounts = self._mount_names(volumes & replacement.volumes) if has_other_mounts else ()
+            awaited.append(ReplacementPod(host=self._host(replacement.node), uid=replacement.uid, mounts=mounts))
+            self.choice.grace_s = max(self.choice.grace_s, replacement.grace_s)
         self.choice.pods.append(ParkedPod(name=name, uid=uid, node=node, rivals=tuple(dict.fromkeys(awaited))))
 
-    def _next_node(self, pod: Outline, rivals: list[_NewerPod]) -> str:
+    def _next_node(self, pod: Outline, replacements: list[_NewerPod]) -> str:
         """Return the pod's old Node, or nothing if its controller has to make it anew."""
-        running = [rival.node for rival in rivals if rival.uid == pod.metadata.uid]
+        running = [replacement.node for replacement in replacements if replacement.uid == pod.metadata.uid]
         if running:  # it was placed after the backup, and need not stop
             return running[0]
         node = str(pod.spec.nodeName or pod.status.nominatedNodeName)
         has_controller = any(owner.controller for owner in pod.metadata.ownerReferences)
-        if has_controller and (not node or self._situation.has_left(node)):
+        if has_controller and (not node or self._forecast_input.has_left(node)):
             return ""
-        if node or not rivals:
+        if node or not replacements:
             return node
-        return rivals[0].node
+        return replacements[0].node
 
     def _mount_names(self, volumes: Iterable[str]) -> tuple[str, ...]:
         """Return the names of the staging mounts. Since Kubernetes 1.24, CSI's has the hash of the volume's handle."""
@@ -462,15 +462,15 @@ class _Chooser:
                 names.append(hashlib.sha256(handle.encode()).hexdigest())
         return tuple(names)
 
-    def _stop(self, rivals: Iterable[_NewerPod], nodes: Iterable[str]) -> None:
-        for rival in rivals:
-            if self._is_listed(rival.node):
-                uids = self.choice.stopping[self._host(rival.node)]
-                if rival.uid:
-                    uids.add(rival.uid)
-                self._exposed[rival.workload].add(rival.node)
+    def _stop(self, replacements: Iterable[_NewerPod], nodes: Iterable[str]) -> None:
+        for replacement in replacements:
+            if self._is_listed(replacement.node):
+                uids = self.choice.stopping[self._host(replacement.node)]
+                if replacement.uid:
+                    uids.add(replacement.uid)
+                self._exposed[replacement.workload].add(replacement.node)
         for node in nodes:
             self.choice.stopping.setdefault(self._host(node), set())
 
     def _host(self, node: str) -> str:
-        return self._situation.hosts_by_node.get(node, node)
+        return self._forecast_input.hosts_by_node.get(node, node)

@@ -7,7 +7,7 @@ from collections import defaultdict
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from orchestrator.core.applications.situation import Situation
+from orchestrator.core.applications.forecast_input import ForecastInput
 from orchestrator.core.hosts.pods import HostPod
 from orchestrator.kubernetes.outlines import Outline, qualified_kind, short_kind
 
@@ -74,25 +74,25 @@ class PodGroups:
         idle: The pods that do not run on their host, which has responded.
     """
 
-    def __init__(self, situation: Situation) -> None:
+    def __init__(self, forecast_input: ForecastInput) -> None:
         self.by_workload: dict[Workload, PodGroup] = defaultdict(PodGroup)
         self.known_by_node: dict[str, list[str]] = defaultdict(list)
         self.doubtful_by_node: dict[str, list[HostPod]] = defaultdict(list)
         self.unbound: set[str] = set()
         self.idle: set[str] = set()
-        self._situation = situation
-        self._parked_before = {pod.uid for pod in situation.parked_before}
+        self._forecast_input = forecast_input
+        self._parked_before = {pod.uid for pod in forecast_input.parked_before}
         self.running: dict[str, str] = {}
-        for node, pods in situation.pods_by_node.items():
+        for node, pods in forecast_input.pods_by_node.items():
             self.running.update((pod.uid, node) for pod in pods if pod.containers)
-        self._on_hosts = {pod.uid for pods in situation.pods_by_node.values() for pod in pods}
+        self._on_hosts = {pod.uid for pods in forecast_input.pods_by_node.values() for pod in pods}
         self._workload_by_owner: dict[str, Workload] = {}
-        for name, pod in situation.snapshot.items("Pod"):
+        for name, pod in forecast_input.snapshot.items("Pod"):
             self._add_stored(name, pod)
-        unreadable = situation.snapshot.unreadable.get("Pod", set())
+        unreadable = forecast_input.snapshot.unreadable.get("Pod", set())
         for name in sorted(unreadable):
             self.by_workload[self._workload_by_name(name)].unknown.append(name)
-        for node, pods in situation.pods_by_node.items():
+        for node, pods in forecast_input.pods_by_node.items():
             known = set(self.known_by_node.get(node, ()))
             for host_pod in pods:
                 if not host_pod.containers or host_pod.uid in known:
@@ -111,7 +111,7 @@ class PodGroups:
 
     def workload_of_name(self, name: str) -> Workload:
         """Prefer the snapshot's pod of that name: whoever owns it, the newer pod has taken its place."""
-        if namesake := self._situation.snapshot.get("Pod", name) or self._situation.live_object("Pod", name):
+        if namesake := self._forecast_input.snapshot.get("Pod", name) or self._forecast_input.live_object("Pod", name):
             return self.workload_of(name, namesake)
         return self._workload_by_name(name)
 
@@ -126,7 +126,7 @@ class PodGroups:
         is_mirror_pod = workload.kind == "Node"
         if is_mirror_pod or pod.status.phase in ("Succeeded", "Failed"):
             return
-        if node in self._situation.pods_by_node and uid not in self.running:
+        if node in self._forecast_input.pods_by_node and uid not in self.running:
             self.idle.add(name)
         group = self.by_workload[workload]
         match self._still_exists(name, uid, node):
@@ -138,22 +138,22 @@ class PodGroups:
                 group.unknown.append(name)
 
     def _still_exists(self, name: str, uid: str, node: str) -> bool | None:
-        live = self._situation.live
+        live = self._forecast_input.live
         if uid in self.running:
             return bool(node)  # a pod that was placed after the snapshot is placed again
         if uid in self._parked_before:
             return False
-        has_answered = node in self._situation.pods_by_node
+        has_answered = node in self._forecast_input.pods_by_node
         if live is None:
             return False if has_answered else None
-        if has_answered and uid not in self._on_hosts and not self._situation.has_current_objects:
+        if has_answered and uid not in self._on_hosts and not self._forecast_input.has_current_objects:
             return False
-        if not live.shares(self._situation.snapshot, "Pod", name):
-            today = live.get("Pod", name)
-            if today is None or today.metadata.uid != uid:
+        if not live.shares(self._forecast_input.snapshot, "Pod", name):
+            live_object = live.get("Pod", name)
+            if live_object is None or live_object.metadata.uid != uid:
                 return False
         is_unobserved = bool(node) and not has_answered
-        if is_unobserved and self._situation.may_be_restored:  # that restore may have recreated only the object
+        if is_unobserved and self._forecast_input.may_be_restored:  # that restore may have recreated only the object
             return None
         return True
 
@@ -171,16 +171,18 @@ class PodGroups:
         return self._workload_by_owner[owner.uid]
 
     def _workload_of_replica_set(self, name: str) -> Workload:
-        situation = self._situation
-        if replica_set := situation.snapshot.get("ReplicaSet", name) or situation.live_object("ReplicaSet", name):
+        forecast_input = self._forecast_input
+        if replica_set := forecast_input.snapshot.get("ReplicaSet", name) or forecast_input.live_object(
+            "ReplicaSet", name
+        ):
             return self._controller("ReplicaSet", name, replica_set)
         deployment = name.rpartition("-")[0]
-        if deployment in situation.snapshot.names("Deployment"):
+        if deployment in forecast_input.snapshot.names("Deployment"):
             return Workload("Deployment", deployment)
         return Workload("ReplicaSet", name)
 
     def _workload_by_name(self, name: str) -> Workload:
-        stores = list(filter(None, (self._situation.snapshot, self._situation.live)))
+        stores = list(filter(None, (self._forecast_input.snapshot, self._forecast_input.live)))
         for kind, pattern in _POD_NAMES:
             match = pattern.fullmatch(name)
             if not match or not any(match[1] in store.names(kind) for store in stores):

@@ -6,8 +6,8 @@ from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
+from orchestrator.core.applications.forecast_input import ForecastInput, Harm
 from orchestrator.core.applications.pod_groups import PodGroups
-from orchestrator.core.applications.situation import Harm, Situation
 from orchestrator.core.applications.writes import edits_encrypted_value, patch_write
 from orchestrator.core.model.applications import (
     Applications,
@@ -46,16 +46,16 @@ def ready_endpoints(store: OutlineStore) -> dict[str, list[PodEndpoint]]:
 
 
 class ServiceForecast:
-    def __init__(self, situation: Situation, groups: PodGroups) -> None:
-        self._situation = situation
+    def __init__(self, forecast_input: ForecastInput, groups: PodGroups) -> None:
+        self._forecast_input = forecast_input
         self._groups = groups
         self._gone = {name: workload for workload, group in groups.by_workload.items() for name in group.gone}
-        self._endpoints = ready_endpoints(situation.snapshot) if self._gone else {}
+        self._endpoints = ready_endpoints(forecast_input.snapshot) if self._gone else {}
         self.services = tuple(self._changed_services())
 
     def _changed_services(self) -> Iterator[ChangedService]:
-        situation = self._situation
-        are_all_pods_seen = set(situation.workers) <= situation.pods_by_node.keys()
+        forecast_input = self._forecast_input
+        are_all_pods_seen = set(forecast_input.workers) <= forecast_input.pods_by_node.keys()
         for name, endpoints in sorted(self._endpoints.items()):
             gone = [endpoint for endpoint in endpoints if endpoint.pod in self._gone]
             if not gone:
@@ -75,12 +75,12 @@ class ServiceForecast:
         for service in self.services:
             nodes[service.name] = tuple(sorted({self._groups.running[uid] for uid in service.newer}))
         parked = {pod.name for pod in parking.pods}
-        unready = tuple(self._unready_writes(parked)) if self._situation.can_park else ()
+        unready = tuple(self._unready_writes(parked)) if self._forecast_input.can_park else ()
         return parking.model_copy(update={"unready": unready, "service_nodes": nodes})
 
     def _unready_writes(self, edited: Collection[str]) -> Iterator[ProtectiveWrite]:
         """Mark the stateless pods that are gone, except the ``edited`` ones. An unready database could fail over."""
-        snapshot = self._situation.snapshot
+        snapshot = self._forecast_input.snapshot
         endpoints = [endpoint for group in self._endpoints.values() for endpoint in group]
         pods = self._gone.keys() & {endpoint.pod for endpoint in endpoints}
         marks = {name: self._mark_pod(name) for name in sorted(pods.difference(edited))}
@@ -97,7 +97,7 @@ class ServiceForecast:
                 yield write
 
     def _mark_pod(self, name: str) -> ProtectiveWrite | None:
-        snapshot = self._situation.snapshot
+        snapshot = self._forecast_input.snapshot
         pod = snapshot.get("Pod", name)
         if pod is None or has_identity(pod) or has_lasting_volume(pod):
             return None

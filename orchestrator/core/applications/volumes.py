@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 from contextlib import suppress
 
-from orchestrator.core.applications.situation import Harm, Situation
+from orchestrator.core.applications.forecast_input import ForecastInput, Harm
 from orchestrator.core.model.applications import EffectKind, ProtectiveWrite, WriteKind
 from orchestrator.kubernetes.fields import ObjectError
 from orchestrator.kubernetes.outline_store import OutlineStore
@@ -21,65 +21,67 @@ CLAIM = "PersistentVolumeClaim"
 _CLUSTER_KINDS = ("Namespace", "Node", VOLUME)
 
 
-def volume_harms(situation: Situation) -> Iterator[Harm]:
-    snapshot = situation.snapshot
+def volume_harms(forecast_input: ForecastInput) -> Iterator[Harm]:
+    snapshot = forecast_input.snapshot
     terminating = {custom.metadata.uid for _, custom in snapshot.items(CUSTOM) if is_terminating(custom)}
     for name, volume in snapshot.items(VOLUME):
-        yield from _stored_volume_harms(situation, name, volume, _release_reason(snapshot, volume, terminating))
-    for name in situation.created(VOLUME):
-        today = situation.live_object(VOLUME, name)
-        if today and (write := _keep_binding(situation, name, today)):
-            yield _newer_volume_harm(situation, _claim_name(today), write)
-    if not situation.has_current_objects:
-        yield from _mounted_volume_harms(situation)
+        yield from _stored_volume_harms(forecast_input, name, volume, _release_reason(snapshot, volume, terminating))
+    for name in forecast_input.created(VOLUME):
+        live_object = forecast_input.live_object(VOLUME, name)
+        if live_object and (write := _keep_binding(forecast_input, name, live_object)):
+            yield _newer_volume_harm(forecast_input, _pvc_name(live_object), write)
+    if not forecast_input.has_current_objects:
+        yield from _mounted_volume_harms(forecast_input)
 
 
-def newer_volumes(situation: Situation) -> Iterator[Volume]:
+def newer_volumes(forecast_input: ForecastInput) -> Iterator[Volume]:
     """Yield the readable volumes that only the live data has."""
-    if situation.live is None:
+    if forecast_input.live is None:
         return
-    for name in situation.created(VOLUME):
+    for name in forecast_input.created(VOLUME):
         with suppress(ObjectError):
-            yield read_volume(situation.live.value(VOLUME, name))
+            yield read_volume(forecast_input.live.value(VOLUME, name))
 
 
-def _stored_volume_harms(situation: Situation, name: str, volume: Outline, release: str | None) -> Iterator[Harm]:
+def _stored_volume_harms(
+    forecast_input: ForecastInput, name: str, volume: Outline, release: str | None
+) -> Iterator[Harm]:
     subject = f"volume {name}"
-    claim = _claim_name(volume)
-    today = situation.live_object(VOLUME, name)
+    pvc = _pvc_name(volume)
+    live_object = forecast_input.live_object(VOLUME, name)
     writes = _retain(name, volume)
-    if today and today.spec.claimRef.uid != volume.spec.claimRef.uid:
-        new_claim = _claim_name(today)
-        is_free = not claim or release is not None
-        binding = _keep_binding(situation, name, today)
+    if live_object and live_object.spec.claimRef.uid != volume.spec.claimRef.uid:
+        new_pvc = _pvc_name(live_object)
+        is_free = not pvc or release is not None
+        binding = _keep_binding(forecast_input, name, live_object)
         if binding and is_free:
             writes = (binding,)
-            what = f"loses its claim {new_claim}" if claim else f"of {new_claim} is offered to any claim, with its data"
+            what = f"loses its claim {new_pvc}" if pvc else f"of {new_pvc} is offered to any claim, with its data"
             yield Harm(EffectKind.DISK_UNRESERVED, subject, what, writes)
-        elif binding and new_claim != claim:
-            what = f"goes back to claim {claim}, with the data of {new_claim}"
+        elif binding and new_pvc != pvc:
+            what = f"goes back to claim {pvc}, with the data of {new_pvc}"
             yield Harm(EffectKind.DISK_UNRESERVED, subject, what, writes, remains=True)
-    elif release is None and _has_other_volume(situation, volume):
+    elif release is None and _has_other_volume(forecast_input, volume):
         what = f"was made again since, and goes back to its older volume {name}"
-        yield Harm(EffectKind.EMPTY_DISK, f"claim {claim}", what, writes, remains=True)
+        yield Harm(EffectKind.EMPTY_DISK, f"claim {pvc}", what, writes, remains=True)
     if release and _is_reclaimed(volume):
-        yield Harm(EffectKind.DISK_DELETED, subject, f"of {claim} is deleted with its data: {release}", writes)
-    elif today and _is_reclaimed(volume) and not _is_reclaimed(today):
+        yield Harm(EffectKind.DISK_DELETED, subject, f"of {pvc} is deleted with its data: {release}", writes)
+    elif live_object and _is_reclaimed(volume) and not _is_reclaimed(live_object):
         yield Harm(EffectKind.DISK_DELETED, subject, "loses `Retain`, so its data is deleted with its claim", writes)
-    elif claim and (situation.is_deleted(VOLUME, name) or _has_other_disk(situation, name)):
-        what = f"of {claim} comes back, but {_describe_disk(situation.snapshot, name)} may be gone"
+    elif pvc and (forecast_input.is_deleted(VOLUME, name) or _has_other_disk(forecast_input, name)):
+        what = f"of {pvc} comes back, but {_describe_disk(forecast_input.snapshot, name)} may be gone"
         yield Harm(EffectKind.DISK_MISSING, subject, what)
 
 
-def _has_other_disk(situation: Situation, name: str) -> bool:
-    if situation.live is None or not situation.is_replaced(VOLUME, name):
+def _has_other_disk(forecast_input: ForecastInput, name: str) -> bool:
+    if forecast_input.live is None or not forecast_input.is_replaced(VOLUME, name):
         return False
-    return _describe_disk(situation.live, name) != _describe_disk(situation.snapshot, name)
+    return _describe_disk(forecast_input.live, name) != _describe_disk(forecast_input.snapshot, name)
 
 
-def _has_other_volume(situation: Situation, volume: Outline) -> bool:
-    claim = situation.live_object(CLAIM, _claim_name(volume))
-    return claim is not None and volume.spec.claimRef.uid not in ("", claim.metadata.uid)
+def _has_other_volume(forecast_input: ForecastInput, volume: Outline) -> bool:
+    pvc = forecast_input.live_object(CLAIM, _pvc_name(volume))
+    return pvc is not None and volume.spec.claimRef.uid not in ("", pvc.metadata.uid)
 
 
 def _retain(name: str, volume: Outline) -> tuple[ProtectiveWrite, ...]:
@@ -96,60 +98,60 @@ def _describe_disk(store: OutlineStore, name: str) -> str:
     return f"its disk ({volume.driver} {volume.handle})"
 
 
-def _newer_volume_harm(situation: Situation, claim: str, write: ProtectiveWrite) -> Harm:
+def _newer_volume_harm(forecast_input: ForecastInput, pvc: str, write: ProtectiveWrite) -> Harm:
     if write.kind is WriteKind.RETAIN_VOLUME:
-        what = f"is forgotten, but its disk remains, with the data of {claim}"
+        what = f"is forgotten, but its disk remains, with the data of {pvc}"
         return Harm(EffectKind.REMOVED, f"volume {write.name}", what, (write,))
-    if claim in situation.snapshot.names(CLAIM):
+    if pvc in forecast_input.snapshot.names(CLAIM):
         what = f"loses its disk: volume {write.name} is forgotten"
     else:
         what = f"gets an empty disk if it is made again: volume {write.name} is forgotten"
-    return Harm(EffectKind.EMPTY_DISK, f"claim {claim}", what, (write,))
+    return Harm(EffectKind.EMPTY_DISK, f"claim {pvc}", what, (write,))
 
 
-def _mounted_volume_harms(situation: Situation) -> Iterator[Harm]:
+def _mounted_volume_harms(forecast_input: ForecastInput) -> Iterator[Harm]:
     """Find what the objects lack: the hosts show which volumes are in use, but not by which claim."""
-    newest = situation.live or situation.snapshot
-    users = {name: f"{pod.namespace}/{pod.name}" for pod in situation.running_pods() for name in pod.volumes}
-    unknown = users.keys() - {*newest.names(VOLUME), *situation.snapshot.names(VOLUME)}
+    newest = forecast_input.live or forecast_input.snapshot
+    users = {name: f"{pod.namespace}/{pod.name}" for pod in forecast_input.running_pods() for name in pod.volumes}
+    unknown = users.keys() - {*newest.names(VOLUME), *forecast_input.snapshot.names(VOLUME)}
     if unknown:  # a host cannot tell a PersistentVolume from a share that a pod mounts directly
-        unknown -= {volume.name for _, pod in situation.snapshot.items("Pod") for volume in pod.spec.volumes}
+        unknown -= {volume.name for _, pod in forecast_input.snapshot.items("Pod") for volume in pod.spec.volumes}
     for name, pod in users.items():
-        versions = [situation.snapshot.get(VOLUME, name), newest.get(VOLUME, name)]
+        versions = [forecast_input.snapshot.get(VOLUME, name), newest.get(VOLUME, name)]
         if name in unknown:
             what = f"is forgotten, so pod {pod} gets an empty disk if it is made again"
             yield Harm(EffectKind.EMPTY_DISK, f"volume {name}", what)
-        elif all(volume and not _claim_name(volume) for volume in versions):
+        elif all(volume and not _pvc_name(volume) for volume in versions):
             what = f"is offered to any claim, with the data of {pod}"
             yield Harm(EffectKind.DISK_UNRESERVED, f"volume {name}", what, _retain(name, versions[0]), remains=True)
 
 
-def _keep_binding(situation: Situation, name: str, today: Outline) -> ProtectiveWrite | None:
+def _keep_binding(forecast_input: ForecastInput, name: str, live_object: Outline) -> ProtectiveWrite | None:
     """Return the write that carries a live volume over, or None if it has no data that anybody wants."""
-    assert situation.live is not None
-    claim = _claim_name(today)
-    if not claim:
+    assert forecast_input.live is not None
+    pvc = _pvc_name(live_object)
+    if not pvc:
         return None
-    write = ProtectiveWrite(kind=WriteKind.RETAIN_VOLUME, name=name, is_from_live=True, old_policy=_policy(today))
-    if not _has_lost_claim(situation.live, today):
-        return write.model_copy(update={"kind": WriteKind.RESERVE_VOLUME, "argument": claim})
+    write = ProtectiveWrite(kind=WriteKind.RETAIN_VOLUME, name=name, is_from_live=True, old_policy=_policy(live_object))
+    if not _has_lost_pvc(forecast_input.live, live_object):
+        return write.model_copy(update={"kind": WriteKind.RESERVE_VOLUME, "argument": pvc})
     # A released volume stays released. Its claim's name may belong to another volume by now.
-    return None if _is_reclaimed(today) else write
+    return None if _is_reclaimed(live_object) else write
 
 
 def _release_reason(store: OutlineStore, volume: Outline, terminating: Collection[str]) -> str | None:
     """Return why a bound volume will lose its claim without anybody asking, or None if it will not."""
     reference = volume.spec.claimRef
-    if _has_lost_claim(store, volume):
+    if _has_lost_pvc(store, volume):
         return "the claim is gone"
-    claim = store.get(CLAIM, _claim_name(volume))
-    if claim is None:
+    pvc = store.get(CLAIM, _pvc_name(volume))
+    if pvc is None:
         return None
     if _is_leaving(store, "Namespace", reference.namespace):
         return "the namespace is being deleted"
-    if is_terminating(claim):
+    if is_terminating(pvc):
         return "the claim is being deleted"
-    for owner in claim.metadata.ownerReferences:
+    for owner in pvc.metadata.ownerReferences:
         kind = qualified_kind(owner.kind, owner.apiVersion)
         name = owner.name if kind in _CLUSTER_KINDS else f"{reference.namespace}/{owner.name}"
         if owner.uid in terminating or _is_leaving(store, kind, name, owner.uid):
@@ -157,13 +159,13 @@ def _release_reason(store: OutlineStore, volume: Outline, terminating: Collectio
     return None
 
 
-def _has_lost_claim(store: OutlineStore, volume: Outline) -> bool:
+def _has_lost_pvc(store: OutlineStore, volume: Outline) -> bool:
     uid = volume.spec.claimRef.uid
     if not uid:
         return False
-    if claim := store.get(CLAIM, _claim_name(volume)):
-        return bool(claim.metadata.uid != uid)
-    return _claim_name(volume) not in store.names(CLAIM)
+    if pvc := store.get(CLAIM, _pvc_name(volume)):
+        return bool(pvc.metadata.uid != uid)
+    return _pvc_name(volume) not in store.names(CLAIM)
 
 
 def _is_leaving(store: OutlineStore, kind: str, name: str, uid: str = "") -> bool:
@@ -174,7 +176,7 @@ def _is_leaving(store: OutlineStore, kind: str, name: str, uid: str = "") -> boo
     return bool(uid) and name not in store.names(kind)
 
 
-def _claim_name(volume: Outline) -> str:
+def _pvc_name(volume: Outline) -> str:
     reference = volume.spec.claimRef
     return f"{reference.namespace}/{reference.name}" if reference.name else ""
 

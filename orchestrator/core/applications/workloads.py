@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator, Mapping
 
+from orchestrator.core.applications.forecast_input import MADE_AGAIN, ForecastInput, Harm
 from orchestrator.core.applications.images import describe_images
 from orchestrator.core.applications.jobs import describe_cut
 from orchestrator.core.applications.pod_groups import PodGroup, PodGroups, Workload
-from orchestrator.core.applications.situation import MADE_AGAIN, Harm, Situation
 from orchestrator.core.model.applications import EffectKind, ReadyWorkload
 from orchestrator.core.text import pluralize
 from orchestrator.kubernetes.outline_store import OutlineStore
@@ -76,41 +76,41 @@ def _ready_count(kind: str, workload: Outline | None) -> int:
     return int(min(workload.status.readyReplicas, workload.spec.replicas))  # a rollout has more for a while
 
 
-def workload_harms(situation: Situation, groups: PodGroups) -> Iterator[Harm]:
+def workload_harms(forecast_input: ForecastInput, groups: PodGroups) -> Iterator[Harm]:
     workloads = {workload for workload in groups.by_workload if workload.kind != "Job"}
     for kind in SERVING_KINDS:
-        workloads.update(Workload(kind, name) for name in situation.snapshot.names(kind))
-        for name in situation.created(kind):
+        workloads.update(Workload(kind, name) for name in forecast_input.snapshot.names(kind))
+        for name in forecast_input.created(kind):
             workloads.discard(Workload(kind, name))
             yield Harm(EffectKind.REMOVED, f"{kind} {name}", _REMOVED)
     for workload in workloads:
         group = groups.by_workload[workload]
-        if workload.kind == "Pod" and workload.name not in situation.snapshot.names("Pod"):
+        if workload.kind == "Pod" and workload.name not in forecast_input.snapshot.names("Pod"):
             yield Harm(EffectKind.REMOVED, str(workload), _REMOVED)
-        elif _has_changed(situation, workload, group):
-            yield from _changed_workload_harms(situation, groups, workload)
+        elif _has_changed(forecast_input, workload, group):
+            yield from _changed_workload_harms(forecast_input, groups, workload)
 
 
-def _has_changed(situation: Situation, workload: Workload, group: PodGroup) -> bool:
+def _has_changed(forecast_input: ForecastInput, workload: Workload, group: PodGroup) -> bool:
     if group.gone or group.newer:
         return True
-    return situation.live is not None and not situation.live.shares(situation.snapshot, *workload)
+    return forecast_input.live is not None and not forecast_input.live.shares(forecast_input.snapshot, *workload)
 
 
-def _changed_workload_harms(situation: Situation, groups: PodGroups, workload: Workload) -> Iterator[Harm]:
+def _changed_workload_harms(forecast_input: ForecastInput, groups: PodGroups, workload: Workload) -> Iterator[Harm]:
     group = groups.by_workload[workload]
     subject = str(workload)
     names = group.stored
-    pod = situation.snapshot.get("Pod", names[0]) if names else None
+    pod = forecast_input.snapshot.get("Pod", names[0]) if names else None
     if pod and pod.spec.restartPolicy in ("Never", "OnFailure"):
         if group.gone:
             yield Harm(EffectKind.RUNS_AGAIN, subject, "may run again: it had not ended in the snapshot")
         if group.newer:
             yield Harm(EffectKind.CUT_OFF, subject, describe_cut(group))
         return
-    images = describe_images(situation, groups, workload)
-    change = _describe_replicas(situation, workload, group)
-    if change is None and workload.kind in SERVING_KINDS and situation.is_replaced(*workload):
+    images = describe_images(forecast_input, groups, workload)
+    change = _describe_replicas(forecast_input, workload, group)
+    if change is None and workload.kind in SERVING_KINDS and forecast_input.is_replaced(*workload):
         change = EffectKind.RETURNS, MADE_AGAIN
     sources = _volume_sources(pod, group)
     if images and sources:
@@ -126,14 +126,16 @@ def _changed_workload_harms(situation: Situation, groups: PodGroups, workload: W
         yield Harm(kind, subject, f"{what}; it {images}" if images else what)
 
 
-def _describe_replicas(situation: Situation, workload: Workload, group: PodGroup) -> tuple[EffectKind, str] | None:
+def _describe_replicas(
+    forecast_input: ForecastInput, workload: Workload, group: PodGroup
+) -> tuple[EffectKind, str] | None:
     staying = len(group.kept) + len(group.unknown)
     stopping = len(group.newer)
     if workload.kind in SERVING_KINDS:
-        if situation.is_deleted(*workload):
+        if forecast_input.is_deleted(*workload):
             return EffectKind.RETURNS, "comes back"
         # This also counts the pods on hosts that have not answered.
-        stopping = max(stopping, _ready_count(workload.kind, situation.live_object(*workload)) - staying)
+        stopping = max(stopping, _ready_count(workload.kind, forecast_input.live_object(*workload)) - staying)
     if not stopping:
         return (EffectKind.RETURNS, f"starts {pluralize(len(group.gone), 'pod')} again") if group.gone else None
     if group.kept:

@@ -25,7 +25,7 @@ from orchestrator.parse_limit import MAX_PARSE_MEMORY_BYTES, estimate_model_memo
 
 if TYPE_CHECKING:
     from orchestrator.core.hosts.host_facts import HostFacts
-    from orchestrator.core.hosts.roster import Roster
+    from orchestrator.core.hosts.membership import Membership
 
 
 SNAPSHOT_SUFFIX, METADATA_SUFFIX, SECRETS_SUFFIX = ".db", ".json", ".secrets.tar.age"
@@ -303,13 +303,13 @@ def cluster_uid(metadata: BackupMetadata | ScheduledBackupMetadata | None) -> st
     return metadata.kube_system_uid if metadata else ""
 
 
-def backup_candidates(roster: Roster) -> tuple[HostFacts, ...]:
+def backup_candidates(membership: Membership) -> tuple[HostFacts, ...]:
     """Return the masters from which a backup can be taken, highest revision first.
 
     These are the masters in the cluster's quorum. If the cluster has no quorum, each of its masters whose member
     responds is returned, because etcd serves a snapshot even without a quorum.
     """
-    side = roster.working_side()
+    side = membership.working_side()
     if side is None:
         return ()
     candidates = (side.serving or side.masters).values()

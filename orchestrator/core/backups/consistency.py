@@ -54,7 +54,7 @@ class ConsistencyResult:
     is_split: bool = False
 
     @property
-    def is_proven(self) -> bool:
+    def is_verified(self) -> bool:
         """Whether every master provided a snapshot and all snapshots have the same content."""
         return self.revision is not None and not self.differing and not self.missing
 

@@ -37,7 +37,7 @@ class ListedFile:
     modified_s: float
 
 
-class Prospect(Enum):
+class SnapshotLikelihood(Enum):
     """Whether a skipped file or directory may hold a snapshot."""
 
     UNREADABLE = auto()
@@ -53,7 +53,7 @@ class Skipped:
 
     name: str
     reason: str
-    prospect: Prospect = Prospect.NONE
+    prospect: SnapshotLikelihood = SnapshotLikelihood.NONE
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,12 +79,12 @@ class Survey:
         if has_own_backups(self.top_level or self.backups):
             return []
         snapshots = [backup.file for backup in self.backups if not has_own_backups([backup])]
-        return snapshots or [skip.name for skip in self.skipped if skip.prospect is Prospect.UNDECIDED]
+        return snapshots or [skip.name for skip in self.skipped if skip.prospect is SnapshotLikelihood.UNDECIDED]
 
     def unused(self, used: Iterable[str] = ()) -> list[Skipped]:
         """Return everything but these files, each with the reason why it is not a choice."""
         excluded = set(used)
-        backups = [Skipped(backup.file, _describe(backup), Prospect.UNDECIDED) for backup in self.backups]
+        backups = [Skipped(backup.file, _describe(backup), SnapshotLikelihood.UNDECIDED) for backup in self.backups]
         return [skip for skip in (*backups, *self.skipped) if skip.name not in excluded]
 
 
@@ -95,13 +95,13 @@ def _describe(backup: StoredBackup) -> str:
 
 
 def promising(skipped: Iterable[Skipped]) -> list[Skipped]:
-    return [skip for skip in skipped if skip.prospect is not Prospect.NONE]
+    return [skip for skip in skipped if skip.prospect is not SnapshotLikelihood.NONE]
 
 
 def describe_skipped(skipped: Iterable[Skipped]) -> list[str]:
     """Return a few lines, one for each reason. What may hold a snapshot comes first."""
     names: dict[str, list[str]] = {}
-    for skip in sorted(skipped, key=lambda skip: skip.prospect is Prospect.NONE):
+    for skip in sorted(skipped, key=lambda skip: skip.prospect is SnapshotLikelihood.NONE):
         names.setdefault(skip.reason, []).append(skip.name)
     reasons = list(names)
     lines = [f"{join_names(names[reason])}: {printable(reason)}" for reason in reasons[:_MAX_REASONS]]
@@ -130,7 +130,7 @@ def skip_directory(path: str, siblings: Iterable[ListedFile]) -> Skipped | None:
     if name == "member" and any(strip_backup_suffix(file.name) for file in siblings):
         return Skipped(f"{path}/", "a data directory next to a snapshot")
     if path.count("/") >= _MAX_DEPTH:
-        return Skipped(f"{path}/", f"not searched, over {_MAX_DEPTH} levels deep", Prospect.UNREADABLE)
+        return Skipped(f"{path}/", f"not searched, over {_MAX_DEPTH} levels deep", SnapshotLikelihood.UNREADABLE)
     return None
 
 

@@ -37,7 +37,7 @@ class RebuildStatus(Frozen):
         return f"possible: {uploaded}"
 
 
-def judge_rebuild(schedules: Mapping[str, MasterSchedule], unreachable: Mapping[str, str]) -> RebuildStatus:
+def evaluate_rebuild(schedules: Mapping[str, MasterSchedule], unreachable: Mapping[str, str]) -> RebuildStatus:
     """``schedules`` and ``unreachable`` together have every host of the control plane."""
     secrets = {host: schedule.secrets for host, schedule in schedules.items() if schedule.secrets}
     reasons = dict.fromkeys(unreachable, "no response")

@@ -27,13 +27,13 @@ from orchestrator.etcd.history import KeyVersion, decode_version
 from orchestrator.etcd.snapshot import ParsedSnapshot
 from orchestrator.kubernetes.registry import ObjectKey
 
-UNPROVEN_OVERRIDE = "unproven-value"
+UNVERIFIED_OVERRIDE = "unproven-value"
 _LEASE_ERROR_S = 60.0
 _HISTORY_S = 900.0
 """A backup has the values that were replaced in the 5 to 10 minutes before it."""
 
 
-class UnprovenValue(NamedTuple):
+class UnverifiedValue(NamedTuple):
     """``origin`` names the backup and its date. ``write`` is the first one of the key in the WAL."""
 
     version: KeyVersion
@@ -48,12 +48,12 @@ class EarlierValues:
 
     log: InferredLog
     wal_start: int
-    proven: dict[bytes, bytes] = field(default_factory=dict)
-    unproven: dict[bytes, UnprovenValue] = field(default_factory=dict)
+    verified: dict[bytes, bytes] = field(default_factory=dict)
+    unverified: dict[bytes, UnverifiedValue] = field(default_factory=dict)
 
     def add(self, snapshot: ParsedSnapshot, origin: str) -> bool:
         """Take the values that a snapshot has. Return False if it is of another history than the WAL."""
-        writes = {write.key: write for write in first_replacements(self.log) if write.key not in self.proven}
+        writes = {write.key: write for write in first_replacements(self.log) if write.key not in self.verified}
         if not writes:
             return True
         versions: dict[bytes, KeyVersion] = {}
@@ -71,10 +71,10 @@ class EarlierValues:
                 continue
             expected = writes[key].expected
             if version.mod_revision == expected if expected else reaches_wal:
-                self.proven[key] = version.value
-                self.unproven.pop(key, None)
-            elif key not in self.unproven or self.unproven[key].version.mod_revision < version.mod_revision:
-                self.unproven[key] = UnprovenValue(version, origin, writes[key])
+                self.verified[key] = version.value
+                self.unverified.pop(key, None)
+            elif key not in self.unverified or self.unverified[key].version.mod_revision < version.mod_revision:
+                self.unverified[key] = UnverifiedValue(version, origin, writes[key])
         return is_same_history
 
     def _contradicts(self, version: KeyVersion, write: LoggedWrite) -> bool:
@@ -87,30 +87,30 @@ class EarlierValues:
 
         Compared with an outdated value, a status update would look like the edits that were made in between.
         """
-        deleted = {key: value.version.value for key, value in self.unproven.items() if value.write.value is None}
-        return deleted | self.proven
+        deleted = {key: value.version.value for key, value in self.unverified.items() if value.write.value is None}
+        return deleted | self.verified
 
     def complete(self, edits: Iterable[Edit], reader: ObjectReader) -> Iterator[Edit]:
         """Give attributed updates their unproven values, unless those are of an earlier object with the same name."""
         for edit in edits:
-            if edit.old is None and edit.is_substantial and edit.write.key in self.unproven:
-                unproven = self.unproven[edit.write.key]
-                value = unproven.version.value
+            if edit.old is None and edit.is_substantial and edit.write.key in self.unverified:
+                unverified = self.unverified[edit.write.key]
+                value = unverified.version.value
                 if edit.lacks_old and _uid(value, edit.write.key, reader) == edit.uid:
                     edit.old = value
                     if _is_only_edit_since(edit, reader):
-                        self.unproven[edit.write.key] = unproven._replace(lacks_only_status=True)
+                        self.unverified[edit.write.key] = unverified._replace(lacks_only_status=True)
             yield edit
 
-    def lacks_proof(self, edit: Edit) -> bool:
-        return edit.write.key not in self.proven and (edit.lacks_old or self._has_unproven(edit))
+    def lacks_verification(self, edit: Edit) -> bool:
+        return edit.write.key not in self.verified and (edit.lacks_old or self._has_unverified(edit))
 
-    def unproven_origins(self, edits: Iterable[Edit]) -> dict[ObjectKey, str]:
-        values = {edit.key: self.unproven[edit.write.key] for edit in edits if self._has_unproven(edit)}
+    def unverified_origins(self, edits: Iterable[Edit]) -> dict[ObjectKey, str]:
+        values = {edit.key: self.unverified[edit.write.key] for edit in edits if self._has_unverified(edit)}
         return {key: value.origin for key, value in values.items() if not value.lacks_only_status}
 
-    def _has_unproven(self, edit: Edit) -> bool:
-        value = self.unproven.get(edit.write.key)
+    def _has_unverified(self, edit: Edit) -> bool:
+        value = self.unverified.get(edit.write.key)
         return value is not None and value.write.revision == edit.revision and value.version.value is edit.old
 
 
@@ -162,7 +162,7 @@ def first_replacements(log: InferredLog) -> Iterator[LoggedWrite]:
                 yield write
 
 
-def describe_unproven(origins: Mapping[ObjectKey, str]) -> list[str]:
+def describe_unverified(origins: Mapping[ObjectKey, str]) -> list[str]:
     """Return one sentence for each backup."""
     names: dict[str, list[str]] = {}
     for key, origin in origins.items():

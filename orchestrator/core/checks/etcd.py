@@ -35,7 +35,9 @@ def check_etcd_settings(host: Host, facts: HostFacts) -> Iterator[Finding]:
         )
 
 
-def check_proof_possible(host: Host, facts: HostFacts, snapshot: SnapshotFacts | None = None) -> Iterator[Finding]:
+def check_verification_possible(
+    host: Host, facts: HostFacts, snapshot: SnapshotFacts | None = None
+) -> Iterator[Finding]:
     """Block if the restore would be unable to query the restored member.
 
     A restore queries each member for proof that the member holds the snapshot's data. The API servers are started only

@@ -50,15 +50,15 @@ def _check_etcd_servers(
     """Block unless each etcd URL is a master's, or has answered as the masters' cluster, as a balancer does."""
     masters = [facts_by_host[host.name] for host in inventory.masters if host.name in facts_by_host]
     urls = facts.api.etcd_servers
-    unproven = [url for url in urls if not _leads_to_any(url, facts, masters)]
+    unverified = [url for url in urls if not _leads_to_any(url, facts, masters)]
     master_endpoints = _master_names_and_addresses(inventory, facts_by_host)
     configs = filter(None, (other.member.config for other in facts_by_host.values()))
     ports = {port for config in configs for port in config.client_ports}
-    doubted = [url for url in unproven if _points_outside_cluster(url, facts, master_endpoints)]
+    doubted = [url for url in unverified if _points_outside_cluster(url, facts, master_endpoints)]
     if doubted:
         what = f"its API server uses {', '.join(doubted)}, which is not a master of the inventory"
-    elif unproven and _uses_other_ports(facts, ports):
-        doubted = unproven
+    elif unverified and _uses_other_ports(facts, ports):
+        doubted = unverified
         what = f"its API server uses {', '.join(doubted)}, but the members serve other ports"
     else:
         return

@@ -6,8 +6,8 @@ from collections.abc import Collection, Iterator, Sequence
 
 from orchestrator.core.hosts.etcd_config import EtcdConfig
 from orchestrator.core.hosts.host_facts import HostFacts, LiveMember, has_started
+from orchestrator.core.hosts.membership import Membership
 from orchestrator.core.hosts.network import is_address, url_host
-from orchestrator.core.hosts.roster import Roster
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, block, warn
 from orchestrator.core.text import pluralize
@@ -15,15 +15,17 @@ from orchestrator.core.text import pluralize
 _MEMBERS_REMEDY = "name every master once in the inventory, and make the manifests agree"
 
 
-def check_membership(roster: Roster) -> Iterator[Finding]:
+def check_membership(membership: Membership) -> Iterator[Finding]:
     """Block unless the masters of the inventory and the members of the cluster are the same set.
 
     The inventory and the running cluster are authoritative, but a manifest's initial cluster may be out of date. Some
     manifests keep the list from the time when their own member joined. Such a list may name members that have left, and
     omit members that joined later.
     """
-    inventory = roster.inventory
-    facts_by_host = {host.name: roster.facts[host.name] for host in inventory.masters if host.name in roster.facts}
+    inventory = membership.inventory
+    facts_by_host = {
+        host.name: membership.facts[host.name] for host in inventory.masters if host.name in membership.facts
+    }
     configs = {name: facts.member.config for name, facts in facts_by_host.items() if facts.member.config}
     if len(configs) != len(inventory.masters):
         return  # another check reports an unreadable configuration
@@ -46,7 +48,7 @@ def check_membership(roster: Roster) -> Iterator[Finding]:
         )
     for host, facts in facts_by_host.items():
         if facts.member.live:
-            yield from _check_unknown_members(host, facts.member.live, roster, names)
+            yield from _check_unknown_members(host, facts.member.live, membership, names)
 
 
 def _check_initial_cluster(host: str, etcd: EtcdConfig, names: Sequence[str], lost_count: int) -> Iterator[Finding]:
@@ -93,16 +95,18 @@ def _check_advertised_url(
         yield block(Check.MEMBERS, facts.host, what, remedy)
 
 
-def _check_unknown_members(host: str, live: LiveMember, roster: Roster, names: Collection[str]) -> Iterator[Finding]:
+def _check_unknown_members(
+    host: str, live: LiveMember, membership: Membership, names: Collection[str]
+) -> Iterator[Finding]:
     """Block if the running cluster has members that are neither masters of the inventory nor declared lost."""
-    matched = roster.match(live)
+    matched = membership.match(live)
     unknown = sorted(live.members.keys() - {*matched.values(), *names})
-    if gone := [key for key in unknown if roster.is_gone(key, live)]:
+    if gone := [key for key in unknown if membership.is_gone(key, live)]:
         what = f"the running cluster lists {_label(gone, live)}, which is gone: the restored cluster does not have it"
         yield warn(Check.OLD_MEMBERS, host, what, "never start it on its old disk")
     strangers = [key for key in unknown if key not in gone]
     # A lost master may share no name with its member.
-    unmatched = [lost for lost in roster.unconfigured if lost.name not in matched]
+    unmatched = [lost for lost in membership.unconfigured if lost.name not in matched]
     if len(strangers) > len(unmatched):
         yield block(
             Check.UNKNOWN_MEMBER,

@@ -31,13 +31,13 @@ def check_mirror_pods(snapshot: SnapshotSettings, host: Host, facts: HostFacts) 
         yield block(Check.OLD_SETTINGS, host.name, what, _EDIT_MANIFESTS)
 
 
-def check_same_place(today: HostFacts, restored: HostFacts) -> Iterator[Finding]:
+def check_same_place(current: HostFacts, restored: HostFacts) -> Iterator[Finding]:
     """Block old manifests that would move etcd or the API server. A run stops and starts them at the same place."""
     old = _places(restored)
-    for name, value in _places(today).items():
+    for name, value in _places(current).items():
         if old.get(name, value) != value:
             what = f"{name} was {old[name] or 'not set'} in the snapshot, but is {value or 'not set'} today"
-            yield block(Check.OLD_SETTINGS, today.host, printable(what), _EDIT_MANIFESTS)
+            yield block(Check.OLD_SETTINGS, current.host, printable(what), _EDIT_MANIFESTS)
 
 
 def _places(facts: HostFacts) -> dict[str, str]:

@@ -14,7 +14,7 @@ from orchestrator.core.checks.cluster import (
     check_policies,
 )
 from orchestrator.core.checks.encryption import check_equal_keys
-from orchestrator.core.checks.etcd import check_etcd_settings, check_proof_possible
+from orchestrator.core.checks.etcd import check_etcd_settings, check_verification_possible
 from orchestrator.core.checks.etcd_endpoints import check_etcd_endpoints, check_foreign_clients
 from orchestrator.core.checks.health import check_live_alarms
 from orchestrator.core.checks.hosts import (
@@ -35,7 +35,7 @@ from orchestrator.core.checks.trust import check_certificate_expiry, check_etcd_
 from orchestrator.core.checks.volume import check_data_volume, check_disk_space
 from orchestrator.core.hosts.bare import is_empty
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.hosts.roster import Roster
+from orchestrator.core.hosts.membership import Membership
 from orchestrator.core.hosts.stored_data import snapshot_data
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.check_name import Check
@@ -103,7 +103,7 @@ def _check_each_host(
             yield from check_start_requirements(host, facts)
             yield from check_api_login(host, facts)
             yield from check_etcd_settings(host, facts)
-            yield from check_proof_possible(host, facts, snapshot)
+            yield from check_verification_possible(host, facts, snapshot)
             if snapshot:
                 yield from check_disk_space(host, facts, snapshot, method)
     for host in inventory.api_hosts:
@@ -125,9 +125,9 @@ def _check_cluster(
     """Run the checks that compare the hosts with each other, with the inventory and with the snapshot."""
     masters = [(host, facts_by_host[host.name]) for host in inventory.masters if host.name in facts_by_host]
     yield from check_left_out_masters(inventory, facts_by_host)
-    roster = Roster(inventory, facts_by_host)
-    yield from check_membership(roster)
-    yield from check_quorum(roster, restores=snapshot is not None)
+    membership = Membership(inventory, facts_by_host)
+    yield from check_membership(membership)
+    yield from check_quorum(membership, restores=snapshot is not None)
     yield from check_client_ports(masters)
     yield from check_foreign_clients(inventory, snapshot, facts_by_host)
     yield from check_peer_addresses(inventory, facts_by_host)
@@ -139,8 +139,8 @@ def _check_cluster(
         host.name: facts_by_host[host.name] for host in inventory.hosts_to_stop if host.name in facts_by_host
     }
     yield from check_certificate_expiry(control_plane)
-    yield from check_live_alarms({name: facts for side in roster.sides for name, facts in side.serving.items()})
-    yield from check_split_cluster(roster)
+    yield from check_live_alarms({name: facts for side in membership.sides for name, facts in side.serving.items()})
+    yield from check_split_cluster(membership)
     yield from check_equal_keys({name: facts for name, facts in control_plane.items() if facts.api.is_installed})
     if snapshot:
         yield from check_snapshot_matches(snapshot, masters, inventory.left_out, is_own=is_own)

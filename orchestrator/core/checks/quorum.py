@@ -6,36 +6,36 @@ from collections.abc import Iterator
 
 from orchestrator.core.hosts.etcdctl import etcdctl_advice
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.hosts.roster import Roster, Side
+from orchestrator.core.hosts.membership import Membership, Side
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, Severity, block, warn
 from orchestrator.core.text import format_utc, pluralize
 
 
-def check_quorum(roster: Roster, *, restores: bool) -> Iterator[Finding]:
+def check_quorum(membership: Membership, *, restores: bool) -> Iterator[Finding]:
     """Report each member that is down, and the state of the quorum.
 
     ``restores`` is true if a snapshot is going to be restored. A working quorum is then a blocker, because the restore
     would discard everything written since the snapshot. Otherwise the quorum is only reported as information.
     """
-    for host in roster.inventory.masters:
-        if host.name in roster.started_anew:
+    for host in membership.inventory.masters:
+        if host.name in membership.started_anew:
             what = "etcd has started a new, empty cluster here: the other masters have the real data"
             yield warn(Check.NEW_CLUSTER, host.name, what, "")
-        elif host.name in roster.down:
-            what = f"etcd does not respond; {_describe_last_write(roster.facts[host.name])}"
+        elif host.name in membership.down:
+            what = f"etcd does not respond; {_describe_last_write(membership.facts[host.name])}"
             yield warn(Check.MEMBER_DOWN, host.name, what, "")
     # A restore replaces every master's data, so the quorum of any side stands against it.
-    serving = [side for side in roster.sides if side.serving]
+    serving = [side for side in membership.sides if side.serving]
     if any(live.requires_user for side in serving for live in side.serving_views):
         what = "etcd's authentication is enabled: no safety snapshot will be taken before the restore"
         save = etcdctl_advice(list(serving[0].serving.values()), "snapshot", "save", "snapshot.db")
         yield warn(Check.ETCD_AUTH, "", what, f"take one first; {save}")
     if serving:
-        yield _healthy_quorum_finding(roster, serving[0], restores=restores)
-    if roster.configured and not roster.serving:
-        yield _lost_quorum_finding(roster)
-    if restores and roster.may_hide_quorum:
+        yield _healthy_quorum_finding(membership, serving[0], restores=restores)
+    if membership.configured and not membership.serving:
+        yield _lost_quorum_finding(membership)
+    if restores and membership.may_hide_quorum:
         what = (
             "enough members run for a quorum, but none says whether they have one: "
             "a restore may delete newer writes, and takes no safety snapshot"
@@ -50,11 +50,11 @@ def _describe_last_write(facts: HostFacts) -> str:
     return f"its data was last written at {format_utc(facts.volume.data_written_s)}"
 
 
-def _healthy_quorum_finding(roster: Roster, side: Side, *, restores: bool) -> Finding:
-    down = sorted((*roster.down, *roster.started_anew))
+def _healthy_quorum_finding(membership: Membership, side: Side, *, restores: bool) -> Finding:
+    down = sorted((*membership.down, *membership.started_anew))
     alarms = sorted({alarm for live in side.serving_views for alarm in live.alarms or ()})
     what = "the cluster"
-    if roster.outsiders:
+    if membership.outsiders:
         what += f" on {', '.join(side.masters)}"
     what += f" has a quorum with the alarm {' and '.join(alarms)}" if alarms else " has a healthy quorum"
     if down:
@@ -73,11 +73,11 @@ def _healthy_quorum_finding(roster: Roster, side: Side, *, restores: bool) -> Fi
     )
 
 
-def _lost_quorum_finding(roster: Roster) -> Finding:
-    if not roster.sides:
+def _lost_quorum_finding(membership: Membership) -> Finding:
+    if not membership.sides:
         return warn(Check.QUORUM_LOST, "", "no etcd member responds", "")
-    members = len(roster.sides[0].view.members)
-    responding = roster.sides[0].masters
+    members = len(membership.sides[0].view.members)
+    responding = membership.sides[0].masters
     hosts = ", ".join(responding)
     what = f"{len(responding)} of {pluralize(members, 'member')} responding, on {hosts}: there is no quorum"
     return warn(Check.QUORUM_LOST, "", what, "")

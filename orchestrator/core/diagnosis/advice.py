@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from orchestrator.core.diagnosis.assembly import assemble_state
-from orchestrator.core.diagnosis.clues import Clues
+from orchestrator.core.diagnosis.observed import Observations
 from orchestrator.core.diagnosis.state import ClusterState, Indication, Source, SourceKind
 from orchestrator.core.diagnosis.verdict import FollowUp, Question, Remedy, Restore, Verdict, decide
 from orchestrator.core.diagnosis.wording import candidate_labels, describe
@@ -49,24 +49,24 @@ class Diagnosis:
         return evidence.undo or suggest_on_host(evidence.host, evidence.commands, self.inventory)
 
 
-def diagnose(clues: Clues, findings: Sequence[Finding] = ()) -> Diagnosis:
-    state = assemble_state(clues, findings)
+def diagnose(observations: Observations, findings: Sequence[Finding] = ()) -> Diagnosis:
+    state = assemble_state(observations, findings)
     verdict = decide(state)
-    step = _command(verdict, state, clues)
-    choices = tuple(_choices(verdict, state, clues))
+    step = _command(verdict, state, observations)
+    choices = tuple(_choices(verdict, state, observations))
     if step and not verdict.can_start:
         choices += (("then", step),)
         step = None
-    return Diagnosis(state, verdict, describe(state, verdict), clues.inventory, step, choices)
+    return Diagnosis(state, verdict, describe(state, verdict), observations.inventory, step, choices)
 
 
-def _etcdctl_master(state: ClusterState, clues: Clues) -> HostFacts:
-    return max((clues.facts[member.host] for member in state.serving), key=lambda facts: facts.member.etcdctl)
+def _etcdctl_master(state: ClusterState, observations: Observations) -> HostFacts:
+    return max((observations.facts[member.host] for member in state.serving), key=lambda facts: facts.member.etcdctl)
 
 
-def _command(verdict: Verdict, state: ClusterState, clues: Clues) -> NextStep | None:
+def _command(verdict: Verdict, state: ClusterState, observations: Observations) -> NextStep | None:
     if verdict.cause:
-        return suggest_on_host(verdict.hosts[0], verdict.cause.commands, clues.inventory)
+        return suggest_on_host(verdict.hosts[0], verdict.cause.commands, observations.inventory)
     if restore := (verdict.if_lost or verdict).restore:
         return _restore(restore)
     if verdict.replaces:
@@ -77,13 +77,15 @@ def _command(verdict: Verdict, state: ClusterState, clues: Clues) -> NextStep | 
         case Remedy.JOIN:
             return suggest_command("join", verdict.hosts[0], override=verdict.overrides or None)
         case Remedy.FREE_SPACE | Remedy.DISARM | Remedy.REMOVE_MEMBER:
-            facts = _etcdctl_master(state, clues)
-            return suggest_on_host(facts.host, _etcdctl_commands(verdict, state, facts, clues), clues.inventory)
+            facts = _etcdctl_master(state, observations)
+            return suggest_on_host(
+                facts.host, _etcdctl_commands(verdict, state, facts, observations), observations.inventory
+            )
         case Remedy.COMPARE_DATA:
             return suggest_variant("check", compare_data=True)
         case Remedy.BACK_UP:
             return suggest_command("backup", to=".")
-    return _follow_up(verdict, clues.inventory)
+    return _follow_up(verdict, observations.inventory)
 
 
 def _follow_up(verdict: Verdict, inventory: Inventory) -> NextStep | None:
@@ -110,7 +112,7 @@ def _follow_up(verdict: Verdict, inventory: Inventory) -> NextStep | None:
     return None
 
 
-def _choices(verdict: Verdict, state: ClusterState, clues: Clues) -> Iterator[tuple[str, NextStep]]:
+def _choices(verdict: Verdict, state: ClusterState, observations: Observations) -> Iterator[tuple[str, NextStep]]:
     if offers := (verdict.if_lost or verdict).offers:
         labels = candidate_labels(state)
         for offer in offers:
@@ -120,8 +122,8 @@ def _choices(verdict: Verdict, state: ClusterState, clues: Clues) -> Iterator[tu
     elif verdict.step is Question.WHAT_IS_THE_CAUSE and verdict.on_request and not verdict.on_request.blockers:
         yield "to restore anyway", _plan(verdict.on_request)
     elif verdict.disables_auth:
-        facts = _etcdctl_master(state, clues)
-        if disable := suggest_on_host(facts.host, [etcdctl_command(facts, "auth", "disable")], clues.inventory):
+        facts = _etcdctl_master(state, observations)
+        if disable := suggest_on_host(facts.host, [etcdctl_command(facts, "auth", "disable")], observations.inventory):
             yield "first", disable
 
 
@@ -147,7 +149,7 @@ def _restore(restore: Restore) -> NextStep:
     return suggest_variant("restore", **options, without=restore.left_out, override=restore.overrides)
 
 
-def _etcdctl_commands(verdict: Verdict, state: ClusterState, facts: HostFacts, clues: Clues) -> list[str]:
+def _etcdctl_commands(verdict: Verdict, state: ClusterState, facts: HostFacts, observations: Observations) -> list[str]:
     if verdict.step is Remedy.REMOVE_MEMBER:
         return [etcdctl_command(facts, "member", "remove", state.member(verdict.hosts[0]).id)]
     disarm = etcdctl_command(facts, "alarm", "disarm")
@@ -156,7 +158,7 @@ def _etcdctl_commands(verdict: Verdict, state: ClusterState, facts: HostFacts, c
     compact = etcdctl_command(facts, "--command-timeout=10m", "compact", "--physical", str(facts.member.revision))
     defragment = etcdctl_command(facts, "--command-timeout=10m", "defrag", "--cluster")
     if lacks_cluster_option(facts.member.version) or len(state.serving) < len(state.members):
-        configs = (clues.facts[member.host].member.config for member in state.serving)
+        configs = (observations.facts[member.host].member.config for member in state.serving)
         urls = [etcd.client_url for etcd in configs if etcd]
         defragment = etcdctl_command(facts, "--command-timeout=10m", "defrag", endpoints=urls)
     # The compaction fails if the revision is already compacted, so its exit status is ignored.

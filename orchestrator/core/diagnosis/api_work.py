@@ -17,7 +17,7 @@ _UNFIT_PATCH = re.compile(r"operation does not apply|error in \w+ for path")
 """How the API server's library, evanphx/json-patch, reports a patch for a field that the object lacks."""
 
 
-def judge_reads(server: Subject, trial: ApiTrial, all_trials: Sequence[ApiTrial]) -> Service:
+def evaluate_reads(server: Subject, trial: ApiTrial, all_trials: Sequence[ApiTrial]) -> Service:
     fault = _failed_login(trial, all_trials) or find_unreadable(trial) or _stale_cache(server, trial)
     if fault:
         return Service(ServiceKind.READS, server.host.name, False, fault)
@@ -26,7 +26,7 @@ def judge_reads(server: Subject, trial: ApiTrial, all_trials: Sequence[ApiTrial]
     return Service(ServiceKind.READS, server.host.name, True if read and read == served else None)
 
 
-def judge_writes(host: str, trial: ApiTrial, is_lease_held: Answer) -> Service:
+def evaluate_writes(host: str, trial: ApiTrial, is_lease_held: Answer) -> Service:
     """Tell an outage from a policy or a role that only refuses us: then the cluster still renews its leases."""
     if failures := list(filter(_is_failure, trial.writes)):
         return _failed_write(host, failures[0])

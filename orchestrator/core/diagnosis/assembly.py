@@ -9,10 +9,10 @@ from dataclasses import replace
 from orchestrator.core.backups.catalog import StoredBackup, cluster_uid
 from orchestrator.core.checks import blockers
 from orchestrator.core.diagnosis.candidates import find_candidates
-from orchestrator.core.diagnosis.clues import Clues
 from orchestrator.core.diagnosis.defects import read_defects
 from orchestrator.core.diagnosis.lost_data import find_data_loss
-from orchestrator.core.diagnosis.members import find_rivals, read_members
+from orchestrator.core.diagnosis.members import find_split_sides, read_members
+from orchestrator.core.diagnosis.observed import Observations
 from orchestrator.core.diagnosis.services import read_services
 from orchestrator.core.diagnosis.sources import (
     backup_sources,
@@ -31,42 +31,42 @@ from orchestrator.core.text import format_utc, shell_line
 _FRESH_BACKUP_S = 120
 
 
-def assemble_state(clues: Clues, findings: Sequence[Finding] = ()) -> ClusterState:
-    roster = clues.roster
-    serving = roster.serving
-    members = read_members(clues, roster)
-    copies = [replace(copy, way_back=_way_back(copy, clues)) for copy in copy_sources(clues)]
+def assemble_state(observations: Observations, findings: Sequence[Finding] = ()) -> ClusterState:
+    membership = observations.membership
+    serving = membership.serving
+    members = read_members(observations, membership)
+    copies = [replace(copy, way_back=_way_back(copy, observations)) for copy in copy_sources(observations)]
     # If no master has its settings, the restore rebuilds all that answer.
-    restorable = sum(member.can_be_restored for member in members) or len(clues.masters)
+    restorable = sum(member.can_be_restored for member in members) or len(observations.masters)
     state = ClusterState(
         members,
-        read_services(clues, serving),
-        (*copies, *backup_sources(clues, members)),
-        named_source(clues, members),
-        clues.open_run,
-        find_rivals(clues, roster),
-        defects=tuple(read_defects(findings, clues, members)),
+        read_services(observations, serving),
+        (*copies, *backup_sources(observations, members)),
+        named_source(observations, members),
+        observations.open_run,
+        find_split_sides(observations, membership),
+        defects=tuple(read_defects(findings, observations, members)),
         blockers=blockers(findings),
-        can_set_up_masters=any(map(can_sponsor, clues.masters.values())),
-        has_tried_comparison=clues.comparison is not None,
-        has_working_schedule=clues.has_working_schedule,
-        may_hide_quorum=roster.may_hide_quorum,
-        needs_manual_strategy=clues.is_aided and not clues.inventory.is_majority(restorable),
+        can_set_up_masters=any(map(can_sponsor, observations.masters.values())),
+        has_tried_comparison=observations.comparison is not None,
+        has_working_schedule=observations.has_working_schedule,
+        may_hide_quorum=membership.may_hide_quorum,
+        needs_manual_strategy=observations.is_aided and not observations.inventory.is_majority(restorable),
     )
     if serving:
-        state = _with_live_data(state, clues, serving)
+        state = _with_live_data(state, observations, serving)
     else:
-        state = replace(state, sources=(*member_sources(clues, members), *state.sources))
-    return replace(state, candidates=find_candidates(state, clues))
+        state = replace(state, sources=(*member_sources(observations, members), *state.sources))
+    return replace(state, candidates=find_candidates(state, observations))
 
 
-def _with_live_data(state: ClusterState, clues: Clues, serving: Mapping[str, HostFacts]) -> ClusterState:
+def _with_live_data(state: ClusterState, observations: Observations, serving: Mapping[str, HostFacts]) -> ClusterState:
     views = [facts.member.live for facts in serving.values() if facts.member.live]
     alarms = [view.alarms for view in views if view.alarms is not None]
-    age_s = clues.now_s - max(view.kube_system_created_s for view in views)
-    loss, sources = find_data_loss(serving, clues, state.sources) or (None, state.sources)
+    age_s = observations.now_s - max(view.kube_system_created_s for view in views)
+    loss, sources = find_data_loss(serving, observations, state.sources) or (None, state.sources)
     all_alarms = frozenset[str]().union(*alarms) if alarms else None
-    data_agrees = _data_agrees(clues) if len(serving) > 1 else True
+    data_agrees = _data_agrees(observations) if len(serving) > 1 else True
     young_s = age_s if 0 < age_s < NEW_CLUSTER_S else 0
     requires_user = any(view.requires_user for view in views)
     return replace(
@@ -75,29 +75,29 @@ def _with_live_data(state: ClusterState, clues: Clues, serving: Mapping[str, Hos
         loss=loss,
         alarms=all_alarms,
         data_agrees=data_agrees,
-        has_fresh_backup=any(_is_fresh(backup, views[0], clues) for backup in clues.backups.values()),
+        has_fresh_backup=any(_is_fresh(backup, views[0], observations) for backup in observations.backups.values()),
         young_s=young_s,
-        auth_blocks_join=requires_user and not clues.is_aided,
+        auth_blocks_join=requires_user and not observations.is_aided,
     )
 
 
-def _is_fresh(backup: StoredBackup, live: LiveMember, clues: Clues) -> bool:
+def _is_fresh(backup: StoredBackup, live: LiveMember, observations: Observations) -> bool:
     if live.kube_system_uid and cluster_uid(backup.metadata) not in ("", live.kube_system_uid):
         return False
-    return bool(is_our_backup(clues, backup)) and clues.now_s - backup.taken_at_s < _FRESH_BACKUP_S
+    return bool(is_our_backup(observations, backup)) and observations.now_s - backup.taken_at_s < _FRESH_BACKUP_S
 
 
-def _data_agrees(clues: Clues) -> Answer:
-    if clues.comparison is None:
+def _data_agrees(observations: Observations) -> Answer:
+    if observations.comparison is None:
         return None
-    if any(finding.checked for finding in clues.comparison):
+    if any(finding.checked for finding in observations.comparison):
         return False
-    return None if clues.comparison else True
+    return None if observations.comparison else True
 
 
-def _way_back(copy: Source, clues: Clues) -> Cause | None:
+def _way_back(copy: Source, observations: Observations) -> Cause | None:
     host, _, directory = copy.address.partition(":")
-    facts = clues.facts[host]
+    facts = observations.facts[host]
     if facts.member.config is None or "member" in facts.volume.data_entries:
         return None
     path = facts.member.config.member_path

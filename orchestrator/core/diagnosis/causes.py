@@ -30,7 +30,7 @@ from orchestrator.core.hosts.kubelet import CONTROLLERS, ControlPlaneComponent
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.text import shell_line
 
-_RECENT_COMPLAINTS = 30
+_RECENT_ERROR_MESSAGES = 30
 _TELLING = re.compile(r"x509: |tls: expired|flocked by another|Unauthorized|leaderelection lost", re.IGNORECASE)
 _SLOW_DISK = re.compile(r"slow fdatasync|sync duration of|slow disk")
 
@@ -47,11 +47,11 @@ def find_unserving_cause(host: Host, facts: HostFacts, symptoms: Symptoms, slow_
     subject = Subject(ControlPlaneComponent.ETCD, host, facts, symptoms)
     if slow_sync_s:
         return slow_disk(subject, slow_sync_s)
-    if cause := _first(subject, lost_address, full_disk, find_damage, _slow_disk, _from_complaints):
+    if cause := _first(subject, lost_address, full_disk, find_damage, _slow_disk, _from_error_messages):
         return cause
     summary = "etcd runs, but does not serve" if facts.member.live else "etcd runs, but does not respond"
     remedy = "nothing shows that its data is damaged, and the cause is not known"
-    quote = facts.member.refusal or "".join(subject.log.complaints[:1])
+    quote = facts.member.refusal or "".join(subject.log.error_messages[:1])
     return Cause(summary, remedy, (subject.show_settings,), Outlook.UNKNOWN, quote)
 
 
@@ -64,7 +64,7 @@ def find_cause(
         return _why_down(subject)
     summary = f'{component} runs, but is not ready: "{response}"'
     remedy = "the cause is not known; a start can take a minute"
-    return _from_complaints(subject) or Cause(summary, remedy, (subject.show_settings,), Outlook.UNKNOWN)
+    return _from_error_messages(subject) or Cause(summary, remedy, (subject.show_settings,), Outlook.UNKNOWN)
 
 
 def find_stopped_kubelet(host: Host, facts: HostFacts, symptoms: Symptoms) -> Cause | None:
@@ -89,7 +89,7 @@ def _why_down(subject: Subject) -> Cause:
     if fatal:
         remedy = f"no remedy is known; review the last change of {subject.settings}"
         return Cause(f"{subject.component} exits", remedy, (subject.show_settings,), Outlook.UNKNOWN, fatal)
-    return _first(subject, oom_kill, not_started, _from_complaints) or _without_error(subject)
+    return _first(subject, oom_kill, not_started, _from_error_messages) or _without_error(subject)
 
 
 def _missing_data(subject: Subject, earlier: EarlierData) -> Cause | None:
@@ -110,24 +110,24 @@ def _unusable_storage(subject: Subject) -> Cause | None:
     return find_obvious_damage(subject)
 
 
-def _complaint(subject: Subject, pattern: re.Pattern[str]) -> str:
-    return next(filter(pattern.search, subject.log.complaints[:_RECENT_COMPLAINTS]), "")
+def _error_message(subject: Subject, pattern: re.Pattern[str]) -> str:
+    return next(filter(pattern.search, subject.log.error_messages[:_RECENT_ERROR_MESSAGES]), "")
 
 
 def _slow_disk(subject: Subject) -> Cause | None:
-    if not (message := _complaint(subject, _SLOW_DISK)):
+    if not (message := _error_message(subject, _SLOW_DISK)):
         return None
     return replace(slow_disk(subject), quote=message)
 
 
-def _from_complaints(subject: Subject) -> Cause | None:
+def _from_error_messages(subject: Subject) -> Cause | None:
     """Most warnings are harmless, so only a few count, and none is evidence against the data."""
-    cause = explain_message(subject, _complaint(subject, _TELLING))
+    cause = explain_message(subject, _error_message(subject, _TELLING))
     return cause if cause and cause.remedy else None
 
 
 def _kubelet_refusals(subject: Subject, pod: str) -> list[str]:
-    errors = [line for line in subject.symptoms.kubelet_log.complaints if "Error syncing pod" in line]
+    errors = [line for line in subject.symptoms.kubelet_log.error_messages if "Error syncing pod" in line]
     own = [line for line in errors if f"/{pod}-" in line]
     return [line for line in own if "CrashLoopBackOff" not in line]
 
@@ -145,7 +145,7 @@ def _without_error(subject: Subject) -> Cause:
         suspects = "kubelet and the runtime, at their probes and cgroup drivers" if pod else "its journal"
         remedy = f"find out what stops it: look at {suspects}"
         return Cause(f"{name} was told to stop, and has not failed", remedy, (subject.show_journal,), Outlook.UNKNOWN)
-    quote = next(iter((*subject.log.complaints, subject.log.last)))
+    quote = next(iter((*subject.log.error_messages, subject.log.last)))
     state = "does not work" if name in CONTROLLERS else "is down"
     summary = f"{name} {state}, and " + ("has logged no fatal error" if subject.log.last else "no log was found")
     remedy = f"the cause is not known: a start can take a minute; if it lasts, read the journal of {subject.unit}"

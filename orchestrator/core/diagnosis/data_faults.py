@@ -28,7 +28,7 @@ def find_damage(subject: Subject) -> Cause | None:
     return None
 
 
-def judge_blamed_data(subject: Subject) -> Cause:
+def evaluate_blamed_data(subject: Subject) -> Cause:
     """Test a log's claim that etcd cannot use its files."""
     if cause := find_damage(subject):
         return cause

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from orchestrator.core.diagnosis.clues import Clues
+from orchestrator.core.diagnosis.observed import Observations
 from orchestrator.core.diagnosis.state import Cause, Defect, Weight
 from orchestrator.core.hosts.etcdctl import etcdctl_advice, etcdctl_command, has_etcdctl
 from orchestrator.core.hosts.host_facts import HostFacts
@@ -14,21 +14,21 @@ from orchestrator.core.model.finding import Finding, unchecked, warn
 from orchestrator.core.text import join_names
 
 
-def find_dead_addresses(clues: Clues) -> Iterator[Defect]:
+def find_dead_addresses(observations: Observations) -> Iterator[Defect]:
     """Yield the defect, if there is one. Its repair is harmless: an API server that runs writes its key again."""
-    own = {address for facts in clues.api_servers for address in facts.machine.own_addresses}
-    for host, lasting in _lasting_by_host(clues).items():
+    own = {address for facts in observations.api_servers for address in facts.machine.own_addresses}
+    for host, lasting in _lasting_by_host(observations).items():
         if not lasting:
             continue
         dead = [address for address in lasting if address not in own]
         if not dead:
             continue
-        directory = f"{clues.etcd_prefix}/masterleases"
+        directory = f"{observations.etcd_prefix}/masterleases"
         what = (
             f"the Service `kubernetes` lists {join_names(dead)}, which no API server renews: its key in "
             f"etcd's {directory} has no lease that ends, so some connections of pods to the API fail"
         )
-        facts = clues.facts[host]
+        facts = observations.facts[host]
         remedy = "delete the key, and the Service follows within 10 s"
         if not has_etcdctl(facts):
             remedy = f"install etcdctl; then {remedy}"
@@ -38,21 +38,25 @@ def find_dead_addresses(clues: Clues) -> Iterator[Defect]:
         yield Defect(finding, (host,), cause, Weight.HARMFUL, breaks_etcd=False, breaks_kubernetes=False)
 
 
-def check_master_leases(clues: Clues) -> Iterator[Finding]:
-    for defect in find_dead_addresses(clues):
+def check_master_leases(observations: Observations) -> Iterator[Finding]:
+    for defect in find_dead_addresses(observations):
         yield defect.finding
-    for host, lasting in _lasting_by_host(clues).items():
+    for host, lasting in _lasting_by_host(observations).items():
         if lasting is None:
             what = "whether the Service `kubernetes` lists a former master: etcd did not show the keys"
-            directory = f"{clues.etcd_prefix}/masterleases/"
-            advice = etcdctl_advice([clues.facts[host]], "get", "--prefix", "--keys-only", directory)
+            directory = f"{observations.etcd_prefix}/masterleases/"
+            advice = etcdctl_advice([observations.facts[host]], "get", "--prefix", "--keys-only", directory)
             yield unchecked(Check.MASTER_LEASE, "", what, f"to see the addresses, {advice}")
 
 
-def _lasting_by_host(clues: Clues) -> dict[str, tuple[str, ...] | None]:
-    if not any(map(_uses_leases, clues.api_servers)):
+def _lasting_by_host(observations: Observations) -> dict[str, tuple[str, ...] | None]:
+    if not any(map(_uses_leases, observations.api_servers)):
         return {}
-    return {host: vitals.master_leases.lasting for host, vitals in clues.vitals.items() if vitals.master_leases}
+    return {
+        host: host_health.master_leases.lasting
+        for host, host_health in observations.host_health.items()
+        if host_health.master_leases
+    }
 
 
 def _uses_leases(facts: HostFacts) -> bool:

@@ -10,8 +10,8 @@ from dataclasses import dataclass
 
 from orchestrator.core.checks import blockers
 from orchestrator.core.checks.trust import CLIENT_CA_FLAGS, SERVICE_ACCOUNT_FLAGS, api_server_files
-from orchestrator.core.diagnosis.clues import Clues
 from orchestrator.core.diagnosis.dead_addresses import find_dead_addresses
+from orchestrator.core.diagnosis.observed import Observations
 from orchestrator.core.diagnosis.state import Cause, Data, Defect, Member, Weight
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, Severity
@@ -85,8 +85,10 @@ _FLAGS: dict[str, tuple[str, ...]] = {
 }
 
 
-def read_defects(findings: Sequence[Finding], clues: Clues, members: Sequence[Member]) -> Iterator[Defect]:
-    examined = [host.name for host in clues.inventory.hosts_to_stop if host.name in clues.facts]
+def read_defects(
+    findings: Sequence[Finding], observations: Observations, members: Sequence[Member]
+) -> Iterator[Defect]:
+    examined = [host.name for host in observations.inventory.hosts_to_stop if host.name in observations.facts]
     empty = {member.host for member in members if member.is_empty}
     in_use = [host for host in examined if host not in empty]
     checked = [finding for finding in findings if finding.checked]
@@ -98,9 +100,11 @@ def read_defects(findings: Sequence[Finding], clues: Clues, members: Sequence[Me
         if finding.name == Check.CLOCK and _are_all_clocks_off(known, in_use):
             weight = Weight.SUSPECT  # it may be the laptop's clock that is wrong
         if hosts and weight:
-            cause = Cause(finding.what, _remedy(finding, hosts[0], clues), _commands(finding, hosts[0], clues))
+            cause = Cause(
+                finding.what, _remedy(finding, hosts[0], observations), _commands(finding, hosts[0], observations)
+            )
             yield Defect(finding, hosts, cause, weight, meaning.breaks_etcd, meaning.breaks_kubernetes)
-    yield from find_dead_addresses(clues)
+    yield from find_dead_addresses(observations)
 
 
 def _affected(finding: Finding, hosts: Sequence[str]) -> tuple[str, ...]:
@@ -125,16 +129,19 @@ def _are_all_clocks_off(findings: Sequence[Finding], hosts: Sequence[str]) -> bo
     return off.issuperset(hosts)
 
 
-def _remedy(finding: Finding, host: str, clues: Clues) -> str:
+def _remedy(finding: Finding, host: str, observations: Observations) -> str:
     remedy = MEANINGS[finding.name].remedy or finding.remedy
-    if finding.name in (Check.CERTIFICATE_NAMES, Check.MEMBER_REFUSES) and "kubeadm" in clues.facts[host].renewal:
+    if (
+        finding.name in (Check.CERTIFICATE_NAMES, Check.MEMBER_REFUSES)
+        and "kubeadm" in observations.facts[host].renewal
+    ):
         return remedy + _WITH_KUBEADM
     return remedy
 
 
-def _commands(finding: Finding, host: str, clues: Clues) -> tuple[str, ...]:
+def _commands(finding: Finding, host: str, observations: Observations) -> tuple[str, ...]:
     """Only show the defect: which file is the right one is for the operator to say."""
-    facts = clues.facts[host]
+    facts = observations.facts[host]
     etcd = facts.member.config
     if files := api_server_files(facts, _FLAGS.get(finding.name, ())):
         return (shell_line(("ls", "-l", *files)),)
@@ -142,7 +149,7 @@ def _commands(finding: Finding, host: str, clues: Clues) -> tuple[str, ...]:
         case Check.CERTIFICATE_NAMES if etcd:
             return (shell_line(("openssl", "x509", "-noout", "-text", "-in", etcd.peer_tls.cert)),)
         case Check.STATIC_POD_TWICE | Check.STATIC_POD_MISSING:
-            return (shell_line(("ls", "-la", clues.inventory.host(host).paths.manifests)),)
+            return (shell_line(("ls", "-la", observations.inventory.host(host).paths.manifests)),)
         case Check.CLOCK:
             return ("date -u",)
     return ()

@@ -130,5 +130,5 @@ def not_started(subject: Subject) -> Cause | None:
     commands = [shell_line(("systemctl", "restart", unit))]
     if state == "masked":
         commands.insert(0, shell_line(("systemctl", "unmask", unit)))
-    quote = "".join(log.complaints[:1]) if state == "failed" else ""
+    quote = "".join(log.error_messages[:1]) if state == "failed" else ""
     return Cause(f"{unit} is {state}", f"start {unit}", tuple(commands), Outlook.STOPPED, quote)

@@ -10,7 +10,7 @@ import re
 from dataclasses import replace
 
 from orchestrator.core.checks.trust import expired_certificates
-from orchestrator.core.diagnosis.data_faults import judge_blamed_data
+from orchestrator.core.diagnosis.data_faults import evaluate_blamed_data
 from orchestrator.core.diagnosis.host_faults import (
     address_cause,
     file_remedy,
@@ -123,7 +123,7 @@ def _data_fault(subject: Subject, message: str) -> Cause | None:
     for pattern, summary in _REJECTED_BY_PEERS:
         if _says(message, pattern):
             return Cause(summary, outlook=Outlook.REJECTED)
-    return judge_blamed_data(subject) if _says(message, _BLAMED_FILES) else None
+    return evaluate_blamed_data(subject) if _says(message, _BLAMED_FILES) else None
 
 
 def _file_fault(subject: Subject, message: str) -> Cause | None:
@@ -154,7 +154,7 @@ def _connection_fault(subject: Subject, message: str) -> Cause | None:
     if subject.is_etcd:
         return None
     if _says(message, "storage factory|creating leases|storage backend|^(Error: )?context deadline exceeded$"):
-        if any(_says(complaint, "x509: |tls: ") for complaint in (message, *subject.log.complaints)):
+        if any(_says(error_message, "x509: |tls: ") for error_message in (message, *subject.log.error_messages)):
             remedy = f"correct its certificates for etcd in {subject.settings}"
             return subject.repair(f"etcd and {name} do not trust each other", remedy, subject.show_settings)
         if _names_serving_etcd(subject.facts):

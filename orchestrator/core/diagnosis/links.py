@@ -5,42 +5,42 @@ from __future__ import annotations
 from collections import Counter
 from itertools import permutations
 
-from orchestrator.core.diagnosis.clues import Clues
-from orchestrator.core.diagnosis.observations.vitals import Peer
+from orchestrator.core.diagnosis.observations.host_health import Peer
+from orchestrator.core.diagnosis.observed import Observations
 from orchestrator.core.diagnosis.state import Answer, Cause
+from orchestrator.core.hosts.membership import Membership
 from orchestrator.core.hosts.network import url_host, url_port
-from orchestrator.core.hosts.roster import Roster
 from orchestrator.core.text import join_names
 
 _SHOW_FIREWALL = ("iptables -S || true", "nft list ruleset || true", "ip route")
 
 
-def listens(clues: Clues, host: str) -> bool:
-    facts = clues.facts.get(host)
+def listens(observations: Observations, host: str) -> bool:
+    facts = observations.facts.get(host)
     if facts is None or facts.member.config is None:
         return False
     return facts.member.live is not None or url_port(facts.member.config.peer_url) in facts.machine.listens
 
 
-def is_running(clues: Clues, host: str) -> bool:
+def is_running(observations: Observations, host: str) -> bool:
     """Count a member that does not respond: it can hang, and a firewall can cut it off even from its own host."""
-    member = clues.facts[host].member
+    member = observations.facts[host].member
     if member.live or member.started_new_cluster:
         return True
-    symptoms = clues.etcd_symptoms(host)
+    symptoms = observations.etcd_symptoms(host)
     holds_data = symptoms is not None and symptoms.is_locked and not symptoms.log.fatal
-    return holds_data and listens(clues, host)
+    return holds_data and listens(observations, host)
 
 
-def peers_of(host: str, clues: Clues, roster: Roster) -> list[Peer]:
+def peers_of(host: str, observations: Observations, membership: Membership) -> list[Peer]:
     """Return the members that a master is to try. Those that are known to be down would only cost time."""
-    etcd = clues.facts[host].member.config
+    etcd = observations.facts[host].member.config
     if etcd is None:
         return []
     peers = []
-    for name, url in roster.peer_urls.items():
-        is_unseen = name not in roster.configured
-        if name != host and (is_unseen or listens(clues, name)):
+    for name, url in membership.peer_urls.items():
+        is_unseen = name not in membership.configured
+        if name != host and (is_unseen or listens(observations, name)):
             peers.append(Peer(url, etcd.aliases.get(url_host(url), url_host(url)), is_expected=not is_unseen))
     return peers
 
@@ -48,20 +48,20 @@ def peers_of(host: str, clues: Clues, roster: Roster) -> list[Peer]:
 class Links:
     """The results of those tries."""
 
-    def __init__(self, clues: Clues, roster: Roster) -> None:
-        self._clues = clues
-        self._urls = roster.peer_urls
-        listed = self._urls.keys() - set(roster.outsiders)
-        examined = (name for name in roster.configured if name in listed)
-        self._running = [name for name in examined if is_running(clues, name)]
+    def __init__(self, observations: Observations, membership: Membership) -> None:
+        self._observations = observations
+        self._urls = membership.peer_urls
+        listed = self._urls.keys() - set(membership.outsiders)
+        examined = (name for name in membership.configured if name in listed)
+        self._running = [name for name in examined if is_running(observations, name)]
         self._answers = {pair: self._reaches(*pair) for pair in permutations(self._running, 2)}
 
     def _reaches(self, origin: str, target: str) -> Answer:
-        vitals = self._clues.vitals.get(origin)
-        return vitals.peers.get(self._urls.get(target, "")) if vitals else None
+        host_health = self._observations.host_health.get(origin)
+        return host_health.peers.get(self._urls.get(target, "")) if host_health else None
 
     def is_heard(self, host: str) -> Answer:
-        answers = {self._reaches(origin, host) for origin in self._clues.masters} - {None}
+        answers = {self._reaches(origin, host) for origin in self._observations.masters} - {None}
         return any(answers) if answers else None
 
     def reaches_peers(self, host: str) -> Answer:

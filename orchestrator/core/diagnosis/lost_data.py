@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from orchestrator.core.backups.catalog import BackupMetadata, cluster_uid
-from orchestrator.core.diagnosis.clues import Clues
 from orchestrator.core.diagnosis.lineage import has_other_cluster_id, predates_data
+from orchestrator.core.diagnosis.observed import Observations
 from orchestrator.core.diagnosis.state import Cause, DataLoss, Source, SourceKind
 from orchestrator.core.hosts.host_facts import HostFacts, LiveMember
 from orchestrator.core.hosts.new_cluster import NEW_CLUSTER_S, is_established
@@ -36,10 +36,10 @@ def may_be_new(facts: HostFacts, now_s: float) -> bool:
 
 
 def find_data_loss(
-    serving: Mapping[str, HostFacts], clues: Clues, sources: Sequence[Source]
+    serving: Mapping[str, HostFacts], observations: Observations, sources: Sequence[Source]
 ) -> tuple[DataLoss, list[Source]] | None:
     """Return the loss, if there is one, and the sources from before it."""
-    traces = {host: clues.earlier[host] for host in serving if host in clues.earlier}
+    traces = {host: observations.earlier[host] for host in serving if host in observations.earlier}
     if not traces:
         return None
     facts = serving[next(iter(traces))]
@@ -49,21 +49,21 @@ def find_data_loss(
     if drop:
         what = f"nearly all of etcd's {pluralize(drop.keys_before, 'key')} were deleted at revision {drop.deleted_at}"
         at, backups = _before_deletion(
-            serving, clues, _backups_before(clues, sources, live, drop.deleted_at), drop.deleted_at
+            serving, observations, _backups_before(observations, sources, live, drop.deleted_at), drop.deleted_at
         )
         return _deletion(what, at), backups
 
     started_s = min((earlier.created_s for earlier in traces.values() if earlier.created_s), default=0)
     born_s = live.kube_system_created_s or started_s
-    age = f"the cluster is only {format_duration(clues.now_s - born_s)} old" if born_s else "the cluster is new"
-    is_new_member = clues.now_s - started_s < NEW_CLUSTER_S
+    age = f"the cluster is only {format_duration(observations.now_s - born_s)} old" if born_s else "the cluster is new"
+    is_new_member = observations.now_s - started_s < NEW_CLUSTER_S
     host = next((host for host, earlier in traces.items() if earlier.unmounted), None)
     if is_new_member and host:
         what = f"{age}, because etcd has started empty while the disk {traces[host].unmounted} was not mounted"
         remedy = f"on {host}, stop etcd and the API server, mount the disk, and start them again"
         return DataLoss(warn(Check.CLUSTER_REPLACED, host, what, remedy), repair=Cause(what, remedy, ("lsblk -f",))), []
 
-    backups = _backups_before(clues, sources, live)
+    backups = _backups_before(observations, sources, live)
     # Without a UID, a plain copy of the live data looks like earlier data.
     has_started_empty = is_new_member and (bool(live.kube_system_uid) or live.revision < _EARLY_REVISION)
     copies = _our_sources(sources, SourceKind.COPY) if has_started_empty else []
@@ -74,7 +74,7 @@ def find_data_loss(
         return DataLoss(warn(Check.CLUSTER_REPLACED, "", what, remedy)), [*copies, *backups]
 
     is_late = (live.kube_system_revision or live.revision) > _LATE_REVISION
-    is_late = is_late and 0 < started_s < (live.kube_system_created_s or clues.now_s) - _LATE_S
+    is_late = is_late and 0 < started_s < (live.kube_system_created_s or observations.now_s) - _LATE_S
     if backups or (is_late and facts.api.is_installed):
         state = "is missing" if live.lacks_kube_system else f"was created anew at revision {live.kube_system_revision}"
         return _deletion(f"etcd's keys were deleted: the namespace kube-system {state}", _BEFORE_DELETION), backups
@@ -87,7 +87,7 @@ def _deletion(what: str, at: str) -> DataLoss:
 
 
 def _before_deletion(
-    serving: Mapping[str, HostFacts], clues: Clues, backups: list[Source], deleted_at: int
+    serving: Mapping[str, HostFacts], observations: Observations, backups: list[Source], deleted_at: int
 ) -> tuple[str, list[Source]]:
     """Return the point before the deletion, and the backups from which it can be reached.
 
@@ -96,7 +96,7 @@ def _before_deletion(
     members = list(serving.values())
 
     def is_of_this_history(source: Source) -> bool:
-        backup = clues.backups[source.address]
+        backup = observations.backups[source.address]
         return not (predates_data(backup, members) or has_other_cluster_id(backup, members[0]))
 
     current = list(filter(is_of_this_history, backups))
@@ -106,7 +106,9 @@ def _before_deletion(
     return _BEFORE_DELETION, backups
 
 
-def _backups_before(clues: Clues, sources: Sequence[Source], live: LiveMember, deleted_at: int = 0) -> list[Source]:
+def _backups_before(
+    observations: Observations, sources: Sequence[Source], live: LiveMember, deleted_at: int = 0
+) -> list[Source]:
     """Return the cluster's backups from before the loss.
 
     A schedule goes on to back up the empty cluster. Once the real one is back, those backups are of another cluster
@@ -114,13 +116,13 @@ def _backups_before(clues: Clues, sources: Sequence[Source], live: LiveMember, d
     """
 
     def is_earlier(source: Source) -> bool:
-        metadata = clues.backups[source.address].metadata
+        metadata = observations.backups[source.address].metadata
         if deleted_at and isinstance(metadata, BackupMetadata):
             if metadata.snapshot.revision < deleted_at:
                 return True
-            if not predates_data(clues.backups[source.address], clues.roster.serving.values()):
+            if not predates_data(observations.backups[source.address], observations.membership.serving.values()):
                 return False
-        is_older = source.written_s <= (live.kube_system_created_s or clues.now_s)
+        is_older = source.written_s <= (live.kube_system_created_s or observations.now_s)
         return is_older and cluster_uid(metadata) not in ("", live.kube_system_uid)
 
     return list(filter(is_earlier, _our_sources(sources, SourceKind.BACKUP)))

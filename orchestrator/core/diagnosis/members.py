@@ -5,19 +5,19 @@ from __future__ import annotations
 from dataclasses import replace
 
 from orchestrator.core.diagnosis.causes import find_cause, find_etcd_cause, find_unserving_cause
-from orchestrator.core.diagnosis.clues import Clues
 from orchestrator.core.diagnosis.links import Links, is_running
 from orchestrator.core.diagnosis.lost_data import may_be_new
 from orchestrator.core.diagnosis.observations.earlier_data import EarlierData
+from orchestrator.core.diagnosis.observations.host_health import HostHealth
 from orchestrator.core.diagnosis.observations.symptoms import Symptoms
-from orchestrator.core.diagnosis.observations.vitals import Vitals
+from orchestrator.core.diagnosis.observed import Observations
 from orchestrator.core.diagnosis.state import Cause, Data, Member, Outlook
 from orchestrator.core.diagnosis.subject import Subject
 from orchestrator.core.hosts.bare import can_sponsor, is_empty
 from orchestrator.core.hosts.etcdctl import etcdctl_advice, etcdctl_command
 from orchestrator.core.hosts.host_facts import HostFacts, has_started
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent
-from orchestrator.core.hosts.roster import Groups, Roster
+from orchestrator.core.hosts.membership import Groups, Membership
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.outcome import Failure
 from orchestrator.core.text import printable, shell_line
@@ -26,42 +26,42 @@ SETTINGS_CHECKS = (Check.STATIC_POD_IGNORED, Check.ETCD_AMBIGUOUS, Check.STATIC_
 """The checks that explain why a member's settings cannot be read, starting with the most telling."""
 
 
-def read_members(clues: Clues, roster: Roster) -> tuple[Member, ...]:
-    links = Links(clues, roster)
-    names = dict.fromkeys((*(host.name for host in clues.master_hosts), *roster.keys))
+def read_members(observations: Observations, membership: Membership) -> tuple[Member, ...]:
+    links = Links(observations, membership)
+    names = dict.fromkeys((*(host.name for host in observations.master_hosts), *membership.keys))
     members = []
     for name in names:
-        listed = _as_listed(name, roster)
-        if name in clues.masters:
-            members.append(_examined(listed, clues, roster, links))
+        listed = _as_listed(name, membership)
+        if name in observations.masters:
+            members.append(_examined(listed, observations, membership, links))
         else:
-            members.append(_unseen(listed, clues, roster, links))
-    return tuple(_explain_unserving(member, members, clues) for member in members)
+            members.append(_unseen(listed, observations, membership, links))
+    return tuple(_explain_unserving(member, members, observations) for member in members)
 
 
-def _as_listed(name: str, roster: Roster) -> Member:
+def _as_listed(name: str, membership: Membership) -> Member:
     """Without a list, every master is taken to vote."""
-    if roster.view is None:
+    if membership.view is None:
         return Member(name)
-    if name not in roster.keys:
+    if name not in membership.keys:
         return Member(name, votes=False)
-    key = roster.keys[name]
+    key = membership.keys[name]
     return Member(
         name,
-        roster.view.ids.get(key, ""),
-        votes=key not in roster.view.learners,
-        is_learner=key in roster.view.learners,
-        has_started=has_started(key, roster.view.members[key]),
+        membership.view.ids.get(key, ""),
+        votes=key not in membership.view.learners,
+        is_learner=key in membership.view.learners,
+        has_started=has_started(key, membership.view.members[key]),
     )
 
 
-def _unseen(member: Member, clues: Clues, roster: Roster, links: Links) -> Member:
+def _unseen(member: Member, observations: Observations, membership: Membership, links: Links) -> Member:
     is_heard = links.is_heard(member.host)
-    in_inventory = any(host.name == member.host for host in clues.master_hosts)
-    output = clues.unreachable.get(member.host)
+    in_inventory = any(host.name == member.host for host in observations.master_hosts)
+    output = observations.unreachable.get(member.host)
     is_silent = in_inventory and (output is None or output.failure is Failure.UNREACHABLE)
-    declared = {*(host.name for host in clues.inventory.left_out), *clues.inventory.gone}
-    is_declared = not declared.isdisjoint((member.host, roster.peer_urls.get(member.host)))
+    declared = {*(host.name for host in observations.inventory.left_out), *observations.inventory.gone}
+    is_declared = not declared.isdisjoint((member.host, membership.peer_urls.get(member.host)))
     if is_silent:
         member = replace(member, reachable=False)
     if is_heard is False or is_declared:
@@ -69,83 +69,87 @@ def _unseen(member: Member, clues: Clues, roster: Roster, links: Links) -> Membe
     return replace(member, in_inventory=in_inventory, is_lost=is_declared and not is_heard, running=is_heard or None)
 
 
-def _examined(member: Member, clues: Clues, roster: Roster, links: Links) -> Member:
-    facts = clues.facts[member.host]
+def _examined(member: Member, observations: Observations, membership: Membership, links: Links) -> Member:
+    facts = observations.facts[member.host]
     member = replace(
         member,
         reachable=True,
         configured=facts.member.config is not None,
-        running=is_running(clues, member.host) or bool(not facts.member.config and links.is_heard(member.host)),
+        running=is_running(observations, member.host) or bool(not facts.member.config and links.is_heard(member.host)),
         cluster_id=facts.member.cluster_id,
-        serves=member.host in roster.serving,
+        serves=member.host in membership.serving,
         reaches_peers=links.reaches_peers(member.host),
         revision=facts.member.revision,
         written_s=facts.volume.data_written_s,
     )
     if not member.configured:
-        data, fault = _without_settings(facts, clues, is_running=bool(member.running))
+        data, fault = _without_settings(facts, observations, is_running=bool(member.running))
         is_down = data is Data.ABSENT or links.is_heard(member.host) is False
         return replace(member, data=data, fault=fault, serves=False if is_down else None)
-    if member.host in roster.copied_from:
+    if member.host in membership.copied_from:
         is_heard = links.is_heard(member.host)
-        return replace(member, running=is_heard, revision=0, fault=_copied_settings(facts, clues))
-    if reason := _why_foreign(facts, roster):
+        return replace(member, running=is_heard, revision=0, fault=_copied_settings(facts, observations))
+    if reason := _why_foreign(facts, membership):
         data = Data.FOREIGN
-        fault = _other_installation(facts, roster) or Cause(reason, outlook=Outlook.REJECTED)
+        fault = _other_installation(facts, membership) or Cause(reason, outlook=Outlook.REJECTED)
     elif member.running:
-        data, running_fault = _while_running(member, clues, roster)
+        data, running_fault = _while_running(member, observations, membership)
         if link_fault := links.fault_of(member.host):
-            link_fault = _outdated_peer_url(member, clues, roster) or link_fault
+            link_fault = _outdated_peer_url(member, observations, membership) or link_fault
         return replace(member, data=data, fault=running_fault or link_fault)
-    elif not roster.serving and (obstacle := _obstacle_to_first_start(member, clues)):
+    elif not membership.serving and (obstacle := _obstacle_to_first_start(member, observations)):
         return replace(member, fault=obstacle)
     else:
-        data, fault = _while_down(facts, clues)
+        data, fault = _while_down(facts, observations)
     return replace(member, data=data, fault=fault)
 
 
-def _copied_settings(facts: HostFacts, clues: Clues) -> Cause:
-    subject = Subject(ControlPlaneComponent.ETCD, clues.inventory.host(facts.host), facts, Symptoms())
-    summary = f"{subject.settings} has the initial-advertise-peer-urls of {clues.roster.copied_from[facts.host]}"
+def _copied_settings(facts: HostFacts, observations: Observations) -> Cause:
+    subject = Subject(ControlPlaneComponent.ETCD, observations.inventory.host(facts.host), facts, Symptoms())
+    summary = (
+        f"{subject.settings} has the initial-advertise-peer-urls of {observations.membership.copied_from[facts.host]}"
+    )
     return Cause(summary, "give etcd this master's own name and addresses again", (subject.show_settings,))
 
 
-def _outdated_peer_url(member: Member, clues: Clues, roster: Roster) -> Cause | None:
+def _outdated_peer_url(member: Member, observations: Observations, membership: Membership) -> Cause | None:
     """Notice a new address in a member's settings, which does not change the one in the cluster's list."""
-    etcd = clues.facts[member.host].member.config
-    listed = roster.peer_urls[member.host]
+    etcd = observations.facts[member.host].member.config
+    listed = membership.peer_urls[member.host]
     if etcd is None or listed in etcd.peer_urls.split(","):
         return None
     summary = f"etcd has the peer URL {etcd.peer_url}, but the others look for it at {listed}"
-    serving = [facts.member.config.client_url for facts in roster.serving.values() if facts.member.config]
+    serving = [facts.member.config.client_url for facts in membership.serving.values() if facts.member.config]
     if not serving:
         return Cause(summary, "give it the old address again: etcd needs a quorum to accept a new one")
     update = ("member", "update", member.id, f"--peer-urls={etcd.peer_urls}")
-    if etcd.image and clues.facts[member.host].member.live is None:  # its container, and so its etcdctl, is gone
-        return Cause(summary, f"tell them the new one: {etcdctl_advice(list(roster.serving.values()), *update)}")
+    if etcd.image and observations.facts[member.host].member.live is None:  # its container, and so its etcdctl, is gone
+        return Cause(summary, f"tell them the new one: {etcdctl_advice(list(membership.serving.values()), *update)}")
     return Cause(
-        summary, "tell them the new one", (etcdctl_command(clues.facts[member.host], *update, endpoints=serving),)
+        summary,
+        "tell them the new one",
+        (etcdctl_command(observations.facts[member.host], *update, endpoints=serving),),
     )
 
 
-def _obstacle_to_first_start(member: Member, clues: Clues) -> Cause | None:
+def _obstacle_to_first_start(member: Member, observations: Observations) -> Cause | None:
     """Return what to repair on a member that has never run, and so has lost no data."""
-    facts = clues.facts[member.host]
-    symptoms = clues.etcd_symptoms(member.host)
+    facts = observations.facts[member.host]
+    symptoms = observations.etcd_symptoms(member.host)
     if member.has_started or facts.volume.members_on_disk or symptoms is None:
         return None
-    cause = find_cause(ControlPlaneComponent.ETCD, clues.inventory.host(member.host), facts, symptoms)
+    cause = find_cause(ControlPlaneComponent.ETCD, observations.inventory.host(member.host), facts, symptoms)
     return cause if cause.has_repair else None
 
 
-def _without_settings(facts: HostFacts, clues: Clues, *, is_running: bool) -> tuple[Data, Cause]:
+def _without_settings(facts: HostFacts, observations: Observations, *, is_running: bool) -> tuple[Data, Cause]:
     """Tell an empty machine from one whose manifest is broken or was moved away."""
-    symptoms = clues.etcd_symptoms(facts.host)
+    symptoms = observations.etcd_symptoms(facts.host)
     faults = [fault for fault in facts.faults if fault.name in SETTINGS_CHECKS]
     faults.sort(key=lambda fault: SETTINGS_CHECKS.index(fault.name))
     has_unusable_manifest = any(fault.name != Check.MANIFEST for fault in faults)
     has_traces = is_running or has_unusable_manifest or not is_empty(facts)
-    stray = clues.stray_data.get(facts.host)
+    stray = observations.stray_data.get(facts.host)
     lacks_data = stray is not None and not stray
     if symptoms:
         lacks_data = not (symptoms.has_database or symptoms.wal)
@@ -155,26 +159,26 @@ def _without_settings(facts: HostFacts, clues: Clues, *, is_running: bool) -> tu
         remedy = "keep that data, and bring only the files back from a backup, with `put-back --from BACKUP`"
         return Data.UNKNOWN, Cause(f"the settings of etcd are gone, but {printable(stray[0])} has data", remedy)
     reason = f": {faults[0].what}" if faults else ""
-    command = shell_line(("ls", "-la", clues.inventory.host(facts.host).paths.manifests))
+    command = shell_line(("ls", "-la", observations.inventory.host(facts.host).paths.manifests))
     remedy = "correct them, or put them back"
     if not (has_traces or symptoms):
         remedy += "; if the host was reset, `restore --with-secrets` brings its files and its data from a backup"
     return Data.UNKNOWN, Cause(f"the settings of etcd cannot be read{reason}", remedy, (command,))
 
 
-def _why_foreign(facts: HostFacts, roster: Roster) -> str:
+def _why_foreign(facts: HostFacts, membership: Membership) -> str:
     if facts.member.started_new_cluster:
         return "etcd has started a new, empty cluster"
-    if facts.host in roster.outsiders:
+    if facts.host in membership.outsiders:
         return "etcd runs as a separate cluster"
-    if roster.view and facts.host not in roster.keys and facts.volume.members_on_disk:
+    if membership.view and facts.host not in membership.keys and facts.volume.members_on_disk:
         return "the data is of a member that the cluster does not list"
     return ""
 
 
-def _other_installation(facts: HostFacts, roster: Roster) -> Cause | None:
+def _other_installation(facts: HostFacts, membership: Membership) -> Cause | None:
     """Notice a master on which `kubeadm init` has made a new CA. New data alone would not let it join."""
-    sponsors = list(filter(can_sponsor, roster.serving.values()))
+    sponsors = list(filter(can_sponsor, membership.serving.values()))
     authorities = {sponsor.member.trust.files.get(sponsor.api.client_ca) for sponsor in sponsors} - {None}
     own = facts.member.trust.files.get(facts.api.client_ca)
     if not authorities or own in (None, *authorities):
@@ -189,66 +193,68 @@ def _other_installation(facts: HostFacts, roster: Roster) -> Cause | None:
     )
 
 
-def _while_running(member: Member, clues: Clues, roster: Roster) -> tuple[Data, Cause | None]:
-    facts = clues.facts[member.host]
+def _while_running(member: Member, observations: Observations, membership: Membership) -> tuple[Data, Cause | None]:
+    facts = observations.facts[member.host]
     assert facts.member.config is not None
-    comparison = clues.comparison or ()
+    comparison = observations.comparison or ()
     if any(finding.checked and finding.host == member.host for finding in comparison):
         return Data.DIVERGED, Cause("the data differs from that of the others", outlook=Outlook.REJECTED)
     # With `paths.data`, it is more likely that this path is wrong.
-    if member.serves and not (facts.volume.members_on_disk or clues.inventory.host(member.host).paths.data):
+    if member.serves and not (facts.volume.members_on_disk or observations.inventory.host(member.host).paths.data):
         summary = f"etcd runs on files that are no longer in {facts.member.config.member_path}"
         return Data.ABSENT, Cause(f"{summary}, and would start again without its data", outlook=Outlook.LOST)
-    vitals = clues.vitals.get(member.host, Vitals())
-    if member.serves and facts.volume.members_on_disk and vitals.has_wal is False:
+    host_health = observations.host_health.get(member.host, HostHealth())
+    if member.serves and facts.volume.members_on_disk and host_health.has_wal is False:
         summary = "etcd runs on a WAL that was deleted, and would not start again on its data"
         return Data.ABSENT, Cause(summary, outlook=Outlook.REJECTED)
-    symptoms = clues.etcd_symptoms(member.host)
+    symptoms = observations.etcd_symptoms(member.host)
     if member.serves and symptoms and symptoms.has_new_wal:
         summary = "etcd has lost its WAL and begun a new one, so that it ignores every write"
         return Data.ABSENT, Cause(summary, outlook=Outlook.REJECTED)
-    if facts.member.is_learner and facts.member.live and roster.serving:
+    if facts.member.is_learner and facts.member.live and membership.serving:
         voters = [url for url in facts.member.live.client_urls if url != facts.member.config.client_url]
         promote = etcdctl_command(facts, "member", "promote", member.id, endpoints=voters)
         return Data.SOUND, Cause("the member is a learner, which has no vote", "promote it", (promote,))
     return (Data.SOUND if facts.member.live else Data.UNKNOWN), None
 
 
-def _while_down(facts: HostFacts, clues: Clues) -> tuple[Data, Cause]:
-    symptoms = clues.etcd_symptoms(facts.host)
+def _while_down(facts: HostFacts, observations: Observations) -> tuple[Data, Cause]:
+    symptoms = observations.etcd_symptoms(facts.host)
     has_files = bool(facts.volume.members_on_disk)
-    if symptoms is None or not (has_files or facts.host in clues.earlier):
+    if symptoms is None or not (has_files or facts.host in observations.earlier):
         summary = "etcd is down, and its log and disks could not be examined"
         return Data.UNKNOWN, Cause(summary, "check again", outlook=Outlook.UNKNOWN)
-    earlier = clues.earlier.get(facts.host, EarlierData())
-    cause = find_etcd_cause(clues.inventory.host(facts.host), facts, symptoms, earlier)
+    earlier = observations.earlier.get(facts.host, EarlierData())
+    cause = find_etcd_cause(observations.inventory.host(facts.host), facts, symptoms, earlier)
     if cause.outlook in (Outlook.REJECTED, Outlook.LOST):
         return (Data.DAMAGED if has_files else Data.ABSENT), cause
     return (Data.SOUND if has_files and symptoms.log.was_stopped else Data.UNKNOWN), cause
 
 
-def _explain_unserving(member: Member, members: list[Member], clues: Clues) -> Member:
+def _explain_unserving(member: Member, members: list[Member], observations: Observations) -> Member:
     """Find the fault of a member that runs but does not serve, unless it only waits for its peers."""
     is_seen_running = member.reachable and member.running
     if member.serves or member.fault or not is_seen_running:
         return member
     voters = [other for other in members if other.votes]
     present = sum(bool(other.running) and not other.fault for other in voters)
-    facts = clues.facts[member.host]
+    facts = observations.facts[member.host]
     only_waits = facts.member.live and 2 * present <= len(voters)
-    if only_waits or (symptoms := clues.etcd_symptoms(member.host)) is None:
+    if only_waits or (symptoms := observations.etcd_symptoms(member.host)) is None:
         return member
-    slow_sync_s = clues.vitals.get(member.host, Vitals()).slow_sync_s
-    cause = find_unserving_cause(clues.inventory.host(member.host), facts, symptoms, slow_sync_s)
+    slow_sync_s = observations.host_health.get(member.host, HostHealth()).slow_sync_s
+    cause = find_unserving_cause(observations.inventory.host(member.host), facts, symptoms, slow_sync_s)
     if cause.outlook in (Outlook.REJECTED, Outlook.LOST):
         return replace(member, data=Data.DAMAGED, fault=cause)
     return replace(member, fault=cause)
 
 
-def find_rivals(clues: Clues, roster: Roster) -> Groups:
+def find_split_sides(observations: Observations, membership: Membership) -> Groups:
     """Return the roster's rivals, without those whose data has turned out to be damaged."""
     # Even damaged data may be worth more than that of a cluster which has started empty.
-    if any(may_be_new(facts, clues.now_s) or facts.member.is_disputed for facts in roster.serving.values()):
-        return roster.rivals()
-    damaged = [name for name in roster.dropped if _while_down(clues.facts[name], clues)[0] is Data.DAMAGED]
-    return roster.rivals(damaged)
+    if any(may_be_new(facts, observations.now_s) or facts.member.is_disputed for facts in membership.serving.values()):
+        return membership.split_sides()
+    damaged = [
+        name for name in membership.dropped if _while_down(observations.facts[name], observations)[0] is Data.DAMAGED
+    ]
+    return membership.split_sides(damaged)

@@ -6,14 +6,14 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from orchestrator.core.checks.trust import expired_certificates, renewal_commands
-from orchestrator.core.diagnosis.api_work import find_unreadable, judge_reads, judge_writes
+from orchestrator.core.diagnosis.api_work import evaluate_reads, evaluate_writes, find_unreadable
 from orchestrator.core.diagnosis.causes import find_cause, find_stopped_kubelet
-from orchestrator.core.diagnosis.clues import Clues
 from orchestrator.core.diagnosis.host_faults import slow_disk
 from orchestrator.core.diagnosis.observations.api_trial import mirror_name
+from orchestrator.core.diagnosis.observations.host_health import ApiEndpoint, HostHealth
 from orchestrator.core.diagnosis.observations.self_reports import PodReport, UnavailableApi
 from orchestrator.core.diagnosis.observations.symptoms import Symptoms, is_set_up
-from orchestrator.core.diagnosis.observations.vitals import ApiEndpoint, Vitals
+from orchestrator.core.diagnosis.observed import Observations
 from orchestrator.core.diagnosis.state import Answer, Cause, Outlook, Service, ServiceKind
 from orchestrator.core.diagnosis.subject import Subject
 from orchestrator.core.hosts.api_calls import is_node_ready
@@ -47,12 +47,12 @@ _MIN_FATAL_FAILURES = 3
 """The default `failureThreshold` of a probe."""
 
 
-def read_services(clues: Clues, serving: Mapping[str, HostFacts]) -> tuple[Service, ...]:
+def read_services(observations: Observations, serving: Mapping[str, HostFacts]) -> tuple[Service, ...]:
     """Return the services in the order of their kinds. One gets a fault only if what it depends on works."""
     services: list[Service] = []
-    for host in clues.inventory.hosts_to_stop:
-        if host.name in clues.facts:
-            services += _HostServices(host, clues, serving).read()
+    for host in observations.inventory.hosts_to_stop:
+        if host.name in observations.facts:
+            services += _HostServices(host, observations, serving).read()
         elif host.role is Role.API:
             services.append(Service(ServiceKind.API_SERVER, host.name, None))
     return tuple(sorted(services, key=lambda service: list(ServiceKind).index(service.kind)))
@@ -72,13 +72,13 @@ def _without_restart_advice(service: Service) -> Service:
 class _HostServices:
     """The services of one host that has reported its facts."""
 
-    def __init__(self, host: Host, clues: Clues, serving: Mapping[str, HostFacts]) -> None:
+    def __init__(self, host: Host, observations: Observations, serving: Mapping[str, HostFacts]) -> None:
         self.host = host
-        self.clues = clues
+        self.observations = observations
         self.serving = serving
-        self.facts = clues.facts[host.name]
-        self.vitals = clues.vitals.get(host.name, Vitals())
-        self.trials = [vitals.api for vitals in clues.vitals.values()]
+        self.facts = observations.facts[host.name]
+        self.host_health = observations.host_health.get(host.name, HostHealth())
+        self.trials = [host_health.api for host_health in observations.host_health.values()]
 
     def read(self) -> Iterator[Service]:
         has_etcd = self.host.name in self.serving if self.host.role is Role.MASTER else bool(self.serving)
@@ -86,18 +86,18 @@ class _HostServices:
         yield certificates
         if self._has_kubelet():
             yield _needing(self._kubelet(), has_etcd, certificates.works)
-        is_disk_slow = self.vitals.slow_sync_s > 0
+        is_disk_slow = self.host_health.slow_sync_s > 0
         if is_disk_slow:
-            cause = slow_disk(self._subject(ControlPlaneComponent.ETCD), self.vitals.slow_sync_s)
+            cause = slow_disk(self._subject(ControlPlaneComponent.ETCD), self.host_health.slow_sync_s)
             yield Service(ServiceKind.DISK, self.host.name, False, cause)
         if self._is_expected(ControlPlaneComponent.API_SERVER):
             yield from (_needing(service, has_etcd, not is_disk_slow) for service in self._control_plane())
 
     def _control_plane(self) -> Iterator[Service]:
         yield self._api_server()
-        is_ready = bool(self.vitals.is_api_ready)
-        reads = judge_reads(self._subject(ControlPlaneComponent.API_SERVER), self.vitals.api, self.trials)
-        yield _needing(reads, self.vitals.is_api_ready)
+        is_ready = bool(self.host_health.is_api_ready)
+        reads = evaluate_reads(self._subject(ControlPlaneComponent.API_SERVER), self.host_health.api, self.trials)
+        yield _needing(reads, self.host_health.is_api_ready)
         writes = self._writes()
         yield _needing(writes, is_ready, reads.works)
         endpoint = self._endpoint()
@@ -110,7 +110,7 @@ class _HostServices:
         node = self._node()
         if not self._has_kubelet():
             yield from self._controllers()
-            if self.vitals.api.node:
+            if self.host_health.api.node:
                 yield node
             return
         kubelet = self._kubelet()
@@ -133,7 +133,7 @@ class _HostServices:
                 yield self._component(kind, self._controller_works(COMPONENTS[kind]))
 
     def _subject(self, component: ControlPlaneComponent) -> Subject:
-        symptoms = self.clues.symptoms.get((self.host.name, component), Symptoms())
+        symptoms = self.observations.symptoms.get((self.host.name, component), Symptoms())
         return Subject(component, self.host, self.facts, symptoms)
 
     def _has_kubelet(self) -> bool:
@@ -145,7 +145,7 @@ class _HostServices:
         return is_missing or is_installed or is_set_up(self.host, self.facts, component)
 
     def _certificates(self) -> Service:
-        expired = expired_certificates(self.facts, *self.vitals.login_certificates)
+        expired = expired_certificates(self.facts, *self.host_health.login_certificates)
         if not expired:
             is_unread = "openssl" in self.facts.machine.missing_tools
             return Service(ServiceKind.CERTIFICATES, self.host.name, None if is_unread else True)
@@ -166,33 +166,37 @@ class _HostServices:
 
     def _api_server(self) -> Service:
         # It does not become ready before it has read the objects that it needs itself.
-        if self.vitals.is_api_ready is False and (unreadable := find_unreadable(self.vitals.api)):
+        if self.host_health.is_api_ready is False and (unreadable := find_unreadable(self.host_health.api)):
             return Service(ServiceKind.API_SERVER, self.host.name, False, unreadable)
-        return self._component(ServiceKind.API_SERVER, self.vitals.is_api_ready, self.vitals.api_response)
+        return self._component(ServiceKind.API_SERVER, self.host_health.is_api_ready, self.host_health.api_response)
 
     def _writes(self) -> Service:
-        if not self.vitals.api.reads:  # the login has failed
+        if not self.host_health.api.reads:  # the login has failed
             return Service(ServiceKind.WRITES, self.host.name, None)
         is_lease_held = self._is_lease_held(ControlPlaneComponent.CONTROLLER_MANAGER)
-        return judge_writes(self.host.name, self.vitals.api, is_lease_held)
+        return evaluate_writes(self.host.name, self.host_health.api, is_lease_held)
 
     def _is_lease_held(self, controller: ControlPlaneComponent) -> Answer:
-        if controller in self.vitals.unelected:
+        if controller in self.host_health.unelected:
             return None
         pod = pod_of(self.facts, controller)  # the process may be down, or have an unusual name
         if pod and ("leader-elect", "false") in pod.flags:
             return None
-        leases = [vitals.leases.get(controller) for name, vitals in self.clues.vitals.items() if name in self.serving]
+        leases = [
+            host_health.leases.get(controller)
+            for name, host_health in self.observations.host_health.items()
+            if name in self.serving
+        ]
         # A lease is judged by each master's clock, and one of those may be ahead.
         return max((lease for lease in leases if lease is not None), default=None)
 
     def _controller_works(self, controller: ControlPlaneComponent) -> Answer:
         """Another master may hold the lease, so this host must also run the controller."""
-        are_names_known = ControlPlaneComponent.API_SERVER in self.vitals.processes
-        if are_names_known and controller not in self.vitals.processes:
+        are_names_known = ControlPlaneComponent.API_SERVER in self.host_health.processes
+        if are_names_known and controller not in self.host_health.processes:
             return False
-        if controller in self.vitals.unelected:
-            return controller in self.vitals.processes
+        if controller in self.host_health.unelected:
+            return controller in self.host_health.processes
         return self._is_lease_held(controller)
 
     def _component(self, kind: ServiceKind, works: Answer, response: str = "") -> Service:
@@ -201,7 +205,7 @@ class _HostServices:
         component = COMPONENTS[kind]
         if not is_set_up(self.host, self.facts, component):
             cause = self._missing_manifest(component)
-        elif symptoms := self.clues.symptoms.get((self.host.name, component)):
+        elif symptoms := self.observations.symptoms.get((self.host.name, component)):
             cause = find_cause(component, self.host, self.facts, symptoms, response)
         else:
             summary = f"{component} does not work, and its log was not read"
@@ -217,9 +221,9 @@ class _HostServices:
         return Cause(summary, "correct its manifest, or put it back", (command,))
 
     def _endpoint(self) -> Service:
-        dead = next(filter(self._is_dead, self.vitals.endpoints), None)
+        dead = next(filter(self._is_dead, self.host_health.endpoints), None)
         if dead is None:
-            return Service(ServiceKind.ENDPOINT, self.host.name, True if self.vitals.endpoints else None)
+            return Service(ServiceKind.ENDPOINT, self.host.name, True if self.host_health.endpoints else None)
         summary = f"the API server works, but {dead.url}, the address in {dead.kubeconfig}, does not"
         if dead.error:
             summary += f': "{dead.error}"'
@@ -236,11 +240,11 @@ class _HostServices:
         name = url_host(endpoint.url)
         if name == "localhost" or is_loopback(name):  # each host has its own
             return not endpoint.answers
-        tries = [tried for vitals in self.clues.vitals.values() for tried in vitals.endpoints]
+        tries = [tried for host_health in self.observations.host_health.values() for tried in host_health.endpoints]
         return not any(tried.answers for tried in tries if tried.url == endpoint.url)
 
     def _node(self) -> Service:
-        status = self.vitals.api.node
+        status = self.host_health.api.node
         # Some installers register no master as a Node.
         if status is None or not any(trial.node for trial in self.trials):
             return Service(ServiceKind.NODE, self.host.name, None)
@@ -248,28 +252,28 @@ class _HostServices:
             return Service(ServiceKind.NODE, self.host.name, True)
         summary = f"the Node is {status}" if status else f"the cluster has no Node {self.host.node}"
         command = shell_line(("journalctl", "--no-pager", "-n", "50", "-u", self.host.units.kubelet))
-        complaints = self._subject(COMPONENTS[ServiceKind.NODE]).symptoms.kubelet_log.complaints
+        error_messages = self._subject(COMPONENTS[ServiceKind.NODE]).symptoms.kubelet_log.error_messages
         remedy = "the cause is not known: look at kubelet, the container runtime and the network plugin"
-        cause = Cause(summary, remedy, (command,), Outlook.UNKNOWN, "".join(complaints[:1]))
+        cause = Cause(summary, remedy, (command,), Outlook.UNKNOWN, "".join(error_messages[:1]))
         return Service(ServiceKind.NODE, self.host.name, False, cause)
 
     def _pods(self, wanted: Sequence[ControlPlaneComponent]) -> Service:
         """Ignore a missing mirror pod: a policy may refuse it, and kubelet runs the pod all the same."""
-        if self.vitals.api.pods is None:
+        if self.host_health.api.pods is None:
             return Service(ServiceKind.PODS, self.host.name, None)
         components = {mirror_name(self.host, pod): pod.component for pod in self.facts.pods if pod.component in wanted}
-        for report in self.vitals.api.pods:
+        for report in self.host_health.api.pods:
             component = components.get(report.name)
             if component and (fault := find_pod_fault(self._subject(component), report)):
                 return Service(ServiceKind.PODS, self.host.name, False, fault)
         return Service(ServiceKind.PODS, self.host.name, True)
 
     def _api_services(self) -> Service:
-        unavailable = self.vitals.api.unavailable_apis
+        unavailable = self.host_health.api.unavailable_apis
         if unavailable is None:
             return Service(ServiceKind.API_SERVICES, self.host.name, None)
         kubeconfig = find_kubeconfig(self.host, self.facts) or self.host.paths.kubeconfig
-        kubectl = ("kubectl", "--kubeconfig", kubeconfig) if self.vitals.has_kubectl else ()
+        kubectl = ("kubectl", "--kubeconfig", kubeconfig) if self.host_health.has_kubectl else ()
         fault = find_api_fault(unavailable, kubectl)
         return Service(ServiceKind.API_SERVICES, self.host.name, fault is None, fault)
 

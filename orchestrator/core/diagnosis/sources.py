@@ -9,9 +9,9 @@ from dataclasses import replace
 from orchestrator.core.backups.catalog import BackupMetadata, StoredBackup, cluster_uid
 from orchestrator.core.backups.retention import has_replaced
 from orchestrator.core.checks.settings import should_restore_settings
-from orchestrator.core.diagnosis.clues import Clues
 from orchestrator.core.diagnosis.lineage import may_continue
 from orchestrator.core.diagnosis.observations.symptoms import Symptoms, WalFiles
+from orchestrator.core.diagnosis.observed import Observations
 from orchestrator.core.diagnosis.state import Answer, Data, Member, Outlook, Source, SourceKind
 from orchestrator.core.hosts.new_cluster import NEW_CLUSTER_S
 from orchestrator.core.replay.forecast import began_later, snapshot_time_s
@@ -19,105 +19,109 @@ from orchestrator.core.settings.upgrade import Versions, has_newer_manifests, ha
 from orchestrator.etcd.snapshot import SnapshotFacts
 
 
-def member_sources(clues: Clues, members: Sequence[Member]) -> Iterator[Source]:
+def member_sources(observations: Observations, members: Sequence[Member]) -> Iterator[Source]:
     """Yield what the members of a cluster without a quorum have on their disks."""
-    wal_until_s = max((wal.written_s for wal in _wals(clues, members)), default=0)
+    wal_until_s = max((wal.written_s for wal in _wals(observations, members)), default=0)
     for member in members:
-        facts = clues.facts.get(member.host)
+        facts = observations.facts.get(member.host)
         if facts is None or facts.member.config is None or member.data is Data.FOREIGN:
             continue
         address = f"{member.host}:{facts.member.config.member_path}"
-        symptoms = clues.etcd_symptoms(member.host)
+        symptoms = observations.etcd_symptoms(member.host)
         is_unreadable = member.fault is not None and member.fault.outlook is Outlook.LOST
         if facts.member.config.member_path in facts.volume.members_on_disk and not is_unreadable:
             # etcd touches even a database that it rejects, so that one's time says nothing.
-            written_s = 0 if member.needs_new_data else _written_s(member, clues)
+            written_s = 0 if member.needs_new_data else _written_s(member, observations)
             yield Source(SourceKind.MEMBER, address, True, written_s, wal_until_s or member.written_s)
         elif symptoms and symptoms.wal and symptoms.wal.is_whole:
             yield Source(SourceKind.WAL, address, True, 0, wal_until_s)
 
 
-def _written_s(member: Member, clues: Clues) -> float:
+def _written_s(member: Member, observations: Observations) -> float:
     """Whatever its host's clock says, a member is as new as each backup of its history that it has reached."""
     written_s: float = member.written_s
-    for backup in clues.backups.values():
+    for backup in observations.backups.values():
         is_reached = (
             isinstance(backup.metadata, BackupMetadata) and backup.metadata.snapshot.revision <= member.revision
         )
-        if is_reached and may_continue(clues.facts[member.host], backup, clues.masters.values()):
+        if is_reached and may_continue(observations.facts[member.host], backup, observations.masters.values()):
             written_s = max(written_s, backup.taken_at_s)
     return written_s
 
 
-def copy_sources(clues: Clues) -> Iterator[Source]:
-    for host, earlier in clues.earlier.items():
+def copy_sources(observations: Observations) -> Iterator[Source]:
+    for host, earlier in observations.earlier.items():
         for copy in earlier.copies:
             # What a run has replaced is of an abandoned history, and perhaps damaged.
             is_ours = None if ".kr-" in copy.directory else copy.is_ours
             source = Source(SourceKind.COPY, f"{host}:{copy.directory}", is_ours, copy.written_s)
-            yield replace(source, is_in_volume=copy.directory in clues.facts[host].volume.members_on_disk)
+            yield replace(source, is_in_volume=copy.directory in observations.facts[host].volume.members_on_disk)
 
 
-def backup_sources(clues: Clues, members: Sequence[Member]) -> Iterator[Source]:
+def backup_sources(observations: Observations, members: Sequence[Member]) -> Iterator[Source]:
     has_quorum = any(member.serves for member in members)
-    for address, backup in clues.backups.items():
+    for address, backup in observations.backups.items():
         facts = backup.metadata.snapshot if isinstance(backup.metadata, BackupMetadata) else None
-        until_s = _wal_until(clues, members, facts, backup.taken_at_s, is_archived=backup.has_wal_base)
-        is_ours = is_our_backup(clues, backup)
-        if is_ours and not has_quorum and _may_be_of_emptied_cluster(clues, backup):
+        until_s = _wal_until(observations, members, facts, backup.taken_at_s, is_archived=backup.has_wal_base)
+        is_ours = is_our_backup(observations, backup)
+        if is_ours and not has_quorum and _may_be_of_emptied_cluster(observations, backup):
             is_ours = None
         source = Source(SourceKind.BACKUP, address, is_ours, backup.taken_at_s, until_s)
         etcd_version = backup.metadata.etcd_version if backup.metadata else ""
-        yield _stop_before_upgrade(source, Versions.of_backup(backup.kubernetes_versions, etcd_version), clues, members)
+        yield _stop_before_upgrade(
+            source, Versions.of_backup(backup.kubernetes_versions, etcd_version), observations, members
+        )
 
 
-def _stop_before_upgrade(source: Source, recorded: Versions, clues: Clues, members: Sequence[Member]) -> Source:
-    hosts = clues.facts.values()
-    wal_images = [image for wal in _wals(clues, members) for image in wal.images]
+def _stop_before_upgrade(
+    source: Source, recorded: Versions, observations: Observations, members: Sequence[Member]
+) -> Source:
+    hosts = observations.facts.values()
+    wal_images = [image for wal in _wals(observations, members) for image in wal.images]
     if not has_upgrade_begun(recorded, hosts, wal_images):
         return source
-    can_undo = clues.can_restore_settings and has_newer_manifests(recorded, hosts)
+    can_undo = observations.can_restore_settings and has_newer_manifests(recorded, hosts)
     needs_settings = can_undo and should_restore_settings(recorded.serving, hosts)
     return replace(source, wal_until_s=0, precedes_upgrade=True, needs_settings=needs_settings)
 
 
-def _may_be_of_emptied_cluster(clues: Clues, backup: StoredBackup) -> bool:
+def _may_be_of_emptied_cluster(observations: Observations, backup: StoredBackup) -> bool:
     """Return whether the backup's data has only lately taken the place of other data: a schedule goes on regardless."""
     uid = cluster_uid(backup.metadata)
-    ours = [other for other in clues.backups.values() if is_our_backup(clues, other)]
+    ours = [other for other in observations.backups.values() if is_our_backup(observations, other)]
     alike = (other.taken_at_s for other in ours if cluster_uid(other.metadata) == uid)
     first_s = min(alike, default=backup.taken_at_s) if uid else backup.taken_at_s
     recent = (other for other in ours if backup.taken_at_s - NEW_CLUSTER_S < other.taken_at_s < first_s)
     return any(has_replaced(backup.metadata, other.metadata) for other in recent)
 
 
-def named_source(clues: Clues, members: Sequence[Member]) -> Source | None:
-    if not clues.snapshot:
+def named_source(observations: Observations, members: Sequence[Member]) -> Source | None:
+    if not observations.snapshot:
         return None
-    is_archived = any(facts.wal_archivers.strip() for facts in clues.masters.values())
-    facts = clues.snapshot_facts
+    is_archived = any(facts.wal_archivers.strip() for facts in observations.masters.values())
+    facts = observations.snapshot_facts
     taken_s = snapshot_time_s(facts) if facts else None
-    until_s = _wal_until(clues, members, facts, taken_s or math.inf, is_archived=False) or (
-        clues.now_s if is_archived else 0
+    until_s = _wal_until(observations, members, facts, taken_s or math.inf, is_archived=False) or (
+        observations.now_s if is_archived else 0
     )
     has_quorum = any(member.serves for member in members)
-    source = Source(SourceKind.BACKUP, clues.snapshot, None, 0, 0 if has_quorum else until_s)
-    return _stop_before_upgrade(source, clues.snapshot_versions, clues, members)
+    source = Source(SourceKind.BACKUP, observations.snapshot, None, 0, 0 if has_quorum else until_s)
+    return _stop_before_upgrade(source, observations.snapshot_versions, observations, members)
 
 
-def is_our_backup(clues: Clues, backup: StoredBackup) -> Answer:
+def is_our_backup(observations: Observations, backup: StoredBackup) -> Answer:
     """Trust the cluster's name in a backup, unless another CA shows that the cluster was installed anew."""
     recorded = backup.metadata.shared_files if backup.metadata else {}
     matches = []
-    for facts in clues.facts.values():
+    for facts in observations.facts.values():
         path = facts.api.client_ca
         if path in recorded and path in facts.member.trust.files:
             matches.append(recorded[path] == facts.member.trust.files[path])
     return any(matches) or not matches
 
 
-def _wals(clues: Clues, members: Sequence[Member]) -> list[WalFiles]:
-    found = (clues.etcd_symptoms(member.host) for member in members if member.data is not Data.FOREIGN)
+def _wals(observations: Observations, members: Sequence[Member]) -> list[WalFiles]:
+    found = (observations.etcd_symptoms(member.host) for member in members if member.data is not Data.FOREIGN)
     usable = (symptoms for symptoms in filter(None, found) if not _has_lost_wal(symptoms))
     return [symptoms.wal for symptoms in usable if symptoms.wal]
 
@@ -131,12 +135,17 @@ def _has_lost_wal(symptoms: Symptoms) -> bool:
 
 
 def _wal_until(
-    clues: Clues, members: Sequence[Member], facts: SnapshotFacts | None, taken_s: float, *, is_archived: bool
+    observations: Observations,
+    members: Sequence[Member],
+    facts: SnapshotFacts | None,
+    taken_s: float,
+    *,
+    is_archived: bool,
 ) -> float:
     """Return how far the WALs can continue a backup; 0 if they begin after it. The replay checks this exactly."""
     if any(member.serves for member in members):
         return 0  # these WALs lead to the very state that is to be replaced
-    wals = _wals(clues, members)
+    wals = _wals(observations, members)
     if is_archived:
         # The archive makes up for purged segments, but does not lead to a WAL that has begun anew.
         continuing = [wal for wal in wals if not (wal.is_whole and began_later(wal.begun_s, taken_s))]

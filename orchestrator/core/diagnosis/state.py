@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from enum import Enum, StrEnum, auto
 
-from orchestrator.core.diagnosis.holdings import Holdings
+from orchestrator.core.diagnosis.data_summary import DataSummary
 from orchestrator.core.model.finding import Finding
 from orchestrator.errors import NextStep
 
@@ -232,7 +232,7 @@ class Source:
         holdings: What its database holds, if that was read.
         seems_foreign: Whether a restore would take it for another cluster's, as after a member has started empty.
         is_in_volume: For a copy, whether it is inside its host's data volume.
-        may_hold_more: Whether its WAL may have writes that ``holdings`` lacks.
+        may_hold_more: Whether its WAL may have writes that ``data_summary`` lacks.
     """
 
     kind: SourceKind
@@ -243,7 +243,7 @@ class Source:
     precedes_upgrade: bool = False
     needs_settings: bool = False
     way_back: Cause | None = None
-    holdings: Holdings | None = None
+    data_summary: DataSummary | None = None
     flaw: Flaw | None = None
     seems_foreign: bool = False
     is_in_volume: bool = False
@@ -260,13 +260,13 @@ class Source:
     @property
     def reach_s(self) -> float:
         """Up to when it has the cluster's writes. Its contents tell that better than the time of its file."""
-        date_s = self.holdings.date_s if self.holdings else 0
+        date_s = self.data_summary.date_s if self.data_summary else 0
         return max(date_s or self.written_s, self.wal_until_s)
 
     def has_same_objects(self, other: Source) -> bool:
         is_partly_read = self.may_hold_more or other.may_hold_more
-        if self.holdings and other.holdings and not is_partly_read:
-            return self.holdings.digest == other.holdings.digest
+        if self.data_summary and other.data_summary and not is_partly_read:
+            return self.data_summary.digest == other.data_summary.digest
         return self.address == other.address
 
     @property
@@ -315,7 +315,7 @@ class ClusterState:
     sources: tuple[Source, ...] = ()
     named: Source | None = None
     open_run: str = ""
-    rivals: tuple[tuple[str, ...], ...] = ()
+    split_sides: tuple[tuple[str, ...], ...] = ()
     alarms: frozenset[str] | None = None
     data_agrees: Answer = None
     loss: DataLoss | None = None

@@ -157,7 +157,7 @@ class Verdict:
 def decide(state: ClusterState) -> Verdict:
     if state.open_run:
         return Verdict(Remedy.CONTINUE_RUN)
-    if state.rivals:
+    if state.split_sides:
         return _reunite(state)
     # Every other step may restart a member, which then loses what it serves from deleted files.
     if _detached(state) and not state.has_fresh_backup:
@@ -221,7 +221,7 @@ def _ask_for_new_machines(state: ClusterState, lost: tuple[str, ...]) -> Verdict
 
 
 def _ask_for_backup(state: ClusterState) -> Verdict:
-    follow_up = FollowUp.SHOW_DELETIONS if state.loss and not state.rivals else FollowUp.SEARCH_LAPTOP
+    follow_up = FollowUp.SHOW_DELETIONS if state.loss and not state.split_sides else FollowUp.SEARCH_LAPTOP
     return Verdict(Question.WHERE_IS_A_BACKUP, follow_up=follow_up)
 
 
@@ -395,7 +395,7 @@ def _choose_data(state: ClusterState, left_out: tuple[str, ...]) -> Verdict:
     offers: list[Restore] = []
     for source in usable:
         if not any(_gives_the_same(source, offer.source, state) for offer in offers):
-            names_data = bool(state.rivals) or source.kind is SourceKind.COPY
+            names_data = bool(state.split_sides) or source.kind is SourceKind.COPY
             offers.append(replace(_restore_from(source, left_out, state), names_data=names_data))
     may_have_better_data = any(source.flaw is Flaw.DETACHED for source in state.candidates)
     if len(offers) == 1 and not may_have_better_data:
@@ -405,7 +405,7 @@ def _choose_data(state: ClusterState, left_out: tuple[str, ...]) -> Verdict:
 
 def _favourite(state: ClusterState, usable: Sequence[Source]) -> Source | None:
     """Return the newest data. Rivals have separate histories, so there is no newest unless they all agree."""
-    if not state.rivals:
+    if not state.split_sides:
         return max(usable, key=lambda source: source.newness)
     members = [source for source in state.candidates if source.is_of_member]
     if all(source in usable and source.has_same_objects(members[0]) for source in members):
@@ -415,14 +415,14 @@ def _favourite(state: ClusterState, usable: Sequence[Source]) -> Source | None:
 
 def _may_be_newer(source: Source, favourite: Source, state: ClusterState) -> bool:
     # A cluster that has run since a restore has today's date, however old its snapshot was.
-    if state.rivals and source.holdings and not source.has_same_objects(favourite):
+    if state.split_sides and source.data_summary and not source.has_same_objects(favourite):
         return True
     # A directory that was restored a minute ago has the newest files, however old its contents are.
     return source.reach_s > favourite.reach_s + _SAME_TIME_S
 
 
 def _gives_the_same(source: Source, other: Source, state: ClusterState) -> bool:
-    if source.is_of_member and other.is_of_member and not state.rivals:  # one salvage reads all members
+    if source.is_of_member and other.is_of_member and not state.split_sides:  # one salvage reads all members
         return True
     return source.has_same_objects(other) and source.wal_until_s == other.wal_until_s
 
@@ -446,7 +446,7 @@ def _restore_from(source: Source, left_out: tuple[str, ...], state: ClusterState
     overrides = []
     if state.loss or source.seems_foreign:
         overrides.append(Check.OTHER_CLUSTER)
-    if state.has_quorum or state.rivals:
+    if state.has_quorum or state.split_sides:
         overrides.append(Check.QUORUM_HEALTHY)
     if state.may_hide_quorum:
         overrides.append(Check.QUORUM_UNKNOWN)
@@ -462,7 +462,7 @@ def _restore_from(source: Source, left_out: tuple[str, ...], state: ClusterState
 
 
 def _was_subfolder_read(host: str, state: ClusterState) -> bool:
-    read = [source for source in state.candidates if source.holdings or source.flaw is Flaw.DAMAGED]
+    read = [source for source in state.candidates if source.data_summary or source.flaw is Flaw.DAMAGED]
     return any(source.is_in_volume and source.address.startswith(f"{host}:") for source in read)
 
 

@@ -69,7 +69,7 @@ def _conditions(state: ClusterState, verdict: Verdict) -> Iterator[str]:
         yield "The masters are empty, so they get their files from the backup's secrets archive."
     elif source and source is not state.named and source.is_encrypted:
         yield "The backup is encrypted, and needs --identity FILE."
-    elif any(offer.source.is_encrypted and not offer.source.holdings for offer in verdict.offers):
+    elif any(offer.source.is_encrypted and not offer.source.data_summary for offer in verdict.offers):
         yield "To compare or restore the encrypted backup, add --identity FILE."
     if verdict.blockers and verdict.on_request:
         yield "To restore the named snapshot, resolve the blockers first."
@@ -80,8 +80,8 @@ def _conditions(state: ClusterState, verdict: Verdict) -> Iterator[str]:
 
 
 def conclusion(state: ClusterState, verdict: Verdict) -> str:
-    if state.rivals:
-        return f"The masters are not one cluster: {' | '.join(map(join_names, state.rivals))}."
+    if state.split_sides:
+        return f"The masters are not one cluster: {' | '.join(map(join_names, state.split_sides))}."
     if state.loss:
         return f"The data is gone: {state.loss.finding.what}."
     if has_no_agreed_data(state):
@@ -123,7 +123,7 @@ def _will_serve(member: Member) -> bool:
 def told_causes(state: ClusterState, verdict: Verdict) -> list[dict[str, Cause]]:
     """Return the causes to spell out, each by the hosts that share it. The verdict's own is last, by its remedy."""
     members = list(state.members)
-    if state.rivals:  # nothing shows which side is the foreign one
+    if state.split_sides:  # nothing shows which side is the foreign one
         members = [member for member in members if member.data is not Data.FOREIGN]
     parts: list[Member | Service] = list(members)
     if verdict.step is not Remedy.FREE_SPACE:  # every service that writes fails until then
@@ -211,7 +211,7 @@ def _runs_other_cluster(member: Member) -> bool:
 
 
 def _restore(state: ClusterState, source: Source) -> str:
-    if state.rivals and source.kind is not SourceKind.BACKUP:
+    if state.split_sides and source.kind is not SourceKind.BACKUP:
         return f"All other data is the same, older or of no use. Restore {source.address} on all masters."
     if source.kind is not SourceKind.BACKUP:
         date = f" of {format_utc(source.reach_s)}" if source.reach_s else ""

@@ -125,11 +125,11 @@ def find_shortfalls(
     progress_s = max([hosts.restored_s, *ready_times])
     verdicts = defaultdict(list)
     for pod in pods:
-        outlook, reason = _judge_pod(pod, hosts, progress_s)
+        outlook, reason = _evaluate_pod(pod, hosts, progress_s)
         verdicts[pod.workload].append(_Verdict(outlook, f"pod {pod.name} {reason}", pod.name))
     shortfalls = {}
     for key, count in expected.items():
-        if shortfall := _judge_workload(key, count, live.get(key), verdicts[key]):
+        if shortfall := _evaluate_workload(key, count, live.get(key), verdicts[key]):
             shortfalls[key] = shortfall
         elif count and key in doubts:  # a pod is often ready although its database refuses it
             reason = f"it {doubts[key]}, so check that it works"
@@ -151,7 +151,7 @@ def summarize(total: int, shortfalls: Iterable[Shortfall]) -> ApplicationHealth:
     return ApplicationHealth(back=back, not_back=tuple(not_back), unconfirmed=tuple(unconfirmed))
 
 
-def _judge_workload(
+def _evaluate_workload(
     key: WorkloadName, expected: int, workload: LiveWorkload | None, pods: Sequence[_Verdict]
 ) -> Shortfall | None:
     if workload is None:
@@ -174,7 +174,7 @@ def _judge_workload(
     return Shortfall(missing, frozenset(pod.outlook for pod in lacking))
 
 
-def _judge_pod(pod: LivePod, hosts: Hosts, progress_s: float) -> tuple[PodOutlook, str]:
+def _evaluate_pod(pod: LivePod, hosts: Hosts, progress_s: float) -> tuple[PodOutlook, str]:
     if pod.is_parked:
         return PodOutlook.LOST, "is parked"
     if not pod.node:
@@ -189,10 +189,10 @@ def _judge_pod(pod: LivePod, hosts: Hosts, progress_s: float) -> tuple[PodOutloo
     running = {one.id: one.started_s for one in pod.containers if one.started_s is not None}
     if not running:
         return PodOutlook.STARTING, f"has not started on {pod.node}"
-    return _judge_running_pod(pod, running, hosts)
+    return _evaluate_running_pod(pod, running, hosts)
 
 
-def _judge_running_pod(pod: LivePod, started_by_id: Mapping[str, float], hosts: Hosts) -> tuple[PodOutlook, str]:
+def _evaluate_running_pod(pod: LivePod, started_by_id: Mapping[str, float], hosts: Hosts) -> tuple[PodOutlook, str]:
     on_host = hosts.containers.get(pod.node)
     if on_host is not None and not all(container in on_host for container in started_by_id):
         return PodOutlook.STARTING, f"has an old status: its containers do not run on {pod.node}"

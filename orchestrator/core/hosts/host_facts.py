@@ -139,7 +139,7 @@ def has_started(key: str, peer_urls: Sequence[str]) -> bool:
 
 
 @dataclass(frozen=True, slots=True)
-class Claim:
+class RunLock:
     """The marker with which a run reserves a host, so that no other run changes the host.
 
     Attributes:
@@ -345,7 +345,7 @@ class RunMarkers:
         attempts: The newest attempt of each run, by run id.
     """
 
-    claim: Claim | None = None
+    run_lock: RunLock | None = None
     hold: str = ""
     bumped_to: int = 0
     attempts: dict[str, str] = field(default_factory=dict)

@@ -37,7 +37,7 @@ _FATAL = re.compile(
 _VAGUE = re.compile(r"invalid memory address|^fatal error: fault")
 _STOPPED = re.compile(r"received signal; shutting down|received \w+ signal, shutting down|^Stopping \S")
 _RUNNING = re.compile(r"ready to serve client requests")
-_COMPLAINT = re.compile(r'"level":"(?:warn|error)"|level=error|^E\d{4} |^W\d{4} | [EW] \| |Main process exited')
+_ERROR_MESSAGE = re.compile(r'"level":"(?:warn|error)"|level=error|^E\d{4} |^W\d{4} | [EW] \| |Main process exited')
 _SECRETS = (
     (re.compile(r"(?<=is missing) in '.*"), ""),  # the API server prints a configuration that it cannot decode
     (re.compile(r"&Container\{.*|-----BEGIN .*"), "…"),  # kubelet prints a container with its environment
@@ -70,7 +70,7 @@ class LogEnd:
 
     fatal: str = ""
     was_stopped: bool = False
-    complaints: tuple[str, ...] = ()
+    error_messages: tuple[str, ...] = ()
     last: str = ""
 
 
@@ -79,7 +79,7 @@ def parse_log(text: str) -> LogEnd:
     lines = [_unwrap(line[:_MAX_LINE_CHARS]) for line in text[-_MAX_LOG_CHARS:].split("\n")]
     recent = [line for line in _with_reasons(lines) if not _NOISE.match(line)][-_RECENT_LINES:][::-1]
     fatal: list[str] = []
-    complaints: list[str] = []
+    error_messages: list[str] = []
     was_stopped = False
     for line in recent:
         if _STOPPED.search(line) or _RUNNING.search(line):
@@ -87,12 +87,12 @@ def parse_log(text: str) -> LogEnd:
             break
         if _FATAL.search(line):
             fatal.append(line)
-        elif _COMPLAINT.search(line):
-            complaints.append(line)
+        elif _ERROR_MESSAGE.search(line):
+            error_messages.append(line)
     return LogEnd(
         fatal=_quote(_most_telling(fatal)) if fatal else "",
         was_stopped=was_stopped,
-        complaints=tuple(map(_quote, complaints)),
+        error_messages=tuple(map(_quote, error_messages)),
         last=_quote(recent[0]) if recent else "",
     )
 

@@ -15,7 +15,7 @@ from dataclasses import dataclass, replace
 
 from orchestrator.core import timeouts
 from orchestrator.core.hosts.host_facts import HostFacts, LiveMember
-from orchestrator.core.hosts.roster import Roster
+from orchestrator.core.hosts.membership import Membership
 from orchestrator.core.model.call import Script
 
 NEW_CLUSTER_S = 3 * 86400
@@ -43,19 +43,19 @@ def is_established(live: LiveMember, now_s: float) -> bool:
     return 0 < live.kube_system_created_s < now_s - NEW_CLUSTER_S
 
 
-def suspect_new_clusters(roster: Roster, now_s: float) -> Iterator[NewClusterSuspicion]:
+def suspect_new_clusters(membership: Membership, now_s: float) -> Iterator[NewClusterSuspicion]:
     """Yield the suspicions to test for each member whose cluster has fewer members than there are masters."""
-    for side in roster.sides:
-        others = [facts for name, facts in roster.masters.items() if name not in side.masters]
+    for side in membership.sides:
+        others = [facts for name, facts in membership.masters.items() if name not in side.masters]
         # The members of a side have the same data, so it is enough that one of them has reported the UID.
         views = (facts.member.live for facts in side.masters.values())
         live = next(filter(_has_valid_uid, views), None)
-        if live is None or len(live.members) >= len(roster.configured):
+        if live is None or len(live.members) >= len(membership.configured):
             continue
-        if is_established(live, now_s) and roster.is_majority(side.masters):
+        if is_established(live, now_s) and membership.is_majority(side.masters):
             continue
         for other in others:
-            is_younger = _is_younger(live, other, len(roster.hosts), now_s)
+            is_younger = _is_younger(live, other, len(membership.hosts), now_s)
             query = uid_query(other, live.kube_system_uid)
             if query and is_younger is not False:
                 yield from (NewClusterSuspicion(name, other.host, query, bool(is_younger)) for name in side.masters)
@@ -81,14 +81,14 @@ def _is_younger(live: LiveMember, other: HostFacts, master_count: int, now_s: fl
     A short member list is no proof: `kubeadm reset` removes a master from the real cluster's list.
     """
     created_s = live.kube_system_created_s
-    rival = other.member.live
-    if created_s and rival and rival.kube_system_created_s:
-        return created_s > rival.kube_system_created_s
+    split_side = other.member.live
+    if created_s and split_side and split_side.kube_system_created_s:
+        return created_s > split_side.kube_system_created_s
     if created_s > other.volume.data_written_s > 0:
         return True
     if is_established(live, now_s):
         return None
-    if rival and len(rival.members) <= len(live.members):
+    if split_side and len(split_side.members) <= len(live.members):
         return None
     return True if 2 * len(live.members) < master_count else None
 

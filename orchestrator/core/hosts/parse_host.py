@@ -11,11 +11,11 @@ from dataclasses import replace
 from orchestrator.core.hosts.etcd_tools import parse_tools
 from orchestrator.core.hosts.etcd_urls import read_etcd_answers
 from orchestrator.core.hosts.host_facts import (
-    Claim,
     Disk,
     HostFacts,
     MachineFacts,
     MemberFacts,
+    RunLock,
     RunMarkers,
     VolumeFacts,
 )
@@ -84,7 +84,7 @@ def read_basics(host: Host, facts: Mapping[str, str], clock_offset_s: float) -> 
     )
     claimed = "claim" in facts and host.role is not Role.WORKER  # runs do not claim workers, so ignore a claim there
     markers = RunMarkers(
-        claim=parse_claim(facts["claim"], facts.get("silent_s", "")) if claimed else None,
+        run_lock=parse_run_lock(facts["claim"], facts.get("silent_s", "")) if claimed else None,
         hold=parse_hold(facts.get("hold", "")),
         bumped_to=parse_bumps(facts.get("bumped_to", "")) if host.role is not Role.WORKER else 0,
         attempts=parse_attempts(facts.get("attempts", "")),
@@ -189,7 +189,7 @@ def parse_units(text: str) -> dict[str, str]:
     return units
 
 
-def parse_claim(text: str, heartbeat_age: str) -> Claim:
+def parse_run_lock(text: str, heartbeat_age: str) -> RunLock:
     """Parse a claim's JSON line. A line that cannot be read still means that somebody has claimed the host.
 
     ``heartbeat_age`` is the number of seconds since the last heartbeat, or `ended` if the claiming process has exited.
@@ -198,17 +198,17 @@ def parse_claim(text: str, heartbeat_age: str) -> Claim:
     if heartbeat_age.strip() == "ended":
         age_s = None
     try:
-        claim = json.loads(text)
-        check_format(claim.get("format", 1), newest=1)
-        fields = (claim["attempt"], claim["laptop"], claim["taken_at_utc"])
+        run_lock = json.loads(text)
+        check_format(run_lock.get("format", 1), newest=1)
+        fields = (run_lock["attempt"], run_lock["laptop"], run_lock["taken_at_utc"])
         attempt, laptop, taken_at = (printable(str(value)[:99]) for value in fields)
-        if run := parse_run(str(claim["run"])):
-            return Claim(run, attempt, laptop, taken_at, age_s)
+        if run := parse_run(str(run_lock["run"])):
+            return RunLock(run, attempt, laptop, taken_at, age_s)
     except NewerFormatError:
-        return Claim("unknown", "", f"unknown (its claim is {NEWER_RELEASE_MESSAGE})", "an unknown time", age_s)
+        return RunLock("unknown", "", f"unknown (its claim is {NEWER_RELEASE_MESSAGE})", "an unknown time", age_s)
     except (ValueError, KeyError, AttributeError, RecursionError):
         pass
-    return Claim("unknown", "", "unknown (damaged claim)", "an unknown time", age_s)
+    return RunLock("unknown", "", "unknown (damaged claim)", "an unknown time", age_s)
 
 
 _MAX_PATHS = 20

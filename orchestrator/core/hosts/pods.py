@@ -50,7 +50,7 @@ class HostPod:
 
 
 @dataclass(frozen=True, slots=True)
-class PodCensus:
+class PodListing:
     """The pods on the hosts, and those in the snapshot.
 
     Attributes:

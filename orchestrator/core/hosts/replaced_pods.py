@@ -62,7 +62,7 @@ def replaced_pods(parking: Parking, records: Iterable[bytes]) -> dict[str, list[
 
 
 def _by_node(parking: Parking, pairs: Iterable[KeyValue]) -> dict[str, list[str]]:
-    planned = {rival.uid for pod in parking.pods for rival in pod.rivals}
+    planned = {replacement.uid for pod in parking.pods for replacement in pod.rivals}
     recreated = set(parking.recreated)
     uids: dict[str, list[str]] = defaultdict(list)
     for pair in pairs:

@@ -107,10 +107,10 @@ class LeaderPlanner:
             return instance == leader.restored  # its operator recreates the pod
         replacements = [other for other in self._pods_named(leader, instance) if other.uid != pod.metadata.uid]
         mounted = [name for other in replacements for name in other.volumes]
-        claims = {volume.inlined.persistentVolumeClaim.claimName for volume in pod.spec.volumes} - {""}
+        pvcs = {volume.inlined.persistentVolumeClaim.claimName for volume in pod.spec.volumes} - {""}
         volumes = [self.snapshot.get("PersistentVolume", name) for name in mounted]
         bound = {volume.spec.claimRef.name for volume in volumes if volume}
-        return not mounted or claims <= bound
+        return not mounted or pvcs <= bound
 
     def _may_start_late(self, leader: Leader) -> bool:
         """Return whether a replica may be ready before the leader, and be promoted without its last writes."""

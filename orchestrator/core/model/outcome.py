@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
 
-from orchestrator.core.model.proof import Proof
+from orchestrator.core.model.restored_state import VerifiedHash
 from orchestrator.core.text import printable
 
 MAX_OUTPUT_BYTES = 8 << 20
@@ -14,7 +14,7 @@ MAX_OUTPUT_BYTES = 8 << 20
 
 `parse_limit.py` separately limits the cost of parsing the output.
 """
-_MAX_COMPLAINT_CHARS = 1000
+_MAX_ERROR_MESSAGE_CHARS = 1000
 """How much of a host's standard error goes into a message. The end is kept, because a script stops at its error."""
 
 
@@ -88,8 +88,8 @@ class Output:
             return self.detail
         if self.failure:
             return str(self.failure)
-        complaint = printable(self.stderr.decode("utf-8", "replace"))
-        return complaint[-_MAX_COMPLAINT_CHARS:] or f"exit {self.exit_code}"
+        error_message = printable(self.stderr.decode("utf-8", "replace"))
+        return error_message[-_MAX_ERROR_MESSAGE_CHARS:] or f"exit {self.exit_code}"
 
 
 class ActionResult(StrEnum):
@@ -195,7 +195,7 @@ class ProbeVerdict:
 
     answer: ProbeAnswer
     reasons: dict[str, str] = field(default_factory=dict)
-    proof: Proof | None = None
+    verified_hash: VerifiedHash | None = None
     no_hash_reason: str = ""
     slow: tuple[str, ...] = ()
     exits: dict[str, str] = field(default_factory=dict)

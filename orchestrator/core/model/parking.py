@@ -8,7 +8,7 @@ from orchestrator.core.model.applications import ProtectiveWrite, WriteKind
 from orchestrator.frozen import Frozen
 
 
-class Rival(Frozen):
+class ReplacementPod(Frozen):
     """A newer pod that must be gone from its host, with its mounts, before a parked pod starts.
 
     Attributes:
@@ -33,7 +33,7 @@ class ParkedPod(Frozen):
     name: str
     uid: str
     node: str
-    rivals: tuple[Rival, ...] = ()
+    rivals: tuple[ReplacementPod, ...] = ()
 
 
 class Parking(Frozen):

@@ -23,7 +23,7 @@ from orchestrator.core.model.cost import Cost
 from orchestrator.core.model.finding import Finding
 from orchestrator.core.model.hooks import PLAN_PATH_ENV, WHOLE_PLAN_FILE, Hook, LocalHook, command_line
 from orchestrator.core.model.leaders import Leader
-from orchestrator.core.model.newcomer import Newcomer
+from orchestrator.core.model.new_master import NewMasterSettings
 from orchestrator.core.model.outcome import Command
 from orchestrator.core.model.packed_plan import (
     MAX_PLAIN_HOSTS,
@@ -40,9 +40,9 @@ from orchestrator.core.model.packed_plan import (
     with_whole_plan,
 )
 from orchestrator.core.model.parking import Parking
-from orchestrator.core.model.proof import RestoredState, restored_state, tool_bump
 from orchestrator.core.model.rebuild import Rebuild, RebuiltHost
 from orchestrator.core.model.replay import ReplayFacts
+from orchestrator.core.model.restored_state import RestoredState, restored_state, tool_bump
 from orchestrator.core.model.settings import ManifestChange, PlannedSettings
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.text import format_size, pluralize
@@ -185,14 +185,14 @@ class Reboot(Frozen):
 Action = Annotated[Exec | Script | Push | Pause | Hook | LocalHook | Reboot, Field(discriminator="kind")]
 
 
-class Judge(StrEnum):
-    """The function in ``core/proof/judges.py`` that evaluates the responses to a probe."""
+class Evaluator(StrEnum):
+    """The function in ``core/verification/evaluators.py`` that evaluates the responses to a probe."""
 
     EXIT = "exit"  # every query exits with 0 for yes, or 1 for no
     STARTED = "started"  # this member responds on its peer port
-    MEMBER = "member"  # this member was restored: core/proof/restored.py
+    MEMBER = "member"  # this member was restored: core/verification/restored.py
     AGREE = "agree"  # all members were restored and agree
-    EQUAL = "equal"  # all members hold equal data, with a quorum: core/proof/agreement.py
+    EQUAL = "equal"  # all members hold equal data, with a quorum: core/verification/agreement.py
     NODE = "node"  # the worker has restarted, and its Node is Ready with a renewed lease
 
 
@@ -218,7 +218,7 @@ class Probe(Frozen):
     """
 
     looks: tuple[Query, ...]
-    judge: Judge = Judge.EXIT
+    judge: Evaluator = Evaluator.EXIT
     wait_s: float = 0.0
     dwell_s: float = 0.0
     since: PhaseName | None = None
@@ -420,7 +420,7 @@ class Plan(Frozen):
     wal_hint: str = ""
     settings: PlannedSettings | None = None
     rebuild: Rebuild | None = None
-    newcomer: Newcomer | None = None
+    newcomer: NewMasterSettings | None = None
     inventory_path: str = ""
     facts: tuple[MasterFacts, ...] = ()
     overrides: tuple[str, ...] = ()

@@ -19,7 +19,7 @@ from orchestrator.core.objects.sanitize import (
     system_annotations,
 )
 from orchestrator.core.objects.schedulers import with_live_scheduler
-from orchestrator.core.objects.volumes import is_retained, reserved_claim
+from orchestrator.core.objects.volumes import is_retained, reserved_pvc
 from orchestrator.kubernetes.registry import ObjectKey
 
 Json = Any
@@ -77,14 +77,14 @@ def changes_nothing(dry_run: ApiResponse, live: ApiResponse) -> bool:
 
 def volume_conflict(desired: Mapping[str, Json], live: Mapping[str, Json]) -> str:
     """Return why replacing a volume would do harm, or an empty string."""
-    claim = reserved_claim(live)
-    if not claim or not live["spec"]["claimRef"].get("uid"):
+    pvc = reserved_pvc(live)
+    if not pvc or not live["spec"]["claimRef"].get("uid"):
         return ""
-    if claim != reserved_claim(desired):
-        return f"it belongs to {claim.full_name}, which would lose it"
+    if pvc != reserved_pvc(desired):
+        return f"it belongs to {pvc.full_name}, which would lose it"
     phase = (live.get("status") or {}).get("phase")
     if phase != "Bound" and is_retained(live) and not is_retained(desired):
-        return f"its old reclaim policy would delete its data: recover the claim {claim.full_name} first"
+        return f"its old reclaim policy would delete its data: recover the claim {pvc.full_name} first"
     return ""
 
 

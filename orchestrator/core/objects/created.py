@@ -10,7 +10,7 @@ from orchestrator.core.hosts.api_calls import ApiResponse
 from orchestrator.core.objects.authors import is_control_plane
 from orchestrator.core.objects.compare import has_same_content
 from orchestrator.core.objects.owners import owner_references
-from orchestrator.core.objects.recovery import VOLUME_CLAIMS, VOLUMES, ObjectsByKey
+from orchestrator.core.objects.recovery import PVCS, VOLUMES, ObjectsByKey
 from orchestrator.core.objects.resource_names import kubectl_name
 from orchestrator.core.objects.skip_rules import is_generated
 from orchestrator.core.text import truncate_list
@@ -35,7 +35,7 @@ def reason_to_keep(created: CreatedObject, live: ApiResponse) -> str:
         return f"it cannot be read: {live.message}"
     if live.body["metadata"].get("uid") != created.value["metadata"].get("uid"):
         return "it was created again since"
-    if created.key.resource in (VOLUME_CLAIMS, VOLUMES) and (live.body.get("status") or {}).get("phase") != "Pending":
+    if created.key.resource in (PVCS, VOLUMES) and (live.body.get("status") or {}).get("phase") != "Pending":
         return "its volume may hold data"
     if created.objection or has_same_content(created.value, live.body):
         return created.objection
@@ -55,7 +55,7 @@ def reason_to_keep_container(contents: ObjectsByKey | None, deletable_uids: Coll
     uids = {*deletable_uids, *(value["metadata"].get("uid") for value in contents.values())}
 
     def is_derived(key: ObjectKey, value: Object) -> bool:
-        is_owned = key.resource != VOLUME_CLAIMS and any(owner["uid"] in uids for owner in owner_references(value))
+        is_owned = key.resource != PVCS and any(owner["uid"] in uids for owner in owner_references(value))
         has_service = key.resource == "endpoints" and key._replace(resource="services") in contents
         return is_owned or has_service or is_generated(key, value)
 

@@ -16,7 +16,7 @@ from orchestrator.core.objects.recovery import (
     BEING_DELETED_REASON,
     CRDS,
     NAMESPACES,
-    VOLUME_CLAIMS,
+    PVCS,
     VOLUMES,
     ObjectsByKey,
     RecoveryAction,
@@ -24,8 +24,8 @@ from orchestrator.core.objects.recovery import (
     prerequisite_keys,
 )
 from orchestrator.core.objects.resource_names import kubectl_name, kubectl_resource, singular_name
-from orchestrator.core.objects.volumes import is_retained, reserved_claim
-from orchestrator.core.objects.way_out import Instruction, WayOut, kubectl, patch, retain
+from orchestrator.core.objects.unblock import Instruction, UnblockSteps, kubectl, patch, retain
+from orchestrator.core.objects.volumes import is_retained, reserved_pvc
 from orchestrator.core.text import join_names
 from orchestrator.errors import Change, RefusedError, suggest_external, suggest_variant
 from orchestrator.kubernetes.registry import ObjectKey
@@ -117,7 +117,7 @@ class Deletions:
             is_race = key.resource == VOLUMES and not cleanup_finalizers(self.held[key])
             verb = "may" if is_race else "will"
             reason += f"; that {verb} destroy {', and '.join(losses)}"
-        elif key.resource in (VOLUMES, VOLUME_CLAIMS):
+        elif key.resource in (VOLUMES, PVCS):
             reason += "; that destroys no data"
         return reason
 
@@ -146,9 +146,9 @@ class Deletions:
             names.append(key.name if self.volumes[key] else f"{key.name} (unless it is Retain: it cannot be read)")
         return names
 
-    def way_out(self, stop_pods: WayOut) -> WayOut:
+    def unblock_steps(self, stop_pods: UnblockSteps) -> UnblockSteps:
         """``stop_pods`` stops the pods that hold up the claims, and starts them again."""
-        way = WayOut(removed=[key for key in self.held if key not in self.partners])
+        way = UnblockSteps(removed=[key for key in self.held if key not in self.partners])
         unprotected = [key for key, volume in self.volumes.items() if not is_retained(volume)]
         if unprotected:
             way.before += ["first keep the data:", *retain(unprotected)]
@@ -210,7 +210,7 @@ class Deletions:
         steps: list[Instruction] = []
         for key in sorted(self.held.keys() & self.volumes.keys()):
             volume = self.held[key]
-            if reserved_claim(volume) not in self.held:
+            if reserved_pvc(volume) not in self.held:
                 # Kubernetes holds a volume for as long as its claim exists. The claim is Lost until it is back.
                 steps += patch([key], {"metadata": {"finalizers": []}}, "--type=merge")
             elif skipped := cleanup_finalizers(volume):
@@ -232,7 +232,7 @@ def volumes_of(values: ObjectsByKey) -> list[ObjectKey]:
     """Return the volumes among the objects, and the volumes of the claims among them."""
     volumes = {key for key in values if key.resource == VOLUMES}
     for key, value in values.items():
-        if key.resource != VOLUME_CLAIMS:
+        if key.resource != PVCS:
             continue
         if name := (value.get("spec") or {}).get("volumeName"):
             volumes.add(ObjectKey(VOLUMES, "", name))

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
-from orchestrator.core.objects.recovery import VOLUME_CLAIMS, ObjectsByKey
+from orchestrator.core.objects.recovery import PVCS, ObjectsByKey
 from orchestrator.core.objects.sanitize import ACCOUNT_CREDENTIAL_TYPE, ACCOUNT_NAME_ANNOTATION, built_in_kind
 from orchestrator.kubernetes.registry import ObjectKey
 
@@ -60,9 +60,9 @@ def _referenced_objects(key: ObjectKey, value: Mapping[str, Json]) -> Iterator[O
     if path := _POD_SPEC_PATHS.get(built_in_kind(value)):
         pod = _get_path(value, *path) or {}
         refs += [("priorityclasses", pod.get("priorityClassName")), ("runtimeclasses", pod.get("runtimeClassName"))]
-        claims = _get_path(value, "spec", "volumeClaimTemplates") or ()
-        refs += [(_STORAGE_CLASSES, _get_path(claim, "spec", "storageClassName")) for claim in claims]
-    elif key.resource == VOLUME_CLAIMS:
+        pvcs = _get_path(value, "spec", "volumeClaimTemplates") or ()
+        refs += [(_STORAGE_CLASSES, _get_path(pvc, "spec", "storageClassName")) for pvc in pvcs]
+    elif key.resource == PVCS:
         refs.append((_STORAGE_CLASSES, _get_path(value, "spec", "storageClassName")))
     elif key.resource == "ingress":
         refs.append(("ingressclasses", _get_path(value, "spec", "ingressClassName")))

@@ -21,7 +21,7 @@ ObjectsByKey = Mapping[ObjectKey, Mapping[str, Json]]
 """Decoded Kubernetes objects, keyed by their resource, namespace and name."""
 
 CRDS, NAMESPACES = "customresourcedefinitions.apiextensions.k8s.io", "namespaces"
-VOLUME_CLAIMS, VOLUMES = "persistentvolumeclaims", "persistentvolumes"
+PVCS, VOLUMES = "persistentvolumeclaims", "persistentvolumes"
 _RESOURCE_ORDER = """
 namespaces customresourcedefinitions
 storageclasses volumeattributesclasses priorityclasses runtimeclasses ingressclasses deviceclasses persistentvolumes
@@ -99,7 +99,7 @@ class RecoveryItem:
     changed_fields: tuple[str, ...] = ()
     is_waiting: bool = False
     was_encrypted: bool = False
-    claim_to_bind: ObjectKey | None = None
+    pvc_to_bind: ObjectKey | None = None
     volumes_to_retain: tuple[str, ...] | None = None
     deletion_advice: str = ""
     obstacle: Literal["immutable", "later-change", "doubt", "unnamed"] | None = None

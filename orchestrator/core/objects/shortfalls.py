@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from orchestrator.core.objects.recovery import VOLUME_CLAIMS, RecoveryAction, RecoveryItem, RecoveryPlan
+from orchestrator.core.objects.recovery import PVCS, RecoveryAction, RecoveryItem, RecoveryPlan
 from orchestrator.core.objects.sanitize import ACCOUNT_CREDENTIAL_TYPE
 from orchestrator.core.objects.service_addresses import SERVICES, services_by_address
 
@@ -20,7 +20,7 @@ def mark_shortfall(
     if item.key.resource == SERVICES and item.action is RecoveryAction.CREATE:
         old = services_by_address([plan.stored[item.key]])
         return replace(item, is_waiting=old.keys() != services_by_address([item.value]).keys())
-    if item.key.resource == VOLUME_CLAIMS and item.action is RecoveryAction.DIFFERS:
+    if item.key.resource == PVCS and item.action is RecoveryAction.DIFFERS:
         return replace(item, is_waiting=item.is_waiting or not empty_volumes)
     return item
 

@@ -8,7 +8,7 @@ from typing import Any
 
 from orchestrator.core.hosts.api_calls import ApiResponse
 from orchestrator.core.objects.owners import live_uid
-from orchestrator.core.objects.recovery import VOLUME_CLAIMS, VOLUMES, RecoveryAction, RecoveryItem
+from orchestrator.core.objects.recovery import PVCS, VOLUMES, RecoveryAction, RecoveryItem
 from orchestrator.core.objects.sanitize import manifest_for_create
 from orchestrator.kubernetes.registry import ObjectKey
 
@@ -20,7 +20,7 @@ _DATA_SOURCE_FIELDS = ("volumeName", "dataSource", "dataSourceRef")
 
 def requested_volume(item: RecoveryItem) -> str:
     """Return the name of the requested volume if the item creates a PVC, or else an empty string."""
-    if item.key.resource != VOLUME_CLAIMS or item.action is not RecoveryAction.CREATE:
+    if item.key.resource != PVCS or item.action is not RecoveryAction.CREATE:
         return ""
     return str((item.value.get("spec") or {}).get("volumeName") or "")
 
@@ -30,7 +30,7 @@ def unbound_volume(item: RecoveryItem, live: ApiResponse) -> str:
 
     ``live`` is the API server's response to a GET for the PVC.
     """
-    if item.key.resource != VOLUME_CLAIMS or not live.is_success:
+    if item.key.resource != PVCS or not live.is_success:
         return ""
     if (live.body.get("status") or {}).get("phase") == "Bound":
         return ""
@@ -42,75 +42,73 @@ def is_retained(volume: Mapping[str, Json]) -> bool:
     return bool((volume.get("spec") or {}).get("persistentVolumeReclaimPolicy") == "Retain")
 
 
-def reserved_claim(volume: Mapping[str, Json]) -> ObjectKey | None:
+def reserved_pvc(volume: Mapping[str, Json]) -> ObjectKey | None:
     reference = (volume.get("spec") or {}).get("claimRef") or {}
     name = reference.get("name")
-    return ObjectKey(VOLUME_CLAIMS, reference.get("namespace", ""), name) if name else None
+    return ObjectKey(PVCS, reference.get("namespace", ""), name) if name else None
 
 
-def claim_of(item: RecoveryItem) -> ObjectKey | None:
+def pvc_of(item: RecoveryItem) -> ObjectKey | None:
     """Return the PVC that the item's volume is reserved for, if the item writes one."""
-    return reserved_claim(item.value) if item.key.resource == VOLUMES else None
+    return reserved_pvc(item.value) if item.key.resource == VOLUMES else None
 
 
-def with_live_claim(volume: RecoveryItem, claim: ApiResponse) -> RecoveryItem:
+def with_live_pvc(volume: RecoveryItem, pvc: ApiResponse) -> RecoveryItem:
     """Give a volume the UID of the live PVC that uses it. Kubernetes binds a Lost PVC again only by its UID."""
-    if not claim.is_success and claim.status != 404:
-        return RecoveryItem(volume.key, RecoveryAction.CONFLICT, f"cannot read its claim: {claim.message}")
-    if not _requests(claim, volume.key.name):
+    if not pvc.is_success and pvc.status != 404:
+        return RecoveryItem(volume.key, RecoveryAction.CONFLICT, f"cannot read its claim: {pvc.message}")
+    if not _requests(pvc, volume.key.name):
         return volume
     spec = volume.value["spec"]
-    reference = {**spec["claimRef"], "uid": claim.body["metadata"]["uid"]}
+    reference = {**spec["claimRef"], "uid": pvc.body["metadata"]["uid"]}
     value = {**volume.value, "spec": {**spec, "claimRef": reference}}
-    return replace(volume, value=value, claim_to_bind=claim_of(volume))
+    return replace(volume, value=value, pvc_to_bind=pvc_of(volume))
 
 
 def stored_binding(key: ObjectKey, stored: Mapping[str, Json], live: ApiResponse) -> tuple[ObjectKey, ObjectKey] | None:
     """Return the volume and the PVC of the snapshot's binding, if this live volume or PVC is not Bound."""
-    if key.resource not in (VOLUMES, VOLUME_CLAIMS) or not live.is_success:
+    if key.resource not in (VOLUMES, PVCS) or not live.is_success:
         return None
     if (live.body.get("status") or {}).get("phase") == "Bound":
         return None
     if key.resource == VOLUMES:
-        return (key, claim) if (claim := reserved_claim(stored)) else None
+        return (key, pvc) if (pvc := reserved_pvc(stored)) else None
     name = (stored.get("spec") or {}).get("volumeName")
     return (ObjectKey(VOLUMES, "", name), key) if name else None
 
 
-def plan_rebinding(
-    key: ObjectKey, volume: ApiResponse, claim_key: ObjectKey, claim: ApiResponse
-) -> RecoveryItem | None:
+def plan_rebinding(key: ObjectKey, volume: ApiResponse, pvc_key: ObjectKey, pvc: ApiResponse) -> RecoveryItem | None:
     """Return the repair of a live volume and a live PVC that name each other, but without the PVC's UID."""
-    if not (volume.is_success and reserved_claim(volume.body) == claim_key and _requests(claim, key.name)):
+    if not (volume.is_success and reserved_pvc(volume.body) == pvc_key and _requests(pvc, key.name)):
         return None
-    uid = claim.body["metadata"]["uid"]
+    uid = pvc.body["metadata"]["uid"]
     if volume.body["spec"]["claimRef"].get("uid") == uid:
         return None
-    return replace(_reconnection(key, volume, claim_key, uid), claim_to_bind=claim_key)
+    return replace(_reconnection(key, volume, pvc_key, uid), pvc_to_bind=pvc_key)
 
 
-def _requests(claim: ApiResponse, volume: str) -> bool:
+def _requests(pvc: ApiResponse, volume: str) -> bool:
     # A PVC that is being deleted does not count: its end would release the volume, and may delete the data.
-    return bool(live_uid(claim)) and claim.body["spec"].get("volumeName") == volume
+    return bool(live_uid(pvc)) and pvc.body["spec"].get("volumeName") == volume
 
 
-def _reconnection(key: ObjectKey, volume: ApiResponse, claim: ObjectKey, uid: str | None) -> RecoveryItem:
+def _reconnection(key: ObjectKey, volume: ApiResponse, pvc: ObjectKey, uid: str | None) -> RecoveryItem:
     body = {
         "apiVersion": "v1",
         "kind": "PersistentVolume",
         "metadata": {"resourceVersion": volume.body["metadata"]["resourceVersion"]},
         "spec": {"claimRef": {"uid": uid, "resourceVersion": None}},
     }
-    return RecoveryItem(key, RecoveryAction.RECONNECT, f"to {claim.full_name}", body)
+    return RecoveryItem(key, RecoveryAction.RECONNECT, f"to {pvc.full_name}", body)
 
 
-def claim_to_bind(item: RecoveryItem) -> ObjectKey | None:
+def pvc_to_bind(item: RecoveryItem) -> ObjectKey | None:
     """Return the PVC that must become Bound once the item is written."""
-    return item.key if requested_volume(item) and not item.is_waiting else item.claim_to_bind
+    return item.key if requested_volume(item) and not item.is_waiting else item.pvc_to_bind
 
 
 def plan_volume_binding(
-    claim: RecoveryItem, live: ApiResponse, stored: Mapping[str, Json] | None, *, allow_empty: bool
+    pvc: RecoveryItem, live: ApiResponse, stored: Mapping[str, Json] | None, *, allow_empty: bool
 ) -> tuple[RecoveryItem, ...]:
     """Return the recovery items that bind the PVC ``claim`` to its old volume.
 
@@ -120,23 +118,23 @@ def plan_volume_binding(
     A deleted volume is recreated only if its reclaim policy was Retain, because only then should its disk still exist.
     With any other policy, the PVC stays pending, or gets a new, empty volume if ``allow_empty`` is set.
     """
-    name = requested_volume(claim)
+    name = requested_volume(pvc)
     key = ObjectKey(VOLUMES, "", name)
     if not live.is_success and live.status != 404:
-        return (RecoveryItem(claim.key, RecoveryAction.CONFLICT, f"cannot read its volume {name}: {live.message}"),)
+        return (RecoveryItem(pvc.key, RecoveryAction.CONFLICT, f"cannot read its volume {name}: {live.message}"),)
     if live.is_success and not live.body["metadata"].get("deletionTimestamp"):
         claim_ref = (live.body.get("spec") or {}).get("claimRef") or {}
-        if claim_ref and (claim_ref.get("namespace"), claim_ref.get("name")) != (claim.key.namespace, claim.key.name):
+        if claim_ref and (claim_ref.get("namespace"), claim_ref.get("name")) != (pvc.key.namespace, pvc.key.name):
             reason = f"its volume {name} belongs to {claim_ref.get('namespace')}/{claim_ref.get('name')}"
-            return (replace(claim, reason=reason, is_waiting=True),)
+            return (replace(pvc, reason=reason, is_waiting=True),)
         if not claim_ref.get("uid"):
-            return (claim,)
-        return _reconnection(key, live, claim.key, None), claim
+            return (pvc,)
+        return _reconnection(key, live, pvc.key, None), pvc
     if stored and is_retained(stored) and live.status == 404:
-        return RecoveryItem(key, RecoveryAction.CREATE, "its disk must still exist", manifest_for_create(stored)), claim
+        return RecoveryItem(key, RecoveryAction.CREATE, "its disk must still exist", manifest_for_create(stored)), pvc
     if not allow_empty:
         reason = f"its volume {name} is gone: the claim stays pending (see --empty-volumes)"
-        return (replace(claim, reason=reason, is_waiting=True),)
-    spec = {field: value for field, value in claim.value["spec"].items() if field not in _DATA_SOURCE_FIELDS}
+        return (replace(pvc, reason=reason, is_waiting=True),)
+    spec = {field: value for field, value in pvc.value["spec"].items() if field not in _DATA_SOURCE_FIELDS}
     reason = f"its volume {name} is gone: it gets an empty one"
-    return (replace(claim, reason=reason, value={**claim.value, "spec": spec}),)
+    return (replace(pvc, reason=reason, value={**pvc.value, "spec": spec}),)

@@ -9,7 +9,7 @@ from typing import Any
 
 from orchestrator.core.objects.dependencies import runs_pods
 from orchestrator.core.objects.recovery import NAMESPACES, ObjectsByKey
-from orchestrator.core.objects.way_out import WayOut, patch
+from orchestrator.core.objects.unblock import UnblockSteps, patch
 from orchestrator.core.text import join_names
 from orchestrator.kubernetes.registry import ObjectKey
 
@@ -71,12 +71,12 @@ def backend_objects(service: ObjectKey, values: ObjectsByKey) -> set[ObjectKey]:
     return needed
 
 
-def bypass(webhooks: Sequence[RequiredWebhook]) -> WayOut:
+def bypass(webhooks: Sequence[RequiredWebhook]) -> UnblockSteps:
     """Let writes pass the webhooks while they are down. Unlike deleting them, that is simple to take back."""
     if not webhooks:
-        return WayOut()
+        return UnblockSteps()
     names = join_names(sorted({webhook.name for webhook in webhooks}))
-    way = WayOut()
+    way = UnblockSteps()
     way.before.append(f"let all writes pass unchecked while there is no response from {names}:")
     way.after.append("when the webhook's pods are ready, or if you give up, enforce it again:")
     for key in sorted({webhook.configuration for webhook in webhooks}):

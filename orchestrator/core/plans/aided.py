@@ -19,7 +19,7 @@ from orchestrator.core.hosts.distro import Distro
 from orchestrator.core.hosts.queries import peer_values
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.plan import Step
-from orchestrator.core.model.proof import RestoredState, restored_state
+from orchestrator.core.model.restored_state import RestoredState, restored_state
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.master import Master
 from orchestrator.core.plans.steps import probe_one, push_step, query_script, script_step, step_dir
@@ -101,7 +101,7 @@ class AidedStrategy:
     def _restore_file_values(self, master: Master) -> dict[str, str]:
         return {"path": f"{master.etcd.data}/restore.db", "sha256": self.snapshot.sha256}
 
-    def steps_after_proof(self, master: Master) -> Iterable[Step]:
+    def steps_after_verification(self, master: Master) -> Iterable[Step]:
         """Yield the step that renames a leftover restore.db once the member is verified to have the snapshot's data.
 
         Otherwise the next start of the pod would restore the snapshot again.

@@ -17,7 +17,7 @@ from orchestrator.core.model.script_header import ScriptValues
 from orchestrator.core.model.step_name import StepName
 from orchestrator.core.plans.master import Machine, Master
 from orchestrator.core.plans.steps import call_step, query_script, script_step, step_dir
-from orchestrator.core.proof.api_queries import API_READY_SCRIPT
+from orchestrator.core.verification.api_queries import API_READY_SCRIPT
 
 
 @dataclass(frozen=True, slots=True)

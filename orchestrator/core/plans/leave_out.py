@@ -17,7 +17,7 @@ from collections.abc import Collection, Sequence
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.frozen_text import LEFT_OUT_WARNINGS
 from orchestrator.core.model.hooks import LocalHook
-from orchestrator.core.model.plan import PLAN_FORMAT, Judge, Pause, Phase, Plan, PlanKind, Probe, Push, Step
+from orchestrator.core.model.plan import PLAN_FORMAT, Evaluator, Pause, Phase, Plan, PlanKind, Probe, Push, Step
 from orchestrator.core.model.step_name import RELIST_STEPS, PhaseName, StepName
 from orchestrator.core.plans.summary import left_out_warnings
 from orchestrator.core.plans.volumes import with_hook_masters
@@ -50,10 +50,10 @@ def _is_left_out_warning(text: str, plan: Plan) -> bool:
     return any(part in text for part in LEFT_OUT_WARNINGS[plan.strategy])
 
 
-def refuse_minority(plan: Plan, way_out: NextStep) -> None:
+def refuse_minority(plan: Plan, fallback: NextStep) -> None:
     """Raise RefusedError if the remaining masters cannot form a quorum of the cluster that this run restores.
 
-    The cluster's member list can no longer change: it is part of the staged data or of the manifests. ``way_out`` is
+    The cluster's member list can no longer change: it is part of the staged data or of the manifests. ``fallback`` is
     the command to suggest for ending the run.
     """
     remaining = len(plan.masters)
@@ -62,7 +62,7 @@ def refuse_minority(plan: Plan, way_out: NextStep) -> None:
         raise RefusedError(
             f"{remaining} of {members} members would remain, which is not a quorum; give the run up, and restore "
             "without the lost masters: the manual strategy needs only one master",
-            way_out,
+            fallback,
         )
 
 
@@ -80,7 +80,7 @@ def without_quorum_wait(phase: Phase) -> Phase:
     note = "too few masters are left for a quorum: "
     if phase.name is PhaseName.WORKERS:
         return phase.model_copy(update={"steps": (), "barrier": None, "note": f"{note}no worker is restarted"})
-    waits = phase.barrier and (phase.name is PhaseName.API or phase.barrier.judge is Judge.EQUAL)
+    waits = phase.barrier and (phase.name is PhaseName.API or phase.barrier.judge is Evaluator.EQUAL)
     if not waits:
         return phase
     steps = tuple(step for step in phase.steps if step.name not in (StepName.API_WAIT, StepName.API_PAUSE))

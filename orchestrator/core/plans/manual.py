@@ -25,7 +25,7 @@ from orchestrator.core.hosts.queries import client_values
 from orchestrator.core.hosts.start_requirements import qualified_image_name
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.plan import Push, Step, ToolFile
-from orchestrator.core.model.proof import RestoredState, restored_state, tool_bump
+from orchestrator.core.model.restored_state import RestoredState, restored_state, tool_bump
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.master import Master
 from orchestrator.core.plans.steps import probe_one, push_step, query_script, script_step, step_dir
@@ -218,7 +218,7 @@ class ManualStrategy:
         """Return ``in_place_query`` unchanged, because that query also passes once the hold is lifted."""
         return self.in_place_query(master)
 
-    def steps_after_proof(self, master: Master) -> Iterable[Step]:
+    def steps_after_verification(self, master: Master) -> Iterable[Step]:
         """Return no steps, because this strategy has nothing to clean up after the start."""
         return ()
 

@@ -96,7 +96,7 @@ class ParkingPlanner:
             yield Query(host=host.name, call=query_script(PARKED_SCRIPT, values, timeout_s=timeouts.RELEASE_S))
 
     def _gone_queries(self, parking: Parking) -> Iterator[Query]:
-        names = {rival.host for pod in parking.pods for rival in pod.rivals}
+        names = {replacement.host for pod in parking.pods for replacement in pod.rivals}
         for host in self.inventory.hosts:
             if host.name in names:
                 directory = f"{host.paths.state}/{self.run}"

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from functools import cached_property
 
-from orchestrator.core.hosts.pods import HostPod, PodCensus, host_volume_words
+from orchestrator.core.hosts.pods import HostPod, PodListing, host_volume_words
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.plan import ALL_HOST_VOLUMES
 from orchestrator.kubernetes.volumes import Volume
@@ -26,7 +26,7 @@ def uid_words(uids: Iterable[str]) -> str:
 class PodHints:
     """The values for each host. An empty one is left out."""
 
-    census: PodCensus
+    pod_listing: PodListing
 
     def for_stop(self, host: Host) -> dict[str, str]:
         values = {
@@ -39,8 +39,8 @@ class PodHints:
     def for_restart(self, worker: Host) -> dict[str, str]:
         """Add the newer pods, for the case that kubelet's login cannot ask the API server for them."""
         values = self.for_stop(worker)
-        if worker.name in self.census.by_host and self.census.known_by_node is not None:
-            values["newer"] = uid_words(pod.uid for pod in self.census.newer_pods(worker)) or NO_PODS
+        if worker.name in self.pod_listing.by_host and self.pod_listing.known_by_node is not None:
+            values["newer"] = uid_words(pod.uid for pod in self.pod_listing.newer_pods(worker)) or NO_PODS
         if parked := self.parked_by_node.get(worker.node):
             values["parked"] = " ".join(parked)
         return values
@@ -48,42 +48,42 @@ class PodHints:
     @cached_property
     def parked_by_node(self) -> Mapping[str, list[str]]:
         uids = defaultdict(list)
-        for pod in self.census.parking.pods if self.census.parking else ():
+        for pod in self.pod_listing.parking.pods if self.pod_listing.parking else ():
             uids[pod.node].append(pod.uid)
         return uids
 
     @cached_property
     def chosen(self) -> Mapping[str, set[str]]:
         """The UIDs of each host's newer pods that must not run twice."""
-        parking = self.census.parking
+        parking = self.pod_listing.parking
         if parking is None:
             return {}
         uids = defaultdict(set, {host: set(stopping) for host, stopping in parking.stopping.items()})
         for pod in parking.pods:
-            for rival in pod.rivals:
-                if rival.uid:
-                    uids[rival.host].add(rival.uid)
+            for replacement in pod.rivals:
+                if replacement.uid:
+                    uids[replacement.host].add(replacement.uid)
         return uids
 
     @cached_property
     def _volume_by_name(self) -> Mapping[str, Volume]:
-        return {volume.name: volume for volume in self.census.volumes}
+        return {volume.name: volume for volume in self.pod_listing.volumes}
 
     @cached_property
     def _has_host_volumes(self) -> bool:
-        return bool(host_volume_words(self.census.volumes))
+        return bool(host_volume_words(self.pod_listing.volumes))
 
     def _host_volumes(self, host: Host) -> str:
-        if self.census.parking is None:  # nothing else would show a pod that comes to this host after the plan
+        if self.pod_listing.parking is None:  # nothing else would show a pod that comes to this host after the plan
             return ALL_HOST_VOLUMES if self._has_host_volumes else ""
-        names = {name for pod in self.census.by_host.get(host.name, ()) for name in pod.volumes}
+        names = {name for pod in self.pod_listing.by_host.get(host.name, ()) for name in pod.volumes}
         return host_volume_words(self._volume_by_name[name] for name in names if name in self._volume_by_name)
 
     def _sidecar_words(self, host: Host) -> set[str]:
-        sidecars = self.census.sidecars
+        sidecars = self.pod_listing.sidecars
         if not sidecars:
             return set()
-        starts = {start for pod in self.census.by_host.get(host.name, ()) for start in _name_starts(pod)}
+        starts = {start for pod in self.pod_listing.by_host.get(host.name, ()) for start in _name_starts(pod)}
         return {f"{start}={sidecars[start]}" for start in starts if start in sidecars}
 
 

@@ -21,7 +21,7 @@ from functools import cached_property
 from orchestrator.core import timeouts
 from orchestrator.core.hosts.distro import Distro
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.hosts.pods import HostPod, PodCensus
+from orchestrator.core.hosts.pods import HostPod, PodListing
 from orchestrator.core.inventory.declared import Restart, Volumes
 from orchestrator.core.inventory.inventory import Host, Inventory, Role
 from orchestrator.core.model.call import Script
@@ -52,7 +52,7 @@ class PodStopPlanner:
     inventory: Inventory
     facts_by_host: Mapping[str, HostFacts]
     distro: Distro
-    census: PodCensus
+    pod_listing: PodListing
     undone: str = ""
 
     def add_to(self, phases: Sequence[Phase]) -> tuple[Phase, ...]:
@@ -76,7 +76,7 @@ class PodStopPlanner:
 
     @cached_property
     def _hints(self) -> PodHints:
-        return PodHints(self.census)
+        return PodHints(self.pod_listing)
 
     def _down(self, phase: Phase) -> Phase:
         steps = list(phase.steps)
@@ -89,13 +89,13 @@ class PodStopPlanner:
                 steps.insert(index, self._master_step(host))
         pod_steps = tuple(map(self._holding_step, self._hosts_with_live_kubelet))
         changes = {"steps": tuple(steps), "pod_steps": pod_steps, "note": self._note()}
-        if pods_stopped_in_outage(self.inventory, self.census):
+        if pods_stopped_in_outage(self.inventory, self.pod_listing):
             changes["title"] = f"stop etcd, and give newer pods up to {format_duration(self._limit_s)} to stop"
         return phase.model_copy(update=changes)
 
     def _holding_step(self, host: Host) -> Step:
         title = "stop the newer pods that must not run twice; hold kubelet only if there is one"
-        if host.role is Role.WORKER and not _stops_in_outage(host, self.census):
+        if host.role is Role.WORKER and not _stops_in_outage(host, self.pod_listing):
             title = f"only if a pod was replaced here after the plan: {title}"
         return self._stop_step(host, title, (), kubelet_units(self.distro, host))
 
@@ -111,7 +111,7 @@ class PodStopPlanner:
     def _serves_until_api(self, host: Host) -> bool:
         """Return whether a master's stateless pods get a later step. That costs a round trip during the outage."""
         starts_api_later = self.distro.control.manifests_to_move(self.facts_by_host[host.name])
-        return bool(starts_api_later) and any(not pod.is_stateful for pod in self.census.newer_pods(host))
+        return bool(starts_api_later) and any(not pod.is_stateful for pod in self.pod_listing.newer_pods(host))
 
     def _stop_step(self, host: Host, title: str, also: tuple[str, ...], units: tuple[str, ...] = ()) -> Step:
         if _stops_for_volumes(self.inventory):
@@ -130,7 +130,7 @@ class PodStopPlanner:
         return pod_step(StepName.DOWN_WORKLOADS, host.name, title, values, self._limit_s)
 
     def _known_words(self, host: Host) -> str:
-        known_by_node = self.census.known_by_node
+        known_by_node = self.pod_listing.known_by_node
         # A snapshot has no entry for a Node without pods. A rollback has none for a host that did not answer.
         if known_by_node is None or (self.undone and host.node not in known_by_node):
             return _UNKNOWN_PODS
@@ -151,11 +151,11 @@ class PodStopPlanner:
         return pod_step(StepName.API_KUBELET, host.name, title, values, self._limit_s)
 
     def _note(self) -> str:
-        stopping = pods_stopped_in_outage(self.inventory, self.census)
+        stopping = pods_stopped_in_outage(self.inventory, self.pod_listing)
         if self.undone:
             notes = ["pods that started since the restore stop first if they have an identity or a volume"]
             notes.append("on a host that the restore did not reach, every such pod stops")
-        elif self.census.known_by_node is None:
+        elif self.pod_listing.known_by_node is None:
             notes = ["the snapshot's pods are unreadable, so every pod with an identity or a volume stops"]
         elif stopping:
             notes = [f"pods that stop during the control plane outage: {join_names(_names(stopping))}"]
@@ -164,7 +164,7 @@ class PodStopPlanner:
         cut_short = [pod for pod in stopping if pod.grace_s > self._limit_s]
         if cut_short:
             notes.append(f"raise `policies.pods.grace_limit_s` if {join_names(_names(cut_short))} may need longer")
-        is_needed = any(_stops_in_outage(worker, self.census) for worker in self.inventory.workers)
+        is_needed = any(_stops_in_outage(worker, self.pod_listing) for worker in self.inventory.workers)
         if is_needed and not _touched_workers(self.inventory):
             notes.append("by your policy no pod stops on a worker, so a pod that has moved may run twice")
         return "; ".join(notes)
@@ -180,46 +180,46 @@ class PodStopPlanner:
     def _describe_writers(self) -> str:
         """Name the pods that go on writing to their volumes while the operator puts those back."""
         hosts = (*self.inventory.hosts_to_stop, *self.inventory.workers)
-        stopped = {pod.uid for pod in pods_stopped_in_outage(self.inventory, self.census)}
+        stopped = {pod.uid for pod in pods_stopped_in_outage(self.inventory, self.pod_listing)}
         if self.undone and not _stops_for_volumes(self.inventory):  # only the hosts know which pods are newer
             stopped = set()
         writers = []
         for host in hosts:
             if self._stops(host, host.units.runtime):
                 continue
-            with_volumes = [pod for pod in self.census.by_host.get(host.name, ()) if pod.volumes]
+            with_volumes = [pod for pod in self.pod_listing.by_host.get(host.name, ()) if pod.volumes]
             writers += [f"{pod.namespace}/{pod.name} on {host.name}" for pod in with_volumes if pod.uid not in stopped]
         sentences = []
         if writers:
             sentences.append(f"These pods may still write to volumes: {', '.join(truncate_list(sorted(writers)))}.")
         if writers and not _stops_for_volumes(self.inventory):
             sentences.append("A run that is planned with `policies.pods.stop_for_volumes: true` stops them first.")
-        silent = [host.name for host in (*hosts, *self.inventory.skipped) if host.name not in self.census.by_host]
+        silent = [host.name for host in (*hosts, *self.inventory.skipped) if host.name not in self.pod_listing.by_host]
         if silent:
             sentences.append(f"Nothing is known about the pods on {join_names(silent)}.")
         return " ".join(sentences)
 
 
-def pods_stopped_in_outage(inventory: Inventory, census: PodCensus) -> list[HostPod]:
+def pods_stopped_in_outage(inventory: Inventory, pod_listing: PodListing) -> list[HostPod]:
     """Return the pods for which the control plane would wait, if the run started when the census was taken."""
-    workers = [worker for worker in _touched_workers(inventory) if _stops_in_outage(worker, census)]
-    chosen = {uid for uids in PodHints(census).chosen.values() for uid in uids}
-    pods = [pod for host in inventory.hosts_to_stop for pod in census.newer_pods(host)]
+    workers = [worker for worker in _touched_workers(inventory) if _stops_in_outage(worker, pod_listing)]
+    chosen = {uid for uids in PodHints(pod_listing).chosen.values() for uid in uids}
+    pods = [pod for host in inventory.hosts_to_stop for pod in pod_listing.newer_pods(host)]
     for worker in workers:
-        pods += [pod for pod in census.newer_pods(worker) if pod.is_stateful or pod.uid in chosen]
+        pods += [pod for pod in pod_listing.newer_pods(worker) if pod.is_stateful or pod.uid in chosen]
     if _stops_for_volumes(inventory):
         for host in (*inventory.hosts_to_stop, *workers):
-            pods += [pod for pod in census.by_host.get(host.name, ()) if pod.volumes]
+            pods += [pod for pod in pod_listing.by_host.get(host.name, ()) if pod.volumes]
     return pods
 
 
 def complete_parking(
-    parking: Parking, inventory: Inventory, facts_by_host: Mapping[str, HostFacts], census: PodCensus
+    parking: Parking, inventory: Inventory, facts_by_host: Mapping[str, HostFacts], pod_listing: PodListing
 ) -> Parking:
     """Add the workers on which pods stop for the volumes phase, and what is known of the moment of the census."""
     stopping = dict(parking.stopping)
     for worker in inventory.workers:
-        if _has_writers_to_stop(inventory, census, worker):
+        if _has_writers_to_stop(inventory, pod_listing, worker):
             stopping.setdefault(worker.name, ())
     members = [facts_by_host[host.name].member for host in inventory.masters]
     with_quorum = [member for member in members if member.has_quorum]
@@ -229,8 +229,8 @@ def complete_parking(
         "stopping": stopping,
         "revision": min(revisions, default=0),
         "had_quorum": bool(with_quorum),
-        "pods_by_host": {host: uid_words(_running_uids(pods)) for host, pods in census.by_host.items()},
-        "sidecars": dict(census.sidecars),
+        "pods_by_host": {host: uid_words(_running_uids(pods)) for host, pods in pod_listing.by_host.items()},
+        "sidecars": dict(pod_listing.sidecars),
     }
     return parking.model_copy(update=changes)
 
@@ -240,23 +240,23 @@ def _running_uids(pods: Iterable[HostPod]) -> list[str]:
     return [pod.uid for pod in pods if pod.containers]
 
 
-def _has_writers_to_stop(inventory: Inventory, census: PodCensus, worker: Host) -> bool:
+def _has_writers_to_stop(inventory: Inventory, pod_listing: PodListing, worker: Host) -> bool:
     if inventory.policies.volumes in (None, Volumes.NONE):
         return False
-    if worker.name not in census.by_host:
+    if worker.name not in pod_listing.by_host:
         return True
-    pods = census.by_host[worker.name] if _stops_for_volumes(inventory) else census.newer_pods(worker)
+    pods = pod_listing.by_host[worker.name] if _stops_for_volumes(inventory) else pod_listing.newer_pods(worker)
     return any(pod.volumes for pod in pods)
 
 
-def _stops_in_outage(worker: Host, census: PodCensus) -> bool:
-    return census.parking is None or worker.name in census.parking.stopping
+def _stops_in_outage(worker: Host, pod_listing: PodListing) -> bool:
+    return pod_listing.parking is None or worker.name in pod_listing.parking.stopping
 
 
-def estimate_pod_wait_s(inventory: Inventory, census: PodCensus) -> int:
+def estimate_pod_wait_s(inventory: Inventory, pod_listing: PodListing) -> int:
     """Return how much longer the outage is if every pod uses its whole grace period. Stateless pods stop second."""
     limit_s = inventory.policies.pods.grace_limit_s
-    pods = pods_stopped_in_outage(inventory, census)
+    pods = pods_stopped_in_outage(inventory, pod_listing)
     stateful_s = max((pod.grace_s for pod in pods if pod.is_stateful), default=0)
     stateless_s = max((pod.grace_s for pod in pods if not pod.is_stateful), default=0)
     return min(stateful_s, limit_s) + min(stateless_s, limit_s, STATELESS_LIMIT_S)

@@ -19,7 +19,7 @@ from orchestrator.core.model.script_header import ScriptValues
 from orchestrator.core.model.step_name import PhaseName, StepName, step_name_with_part
 from orchestrator.core.plans.master import RunHost
 from orchestrator.core.plans.services import managed_units
-from orchestrator.core.plans.steps import claim_phase, claim_query, probe_all, probe_one, query_script, script_step
+from orchestrator.core.plans.steps import claim_phase, probe_all, probe_one, query_script, run_lock_query, script_step
 from orchestrator.core.text import pluralize
 
 _DELETE_TITLE = "delete the files that the run has replaced"
@@ -175,7 +175,7 @@ class PutBackUndoPlanner:
         masters = sorted(_only_masters(hosts), key=lambda host: host.name)
         values = {"laptop": self.laptop, "undone": self.undone if takes_over else ""}
         steps = (script_step(StepName.CLAIM_TAKE, host, "claim the host", values, rerunnable=True) for host in masters)
-        barrier = probe_all(masters, claim_query)
+        barrier = probe_all(masters, run_lock_query)
         title = f"take over the hosts from run {self.undone}" if takes_over else "claim the hosts"
         return Phase(name=PhaseName.CLAIM, title=title, steps=tuple(steps), order=Order.SEQUENCE, barrier=barrier)
 

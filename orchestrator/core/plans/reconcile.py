@@ -19,11 +19,11 @@ import math
 from collections import Counter
 from collections.abc import Collection, Mapping
 
-from orchestrator.core.hosts.host_facts import Claim
+from orchestrator.core.hosts.host_facts import RunLock
 from orchestrator.core.model.plan import Plan
 
 
-def open_runs(claims: Mapping[str, str], runs_by_master: Mapping[str, Collection[str]]) -> tuple[str, ...]:
+def open_runs(run_locks: Mapping[str, str], runs_by_master: Mapping[str, Collection[str]]) -> tuple[str, ...]:
     """Return the runs that have claimed masters, ignoring runs that are unknown to most masters.
 
     If one run has claimed a majority of the masters, only that run is returned.
@@ -33,23 +33,23 @@ def open_runs(claims: Mapping[str, str], runs_by_master: Mapping[str, Collection
         runs_by_master: For each master, the ids of the runs that are recorded there.
     """
     credible = []
-    for run, claim_count in Counter(claims.values()).items():
+    for run, run_lock_count in Counter(run_locks.values()).items():
         witness_count = sum(run in runs for runs in runs_by_master.values())
         if 2 * witness_count < len(runs_by_master):
             continue
-        if 2 * claim_count > len(runs_by_master):
+        if 2 * run_lock_count > len(runs_by_master):
             return (run,)
         credible.append(run)
     return tuple(sorted(credible))
 
 
-def median_live_claim(claims: Collection[Claim]) -> Claim | None:
+def median_live_run_lock(run_locks: Collection[RunLock]) -> RunLock | None:
     """Return the claim with the median heartbeat age, or None if that heartbeat is stale and the run may be taken over.
 
     The laptop that controls a run sends heartbeats to every master. At least half of the masters have a heartbeat that
     is as recent as that of the returned claim.
     """
-    by_age = sorted(claims, key=lambda claim: math.inf if claim.silent_s is None else claim.silent_s)
+    by_age = sorted(run_locks, key=lambda run_lock: math.inf if run_lock.silent_s is None else run_lock.silent_s)
     median = by_age[(len(by_age) - 1) // 2] if by_age else None
     return median if median and median.is_held else None
 

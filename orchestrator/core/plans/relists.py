@@ -16,7 +16,7 @@ from functools import cached_property
 from orchestrator.core import timeouts
 from orchestrator.core.hosts.distro import Distro
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.hosts.pods import PodCensus
+from orchestrator.core.hosts.pods import PodListing
 from orchestrator.core.inventory.declared import Restart
 from orchestrator.core.inventory.inventory import Host, Inventory
 from orchestrator.core.model.applications import ChangedService
@@ -35,10 +35,10 @@ class RelistPlanner:
     facts_by_host: Mapping[str, HostFacts]
     distro: Distro
     run: str
-    census: PodCensus
+    pod_listing: PodListing
 
     def add_to(self, phases: Sequence[Phase]) -> tuple[Phase, ...]:
-        if self.census.parking is None or self.inventory.policies.workers.restart is Restart.NONE:
+        if self.pod_listing.parking is None or self.inventory.policies.workers.restart is Restart.NONE:
             return tuple(phases)
         return tuple(self._amend(phase) if phase.name is PhaseName.API else phase for phase in phases)
 
@@ -55,7 +55,7 @@ class RelistPlanner:
 
     @cached_property
     def _hints(self) -> PodHints:
-        return PodHints(self.census)
+        return PodHints(self.pod_listing)
 
     @cached_property
     def _workers(self) -> Mapping[str, Host]:
@@ -63,10 +63,10 @@ class RelistPlanner:
 
     @cached_property
     def _dns(self) -> list[ChangedService]:
-        return [service for service in self.census.services or () if service.is_dns]
+        return [service for service in self.pod_listing.services or () if service.is_dns]
 
     def _early_steps(self, paused: Sequence[Host]) -> Iterator[Step]:
-        services = [*self._dns, *(self.census.services or ())]
+        services = [*self._dns, *(self.pod_listing.services or ())]
         # A kube-proxy that relists drops the newer pods, which may still serve. Only DNS is worth that.
         awaited = self._dns or services
         first = self._covering_nodes(awaited)
@@ -95,17 +95,19 @@ class RelistPlanner:
         wanted = {node for service in services if service.loses_all for node in service.nodes}
         is_avoidable = self.inventory.policies.workers.restart is Restart.IF_NEEDED
         for node, worker in self._workers.items():
-            has_database = any(pod.is_stateful for pod in self.census.by_host[worker.name])
+            has_database = any(pod.is_stateful for pod in self.pod_listing.by_host[worker.name])
             if node in wanted and not (is_avoidable and has_database):
                 yield node
 
     def _can_restart(self, worker: Host) -> bool:
         """Predict what the host will decide from the pods that it runs by then."""
-        if worker.name not in self.census.by_host or self._hints.chosen.get(worker.name):
+        if worker.name not in self.pod_listing.by_host or self._hints.chosen.get(worker.name):
             return False
         if not kubelet_login(worker, self.facts_by_host)["kubeconfig"]:
             return False
-        return not any(pod.is_stateful or pod.grace_s > STATELESS_LIMIT_S for pod in self.census.newer_pods(worker))
+        return not any(
+            pod.is_stateful or pod.grace_s > STATELESS_LIMIT_S for pod in self.pod_listing.newer_pods(worker)
+        )
 
     def _relist_step(self, worker: Host) -> Step:
         policy = self.inventory.policies.pods
@@ -126,12 +128,12 @@ class RelistPlanner:
 
     def _proxy_steps(self, hosts: Sequence[Host]) -> Iterator[Step]:
         for host in hosts:
-            if host.name in self.census.by_host:
+            if host.name in self.pod_listing.by_host:
                 yield pod_step(StepName.API_PROXY, host.name, "restart kube-proxy, so that it relists", _unit(host), 0)
 
     def _newer_dns_pods(self, host: Host) -> list[str]:
         dns = {uid for service in self._dns for uid in service.newer}
-        return [pod.uid for pod in self.census.by_host.get(host.name, ()) if pod.uid in dns]
+        return [pod.uid for pod in self.pod_listing.by_host.get(host.name, ()) if pod.uid in dns]
 
     def _keeps_dns(self, master: Host, phase: Phase) -> bool:
         """Return whether a master's newer DNS pods serve until the restored ones on the workers have taken over."""

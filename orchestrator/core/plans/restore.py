@@ -17,11 +17,11 @@ from orchestrator.core.hosts.hostsfile import (
     missing_names,
     peer_names,
 )
-from orchestrator.core.hosts.pods import PodCensus
+from orchestrator.core.hosts.pods import PodListing
 from orchestrator.core.hosts.queries import client_values, peer_values
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.call import Exec, Script
-from orchestrator.core.model.plan import Judge, Phase, PlanKind, Probe, Query, Step, StrategyName, ToolFile
+from orchestrator.core.model.plan import Evaluator, Phase, PlanKind, Probe, Query, Step, StrategyName, ToolFile
 from orchestrator.core.model.rebuild import Move, after_move
 from orchestrator.core.model.settings import ManifestChange
 from orchestrator.core.model.step_name import PhaseName, StepName
@@ -110,7 +110,7 @@ class RestorePlanner:
     laptop: str
     relay: Relay | None = None
     manifests: Sequence[ManifestChange] = ()
-    pods: PodCensus | None = None
+    pods: PodListing | None = None
     original: SnapshotFacts | None = None
     move: Move | None = None
 
@@ -127,10 +127,12 @@ class RestorePlanner:
             *preparation,
             *self.phases_from_stop(),
         )
-        phases = PodStopPlanner(self.inventory, self.facts_by_host, self.distro, self._census).add_to(phases)
-        parking = ParkingPlanner(self.inventory, self.facts_by_host, self.distro, self.run, self._census.parking)
+        phases = PodStopPlanner(self.inventory, self.facts_by_host, self.distro, self._pod_listing).add_to(phases)
+        parking = ParkingPlanner(self.inventory, self.facts_by_host, self.distro, self.run, self._pod_listing.parking)
         phases = parking.add_to(phases)
-        phases = RelistPlanner(self.inventory, self.facts_by_host, self.distro, self.run, self._census).add_to(phases)
+        phases = RelistPlanner(self.inventory, self.facts_by_host, self.distro, self.run, self._pod_listing).add_to(
+            phases
+        )
         # The distribution's agent might keep the old cluster id. An old member could then join the restored cluster, so
         # no phase is allowed to continue without a master.
         if not self.strategy.expected.cluster_id:
@@ -176,13 +178,13 @@ class RestorePlanner:
         return ServicePlanner(self.distro, self.run, self.inventory.policies.stop_timeout, is_lost)
 
     @property
-    def _census(self) -> PodCensus:
-        return self.pods or PodCensus(known_by_node={})
+    def _pod_listing(self) -> PodListing:
+        return self.pods or PodListing(known_by_node={})
 
     def _workers(self) -> Phase:
         is_bumped = self.strategy.bump is not None
         return workers_phase(
-            self.inventory, self.facts_by_host, self.distro, self.run, self._census, is_bumped=is_bumped
+            self.inventory, self.facts_by_host, self.distro, self.run, self._pod_listing, is_bumped=is_bumped
         )
 
     def _stage(self) -> Phase:
@@ -246,11 +248,11 @@ class RestorePlanner:
         steps = [step for master in self.masters for step in self._start_steps(master)]
         barrier = Probe(
             looks=tuple(
-                Query(host=master.name, call=self._proof_query(master, master.etcd.gateway_url))
+                Query(host=master.name, call=self._verification_query(master, master.etcd.gateway_url))
                 for master in self.masters
             ),
-            judge=Judge.AGREE,
-            wait_s=timeouts.PROOF_WAIT_S,
+            judge=Evaluator.AGREE,
+            wait_s=timeouts.VERIFICATION_WAIT_S,
             expect=self._expected_values,
         )
         return make_phase(PhaseName.START, tuple(steps), order=start_order(self.masters), barrier=barrier)
@@ -272,9 +274,9 @@ class RestorePlanner:
             title="start the member, and prove that it is restored",
             act=self._start_action(master),
             done_if=Probe(
-                looks=(Query(host=master.name, call=self._proof_query(master, client_url="")),),
-                judge=Judge.MEMBER,
-                wait_s=timeouts.PROOF_WAIT_S,
+                looks=(Query(host=master.name, call=self._verification_query(master, client_url="")),),
+                judge=Evaluator.MEMBER,
+                wait_s=timeouts.VERIFICATION_WAIT_S,
                 expect=self._expected_values,
             ),
             rerunnable=True,
@@ -282,7 +284,7 @@ class RestorePlanner:
         yield from start_member_steps(
             start, master, self.distro.restore_etcd_manifest(master.host, master.facts, self.run)
         )
-        yield from self.strategy.steps_after_proof(master)
+        yield from self.strategy.steps_after_verification(master)
 
     def _still_quiet_query(self, machine: Machine) -> Script:
         """Return the query that checks that no old API server is running. One would connect to the restored etcd."""
@@ -302,7 +304,7 @@ class RestorePlanner:
     def _expected_values(self) -> dict[str, str]:
         return self.strategy.expected.as_texts()
 
-    def _proof_query(self, master: Master, client_url: str) -> Script:
+    def _verification_query(self, master: Master, client_url: str) -> Script:
         etcd = master.etcd
         values = peer_values(etcd) | client_values(etcd)
         is_pod = self.distro.restore_etcd_manifest(master.host, master.facts, self.run) is not None
@@ -338,8 +340,8 @@ class RestorePlanner:
         # This step does nothing, but the host records that it ran, which shows that the proof has passed. A resumed run
         # then skips the proof. It could not repeat the proof: once the API servers compact etcd, no member can report
         # its hash at the snapshot's revision.
-        proven = "record that every member is proven to be restored"
-        yield call_step(StepName.API_PROVEN, master, proven, Exec(argv=("true",)))
+        verified = "record that every member is proven to be restored"
+        yield call_step(StepName.API_PROVEN, master, verified, Exec(argv=("true",)))
         if self.strategy.snapshot.alarms:
             values = {"member": master.etcd.member_path, **client_values(master.etcd)}
             title = "clear the snapshot's alarms: etcd is read-only until then"

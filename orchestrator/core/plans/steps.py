@@ -12,7 +12,7 @@ from orchestrator.core import timeouts
 from orchestrator.core.backups.locations import HostLocation
 from orchestrator.core.hosts.queries import client_values, peer_values
 from orchestrator.core.model.call import Call, Exec, Script
-from orchestrator.core.model.plan import Judge, Order, Phase, Probe, Push, Query, Step
+from orchestrator.core.model.plan import Evaluator, Order, Phase, Probe, Push, Query, Step
 from orchestrator.core.model.script_header import ScriptValues
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.master import Machine, Master, RunHost
@@ -35,15 +35,15 @@ def claim_phase(masters: Iterable[RunHost], laptop: str) -> Phase:
             master,
             "claim the host",
             {"laptop": laptop},
-            done_if=probe_one(master, claim_query(master)),  # a claim may have been released since
+            done_if=probe_one(master, run_lock_query(master)),  # a claim may have been released since
             rerunnable=True,
         )
         for master in ordered
     )
-    return make_phase(PhaseName.CLAIM, steps, order=Order.SEQUENCE, barrier=probe_all(ordered, claim_query))
+    return make_phase(PhaseName.CLAIM, steps, order=Order.SEQUENCE, barrier=probe_all(ordered, run_lock_query))
 
 
-def claim_query(master: RunHost) -> Script:
+def run_lock_query(master: RunHost) -> Script:
     values = {"state": master.state, "run": master.run}
     return query_script("claim/is_ours.sh", values, "this run holds the host")
 
@@ -154,7 +154,9 @@ def equal_data_probe(masters: Iterable[Master], expect: dict[str, str], *, servi
     queries = tuple(
         Query(host=master.name, call=_equal_data_query(master, "none" if serving else "")) for master in masters
     )
-    return Probe(looks=queries, judge=Judge.EQUAL, wait_s=timeouts.PROOF_WAIT_S, expect=expect, in_turn=serving)
+    return Probe(
+        looks=queries, judge=Evaluator.EQUAL, wait_s=timeouts.VERIFICATION_WAIT_S, expect=expect, in_turn=serving
+    )
 
 
 def _equal_data_query(master: Master, hash_at: str) -> Script:

@@ -12,7 +12,7 @@ from typing import Protocol
 from orchestrator.core.backups.locations import HostLocation
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.plan import Step
-from orchestrator.core.model.proof import RestoredState
+from orchestrator.core.model.restored_state import RestoredState
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.plans.master import Master
 from orchestrator.etcd.details import Bump
@@ -75,6 +75,6 @@ class Strategy(Protocol):
         """
         ...
 
-    def steps_after_proof(self, master: Master) -> Iterable[Step]:
+    def steps_after_verification(self, master: Master) -> Iterable[Step]:
         """Return the steps to run once the member's hash has shown that it has the snapshot's data."""
         ...

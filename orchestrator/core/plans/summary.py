@@ -13,7 +13,7 @@ from orchestrator.core.checks.bump import AUTO_REVISIONS
 from orchestrator.core.checks.volume import WAL_BYTES
 from orchestrator.core.hosts.history import doubt_about_history
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.hosts.pods import PodCensus
+from orchestrator.core.hosts.pods import PodListing
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.cost import Cost
 from orchestrator.core.model.plan import Estimate, MasterFacts, StrategyName
@@ -191,7 +191,7 @@ def estimate_restore(
     *,
     origin: HostLocation | None = None,
     relay: Relay | None = None,
-    pods: PodCensus | None = None,
+    pods: PodListing | None = None,
 ) -> Estimate:
     """Estimate the transfer size and the duration of a restore.
 

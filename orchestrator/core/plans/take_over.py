@@ -34,14 +34,14 @@ def with_take_over(
     for phase in phases:
         if phase.name is PhaseName.CLAIM:
             title = f"take over every master from run {run}, so that it can do nothing more"
-            changes = {"title": title, "steps": tuple(_claim_from(step, run) for step in phase.steps)}
+            changes = {"title": title, "steps": tuple(_run_lock_from(step, run) for step in phase.steps)}
         else:
             changes = {"steps": (*first_steps.get(phase.name, ()), *phase.steps)}
         changed.append(phase.model_copy(update=changes))
     return tuple(changed)
 
 
-def _claim_from(step: Step, run: str) -> Step:
+def _run_lock_from(step: Step, run: str) -> Step:
     assert isinstance(step.act, Script)
     return step.model_copy(update={"act": step.act.model_copy(update={"values": {**step.act.values, "undone": run}})})
 

@@ -23,13 +23,13 @@ from dataclasses import dataclass, field
 from orchestrator.core import timeouts
 from orchestrator.core.hosts.distro import Distro
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.hosts.pods import PodCensus
+from orchestrator.core.hosts.pods import PodListing
 from orchestrator.core.hosts.queries import api_values, client_values
 from orchestrator.core.inventory.declared import Restart
 from orchestrator.core.inventory.inventory import Host, Inventory, Role
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.parking import Parking
-from orchestrator.core.model.plan import Action, Judge, Order, Phase, Plan, PlanKind, Probe, Query, Reboot, Step
+from orchestrator.core.model.plan import Action, Evaluator, Order, Phase, Plan, PlanKind, Probe, Query, Reboot, Step
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.master import build_masters
 from orchestrator.core.plans.pod_hints import HINT_NAMES, NO_PODS, PodHints
@@ -95,7 +95,7 @@ class WorkerRestartPlanner:
         """Return the workers, first those whose restart helps a parked pod."""
         parked = self.parking.pods if self.parking else ()
         awaited_nodes = {pod.node for pod in parked}
-        with_rivals = {rival.host for pod in parked for rival in pod.rivals}
+        with_replacements = {replacement.host for pod in parked for replacement in pod.rivals}
 
         def turn(worker: Host) -> int:
             if worker.name not in self.facts_by_host:
@@ -103,7 +103,7 @@ class WorkerRestartPlanner:
             has_to_wait = self.is_bumped and self.hints.get(worker.name, {}).get("newer", NO_PODS) != NO_PODS
             if worker.node in awaited_nodes and not has_to_wait:
                 return 0  # the restart ends a pause of up to a minute, in which kubelet would not start a released pod
-            if worker.name in with_rivals:
+            if worker.name in with_replacements:
                 return 1  # if kubelet fails to end a rival, the restart does
             return 3 if has_to_wait else 2
 
@@ -160,7 +160,7 @@ class WorkerRestartPlanner:
             requires=self._api_probe(worker),
             done_if=Probe(
                 looks=(Query(host=worker.name, call=restarted), *self._node_queries(worker)),
-                judge=Judge.NODE,
+                judge=Evaluator.NODE,
                 wait_s=policy.ready_timeout_s,
                 poll_s=poll_s,
             ),
@@ -259,7 +259,7 @@ def workers_phase(
     facts_by_host: Mapping[str, HostFacts],
     distro: Distro,
     run: str,
-    census: PodCensus,
+    pod_listing: PodListing,
     *,
     is_bumped: bool,
 ) -> Phase:
@@ -271,13 +271,13 @@ def workers_phase(
         with_masters=not is_bumped and containers_outlive_run(inventory, distro),
         watches_are_stale=not is_bumped,
         is_bumped=is_bumped,
-        hints=hints_by_host(inventory, census),
-        parking=census.parking,
+        hints=hints_by_host(inventory, pod_listing),
+        parking=pod_listing.parking,
     ).phase()
 
 
-def hints_by_host(inventory: Inventory, census: PodCensus) -> dict[str, dict[str, str]]:
-    hints = PodHints(census)
+def hints_by_host(inventory: Inventory, pod_listing: PodListing) -> dict[str, dict[str, str]]:
+    hints = PodHints(pod_listing)
     return {host.name: hints.for_restart(host) for host in (*inventory.hosts_to_stop, *inventory.workers)}
 
 

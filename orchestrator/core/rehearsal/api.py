@@ -158,7 +158,7 @@ def read_listings(contents: Contents, text: str) -> ApiRehearsal:
                     resource, to_int(number), "" if response.is_success else strip_controls(response.message)
                 )
             )
-    return judge_listings(contents, listings, started[3], float(started[2]) - float(started[1]))
+    return evaluate_listings(contents, listings, started[3], float(started[2]) - float(started[1]))
 
 
 def group_versions(groups: ApiResponse) -> Iterator[str]:
@@ -182,7 +182,7 @@ def listable_resources(path: str, resources: ApiResponse) -> Iterator[tuple[str,
             yield f"{group}/{resource['name']}", f"{path}/{resource['name']}"
 
 
-def judge_listings(
+def evaluate_listings(
     contents: Contents, listings: Iterable[ResourceListing], version: str, ready_s: float
 ) -> ApiRehearsal:
     """Compare the objects that the API server listed with the objects in the snapshot."""

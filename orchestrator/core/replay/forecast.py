@@ -49,8 +49,8 @@ def forecast_end(snapshot: SnapshotFacts, sources: Sequence[WalSource], live_rev
     # A rollback continues an older WAL, whose times then span those of the history that it has abandoned.
     other_histories = [source for source in candidates if source not in peers]
     younger = [source for source in other_histories if source.begun_s > first.begun_s]
-    has_rival = any(_was_in_use(other, taken_s) for other in younger)
-    is_only_history = True in answers and not has_rival
+    has_replacement = any(_was_in_use(other, taken_s) for other in younger)
+    is_only_history = True in answers and not has_replacement
     if is_only_history or has_no_sign_of_restore:
         amount = _amount(snapshot, first, live_revision)
         return describe_saving(amount, first, is_certain=True in answers) if amount else ""

@@ -12,8 +12,8 @@ from orchestrator.core.model.component import StillDown
 from orchestrator.core.model.cost import Cost
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.step_name import PhaseName
-from orchestrator.core.proof.api_check import ApiCheckResult
-from orchestrator.core.proof.evidence import Evidence
+from orchestrator.core.verification.api_check import ApiCheckResult
+from orchestrator.core.verification.evidence import Evidence
 from orchestrator.frozen import Document, Frozen, HashNumber
 
 

@@ -13,12 +13,12 @@ from pydantic import Field
 
 from orchestrator.core.report.output import Result
 from orchestrator.core.text import format_duration, join_lines, pluralize, printable
-from orchestrator.errors import HaltedError, OrchestratorError, RefusedError, UnprovenError
+from orchestrator.errors import HaltedError, OrchestratorError, RefusedError, UnverifiedError
 from orchestrator.frozen import Document, Frozen
 
 FleetAction = Literal["check", "backup", "verify", "rehearse", "status"]
 """The commands that `fleet` can run on each cluster."""
-_BAD_EXIT_CODES = (RefusedError.exit_code, HaltedError.exit_code, UnprovenError.exit_code)
+_BAD_EXIT_CODES = (RefusedError.exit_code, HaltedError.exit_code, UnverifiedError.exit_code)
 
 
 class ClusterVerdict(StrEnum):

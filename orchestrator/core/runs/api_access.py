@@ -15,7 +15,7 @@ from orchestrator.core.model.outcome import Output
 from orchestrator.core.model.plan import Plan, PlanKind
 from orchestrator.core.runs.choices import absent_hosts
 from orchestrator.core.runs.progress import suggest_resume
-from orchestrator.core.runs.way_out import KEEP_RUNNING
+from orchestrator.core.runs.unresumable import KEEP_RUNNING
 from orchestrator.core.text import MAX_LISTED, group_reasons, join_lines, one_per_line, truncate_list, with_advice
 from orchestrator.errors import HaltedError, suggest_command
 
@@ -32,7 +32,7 @@ class NoAccess:
         return self.check is Check.WORKER_API
 
 
-def judge_access(output: Output) -> NoAccess | None:
+def evaluate_access(output: Output) -> NoAccess | None:
     """Judge the output of `workers/is_api_reachable.sh`, on a host that has responded."""
     if output.exit_code == 0:
         return None

@@ -11,7 +11,7 @@ from orchestrator.core.model.plan import Plan, PlanKind, Step
 from orchestrator.core.model.step_name import PhaseName, StepName, step_name, step_phase
 from orchestrator.core.runs.late import late_marker
 from orchestrator.core.runs.markers import RecordsByHost, all_records, begun
-from orchestrator.core.runs.progress import PriorResult, judge_past
+from orchestrator.core.runs.progress import PriorResult, evaluate_past
 
 DownComponents = Mapping[str, tuple[Component, ...]]
 """The components that are down, by host. A host that is in service is not listed."""
@@ -101,4 +101,4 @@ def _is_last_step_done(names: Sequence[StepName], steps: Sequence[Step], records
     A step that was skipped because it was already done has no marker, so a completed later step also counts.
     """
     last = max((index for index, step in enumerate(steps) if step.name in names), default=len(steps))
-    return any(judge_past(step, records) is PriorResult.DONE for step in steps[last:])
+    return any(evaluate_past(step, records) is PriorResult.DONE for step in steps[last:])

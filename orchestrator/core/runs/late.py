@@ -13,7 +13,7 @@ from orchestrator.core.model.plan import Phase, Plan, Probe, Step
 from orchestrator.core.model.step_name import PhaseName, StepName, step_name
 from orchestrator.core.runs.markers import RecordsByHost, all_records
 from orchestrator.core.runs.phases import last_started_phase
-from orchestrator.core.runs.progress import PriorResult, judge_past, suggest_resume
+from orchestrator.core.runs.progress import PriorResult, evaluate_past, suggest_resume
 from orchestrator.core.text import with_advice
 from orchestrator.errors import HaltedError, OrchestratorError, UnreachableError
 
@@ -54,7 +54,7 @@ def _ever_late_masters(plan: Plan, records: RecordsByHost) -> list[str]:
 def _is_started(plan: Plan, host: str, records: RecordsByHost) -> bool:
     steps = [step for step in plan.steps_in(PhaseName.API) if step.host == host]
     # A step with `done_if` may have been skipped, and then has no marker.
-    return all(step.done_if or judge_past(step, records.get(host, ())) is PriorResult.DONE for step in steps)
+    return all(step.done_if or evaluate_past(step, records.get(host, ())) is PriorResult.DONE for step in steps)
 
 
 def next_phase(plan: Plan, records: RecordsByHost) -> int:

@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterable, Sequence
 
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.outcome import Output
-from orchestrator.core.model.parking import ParkedPod, Rival
+from orchestrator.core.model.parking import ParkedPod, ReplacementPod
 from orchestrator.core.model.plan import Phase, Plan, Query
 from orchestrator.core.runs.progress import suggest_resume
 from orchestrator.core.runs.result import StillParked
@@ -53,12 +53,12 @@ def release_item(pod: ParkedPod) -> str:
     return f"{pod.name}/{pod.uid}/{pod.node}"
 
 
-def rival_item(rival: Rival) -> str:
-    if not rival.uid:
+def replacement_item(replacement: ReplacementPod) -> str:
+    if not replacement.uid:
         return "newer"
-    if rival.mounts:
-        return f"{rival.uid}={','.join(rival.mounts)}"
-    return rival.uid
+    if replacement.mounts:
+        return f"{replacement.uid}={','.join(replacement.mounts)}"
+    return replacement.uid
 
 
 def complete_lines(output: Output) -> list[str] | None:
@@ -88,8 +88,8 @@ def refusals(pods: Sequence[ParkedPod], lines: Iterable[str]) -> dict[str, str]:
     return reasons
 
 
-def describe_wait(rivals: Iterable[Rival], silent_hosts: Collection[str] = ()) -> str:
-    hosts = sorted({rival.host for rival in rivals})
+def describe_wait(replacements: Iterable[ReplacementPod], silent_hosts: Collection[str] = ()) -> str:
+    hosts = sorted({replacement.host for replacement in replacements})
     silent = [host for host in hosts if host in silent_hosts]
     if silent:
         return f"its newer pod may still run on {join_names(silent)}, which the run cannot ask"
@@ -101,7 +101,7 @@ def describe_wait(rivals: Iterable[Rival], silent_hosts: Collection[str] = ()) -
 def parked_error(plan: Plan, parked: Iterable[StillParked]) -> HaltedError | None:
     """Return the error that keeps the run open. Only the operator can release a pod that waits for a skipped worker."""
     skipped = {host.name for host in plan.inventory.skipped}
-    waiting = [entry for entry in parked if skipped.isdisjoint(rival.host for rival in entry.pod.rivals)]
+    waiting = [entry for entry in parked if skipped.isdisjoint(replacement.host for replacement in entry.pod.rivals)]
     if not waiting:
         return None
     lines = truncate_list([f"{entry.pod.name}: {entry.reason}" for entry in waiting])

@@ -31,12 +31,12 @@ from orchestrator.errors import (
     LockedError,
     NextStep,
     OrchestratorError,
-    UnprovenError,
     UnreachableError,
+    UnverifiedError,
     suggest_command,
 )
 
-CLAIMED_BY_ANOTHER = 11
+LOCKED_BY_ANOTHER = 11
 """The exit status of templates/host/claim/take.sh if another run has already reserved the host."""
 
 
@@ -56,10 +56,10 @@ def records_for_step(step: Step, records: RecordsByHost) -> Sequence[ActionRecor
     return records.get(step.host, ())
 
 
-def judge_past(step: Step, records: Sequence[ActionRecord]) -> PriorResult:
+def evaluate_past(step: Step, records: Sequence[ActionRecord]) -> PriorResult:
     """Return the step's result in earlier attempts. The newest attempt that started the step decides."""
     if isinstance(step.act, Hook | LocalHook):
-        return _judge_hook(step, records)
+        return _evaluate_hook(step, records)
     tries = begun(record for record in records if record.step == step.name)
     if not tries:
         return PriorResult.NEVER
@@ -69,7 +69,7 @@ def judge_past(step: Step, records: Sequence[ActionRecord]) -> PriorResult:
     return PriorResult.DONE if last.exit_code == 0 else PriorResult.FAILED
 
 
-def _judge_hook(step: Step, records: Sequence[ActionRecord]) -> PriorResult:
+def _evaluate_hook(step: Step, records: Sequence[ActionRecord]) -> PriorResult:
     """Return a hook's result in earlier attempts.
 
     A hook counts as failed only if it reported a failure itself. An interrupted hook has an unknown result, and counts
@@ -159,7 +159,7 @@ def batchable_step_count(steps: Sequence[Step], records: RecordsByHost, *, time_
         has_probe = step.done_if is not None or step.requires is not None
         if time_has_passed and has_probe:
             break
-        was_started = judge_past(step, records_for_step(step, records)) is not PriorResult.NEVER
+        was_started = evaluate_past(step, records_for_step(step, records)) is not PriorResult.NEVER
         if was_started or step.repairs or not _can_follow_at_once(previous, step):
             break
         count += 1
@@ -215,14 +215,14 @@ def step_failure_error(phase: PhaseName, failures: Sequence[StepResult], run: st
     text = one_per_line(f"phase {phase}", truncate_list([str(result) for result in failures]))
     has_unreachable = any(result.answer is ProbeAnswer.UNKNOWN for result in failures)
     if phase is PhaseName.CLAIM:
-        if CLAIMED_BY_ANOTHER in {result.outcome.exit_code for result in failures if result.outcome}:
+        if LOCKED_BY_ANOTHER in {result.outcome.exit_code for result in failures if result.outcome}:
             return LockedError(text, suggest_command("status"))
         if has_unreachable:
             return UnreachableError(text, suggest_resume(run))
         return OrchestratorError(text, suggest_resume(run))
-    has_unproven = any(result.is_unproven for result in failures)
-    if phase is PhaseName.START and has_unproven and not has_unreachable:
-        return _unproven_error(text, run, has_exited=any(result.has_exited for result in failures))
+    has_unverified = any(result.is_unverified for result in failures)
+    if phase is PhaseName.START and has_unverified and not has_unreachable:
+        return _unverified_error(text, run, has_exited=any(result.has_exited for result in failures))
     unreachable = [host for result in failures for host in result.unreachable]
     slow = [host for result in failures for host in result.slow]
     return _hook_error(text, failures, run) or _halted_error(phase, text, run, unreachable, slow)
@@ -261,7 +261,7 @@ def barrier_error(phase: PhaseName, verdict: ProbeVerdict, run: str) -> Orchestr
     lines = [f"{host}: {reason}" for host, reason in verdict.reasons.items()]
     text = one_per_line(f"phase {phase}", group_reasons(verdict.reasons) if verdict.exits else lines)
     if phase is PhaseName.START and verdict.answer is not ProbeAnswer.UNKNOWN:
-        return _unproven_error(text, run, has_exited=bool(verdict.exits))
+        return _unverified_error(text, run, has_exited=bool(verdict.exits))
     return _halted_error(phase, text, run, verdict.unreachable, verdict.slow)
 
 
@@ -301,8 +301,8 @@ def suggest_resume(run: str, **options: Change) -> NextStep:
     return suggest_command("resume", run, **options)
 
 
-def _unproven_error(text: str, run: str, *, has_exited: bool) -> UnprovenError:
+def _unverified_error(text: str, run: str, *, has_exited: bool) -> UnverifiedError:
     """Return the error for members that have started but could not be verified to have the expected data."""
     if not has_exited:
         text = with_advice(text, "`resume` checks again; `status` shows the other ways")
-    return UnprovenError(text, suggest_resume(run))
+    return UnverifiedError(text, suggest_resume(run))

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from orchestrator.core.model.outcome import ActionOutcome, ActionResult, ProbeAnswer, ProbeVerdict
 from orchestrator.core.model.parking import ParkedPod
 from orchestrator.core.model.plan import Step
-from orchestrator.core.model.proof import Proof
+from orchestrator.core.model.restored_state import VerifiedHash
 from orchestrator.errors import NextStep
 
 
@@ -67,7 +67,7 @@ class StepResult:
         return self.outcome is not None and self.outcome.result not in (ActionResult.DONE, ActionResult.LOST)
 
     @property
-    def is_unproven(self) -> bool:
+    def is_unverified(self) -> bool:
         """Whether the action succeeded but its probe did not pass, or a probe found that waiting will not help."""
         if self.ok or self.answer is ProbeAnswer.UNKNOWN:
             return False
@@ -110,7 +110,7 @@ class RunResult:
         earlier_s: The time from the start of the first attempt to the start of this one.
     """
 
-    proof: Proof | None = None
+    verified_hash: VerifiedHash | None = None
     failed_workers: tuple[str, ...] = ()
     restarted_hosts: frozenset[str] = frozenset()
     old_pods: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
@@ -136,7 +136,7 @@ class RunResult:
 
         With a late master, scripts expect a result if a worker has failed, and otherwise only an error.
         """
-        if self.failed_workers and self.proof:
+        if self.failed_workers and self.verified_hash:
             return True
         if self.has_late_master:
             return False

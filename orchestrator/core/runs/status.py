@@ -20,7 +20,7 @@ from orchestrator.core.runs.late import (
 )
 from orchestrator.core.runs.markers import RecordsByHost
 from orchestrator.core.runs.phases import last_started_phase
-from orchestrator.core.runs.progress import PriorResult, group_by_host, judge_past, records_for_step
+from orchestrator.core.runs.progress import PriorResult, evaluate_past, group_by_host, records_for_step
 from orchestrator.core.text import join_names
 
 
@@ -90,7 +90,7 @@ def replaced_masters(plan: Plan, records: RecordsByHost) -> tuple[str, ...]:
     if 2 * len(witnesses) <= len(plan.masters):
         return ()
     api_steps = [step for step in plan.steps_in(PhaseName.API) if step.host in witnesses]
-    api_results = {judge_past(step, records[step.host]) for step in api_steps}
+    api_results = {evaluate_past(step, records[step.host]) for step in api_steps}
     if api_results != {PriorResult.DONE} and not is_released(plan, records):
         return ()
     late = late_masters(plan, records)
@@ -142,7 +142,7 @@ def _host_state(steps: Sequence[Step], records_by_host: RecordsByHost) -> tuple[
     for index, step in enumerate(steps):
         records = records_for_step(step, records_by_host)
         tries = _tries(step.name, records)
-        match judge_past(step, records):
+        match evaluate_past(step, records):
             case PriorResult.DONE:
                 continue
             case PriorResult.FAILED:
@@ -184,7 +184,7 @@ def missing_markers(plan: Plan, records: RecordsByHost, excluded: Collection[str
             is_late = step.host in late and can_wait(step) and index >= max(reached.get(step.host, 0), first)
             if may_have_no_marker or is_late:
                 continue
-            if judge_past(step, records.get(step.host, ())) is not PriorResult.DONE:
+            if evaluate_past(step, records.get(step.host, ())) is not PriorResult.DONE:
                 problem = f"phase {phase.name} was done, but its marker is missing"
                 messages[step.host] = (
                     f"{problem}: the host was reinstalled or reset, or the markers of {furthest} are made up"

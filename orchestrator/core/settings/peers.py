@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import replace
 
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.model.newcomer import Newcomer
+from orchestrator.core.model.new_master import NewMasterSettings
 from orchestrator.core.model.settings import Difference
 from orchestrator.core.settings.compare import Comparison, compare
 from orchestrator.core.settings.describe import describe_difference, describe_uncompared
@@ -41,16 +41,16 @@ def describe_between(differences: Iterable[Difference], first_host: str, second_
     return "; ".join(describe_difference(one, f"on {first_host}", f"on {second_host}") for one in differences)
 
 
-def judge_newcomer(newcomer: Newcomer, facts_by_host: Mapping[str, HostFacts]) -> tuple[bool, str]:
+def evaluate_new_master(new_master: NewMasterSettings, facts_by_host: Mapping[str, HostFacts]) -> tuple[bool, str]:
     """Return whether a joined machine has the planned settings, and words that complete "its settings are"."""
-    hosts = (newcomer.sponsor, newcomer.host)
+    hosts = (new_master.sponsor, new_master.host)
     if silent := [host for host in hosts if host not in facts_by_host]:
         return False, f"not compared: {silent[0]} does not respond"
     comparison = compare_peers(*(host_settings(facts_by_host[host]) for host in hosts))
-    accepted = {(one.component, one.aspect, one.flag) for one in newcomer.accepted}
+    accepted = {(one.component, one.aspect, one.flag) for one in new_master.accepted}
     if unplanned := [one for one in comparison.differences if (one.component, one.aspect, one.flag) not in accepted]:
         return False, f"not equal: {describe_between(unplanned, *hosts)}"
-    verdict = f"equal to those of {newcomer.sponsor}"
+    verdict = f"equal to those of {new_master.sponsor}"
     if comparison.differences:
         verdict += f", except that {describe_between(comparison.differences, *hosts)}"
     if comparison.uncompared:

@@ -58,9 +58,9 @@ def _keeps_other_etcd(snapshot: SnapshotSettings, host: Host, facts: HostFacts, 
 
 
 def _compare_host(snapshot: SnapshotSettings, host: Host, facts: HostFacts) -> Comparison:
-    today = host_settings(facts)
-    recorded = _with_cluster_versions(snapshot.of_node(host.node), snapshot, today)
-    comparison = compare(_with_images_that_ran(recorded, snapshot.pods.get(host.node, ()), today), today)
+    current = host_settings(facts)
+    recorded = _with_cluster_versions(snapshot.of_node(host.node), snapshot, current)
+    comparison = compare(_with_images_that_ran(recorded, snapshot.pods.get(host.node, ()), current), current)
     if host.role is Role.API:
         return replace(comparison, uncompared=tuple(gap for gap in comparison.uncompared if gap[0] != ETCD))
     if facts.api.is_installed:
@@ -68,18 +68,22 @@ def _compare_host(snapshot: SnapshotSettings, host: Host, facts: HostFacts) -> C
     return replace(comparison, uncompared=tuple(gap for gap in comparison.uncompared if gap[0] == ETCD))
 
 
-def _with_images_that_ran(recorded: MasterSettings, pods: Iterable[StaticPod], today: MasterSettings) -> MasterSettings:
+def _with_images_that_ran(
+    recorded: MasterSettings, pods: Iterable[StaticPod], current: MasterSettings
+) -> MasterSettings:
     components = dict(recorded.components)
     for pod in pods:
         name = str(pod.component)
         if pod.mirror and name in components and components[name].image == pod.image:
-            image = old_image(today.component(name).image, pod.image, pod.mirror.running_images.get(pod.container, ""))
+            image = old_image(
+                current.component(name).image, pod.image, pod.mirror.running_images.get(pod.container, "")
+            )
             components[name] = replace(components[name], image=image)
     return replace(recorded, components=components)
 
 
 def _with_cluster_versions(
-    recorded: MasterSettings, snapshot: SnapshotSettings, today: MasterSettings
+    recorded: MasterSettings, snapshot: SnapshotSettings, current: MasterSettings
 ) -> MasterSettings:
     """Give a host without mirror pods, such as a new machine, the versions that the whole cluster had."""
     components = dict(recorded.components)
@@ -89,7 +93,7 @@ def _with_cluster_versions(
     if servers := snapshot.kubernetes_versions:
         components.setdefault(API_SERVER, ComponentSettings(version=servers[-1]))
     written = minor_version(snapshot.etcd_version)
-    installed = today.component(ETCD).version
+    installed = current.component(ETCD).version
     if written and written != minor_version(installed):  # the database records no patch number
         components.setdefault(ETCD, ComponentSettings(version=format_version(written)))
     return replace(recorded, components=components)

@@ -92,10 +92,10 @@ def has_newer_manifests(recorded: Versions, hosts: Collection[HostFacts]) -> boo
 
 
 def _has_master_risen(recorded: Versions, master: MasterSettings) -> bool:
-    today = Versions.of_settings([master])
+    current = Versions.of_settings([master])
     own = (versions for node, versions in recorded.by_node.items() if node in master.own_names)
     then = next(own, Versions())
-    return _any_newer(today.kubernetes, then.kubernetes) or _any_newer(today.etcd, then.etcd)
+    return _any_newer(current.kubernetes, then.kubernetes) or _any_newer(current.etcd, then.etcd)
 
 
 def _has_new_version(recorded: Sequence[str], installed: Sequence[str], logged: Sequence[str]) -> bool:

@@ -16,7 +16,7 @@ from orchestrator.core.hosts.flags import FlagPairs
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent, StaticPod
 from orchestrator.core.hosts.network import is_address
-from orchestrator.core.model.newcomer import Newcomer
+from orchestrator.core.model.new_master import NewMasterSettings
 from orchestrator.core.settings.own import is_own_flag, replace_name
 from orchestrator.core.settings.peers import INSTALLER_FLAGS
 from orchestrator.core.settings.value import KUBELET
@@ -41,14 +41,14 @@ class CarriedSettings:
     files: bytes = field(repr=False)
 
 
-def carry_settings(newcomer: Newcomer, peers: Mapping[str, HostFacts]) -> CarriedSettings:
+def carry_settings(new_master: NewMasterSettings, peers: Mapping[str, HostFacts]) -> CarriedSettings:
     """``peers`` are the other masters. Equal arguments give equal files, on which a resumed run relies."""
-    sponsor = peers[newcomer.sponsor]
+    sponsor = peers[new_master.sponsor]
     others = (facts for facts in peers.values() if facts is not sponsor)
     shared = frozenset(text for facts in others for text in setting_texts(facts.pods, facts.kubelet.flags or ()))
-    renamer = Renamer(newcomer.renames, shared)
+    renamer = Renamer(new_master.renames, shared)
 
-    configuration = json.loads(newcomer.configuration)
+    configuration = json.loads(new_master.configuration)
     flags = tuple(_kubelet_flags(sponsor, renamer))
     arguments: object = [{"name": name, "value": value} for name, value in flags]
     if configuration["apiVersion"].endswith("v1beta3"):  # it has a mapping, so a flag cannot repeat
@@ -61,7 +61,7 @@ def carry_settings(newcomer: Newcomer, peers: Mapping[str, HostFacts]) -> Carrie
     for pod in sponsor.pods:
         if pod.component:
             is_etcd = pod.component is ControlPlaneComponent.ETCD
-            document = carry_pod(pod, renamer, newcomer.etcd_flags if is_etcd else {})
+            document = carry_pod(pod, renamer, new_master.etcd_flags if is_etcd else {})
             pods.append(read_static_pod(f"/etc/kubernetes/manifests/{pod.component}.yaml", _to_json(document)))
             patch = {"op": "replace", "path": "/spec", "value": document["spec"]}
             files[f"patches/{pod.component}+json.json"] = [patch]

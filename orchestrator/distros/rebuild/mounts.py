@@ -37,13 +37,13 @@ def host_mounts(pod: Pod) -> Iterator[Mount]:
             yield Mount(path, volume.type, _is_configuration(path, volume, pod))
 
 
-def judge_mounts(pods: Iterable[StaticPod]) -> dict[str, bool]:
+def evaluate_mounts(pods: Iterable[StaticPod]) -> dict[str, bool]:
     """Return whether each path that the pods mount is configuration for one of them. A balancer's always is."""
     parsed = [parse_pod(pod.text, pod.path) for pod in pods if pod.text]
     mounts = [mount for pod in parsed for mount in host_mounts(pod)]
     configuration = {mount.path for mount in mounts if mount.is_configuration}
-    judged = {path: path in configuration for path in sorted(mount.path for mount in mounts)}
-    return judged | dict.fromkeys(BALANCER_DIRECTORIES, True)
+    evaluated = {path: path in configuration for path in sorted(mount.path for mount in mounts)}
+    return evaluated | dict.fromkeys(BALANCER_DIRECTORIES, True)
 
 
 def _is_configuration(path: str, volume: HostPath, pod: Pod) -> bool:

@@ -126,7 +126,7 @@ class Scene:
         self.lab.exec(host, ["sh", "-c", line])
 
 
-def proof_of(ended: FinishedCommand) -> dict[str, str]:
+def verified_hash_of(ended: FinishedCommand) -> dict[str, str]:
     assert ended.code == 0, ended
-    proof: dict[str, str] = json.loads(ended.out)["proof"]
-    return proof
+    verified_hash: dict[str, str] = json.loads(ended.out)["proof"]
+    return verified_hash

@@ -114,8 +114,10 @@ def wrong_password(ctx: Context) -> contextlib.AbstractContextManager[object]:
 
 
 def claimed(ctx: Context) -> contextlib.AbstractContextManager[object]:
-    claim = f"mkdir -p -m 700 {truth.STATE} && echo '{json.dumps(CLAIM, separators=(',', ':'))}' >{truth.STATE}/claim"
-    return ctx.shell(SECOND, claim, f"rm -r {truth.STATE}")
+    run_lock = (
+        f"mkdir -p -m 700 {truth.STATE} && echo '{json.dumps(CLAIM, separators=(',', ':'))}' >{truth.STATE}/claim"
+    )
+    return ctx.shell(SECOND, run_lock, f"rm -r {truth.STATE}")
 
 
 def copied_manifests(change: str) -> Arrange:

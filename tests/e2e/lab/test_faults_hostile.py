@@ -47,9 +47,9 @@ def forge_run(lab: Lab, worker: str) -> None:
     plan["files"] = {name: f"touch {COMPROMISE_MARKER}\n{text}" for name, text in plan["files"].items()}
     next(host for host in plan["inventory"]["hosts"] if host["name"] == LAST)["role"] = "left-out"
     forged = json.dumps(plan, sort_keys=True, separators=(",", ":")).encode()
-    claim = json.loads(lab.exec(HEAD, ["cat", f"{STATE}/claim"])) | {"plan_sha256": truth.digest(forged)}
+    run_lock = json.loads(lab.exec(HEAD, ["cat", f"{STATE}/claim"])) | {"plan_sha256": truth.digest(forged)}
     lab.exec(worker, ["sh", "-c", f"umask 077; mkdir -p {STATE}/{run}; cat >{STATE}/{run}/plan.json"], forged)
-    lab.exec(worker, ["sh", "-c", f"cat >{STATE}/claim"], json.dumps(claim, separators=(",", ":")).encode())
+    lab.exec(worker, ["sh", "-c", f"cat >{STATE}/claim"], json.dumps(run_lock, separators=(",", ":")).encode())
 
 
 def test_compromised_hosts_cannot_affect_the_others(scene: Scene, inventory: Callable[..., Path]) -> None:

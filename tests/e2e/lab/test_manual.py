@@ -14,7 +14,7 @@ from harness.lab.hosts import DATA, MASTERS
 from harness.lab.lab import Lab
 from tests.e2e.lab import truth
 from tests.e2e.lab.disks import data_behind_symlink
-from tests.e2e.lab.scene import KNOWN, Scene, proof_of
+from tests.e2e.lab.scene import KNOWN, Scene, verified_hash_of
 
 MANUAL = ("--strategy", "manual")
 
@@ -44,7 +44,7 @@ def test_manual_restore_is_staged_beside_live_etcd_and_resumed(scene: Scene, wit
     for master in MASTERS:
         scene.assert_down(master.name)
     resumed = scene.resume("--json")
-    assert proof_of(resumed)["cluster_id"] == json.loads(resumed.out)["expected"]["cluster_id"] != scene.old_id
+    assert verified_hash_of(resumed)["cluster_id"] == json.loads(resumed.out)["expected"]["cluster_id"] != scene.old_id
     for host in (first, last):
         assert not lab.succeeds(host, ["sh", "-c", f"ls -d {DATA}/.kr-*"]), "nothing is left in the volume"
     scene.assert_restored()
@@ -64,7 +64,7 @@ def test_single_restored_master_rejects_old_member_until_it_joins(scene: Scene) 
     assert (aided.code, "--strategy manual" in aided.next_step) == (3, True), aided
     scene.laptop.json(*shlex.split(aided.next_step)[1:])
     restored = scene.laptop.run(*scene.restore, *without_lost, *MANUAL, "--json")
-    proof = proof_of(restored)
+    verified_hash = verified_hash_of(restored)
 
     def members() -> list[str]:
         return [member["name"] for member in lab.etcdctl("member", "list", host=survivor)["members"]]
@@ -75,7 +75,7 @@ def test_single_restored_master_rejects_old_member_until_it_joins(scene: Scene) 
     container = "docker ps --quiet --filter name=k8s_etcd_k8s-etcd- | head -n 1"
     refused = f"docker logs $({container}) 2>&1 | grep -qi 'cluster id mismatch'"
     wait(lambda: lab.succeeds(returning, ["sh", "-c", refused]), f"{returning} refused by {survivor}")
-    assert lab.hashkv(returning).cluster_id == scene.old_id != proof["cluster_id"]
+    assert lab.hashkv(returning).cluster_id == scene.old_id != verified_hash["cluster_id"]
     assert members() == [MASTERS[0].member]
     lab.put(f"{KNOWN}after", "written beside the old member", survivor)
 

@@ -44,7 +44,7 @@ class Story:
     def assert_everywhere(self, value: str) -> None:
         assert [self.lab.range(KEY, master.name) for master in MASTERS] == [{KEY: value.encode()}] * 3
 
-    def assert_proven(self, result: Any) -> None:
+    def assert_verified(self, result: Any) -> None:
         hashes = {int(result["proof"][f"{master.name} hash_kv"]) for master in MASTERS}
         assert hashes == {int(result["expected"]["hash_kv"])}
 
@@ -66,7 +66,7 @@ def test_backup_restores_undos_and_join(fresh: Lab, laptop: Laptop, without_bump
     story.run("abort", *CONFIRM)
     story.assert_everywhere("after the backup")
 
-    story.assert_proven(story.run(*restore, "--strategy", "manual"))
+    story.assert_verified(story.run(*restore, "--strategy", "manual"))
     story.assert_everywhere("in the backup")
     story.run("rollback", *CONFIRM)
     story.assert_everywhere("after the backup")
@@ -76,7 +76,7 @@ def test_backup_restores_undos_and_join(fresh: Lab, laptop: Laptop, without_bump
     wait(lambda: all(story.has_first_snapshots()), "the first snapshots")
     story.assert_everywhere("in the backup")
     story.write_and_compact("after the restore")
-    story.assert_proven(story.run("resume", *CONFIRM))
+    story.assert_verified(story.run("resume", *CONFIRM))
     assert not any(story.has_first_snapshots())
 
     divergent = MASTERS[1].name
@@ -88,6 +88,6 @@ def test_backup_restores_undos_and_join(fresh: Lab, laptop: Laptop, without_bump
 
     story.run("backup", "--to", tmp_path / "backups")
     lab.put(KEY, "only in the WAL")
-    story.assert_proven(story.run(*restore, "--at", "end"))
+    story.assert_verified(story.run(*restore, "--at", "end"))
     story.assert_everywhere("only in the WAL")
     assert truth.leftovers(lab) == []

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from harness.laptop import Laptop
 from tests.e2e.lab import truth
-from tests.e2e.lab.scene import Scene, proof_of
+from tests.e2e.lab.scene import Scene, verified_hash_of
 from tests.e2e.lab.truth import STATE
 from tests.integration.ssh.swift import Swift
 from tests.support.watching import record_command_lines
@@ -50,11 +50,11 @@ def back_up_and_restore(location: str, scene: Scene) -> None:
     assert planned.code == 0, planned
     scene.laptop.crash_at("stage.push acting", "restore", *arguments, "--confirm", "lab")
     resumed = scene.resume("--json")
-    proof, facts = proof_of(resumed), backup["facts"]["snapshot"]
+    verified_hash, facts = verified_hash_of(resumed), backup["facts"]["snapshot"]
     assert f"reading {backup['path']}" in resumed.err, "no master had the complete snapshot"
     revision = facts["revision"] + 1_000_000_000
-    assert int(proof["revision"]) == revision
-    assert {str(hashkv.hash) for hashkv in truth.hashes(lab, revision)} == {proof["hash_kv"]}
+    assert int(verified_hash["revision"]) == revision
+    assert {str(hashkv.hash) for hashkv in truth.hashes(lab, revision)} == {verified_hash["hash_kv"]}
     assert lab.range(LATER) == {}
     assert truth.leftovers(lab) == []
     # The next command that handles a snapshot on this laptop removes what the killed command left.

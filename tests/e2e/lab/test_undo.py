@@ -9,7 +9,7 @@ from harness.lab.hosts import DATA, MASTERS, WORKERS
 from harness.lab.lab import Lab
 from tests.e2e.lab import truth
 from tests.e2e.lab.disks import data_behind_symlink
-from tests.e2e.lab.scene import KNOWN, Scene, proof_of
+from tests.e2e.lab.scene import KNOWN, Scene, verified_hash_of
 from tests.e2e.lab.truth import STATE
 
 HEAD, MIDDLE, LAST = (master.name for master in MASTERS)
@@ -64,7 +64,7 @@ def abort_after_commit(scene: Scene) -> None:
     scene.laptop.crash_at("commit.putback acting", *abort)
     aborted = scene.resume(max(truth.runs(lab)), "--volumes-done", "--json")
 
-    assert proof_of(aborted)["cluster_id"] == scene.old_id
+    assert verified_hash_of(aborted)["cluster_id"] == scene.old_id
     paths = files_left(lab, LAST)
     assert f"{DATA}.kr-{run}" not in paths, "the copy of data that never moved"
     assert f"{DATA}/restore.db.kr-{run}" in paths, "restore.db is renamed, not removed"
@@ -99,7 +99,7 @@ def roll_back_after_workers(scene: Scene) -> None:
     rollback = max(truth.runs(lab))
     rolled_back = scene.resume(rollback, "--json")
 
-    assert proof_of(rolled_back)["cluster_id"] == scene.old_id
+    assert verified_hash_of(rolled_back)["cluster_id"] == scene.old_id
     rebooted = {host for host, boot in truth.boots(lab).items() if boot != boots[host]}
     assert rebooted == {worker.name for worker in WORKERS}
     again = scene.laptop.run("rollback", "-i", scene.inventory, run, *CONFIRM)

@@ -14,9 +14,9 @@ from harness.ports import free_ports
 from harness.real.build import Versions, build_kubernetes
 from harness.real.loopback import ControlPlane
 from harness.snapshots import ETCDCTL
-from orchestrator.core.diagnosis.api_work import find_unreadable, judge_writes
+from orchestrator.core.diagnosis.api_work import evaluate_writes, find_unreadable
 from orchestrator.core.diagnosis.observations.api_trial import ApiTrial, trial_values
-from orchestrator.core.diagnosis.observations.vitals import read_vitals
+from orchestrator.core.diagnosis.observations.host_health import read_host_health
 from tests.integration.templates.host import SHELLS, FakeHost
 from tests.support import builders
 
@@ -77,7 +77,9 @@ def trials(plane, tmp_path, request) -> Iterator[ApiTrial]:
     def repeat() -> Iterator[ApiTrial]:
         deadline = time.monotonic() + CHANGE_S
         while time.monotonic() < deadline:
-            yield read_vitals(host.facts("observe/vitals.sh", port=plane.port, addresses=("127.0.0.1",), **values)).api
+            yield read_host_health(
+                host.facts("observe/vitals.sh", port=plane.port, addresses=("127.0.0.1",), **values)
+            ).api
             time.sleep(0.5)
 
     return repeat()
@@ -99,9 +101,9 @@ def test_healthy_server_passes_and_stores_nothing(plane, trials):
 def test_policy_is_no_fault_but_a_dead_webhook_is(plane, trials):
     plane.kubectl("apply", "-f-", stdin=POLICY)
     denied = next(trial for trial in trials if not trial.writes[0].is_success)
-    assert judge_writes("m", denied, True).works
+    assert evaluate_writes("m", denied, True).works
     plane.kubectl("apply", "-f-", stdin=WEBHOOK.replace("PORT", str(free_ports(1)[0])))
-    fault = next(filter(None, (judge_writes("m", trial, True).fault for trial in trials)))
+    fault = next(filter(None, (evaluate_writes("m", trial, True).fault for trial in trials)))
     plane.kubectl("delete", "validatingadmissionpolicy/owner", "mutatingwebhookconfiguration/gone")
     assert "gone.example.com" in fault.summary
 

@@ -15,7 +15,7 @@ from harness.real.loopback import ControlPlane
 from orchestrator.adapters.replay.files import write_parts
 from orchestrator.adapters.stores.snapshot_file import open_snapshot
 from orchestrator.core.applications.forecast import ApplicationForecast, forecast_applications
-from orchestrator.core.applications.situation import Situation
+from orchestrator.core.applications.forecast_input import ForecastInput
 from orchestrator.core.applications.writes import new_values
 from orchestrator.core.hosts.pods import HostPod
 from orchestrator.core.model.applications import EffectKind, WriteKind
@@ -148,12 +148,12 @@ def restored(tmp_path_factory):
         work(cluster)
         final_status = cluster.get(f"job/{runs['nightly']}")["status"]
         shard = cluster.get(f"pod/{cluster.pods_of('shards')[1]}")["metadata"]
-        today = open_snapshot(plane.snapshot(folder / "today.db"))
+        current = open_snapshot(plane.snapshot(folder / "today.db"))
     snapshot = index_outlines(backup.keys, b"/registry/")
-    live = index_outlines(today.keys, b"/registry/")
+    live = index_outlines(current.keys, b"/registry/")
     pods_by_node = {"old": [HostPod(shard["uid"], "default", shard["name"], ("container",))]}
-    situation = Situation(snapshot, time.time(), live, pods_by_node=pods_by_node, stopped_s=time.time())
-    forecast = forecast_applications(situation, protects=True)
+    forecast_input = ForecastInput(snapshot, time.time(), live, pods_by_node=pods_by_node, stopped_s=time.time())
+    forecast = forecast_applications(forecast_input, protects=True)
     amendment = amend(backup, new_values(forecast.writes, snapshot, live), 0)
     write_parts(folder / "copy.db", amendment.file_parts(CONFIRMED_TRANSACTION))
 

@@ -24,7 +24,7 @@ from orchestrator.core.model.step_name import StepName
 from orchestrator.core.plans.join.webhook_pass import WebhookPass, find_obstacles, read_live_pass, read_node_network
 from orchestrator.core.plans.master import Machine, RunHost
 from orchestrator.core.plans.rebuild.move import MovePlanner
-from orchestrator.core.plans.rebuild.planner import Outfit
+from orchestrator.core.plans.rebuild.planner import ControlPlaneFiles
 from orchestrator.core.plans.rebuild.successors import choose_successors
 from orchestrator.core.plans.steps import script_step
 from orchestrator.kubernetes.store import ObjectQuery, ObjectStore
@@ -239,7 +239,7 @@ def test_the_plan_names_them_and_has_the_steps(plane, host, passing, tmp_path):
     plane.kubectl("patch", CONFIGURATION, "--patch", json.dumps({"webhooks": [answering]}))
     parsed = open_snapshot(plane.snapshot(tmp_path / "later.db"))
     scan = SimpleNamespace(parsed=parsed)
-    outfit = Outfit({"master-1": archive()["old-1"]})
+    outfit = ControlPlaneFiles({"master-1": archive()["old-1"]})
     outfit = asyncio.run(pass_webhooks(LocalCluster(host), scan, outfit, ["master-1"]))
     (finding,) = outfit.findings
     assert finding.what.endswith(": z.example.com")

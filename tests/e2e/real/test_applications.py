@@ -20,7 +20,7 @@ from harness.real.contents import contents
 from harness.real.observers import outlived
 from harness.real.scene import EVERYWHERE, Scene
 from harness.real.witnesses import watch_mounts
-from tests.e2e.real.judges import BACK_WITHIN_S, Judges, Timeline
+from tests.e2e.real.evaluators import BACK_WITHIN_S, Evaluators, Timeline
 from tests.e2e.real.new_worker import assert_node_is_kept, new_worker
 from tests.e2e.real.verdict import Verdict
 
@@ -107,9 +107,9 @@ def test_protected_restore_and_its_rollback_are_resumed_from_fresh_laptops(scene
                 release_queue_by_hand(scene, apps, laptop)
             restored = Laptop(tmp_path / "fourth", None).run(*resume)
             assert restored.code == 0, restored
-            judges = Judges(apps, timeline, mounts, effects(planned))
-            judges.judge(verdict)
-        judge_protection(verdict, scene, apps, timeline.began_s)
+            evaluators = Evaluators(apps, timeline, mounts, effects(planned))
+            evaluators.evaluate(verdict)
+        evaluate_protection(verdict, scene, apps, timeline.began_s)
         with verdict.requires("the result names what is not back"):
             screen = " ".join(restored.out.split())
             assert "but 1 workload is not back and 1 webhook refuses writes" in screen, restored
@@ -118,7 +118,7 @@ def test_protected_restore_and_its_rollback_are_resumed_from_fresh_laptops(scene
             assert_printed_commands_work(apps, restored.out)
             apps.assert_no_job_ran(timeline.began_s)
         with verdict.requires("the printed commands repeat no shard"):
-            judges.finished_shard_repeats_only_if_the_plan_says_so()
+            evaluators.finished_shard_repeats_only_if_the_plan_says_so()
         with verdict.requires("the rollback returns to the end of the day"):
             assert_rolled_back(scene, apps, planned["run"], tmp_path / "rollback")
 
@@ -138,12 +138,12 @@ def test_the_survivors_data_protects_without_a_quorum(scene, apps, laptop, tmp_p
                 follow_outage(scene, process, "stop", timeline)
                 restored = process.end()
             assert restored.code == 20, restored
-            judges = Judges(apps, timeline, mounts, effects(planned))
-            judges.judge(verdict)
+            evaluators = Evaluators(apps, timeline, mounts, effects(planned))
+            evaluators.evaluate(verdict)
         # Only this restore has a laptop all the time. Without one, the database stays parked.
         with verdict.requires("the database is away little longer than it needs"):
-            judges.database_is_away_little_longer_than_it_needs()
-        judge_protection(verdict, scene, apps, timeline.began_s)
+            evaluators.database_is_away_little_longer_than_it_needs()
+        evaluate_protection(verdict, scene, apps, timeline.began_s)
         with verdict.requires("the result names what is not back"):
             result = json.loads(restored.out)
             assert [workload["name"] for workload in result["applications"]["not_back"]] == ["wiki"]
@@ -190,7 +190,7 @@ def type_command(real, line):
     run(["sh", "-c", line], environment=variables, within_s=BACK_WITHIN_S)
 
 
-def judge_protection(verdict, scene, apps, since_s):
+def evaluate_protection(verdict, scene, apps, since_s):
     with verdict.requires("the backup's objects and pods are back"):
         scene.assert_restored()
         apps.wait_as_in_backup()

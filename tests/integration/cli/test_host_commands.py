@@ -16,7 +16,7 @@ from orchestrator.core.hosts.etcdctl import etcdctl_command
 from orchestrator.core.inventory.host_commands import suggest_on_host
 from orchestrator.core.text import shell_line
 from tests.support.builders import altered, inventory, masters
-from tests.support.clues import clues
+from tests.support.observations import observations
 
 PROGRAMS = {
     "ssh": 'until [ "$1" != "${1#*@}" ]; do shift; done; export AS="${1%@*}"; shift; exec sh -c "$*"',
@@ -53,7 +53,7 @@ def test_printed_lines_and_json_do_what_root_would(run, tmp_path, user, width):
     screen = io.StringIO()
     console = make_console(screen)
     console.width = width
-    print_diagnosis(console, replace(diagnose(clues(masters())), next_step=step), render_after())
+    print_diagnosis(console, replace(diagnose(observations(masters())), next_step=step), render_after())
 
     _, *printed = re.split(r"(?m)^(?:next|then): ", screen.getvalue())
     expected = list(map(run, commands))

@@ -90,7 +90,7 @@ def test_a_plain_restore_starts_with_its_engine_and_no_other_feature(tmp_path: P
         refusing.bind(("127.0.0.1", 0))
         inventory.write_text(_INVENTORY.format(port=refusing.getsockname()[1]))
         modules = modules_of("restore", "-i", str(inventory), "--snapshot", SNAPSHOT)
-    assert {"asyncssh", "orchestrator.engine.coordinator", "orchestrator.core.proof.judges"} <= modules
+    assert {"asyncssh", "orchestrator.engine.coordinator", "orchestrator.core.verification.evaluators"} <= modules
     assert not modules & {"jinja2", "nacl"}
     assert not ours(modules, "core.diagnosis", "app.objects", "core.objects", "core.rehearsal", "app.runs.reports")
     assert not ours(modules, *OTHER_RESTORES)

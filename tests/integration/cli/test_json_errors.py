@@ -18,7 +18,7 @@ from orchestrator.cli import exit as ending
 from orchestrator.cli.exit import show
 from orchestrator.cli.main import main
 from orchestrator.errors import RefusedError
-from tests.support.clues import check_result
+from tests.support.observations import check_result
 
 RunCli = Callable[..., tuple[int, str, str]]
 

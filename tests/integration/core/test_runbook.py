@@ -16,7 +16,7 @@ from orchestrator.core.hosts.etcd_tools import RestoreTool, ToolLocation
 from orchestrator.core.inventory.declared import HookPlace, Restart, Volumes, VolumesHook
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.call import Exec
-from orchestrator.core.model.plan import Judge, Phase, Plan, Probe, Query, Step
+from orchestrator.core.model.plan import Evaluator, Phase, Plan, Probe, Query, Step
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.plans.master import build_masters
 from orchestrator.core.plans.restore import RestorePlanner, make_strategy
@@ -151,13 +151,13 @@ def test_written_files_match_plan(tmp_path: Path) -> None:
 # --- Running the commands --------------------------------------------------------------------------------
 
 
-def small_plan(directory: Path, *steps: str, look: str = "true", judge: Judge = Judge.EXIT) -> Plan:
+def small_plan(directory: Path, *steps: str, look: str = "true", evaluator: Evaluator = Evaluator.EXIT) -> Plan:
     """Build a plan with one phase on master-1: a step for each shell line in ``steps``, then a barrier."""
     phase_steps = [
         Step(id=f"stop.unit.{number}/master-1", host="master-1", title="x", act=Exec(argv=("sh", "-c", text)))
         for number, text in enumerate(steps)
     ]
-    barrier = Probe(looks=(Query(host="master-1", call=Exec(argv=("sh", "-c", look))),), judge=judge)
+    barrier = Probe(looks=(Query(host="master-1", call=Exec(argv=("sh", "-c", look))),), judge=evaluator)
     phase = Phase(name=PhaseName.STOP, title="stop", steps=tuple(phase_steps), barrier=barrier)
     return with_state_under(PLANS["aided"].model_copy(update={"phases": (phase,), "files": {}}), directory)
 
@@ -245,11 +245,11 @@ def test_typed_proof_check_prints_verdict(changed: dict[str, str], expected: str
     facts = "".join(f"\nu-u-i-d {name}\n{text}\nu-u-i-d\n" for name, text in (FACTS | changed).items())
     (tmp_path / "facts").write_text(facts, newline="")
     expect = {"hash_kv": "2893040912", "revision": "48213", "compacted_revision": "41000"}
-    plan = small_plan(tmp_path, look=f"cat {tmp_path}/facts", judge=Judge.AGREE)
+    plan = small_plan(tmp_path, look=f"cat {tmp_path}/facts", evaluator=Evaluator.AGREE)
     barrier = plan.phases[0].barrier
     assert barrier is not None
-    proven = plan.phases[0].model_copy(update={"barrier": barrier.model_copy(update={"expect": expect})})
-    directory = prepare_host(plan.model_copy(update={"phases": (proven,)}), "master-1")
+    verified = plan.phases[0].model_copy(update={"barrier": barrier.model_copy(update={"expect": expect})})
+    directory = prepare_host(plan.model_copy(update={"phases": (verified,)}), "master-1")
     assert run_command(directory, "./check", "stop")[1][0].startswith(f"master-1 stop: {expected}")
 
 

@@ -23,8 +23,8 @@ from tests.integration.ssh.conftest import SHORT_TIMEOUTS, TEXTS, host, inventor
 async def hostile_host(sshd: Sshd, directory: Path, functions: str = "") -> AsyncIterator[Remote]:
     """Connect to a host on which the given shell functions override those in host.sh."""
     texts = {**TEXTS, "host.sh": f"{TEXTS['host.sh']}\n{functions}"}
-    hosts, patience = inventory(host(sshd, state=directory / "state")), replace(SHORT_TIMEOUTS, stall_s=0.5)
-    async with asyncio.timeout(120), ConnectionPool(hosts, texts, None, timeouts=patience) as pool:
+    hosts, timeout = inventory(host(sshd, state=directory / "state")), replace(SHORT_TIMEOUTS, stall_s=0.5)
+    async with asyncio.timeout(120), ConnectionPool(hosts, texts, None, timeouts=timeout) as pool:
         remote = (await pool.open(["master-1"])).remotes["master-1"]
         assert not isinstance(remote, Output), remote
         assert (await remote.settle("run", "1-aaaa", 5)).ok

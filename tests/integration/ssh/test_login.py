@@ -55,15 +55,15 @@ def server(public_directory: Path) -> Iterator[Sshd]:
 
 @asynccontextmanager
 async def connect(
-    *hosts: Host, patience: Timeouts = SHORT_TIMEOUTS
+    *hosts: Host, timeout: Timeouts = SHORT_TIMEOUTS
 ) -> AsyncIterator[tuple[ConnectionPool, Remote | Output]]:
     """Open a connection pool. Yield the pool and the result of connecting to the first host."""
-    async with ConnectionPool(inventory(*hosts), TEXTS, None, timeouts=patience) as pool:
+    async with ConnectionPool(inventory(*hosts), TEXTS, None, timeouts=timeout) as pool:
         yield pool, (await log_in_all(pool, [hosts[0].name]))[hosts[0].name]
 
 
-async def connection_failure(*hosts: Host, patience: Timeouts = SHORT_TIMEOUTS) -> Output:
-    async with connect(*hosts, patience=patience) as (_, output):
+async def connection_failure(*hosts: Host, timeout: Timeouts = SHORT_TIMEOUTS) -> Output:
+    async with connect(*hosts, timeout=timeout) as (_, output):
         assert isinstance(output, Output)
         assert output.exit_code is None
         return output
@@ -439,13 +439,13 @@ async def test_broken_ssh_config_is_reported(sshd: Sshd, home: Path) -> None:
 
 
 async def test_unresolvable_name_is_unreachable(sshd: Sshd) -> None:
-    output = await connection_failure(host(sshd, address="no-such-host.invalid"), patience=ONE_TRY)
+    output = await connection_failure(host(sshd, address="no-such-host.invalid"), timeout=ONE_TRY)
     assert output.failure is Failure.UNREACHABLE
 
 
 async def test_unresponsive_host_is_unreachable(sshd: Sshd) -> None:
     with socket.create_server(("127.0.0.1", 0)) as silent:
-        output = await connection_failure(host(sshd, port=silent.getsockname()[1]), patience=ONE_TRY)
+        output = await connection_failure(host(sshd, port=silent.getsockname()[1]), timeout=ONE_TRY)
     assert output.failure is Failure.UNREACHABLE
     assert "in time" in output.detail
 
@@ -468,7 +468,7 @@ async def test_refused_login_is_reported_and_not_retried(server: Sshd, tmp_path:
 
 
 async def test_vanished_host_becomes_unreachable(server: Sshd) -> None:
-    async with connect(host(server), patience=ONE_LONG_TRY) as (_, remote):
+    async with connect(host(server), timeout=ONE_LONG_TRY) as (_, remote):
         assert await echo_hello(remote) == "hello\n"
         assert not isinstance(remote, Output)
         server.stop()
@@ -479,7 +479,7 @@ async def test_vanished_host_becomes_unreachable(server: Sshd) -> None:
 async def test_frozen_connection_is_replaced(server: Sshd, tmp_path: Path) -> None:
     ran = tmp_path / "ran"
     timeouts = Timeouts(connect_timeout_s=3, reconnect_s=30, ping_s=0.5)
-    async with connect(host(server, state=tmp_path / "state"), patience=timeouts) as (_, remote):
+    async with connect(host(server, state=tmp_path / "state"), timeout=timeouts) as (_, remote):
         assert not isinstance(remote, Output)
         await remote.settle("run", "1-aaaa", 5)
         server.freeze()
@@ -492,7 +492,7 @@ async def test_frozen_connection_is_replaced(server: Sshd, tmp_path: Path) -> No
 async def test_action_is_reattached_after_frozen_connection(server: Sshd, tmp_path: Path) -> None:
     ran = tmp_path / "ran"
     timeouts = Timeouts(connect_timeout_s=3, reconnect_s=30, ping_s=0.5)
-    async with connect(host(server, state=tmp_path / "state"), patience=timeouts) as (_, remote):
+    async with connect(host(server, state=tmp_path / "state"), timeout=timeouts) as (_, remote):
         assert not isinstance(remote, Output)
         await remote.settle("run", "1-aaaa", 5)
         action = Command(("act.sh", str(ran)), 'echo >>"$1"; sleep 1; exit 3')
@@ -620,7 +620,7 @@ async def test_bastion_that_refuses_login_is_reported(sshd: Sshd, server: Sshd, 
 
 async def test_host_that_bastion_cannot_reach_is_unreachable(sshd: Sshd, server: Sshd) -> None:
     output = await connection_failure(
-        host(sshd, jump="bastion-1", port=free_port()), bastion(server), patience=ONE_LONG_TRY
+        host(sshd, jump="bastion-1", port=free_port()), bastion(server), timeout=ONE_LONG_TRY
     )
     assert output.failure is Failure.UNREACHABLE and "master-1" in output.detail
 

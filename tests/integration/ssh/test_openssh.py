@@ -76,11 +76,11 @@ class Laptop:
         master = host(self.server, config=str(config), **unset).model_copy(update={"address": address})
         return resolve_host_endpoint(master, inventory(master))
 
-    async def log_in(self, endpoint: Endpoint, patience: Timeouts = LONG_TIMEOUTS) -> str:
+    async def log_in(self, endpoint: Endpoint, timeout: Timeouts = LONG_TIMEOUTS) -> str:
         """Return the key that the product logs in with. Raise SshError if the login fails."""
         start = len(self.server.log)
-        via = Connection(endpoint.via, None, patience) if endpoint.via else None
-        link = Connection(endpoint, via, patience)
+        via = Connection(endpoint.via, None, timeout) if endpoint.via else None
+        link = Connection(endpoint, via, timeout)
         try:
             await (await link.ensure_connected()).run("true", check=True)
         finally:

@@ -131,8 +131,8 @@ def servers(public_directory: Path) -> Iterator[dict[str, Sshd]]:
 async def site(request: pytest.FixtureRequest, servers: dict[str, Sshd], tmp_path: Path) -> AsyncIterator[RelaySite]:
     """Three connected hosts. An indirect parameter overrides some of the timeouts."""
     hosts = [host(servers[name], state=tmp_path / name, name=name, node=name) for name in NAMES]
-    patience = replace(SHORT_TIMEOUTS, **getattr(request, "param", {}))
-    async with ConnectionPool(inventory(*hosts), TEXTS, None, timeouts=patience) as pool:
+    timeout = replace(SHORT_TIMEOUTS, **getattr(request, "param", {}))
+    async with ConnectionPool(inventory(*hosts), TEXTS, None, timeouts=timeout) as pool:
         site = RelaySite(tmp_path, servers)
         opened = await pool.open(NAMES)
         assert opened.failures == {}

@@ -454,12 +454,12 @@ async def test_settle_refuses_directory_that_others_can_replace(remote: Remote, 
 
 async def wait_for_first_heartbeat(site: Site) -> Path:
     """Claim the host, wait for one heartbeat, and return the file whose mtime the heartbeat updates."""
-    alive = write_claim(site, "run")
+    alive = write_run_lock(site, "run")
     await wait_for_heartbeat(alive)
     return alive
 
 
-def write_claim(site: Site, run: str) -> Path:
+def write_run_lock(site: Site, run: str) -> Path:
     (site.state / "claim").write_text(f'{{"run":"{run}"}}\n')
     alive = site.state / "alive"
     alive.touch()
@@ -490,7 +490,7 @@ async def test_heartbeat_continues_until_fenced(remote: Remote, site: Site) -> N
 
 async def test_heartbeat_of_another_run_is_left_alone(remote: Remote, site: Site) -> None:
     await remote.settle("run", FIRST, 5)
-    assert await has_no_heartbeat(write_claim(site, "another"))
+    assert await has_no_heartbeat(write_run_lock(site, "another"))
 
 
 async def test_heartbeat_continues_over_new_connection(remote: Remote, site: Site) -> None:

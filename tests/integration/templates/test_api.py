@@ -17,7 +17,7 @@ from urllib.parse import urlsplit
 import pytest
 
 from harness.certificates import CertificateAuthority
-from orchestrator.core.proof.api_queries import ApiServerResponses, read_api_responses
+from orchestrator.core.verification.api_queries import ApiServerResponses, read_api_responses
 from tests.integration.templates.host import RUN, FakeHost, tree
 from tests.integration.templates.https import OLD_CURL, https_server
 

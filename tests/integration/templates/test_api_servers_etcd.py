@@ -14,14 +14,14 @@ from harness.kubernetes_objects import object_bytes
 from orchestrator.core.checks.etcd_endpoints import check_etcd_endpoints
 from orchestrator.core.diagnosis.advice import diagnose
 from orchestrator.core.diagnosis.dead_addresses import check_master_leases
-from orchestrator.core.diagnosis.inquiry import vitals_queries
 from orchestrator.core.diagnosis.observations.master_leases import read_master_leases
+from orchestrator.core.diagnosis.queries import host_health_queries
 from orchestrator.core.diagnosis.verdict import Remedy
 from orchestrator.core.hosts.etcd_urls import etcd_url_values, read_etcd_answers
 from orchestrator.core.hosts.parse_member import parse_live_member
 from tests.integration.templates.host import volume_values
 from tests.support import builders
-from tests.support.clues import clues
+from tests.support.observations import observations
 
 INVENTORY = builders.inventory(1)
 PREFIX = "/shop"
@@ -39,11 +39,11 @@ def master(host, member, **changes):
 
 
 def examined(host, facts):
-    found = clues({facts.host: facts})
-    values = dict(vitals_queries(found, tests_api=True)[facts.host].values) | {"port": "", "peers": ""}
+    found = observations({facts.host: facts})
+    values = dict(host_health_queries(found, tests_api=True)[facts.host].values) | {"port": "", "peers": ""}
     leases = read_master_leases(host.facts("observe/vitals.sh", **values))
-    vitals = replace(found.vitals[facts.host], master_leases=leases, etcdctl=str(snapshots.ETCDCTL))
-    return found.with_vitals({facts.host: vitals})
+    host_health = replace(found.host_health[facts.host], master_leases=leases, etcdctl=str(snapshots.ETCDCTL))
+    return found.with_host_health({facts.host: host_health})
 
 
 def announce(member, address, lease_s=None):

@@ -8,7 +8,7 @@ import pytest
 
 from orchestrator.core.hosts.rebuild.bare_machine import read_bare_machine
 from orchestrator.core.model.outcome import ProbeAnswer, ProbeVerdict
-from orchestrator.core.proof.exits import ExitWatch, as_final
+from orchestrator.core.verification.exits import ExitWatch, as_final
 from tests.integration.templates.host import WITHOUT_APPLETS, FakeHost
 
 pytestmark = WITHOUT_APPLETS
@@ -63,7 +63,7 @@ def test_only_pods_that_do_not_stay_up_are_named(host: FakeHost) -> None:
 
 
 def test_kubelet_that_keeps_exiting_ends_a_wait_with_its_complaint(host: FakeHost) -> None:
-    complaint = 'E1231 run.go:72] "command failed" err="open kubelet.crt: no such file or directory"'
+    error_message = 'E1231 run.go:72] "command failed" err="open kubelet.crt: no such file or directory"'
     journal = host.root / "journal"
     host.program("journalctl", f'case "$*" in *"-u kubelet.service"*) cat {journal} ;; esac')
     host.program("systemctl", "echo MainPID=0")
@@ -71,10 +71,10 @@ def test_kubelet_that_keeps_exiting_ends_a_wait_with_its_complaint(host: FakeHos
     watch = ExitWatch(())
     answers = []
     for exits in (1, 2, 3, 4):
-        journal.write_text(f"{complaint}\nkubelet.service: Main process exited, code=exited\n" * exits)
+        journal.write_text(f"{error_message}\nkubelet.service: Main process exited, code=exited\n" * exits)
         values = {"port": 1, "starts": host.folder, "kubelet": "kubelet.service", "addresses": ()}
         host.program("date", f"echo $(($(wc -l <{host.root}/calls) * 10))")  # no time is spent on the API server
         verdict = ProbeVerdict(ProbeAnswer.NO, {"master": host.look("api/is_ready.sh", **values).stdout})
         answers.append(watch.is_hopeless(verdict, 0))
     assert answers == [False, False, False, True]
-    assert complaint in as_final(verdict, ["master"]).reasons["master"]
+    assert error_message in as_final(verdict, ["master"]).reasons["master"]

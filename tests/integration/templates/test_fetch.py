@@ -21,8 +21,8 @@ from harness.certificates import CertificateAuthority
 from orchestrator.adapters.templates import read_templates
 from orchestrator.core.hosts.queries import RawHttpResponse, parse_http
 from orchestrator.core.model.outcome import Output
-from orchestrator.core.proof.judges import read_restore_output
-from orchestrator.core.proof.restored import RestoreOutput
+from orchestrator.core.verification.evaluators import read_restore_output
+from orchestrator.core.verification.restored import RestoreOutput
 from tests.integration.templates.host import RUN, FakeHost, ScriptResult, client_values, peer_values
 from tests.integration.templates.https import OLD_CURL, https_server
 
@@ -153,7 +153,7 @@ def test_closed_port_gives_empty_response(client_host: FakeHost, server: Server)
     assert list(query_node(client_host, server, "https://127.0.0.1:1").values()) == [RawHttpResponse()] * 2
 
 
-def query_proof(host: FakeHost, server: Server, revision: int, peer_url: str) -> RestoreOutput:
+def query_verification(host: FakeHost, server: Server, revision: int, peer_url: str) -> RestoreOutput:
     result = host.look(
         "start/is_restored.sh",
         state=host.state,
@@ -169,7 +169,7 @@ def query_proof(host: FakeHost, server: Server, revision: int, peer_url: str) ->
 
 def test_proof_queries_snapshot_revision_and_newest(client_host: FakeHost, server: Server) -> None:
     url = server.url()
-    output = query_proof(client_host, server, 48213, url)
+    output = query_verification(client_host, server, 48213, url)
     assert output.cluster_id == "cdf818194e3a8c32"
     assert json.loads(output.hashkv)["body"] == '{"revision":48213}'
     assert json.loads(output.hashkv_now)["body"] == '{"revision":0}'
@@ -178,7 +178,7 @@ def test_proof_queries_snapshot_revision_and_newest(client_host: FakeHost, serve
 
 
 def test_proof_queries_round_revision_if_snapshot_revision_is_compacted(client_host: FakeHost, server: Server) -> None:
-    output = query_proof(client_host, server, 41017, f"{server.url()}/etcd")
+    output = query_verification(client_host, server, 41017, f"{server.url()}/etcd")
     assert (output.hashkv, json.loads(output.hashkv_now)["body"]) == (COMPACTED, '{"revision":0}')
     assert (output.round_revision, json.loads(output.hashkv_round)["body"]) == (41000, '{"revision":41000}')
 

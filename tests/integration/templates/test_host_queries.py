@@ -14,9 +14,9 @@ from orchestrator.core.hosts.parse_member import parse_live_member
 from orchestrator.core.inventory.declared import Paths
 from orchestrator.core.inventory.inventory import Host, Role
 from orchestrator.core.model.outcome import Output, ProbeAnswer
-from orchestrator.core.model.proof import RestoredState
-from orchestrator.core.proof.judges import read_restore_output
-from orchestrator.core.proof.restored import judge_member
+from orchestrator.core.model.restored_state import RestoredState
+from orchestrator.core.verification.evaluators import read_restore_output
+from orchestrator.core.verification.restored import evaluate_member
 from orchestrator.distros import KUBLR
 from orchestrator.etcd.details import Bump
 from orchestrator.frozen import canonical_json
@@ -39,7 +39,7 @@ PEER, CLIENT = "https://127.0.0.1:1", "https://127.0.0.1:1"
 FREE_KIB = 123_456_789
 
 
-def proof_values(host: FakeHost) -> dict[str, object]:
+def verification_values(host: FakeHost) -> dict[str, object]:
     paths = {"state": host.state, "run": RUN, "data": host.root / "data", "member": host.member}
     endpoints = peer_values(PEER, ABSENT) | client_values(CLIENT, ABSENT, ABSENT)
     return endpoints | paths | {"revision": 5, "starts": host.steps("start.services")}
@@ -156,7 +156,7 @@ def test_queries_change_nothing(host: FakeHost) -> None:
     set_up_master(host)
     before = tree(host.root)
     observe(host)
-    host.facts("start/is_restored.sh", **proof_values(host))
+    host.facts("start/is_restored.sh", **verification_values(host))
     host.facts("observe/run.sh", state=host.state)
     after = tree(host.root)
     del after["calls"]  # the stubs write this file
@@ -222,18 +222,18 @@ def test_proof_of_stopped_member_is_no(host: FakeHost) -> None:
     host.write_member()
     data = host.root / "data"
     (data / "restore.db").touch()
-    result = host.look("start/is_restored.sh", **proof_values(host))
+    result = host.look("start/is_restored.sh", **verification_values(host))
     output = read_restore_output(Output(0, result.stdout.encode()))
     assert sorted(line.split(" ", 4)[4] for line in output.files.splitlines()) == sorted(
         str(path) for path in host.member.rglob("*") if path.is_file()
     )
     assert output.armed == "restore.db\n"
     assert (output.old_files, output.hashkv_now, output.cluster_id) == ("", "", "")
-    assert judge_member("master-1", output, RestoredState(5, 1, 7)).answer is ProbeAnswer.NO
+    assert evaluate_member("master-1", output, RestoredState(5, 1, 7)).answer is ProbeAnswer.NO
     (host.folder / "kept").write_text("none\n")
     assert (
         read_restore_output(
-            Output(0, host.look("start/is_restored.sh", **proof_values(host)).stdout.encode())
+            Output(0, host.look("start/is_restored.sh", **verification_values(host)).stdout.encode())
         ).old_files
         == "none\n"
     )

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from orchestrator.core.proof.restored import find_old_files, has_member_files
+from orchestrator.core.verification.restored import find_old_files, has_member_files
 from tests.integration.templates.host import (
     ABSENT,
     OTHER_RUN,

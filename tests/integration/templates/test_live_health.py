@@ -8,7 +8,7 @@ import pytest
 
 from harness import snapshots
 from orchestrator.core.diagnosis.advice import diagnose
-from orchestrator.core.diagnosis.clues import Clues
+from orchestrator.core.diagnosis.observed import Observations
 from orchestrator.core.hosts.parse_member import parse_live_member
 from orchestrator.core.hosts.queries import parse_http
 from orchestrator.etcd.members import parse_hash_kv
@@ -50,7 +50,7 @@ def test_printed_commands_clear_alarm(host, gateway):
         inventory = inventory.model_copy(
             update={"hosts": [entry.model_copy(update={"user": "root"}) for entry in inventory.hosts]}
         )
-        for command in diagnose(Clues(inventory, all_facts)).next_step.commands:
+        for command in diagnose(Observations(inventory, all_facts)).next_step.commands:
             subprocess.run(["sh", "-c", " ".join(shlex.split(command))], check=True)  # as ssh passes it on
 
         assert probe(host, member).alarms == ()

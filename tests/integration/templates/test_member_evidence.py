@@ -15,8 +15,8 @@ from orchestrator.core.cost.live_keys import FIRST_KEY, key_page_query, read_key
 from orchestrator.core.hosts.etcd_config import EtcdConfig
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.plan import MasterFacts
-from orchestrator.core.model.proof import Proof, restored_state
-from orchestrator.core.proof.evidence import KeyCensus, MemberEvidence, contents_query, read_member_evidence
+from orchestrator.core.model.restored_state import VerifiedHash, restored_state
+from orchestrator.core.verification.evidence import KeyStatistics, MemberEvidence, contents_query, read_member_evidence
 from orchestrator.etcd.ids import predict_ids
 from orchestrator.etcd.snapshot import SnapshotFacts
 from tests.integration.templates.host import FakeHost
@@ -56,7 +56,7 @@ def facts_of(member: Member) -> tuple[HostFacts, EtcdConfig]:
 
 
 def query_evidence(
-    host: FakeHost, member: Member, snapshot: SnapshotFacts, proof: Proof | None = None
+    host: FakeHost, member: Member, snapshot: SnapshotFacts, verified_hash: VerifiedHash | None = None
 ) -> MemberEvidence:
     query = contents_query(facts_of(member)[1], snapshot.revision)
     master = MasterFacts(
@@ -72,7 +72,7 @@ def query_evidence(
     )
     ids = predict_ids({"etcd0": (member.peer_url,)}, master.token)
     return read_member_evidence(
-        master, host.look(query.file, **query.values).stdout, restored_state(snapshot), ids, proof
+        master, host.look(query.file, **query.values).stdout, restored_state(snapshot), ids, verified_hash
     )
 
 
@@ -90,7 +90,9 @@ def test_member_reports_content_at_revision_and_now(host: FakeHost, member: Memb
 def test_hash_comes_from_proof_after_compaction(host: FakeHost, member: Member, snapshot: SnapshotFacts) -> None:
     snapshots.put(member, "/registry/pods/new/1", b"x")
     snapshots.compact(member, snapshot.revision + 1)
-    evidence = query_evidence(host, member, snapshot, Proof("1", 1, 7, members={"master-1": Proof("1", 1, 42)}))
+    evidence = query_evidence(
+        host, member, snapshot, VerifiedHash("1", 1, 7, members={"master-1": VerifiedHash("1", 1, 42)})
+    )
     assert (evidence.hash_kv, evidence.keys_then, evidence.compacted_revision) == (42, None, snapshot.revision + 1)
     assert evidence.keys_now == snapshot.live_keys + 1
     assert query_evidence(host, member, snapshot).hash_kv is None
@@ -113,10 +115,10 @@ def test_objects_without_renewal_are_stale(host: FakeHost, member: Member, snaps
         snapshots.put(member, f"/registry/{name}", b"renewed")
     facts, _ = facts_of(member)
     query = key_page_query(facts, FIRST_KEY, 0)
-    census = KeyCensus("/registry/", snapshot.revision)
+    key_statistics = KeyStatistics("/registry/", snapshot.revision)
     for key, revision in read_key_page(host.look_bytes(query.file, **query.values)).keys:
-        census.add(key, revision)
-    stale = census.stale_objects(facts)
+        key_statistics.add(key, revision)
+    stale = key_statistics.stale_objects(facts)
     assert [(entry.kind.value, entry.name) for entry in stale] == [
         ("node", "dead"),
         ("node", "without-lease"),
@@ -124,4 +126,8 @@ def test_objects_without_renewal_are_stale(host: FakeHost, member: Member, snaps
     ]
     assert stale[0].command == "kubectl delete node dead"
     assert stale[2].command.endswith(" del /registry/masterleases/10.0.0.9")
-    assert {row.resource: row.now for row in census.resource_counts(())} == {"nodes": 3, "leases": 2, "masterleases": 2}
+    assert {row.resource: row.now for row in key_statistics.resource_counts(())} == {
+        "nodes": 3,
+        "leases": 2,
+        "masterleases": 2,
+    }

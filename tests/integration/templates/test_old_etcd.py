@@ -17,8 +17,8 @@ from harness.snapshots import Member, Tools
 from orchestrator.adapters.stores.snapshot_file import open_snapshot
 from orchestrator.core.hosts.etcd_tools import RestoreTool, ToolLocation
 from orchestrator.core.hosts.parse_member import parse_live_member
-from orchestrator.core.proof.agreement import read_agreement_output
-from orchestrator.core.proof.snapshot_hashes import fill_in_hashes
+from orchestrator.core.verification.agreement import read_agreement_output
+from orchestrator.core.verification.snapshot_hashes import fill_in_hashes
 from orchestrator.etcd.members import parse_hash_kv
 from orchestrator.etcd.snapshot import ParsedSnapshot, read_snapshot
 from tests.integration.cli.command import orchestrator, run_forked

@@ -13,7 +13,7 @@ import pytest
 from harness import snapshots
 from harness.certificates import CertificateAuthority
 from harness.commands import wait
-from orchestrator.core.checks.etcd import check_proof_possible
+from orchestrator.core.checks.etcd import check_verification_possible
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.parse_host import read_volume
 from tests.integration.templates.host import FakeHost, peer_values, volume_values
@@ -64,10 +64,10 @@ def test_certificate_need_not_cover_loopback(host: FakeHost, tmp_path: Path) -> 
 
 def test_refusing_member_blocks_but_stopped_member_does_not(host: FakeHost, tmp_path: Path) -> None:
     with running_member(tmp_path, ["10.9.9.9"]) as values:
-        (finding,) = check_proof_possible(inventory().masters[0], observe(host, values))
+        (finding,) = check_verification_possible(inventory().masters[0], observe(host, values))
     assert finding.name == "member-refuses"
     assert f"{values['peer_url']}: curl: (60)" in finding.what
-    assert not list(check_proof_possible(inventory().masters[0], observe(host, values)))
+    assert not list(check_verification_possible(inventory().masters[0], observe(host, values)))
 
 
 @pytest.mark.parametrize("requests", [1, 2, 3, 4])
@@ -83,4 +83,4 @@ def test_member_that_dies_during_query_does_not_block(host: FakeHost, tmp_path: 
             listening.close()
 
     threading.Thread(target=hang_up, args=(socket.create_server(("", port)),), daemon=True).start()
-    assert not list(check_proof_possible(inventory().masters[0], observe(host, values)))
+    assert not list(check_verification_possible(inventory().masters[0], observe(host, values)))

@@ -5,7 +5,7 @@ import json
 import pytest
 
 from orchestrator.core.backups.schedule_status import read_schedule
-from orchestrator.core.hosts.parse_host import parse_claim
+from orchestrator.core.hosts.parse_host import parse_run_lock
 from orchestrator.core.model.component import Component
 from orchestrator.core.model.plan import parse_plan
 from orchestrator.core.runs.down import still_down
@@ -28,7 +28,7 @@ def root(host, release):
 def test_interrupted_run_is_read(host, root, release):
     plan = parse_plan(written_by(release, "plan.json"))
     facts = host.facts("observe/run.sh", state=root / "var/lib/orchestrator")
-    assert parse_claim(facts["claim"], "ended").run == facts["hold"].strip() == plan.run
+    assert parse_run_lock(facts["claim"], "ended").run == facts["hold"].strip() == plan.run
     down = still_down(plan, {"master-1": parse_action_records(facts["acts"])})
     assert {Component.ETCD, Component.API_SERVER, Component.HOLD} <= set(down["master-1"])
 

@@ -7,7 +7,7 @@ import json
 import pytest
 
 from orchestrator.core.hosts.pods import HostPod, PodParser, parse_container_ids
-from orchestrator.core.proof.old_pods import ContainerAges, read_ages
+from orchestrator.core.verification.old_pods import ContainerAges, read_ages
 from tests.integration.templates.host import OTHER_RUN, RUN
 from tests.integration.templates.pods import KUBELET, MIXED, STATIC_UID, SYSTEMD, UID, Pods, start_ticks, until_signal
 

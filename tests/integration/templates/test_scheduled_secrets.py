@@ -18,7 +18,7 @@ from orchestrator.adapters.screen.reporters import QuietReporter
 from orchestrator.adapters.templates import read_templates
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.sources.archives import Archive, find_archive, open_archive
-from orchestrator.core.backups.rebuild_status import RebuildStatus, judge_rebuild
+from orchestrator.core.backups.rebuild_status import RebuildStatus, evaluate_rebuild
 from orchestrator.core.backups.schedule_status import read_schedule
 from orchestrator.core.backups.schedules import ScheduleSettings, render_schedule_files
 from orchestrator.core.inventory.declared import Paths
@@ -106,7 +106,7 @@ class Masters:
         for name in MASTERS:
             files = [path for path in (self.host.root / name).iterdir() if path.is_file()]
             schedules[name] = read_schedule(name, self.host.look("observe/timer.sh", files=files).stdout)
-        return judge_rebuild(schedules, {})
+        return evaluate_rebuild(schedules, {})
 
 
 @pytest.fixture

@@ -14,14 +14,14 @@ from harness.kubernetes_objects import object_bytes
 from orchestrator.adapters.ssh.command_text import query_argv_and_stdin
 from orchestrator.core.diagnosis.advice import diagnose
 from orchestrator.core.diagnosis.observations.earlier_data import earlier_data_query, read_earlier_data
+from orchestrator.core.diagnosis.observations.host_health import Peer, host_health_query, read_host_health
 from orchestrator.core.diagnosis.observations.symptoms import read_symptoms, symptoms_query
-from orchestrator.core.diagnosis.observations.vitals import Peer, read_vitals, vitals_query
 from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent, StaticPod
 from orchestrator.core.hosts.parse_member import parse_live_member
 from tests.integration.templates.host import WITHOUT_APPLETS, volume_values
 from tests.support import builders
-from tests.support.clues import clues
+from tests.support.observations import observations
 
 INVENTORY = builders.inventory(1)
 MASTER = INVENTORY.host("master-1")
@@ -59,7 +59,7 @@ def fill(member, uid):
 def diagnosis(host, member, **changes):
     facts = master(host, member, **changes)
     earlier = {facts.host: read_earlier_data(ask(host, earlier_data_query(facts)))}
-    return diagnose(clues({facts.host: facts}, earlier=earlier, now_s=time.time()))
+    return diagnose(observations({facts.host: facts}, earlier=earlier, now_s=time.time()))
 
 
 def etcd_symptoms(host, facts):
@@ -148,10 +148,10 @@ def test_log_from_before_a_repair_is_ignored(host, is_repaired):
     assert symptoms.existing_files == (str(policy),)
 
 
-def vitals(host, facts, peers=(), **options):
-    query = vitals_query(MASTER, builders.altered(facts, address="127.0.0.1"), peers, **options)
+def host_health(host, facts, peers=(), **options):
+    query = host_health_query(MASTER, builders.altered(facts, address="127.0.0.1"), peers, **options)
     paths = {"kubeconfig": str(host.root / "admin.conf"), "kubelet_kubeconfig": str(host.root / "kubelet.conf")}
-    return read_vitals(ask(host, query.model_copy(update={"values": {**query.values, **paths}})))
+    return read_host_health(ask(host, query.model_copy(update={"values": {**query.values, **paths}})))
 
 
 @WITHOUT_APPLETS
@@ -160,9 +160,9 @@ def test_api_server_and_its_address_are_tested_apart(host, response, is_ready):
     host.program("curl", f"case $* in *//127.0.0.1:6443/*) printf %s '{response}' ;; esac")
     (host.root / "admin.conf").write_text("    server: https://[::1]\n")
     (host.root / "kubelet.conf").write_text("    server: https://127.0.0.1:6443\n")
-    found = vitals(host, master(host))
+    found = host_health(host, master(host))
     assert found.is_api_ready is is_ready
-    assert vitals(host, master(host), tests_api=False).is_api_ready is None
+    assert host_health(host, master(host), tests_api=False).is_api_ready is None
     assert [endpoint.answers for endpoint in found.endpoints] == ([False, True] if response else [])
 
 
@@ -176,6 +176,6 @@ def test_peers_and_leases_are_read_from_real_etcd(host):
             lease = {"kind": "Lease", "spec": {"renewTime": f"{year}-01-01T00:00:00Z", "leaseDurationSeconds": 15}}
             snapshots.put(member, f"/registry/leases/kube-system/{name}", json.dumps(lease).encode())
         expected = {member.peer_url: True, f"http://127.0.0.1:{port}": False}
-        found = vitals(host, master(host, member, port=port), [Peer(url, "127.0.0.1", True) for url in expected])
+        found = host_health(host, master(host, member, port=port), [Peer(url, "127.0.0.1", True) for url in expected])
     assert found.peers == expected
     assert found.leases == {"kube-controller-manager": True, "kube-scheduler": False}

@@ -264,22 +264,22 @@ def test_partial_transfers_are_removed_with_snapshot(host: FakeHost, undo: FakeH
 # --- Taking over ----------------------------------------------------------------------------------------
 
 
-def claim(host: FakeHost, undone: str = "") -> int:
+def take_run_lock(host: FakeHost, undone: str = "") -> int:
     (host.folder / "plan.json").write_text("{}")
     return host.act("claim/take.sh", laptop="ana@laptop", undone=undone).returncode
 
 
 def test_claim_is_taken_over_only_from_named_run(host: FakeHost, undo: FakeHost) -> None:
     (host.folder / "attempt").write_text("3-a1b2\n")
-    assert claim(host) == 0
-    assert claim(undo) == 11
-    assert claim(undo, OTHER_RUN) == 11
-    assert claim(undo, host.run) == 0
+    assert take_run_lock(host) == 0
+    assert take_run_lock(undo) == 11
+    assert take_run_lock(undo, OTHER_RUN) == 11
+    assert take_run_lock(undo, host.run) == 0
     assert undo.look("claim/is_ours.sh", state=host.state, run=UNDO_RUN).returncode == 0
     assert (host.folder / "attempt").read_text() == "4-undone\n", "the run's actions are fenced"
     assert (host.folder / "undone").read_text() == f"{UNDO_RUN}\n"
     assert host.facts("observe/run.sh", state=host.state, run=host.run)["undone"] == f"{UNDO_RUN}\n"
-    assert claim(host) == 11
+    assert take_run_lock(host) == 11
 
 
 def test_hold_of_undone_run_is_lifted(host: FakeHost, undo: FakeHost) -> None:

@@ -14,9 +14,9 @@ from orchestrator.adapters.stores.snapshot_file import open_snapshot
 from orchestrator.core.hosts.host_facts import LiveMember
 from orchestrator.core.hosts.parse_member import parse_live_member
 from orchestrator.core.model.outcome import Output, ProbeAnswer, ProbeVerdict
-from orchestrator.core.model.proof import RestoredState, restored_state
-from orchestrator.core.proof.judges import read_restore_output
-from orchestrator.core.proof.restored import judge_cluster
+from orchestrator.core.model.restored_state import RestoredState, restored_state
+from orchestrator.core.verification.evaluators import read_restore_output
+from orchestrator.core.verification.restored import evaluate_cluster
 from orchestrator.etcd.details import predict_bump
 from tests.integration.templates.host import RUN, FakeHost, client_values, peer_values, volume_values
 from tests.support import builders
@@ -26,7 +26,7 @@ EVERY_VERSION = pytest.mark.parametrize("version", snapshots.VERSIONS)
 BUMPING_TOOL = "3.6.16"
 
 
-def judge(host: FakeHost, member: Member, expected: RestoredState) -> ProbeVerdict:
+def evaluate(host: FakeHost, member: Member, expected: RestoredState) -> ProbeVerdict:
     """Return the proof's verdict on a member that was restored on a host without old data."""
     (host.folder / "kept").write_text("none\n")
     endpoints = peer_values(member.peer_url) | client_values(member.client_url)
@@ -34,7 +34,7 @@ def judge(host: FakeHost, member: Member, expected: RestoredState) -> ProbeVerdi
     result = host.look(
         "start/is_restored.sh", **endpoints, **values, revision=expected.revision, starts=host.steps("start.services")
     )
-    return judge_cluster({"master-1": read_restore_output(Output(0, result.stdout.encode()))}, expected)
+    return evaluate_cluster({"master-1": read_restore_output(Output(0, result.stdout.encode()))}, expected)
 
 
 @EVERY_VERSION
@@ -50,7 +50,7 @@ def test_restored_member_is_proven(host: FakeHost, snapshot: Path, version: str,
     expected = restored_state(opened.facts, predict_bump(opened.keys, amount) if amount else None)
     with snapshots.running(member, host.root / "data", tools=snapshots.tools_of(version)):
         snapshots.call(member, "maintenance/status", {})  # waits for a leader
-        verdict = judge(host, member, expected)
+        verdict = evaluate(host, member, expected)
     assert verdict.answer is ProbeAnswer.YES, verdict.reasons
 
 
@@ -60,7 +60,7 @@ def test_member_that_ignored_the_restore_is_wrong(host: FakeHost, version: str) 
     (member,) = snapshots.members("etcd0")
     with snapshots.running(member, host.root / "data", tools=snapshots.tools_of(version)):
         snapshots.put(member, "/registry/old", b"data")
-        verdict = judge(host, member, RestoredState(revision=1000, compacted_revision=-1, hash_kv=7))
+        verdict = evaluate(host, member, RestoredState(revision=1000, compacted_revision=-1, hash_kv=7))
     assert verdict.answer is ProbeAnswer.WRONG
     assert "revision 2, the snapshot at 1000" in verdict.reasons["master-1"]
 
@@ -81,7 +81,7 @@ def test_alarm_of_the_snapshot_hides_no_quorum_and_is_cleared(host: FakeHost, tm
     snapshots.restore(path, member, host.root / "data", "token", tools=tools)
     with snapshots.running(member, host.root / "data", tools=tools):
         snapshots.call(member, "maintenance/status", {})  # waits for a leader
-        verdict = judge(host, member, restored_state(facts))
+        verdict = evaluate(host, member, restored_state(facts))
         assert verdict.answer is ProbeAnswer.YES, verdict.reasons
         with pytest.raises(RuntimeError, match="space exceeded"):
             snapshots.put(member, "/registry/b", b"1")

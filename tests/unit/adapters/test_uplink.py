@@ -29,10 +29,10 @@ class Link:
         loop = asyncio.get_running_loop()
         try:
             async with self.gate.timeout(host, LIMIT_S):
-                parcel = await self.gate.admit(host, SCRIPT_BYTES, priority)
+                ticket = await self.gate.admit(host, SCRIPT_BYTES, priority)
                 self.free_at_s = max(self.free_at_s, loop.time()) + self.sending_s(1)
                 await asyncio.sleep(3600 if is_dead else self.free_at_s + self.round_trip_s - loop.time())
-                self.gate.confirm(parcel)
+                self.gate.confirm(ticket)
         except TimeoutError:
             return None
         return loop.time()

@@ -8,7 +8,7 @@ import pytest
 from harness import wal
 from orchestrator.adapters.screen.reporters import QuietReporter
 from orchestrator.app.replay.wal import WalAccess
-from orchestrator.app.salvage.remains import read_wal_end
+from orchestrator.app.salvage.surviving_data import read_wal_end
 from orchestrator.core.model.outcome import Output
 from orchestrator.core.replay.replay import Replay
 from orchestrator.core.replay.sources import WalPlace, WalSource, list_segments

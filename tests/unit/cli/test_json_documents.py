@@ -20,16 +20,15 @@ from orchestrator.core.backups.salvage import SalvageCandidate
 from orchestrator.core.backups.schedule_status import BackupStatus, VerificationStatus
 from orchestrator.core.changes.changes import ChangeVerb, ObjectChange
 from orchestrator.core.changes.inference import InferredLog
-from orchestrator.core.hosts.host_facts import Claim
+from orchestrator.core.hosts.host_facts import RunLock
 from orchestrator.core.inventory.draft import Draft, DraftHost
 from orchestrator.core.inventory.values import Login
 from orchestrator.core.model.cost import Changes, ResourceCost
 from orchestrator.core.model.finding import block
 from orchestrator.core.model.outcome import ActionRecord, ActionState
-from orchestrator.core.model.proof import Proof
 from orchestrator.core.model.replay import ReplayFacts
+from orchestrator.core.model.restored_state import VerifiedHash
 from orchestrator.core.objects.recovery import RecoveryAction, RecoveryItem, RecoveryOutcome, RecoveryPlan
-from orchestrator.core.proof.api_check import ApiCheckResult
 from orchestrator.core.rehearsal.api import ApiRehearsal
 from orchestrator.core.rehearsal.result import Rehearsal
 from orchestrator.core.replay.salvage_choice import SalvageLoss
@@ -56,6 +55,7 @@ from orchestrator.core.report.runs.result import CompletedRun
 from orchestrator.core.report.runs.status import RunStatus, StatusSummary
 from orchestrator.core.runs.past import PastRun, RunHistory
 from orchestrator.core.runs.result import RunResult
+from orchestrator.core.verification.api_check import ApiCheckResult
 from orchestrator.errors import RefusedError
 from orchestrator.etcd.members import HashKv
 from orchestrator.etcd.verify import Trailer, Verification
@@ -64,7 +64,7 @@ from orchestrator.kubernetes.contents import ContentsReader
 from orchestrator.kubernetes.registry import ObjectKey
 from orchestrator.kubernetes.store import StoredObject
 from tests.support import builders
-from tests.support.clues import check_result
+from tests.support.observations import check_result
 from tests.unit.core.report.sample_evidence import evidence
 from tests.unit.core.report.sample_report import report_of
 from tests.unit.source import SOURCES
@@ -110,7 +110,7 @@ DRAFT = Draft("prod-1", "kublr", Login("ops", "10.0.0.11", None), "", (DraftHost
 CHANGES = (ResourceCost(resource="pods", namespace="shop", created=Changes(total=1, names=("shop/cart",))),)
 RECOVERY = RecoveryPlan((RecoveryItem(ObjectKey("pods", "shop", "cart"), RecoveryAction.CREATE),), {})
 RECORDS = {"master-1": (ActionRecord("claim.take", 1, ActionState.ENDED, 0),)}
-CLAIM = Claim(builders.RUN, "1-5f1c0a", builders.LAPTOP, builders.MADE_AT_UTC, 75)
+CLAIM = RunLock(builders.RUN, "1-5f1c0a", builders.LAPTOP, builders.MADE_AT_UTC, 75)
 API = ApiRehearsal(version="v1.34.3", ready_s=4.0, resources=58, objects=128, faults=(), unread=())
 HASH_KV = HashKv.model_validate({"header": {"revision": builders.REVISION}, "hash": 7, "compact_revision": -1})
 
@@ -153,7 +153,9 @@ SAMPLES: dict[str, BaseModel] = {
     "recovery": recovery_json("a.db", "prod-1", RECOVERY, RecoveryOutcome({})),
     "rehearsal": rehearsal_json("a.db", Rehearsal(METADATA.snapshot, HASH_KV, "3.5.21", 1.04, 2.0, API)),
     "report": report_of(PLAN),
-    "result": CompletedRun(PLAN, RunResult(proof=Proof("1", 48213, 7)), 251.0, evidence(), ApiCheckResult()).document(),
+    "result": CompletedRun(
+        PLAN, RunResult(verified_hash=VerifiedHash("1", 48213, 7)), 251.0, evidence(), ApiCheckResult()
+    ).document(),
     "runs": RunList(
         "prod-1", RunHistory((PastRun(PLAN, commands=("rollback",)),), {"r0": "why"}), ("master-2",)
     ).document(),

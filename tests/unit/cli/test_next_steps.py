@@ -11,10 +11,10 @@ from harness.next_steps import all_commands, assert_next_steps, choices_of, rend
 from orchestrator.cli.choices import Choices, apply_step, options_of, render, render_remedy
 from orchestrator.core.model.plan import PlanKind, ToolFile
 from orchestrator.core.model.rebuild import Rebuild
-from orchestrator.core.proof.old_pods import pod_age_queries
 from orchestrator.core.report.runs.result import CompletedRun, next_command
 from orchestrator.core.runs.choices import with_choices_of
 from orchestrator.core.runs.result import RunResult
+from orchestrator.core.verification.old_pods import pod_age_queries
 from orchestrator.errors import (
     Exactly,
     HaltedError,

@@ -7,13 +7,13 @@ from dataclasses import replace
 
 import pytest
 
-from orchestrator.core.checks.etcd import check_proof_possible
+from orchestrator.core.checks.etcd import check_verification_possible
 from orchestrator.core.checks.membership import check_membership
 from orchestrator.core.hosts.etcd_config import EtcdConfig
 from orchestrator.core.hosts.hostsfile import peer_names
+from orchestrator.core.hosts.membership import Membership
 from orchestrator.core.hosts.network import api_addresses, peer_address, peer_addresses
 from orchestrator.core.hosts.parse_host import read_volume
-from orchestrator.core.hosts.roster import Roster
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.distros.pod import Container
 from tests.support.builders import altered, etcd_of, inventory, masters, plan
@@ -172,8 +172,8 @@ def test_default_urls_are_valid_only_for_single_member() -> None:
     facts = read(etcd_environment_1="ETCD_DATA_DIR=/var/lib/etcd/default\n")
     assert (etcd_of(facts).peer_url, etcd_of(facts).client_url) == ("http://localhost:2380", "http://localhost:2379")
     assert peer_names({"master-1": host()}, {"master-1": facts}) == {}, "nothing for the hosts file"
-    assert not list(check_membership(Roster(inventory(1, 0), {"master-1": facts})))
-    findings = check_membership(Roster(inventory(2, 0).leave_out(("master-2",)), {"master-1": facts}))
+    assert not list(check_membership(Membership(inventory(1, 0), {"master-1": facts})))
+    findings = check_membership(Membership(inventory(2, 0).leave_out(("master-2",)), {"master-1": facts}))
     assert [finding.what for finding in findings] == ["it advertises http://localhost:2380, which no peer reaches"]
 
 
@@ -182,7 +182,7 @@ def test_joined_member_may_lack_cluster_token() -> None:
         "ETCD_NAME=master-2\nETCD_INITIAL_ADVERTISE_PEER_URLS=https://10.40.0.12:2380\nETCD_INITIAL_CLUSTER_TOKEN=\n"
     )
     facts_by_host = {"master-1": read(), "master-2": read(etcd_environment_1=joined)}
-    assert {finding.name for finding in check_membership(Roster(inventory(2, 0), facts_by_host))} == {"old-members"}
+    assert {finding.name for finding in check_membership(Membership(inventory(2, 0), facts_by_host))} == {"old-members"}
 
 
 @pytest.mark.parametrize(("line", "free"), [("/dev/sda2 0 0 0 - /var", None), ("/dev/sda2 9 9 0 100% /var", 0)])
@@ -241,5 +241,5 @@ def test_last_mount_decides_noexec(mounts: str, noexec: bool) -> None:
     ],
 )
 def test_member_that_cannot_be_queried_blocks_before_stop(changes: dict[str, object], what: str) -> None:
-    assert not list(check_proof_possible(host(), read()))
-    assert any(what in finding.what for finding in check_proof_possible(host(), altered(read(), **changes)))
+    assert not list(check_verification_possible(host(), read()))
+    assert any(what in finding.what for finding in check_verification_possible(host(), altered(read(), **changes)))

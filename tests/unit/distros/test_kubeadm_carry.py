@@ -6,7 +6,7 @@ from dataclasses import replace
 import pytest
 
 from orchestrator.core.checks import blockers
-from orchestrator.core.checks.join.newcomer import check_newcomer, expected_settings
+from orchestrator.core.checks.join.new_master import check_new_master, expected_settings
 from orchestrator.core.checks.join.settings import check_can_join, check_kept_settings
 from orchestrator.core.hosts.encryption import EncryptionRule
 from orchestrator.core.hosts.flags import extract_flags
@@ -15,8 +15,8 @@ from orchestrator.core.hosts.join.kubeadm import KubeadmCluster, KubeadmMachine,
 from orchestrator.core.hosts.join.node_marks import NodeMarks, Taint, inherited_marks
 from orchestrator.core.hosts.kubelet import Kubelet
 from orchestrator.core.inventory.inventory import Host, Role
-from orchestrator.core.plans.join.newcomer import plan_newcomer
-from orchestrator.core.settings.peers import judge_newcomer
+from orchestrator.core.plans.join.new_master import plan_new_master
+from orchestrator.core.settings.peers import evaluate_new_master
 from orchestrator.distros.join.kubeadm_carry import carry_settings
 from orchestrator.distros.join.kubeadm_facts import read_cluster
 from tests.support.builders import RUN, altered
@@ -55,10 +55,10 @@ def replacement(sponsor, minor=34, **machine):
 def join(*masters, **options):
     peers = {facts.host: facts for facts in masters}
     new = replacement(masters[0], **options)
-    newcomer = plan_newcomer(new, RUN, ignores_objections=False)
-    carried = carry_settings(newcomer, peers)
+    new_master = plan_new_master(new, RUN, ignores_objections=False)
+    carried = carry_settings(new_master, peers)
     expected = expected_settings(new, carried.pods, carried.kubelet_flags)
-    return newcomer, carried, list(check_newcomer(new, expected, peers))
+    return new_master, carried, list(check_new_master(new, expected, peers))
 
 
 def blocker_names(findings):
@@ -93,9 +93,9 @@ def test_the_member_lists_the_whole_cluster():
 
 
 def test_the_plan_shows_what_is_carried_but_no_secret():
-    newcomer, carried, findings = join(master(1, "--client-secret=hunter2", QUOTA, "--token=hunter2"))
+    new_master, carried, findings = join(master(1, "--client-secret=hunter2", QUOTA, "--token=hunter2"))
     assert carried.files.count(b"hunter2") == 2
-    assert "hunter2" not in f"{newcomer} {carried} {findings}"
+    assert "hunter2" not in f"{new_master} {carried} {findings}"
     assert QUOTA in str(findings)
 
 
@@ -136,10 +136,10 @@ def test_a_file_with_other_content_blocks(flag, blocker):
 
 def test_the_proof_needs_equal_settings():
     sponsor = master(1, etcd=QUOTA)
-    newcomer, *_ = join(sponsor)
-    assert judge_newcomer(newcomer, {"cp-1": sponsor, "cp-13": master(13, etcd=QUOTA)})[0]
-    assert not judge_newcomer(newcomer, {"cp-1": sponsor, "cp-13": master(13)})[0]
-    assert not judge_newcomer(newcomer, {"cp-1": sponsor})[0]
+    new_master, *_ = join(sponsor)
+    assert evaluate_new_master(new_master, {"cp-1": sponsor, "cp-13": master(13, etcd=QUOTA)})[0]
+    assert not evaluate_new_master(new_master, {"cp-1": sponsor, "cp-13": master(13)})[0]
+    assert not evaluate_new_master(new_master, {"cp-1": sponsor})[0]
 
 
 def test_the_inventory_overrules_the_route():

@@ -8,7 +8,7 @@ import pytest
 
 from orchestrator.core.hosts.distro import Distro
 from orchestrator.core.hosts.etcd_config import EtcdConfig, Tls
-from orchestrator.core.hosts.host_facts import ApiServerFacts, Claim, Disk, HostFacts
+from orchestrator.core.hosts.host_facts import ApiServerFacts, Disk, HostFacts, RunLock
 from orchestrator.core.inventory.declared import Units
 from orchestrator.core.inventory.inventory import Host, Role
 from orchestrator.distros import DISTROS, KUBLR
@@ -203,15 +203,15 @@ def test_api_server_port_is_parsed(word: str, port: int) -> None:
 
 
 @pytest.mark.parametrize(
-    ("silent_s", "claim"),
+    ("silent_s", "run_lock"),
     [
-        ("12\n", Claim("r1", "2-ab", "ana@x", "2026-11-22T03:10:07Z", silent_s=12)),
-        ("ended\n", Claim("r1", "2-ab", "ana@x", "2026-11-22T03:10:07Z", silent_s=None)),
+        ("12\n", RunLock("r1", "2-ab", "ana@x", "2026-11-22T03:10:07Z", silent_s=12)),
+        ("ended\n", RunLock("r1", "2-ab", "ana@x", "2026-11-22T03:10:07Z", silent_s=None)),
     ],
 )
-def test_claim_hold_and_attempts_are_parsed(silent_s: str, claim: Claim) -> None:
+def test_claim_hold_and_attempts_are_parsed(silent_s: str, run_lock: RunLock) -> None:
     facts = read(claim=CLAIM_JSON, silent_s=silent_s, hold="r1\n", attempts="r0 3-aa\nr1 2-ab\n")
-    assert facts.markers.claim == claim
+    assert facts.markers.run_lock == run_lock
     assert facts.markers.hold == "r1"
     assert facts.markers.attempts == {"r0": "3-aa", "r1": "2-ab"}
 
@@ -220,14 +220,14 @@ def test_claim_hold_and_attempts_are_parsed(silent_s: str, claim: Claim) -> None
     ("heartbeat_s", "held"), [(0, True), (59, True), (60, False), (None, False)], ids=["now", "59", "60", "ended"]
 )
 def test_claim_is_held_until_heartbeat_is_a_minute_old(heartbeat_s: int | None, held: bool) -> None:
-    assert Claim("r1", "1-a", "ana@x", "", silent_s=heartbeat_s).is_held is held
+    assert RunLock("r1", "1-a", "ana@x", "", silent_s=heartbeat_s).is_held is held
 
 
 @pytest.mark.parametrize("torn", ["", '{"run":"r1"', "[]", '{"run":"r1","attempt":"1-a"}'])
 def test_truncated_claim_counts_as_held(torn: str) -> None:
-    claim = read(claim=torn, silent_s="1\n").markers.claim
-    assert claim is not None
-    assert (claim.run, claim.is_held) == ("unknown", True)
+    run_lock = read(claim=torn, silent_s="1\n").markers.run_lock
+    assert run_lock is not None
+    assert (run_lock.run, run_lock.is_held) == ("unknown", True)
 
 
 def test_kill_user_processes_is_detected() -> None:

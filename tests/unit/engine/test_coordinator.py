@@ -15,8 +15,8 @@ from orchestrator.errors import (
     InterruptedRunError,
     LockedError,
     OrchestratorError,
-    UnprovenError,
     UnreachableError,
+    UnverifiedError,
 )
 from tests.support.scripted_hosts import (
     BROKEN,
@@ -151,14 +151,14 @@ def test_restarted_worker_is_not_called_unreleased(cluster):
 
 
 def test_no_worker_restarts_before_the_api_is_proven(cluster):
-    cluster.prove_api = lambda *_: asyncio.sleep(7)
+    cluster.verify_api = lambda *_: asyncio.sleep(7)
     cluster.run(rolling(5))
     assert set(cluster.starts(RESTART).values()) == {7}
 
 
 def test_no_worker_restarts_if_the_api_fails_its_proof(cluster):
-    cluster.prove_api = AsyncMock(return_value=UnprovenError("the API is not"))
-    with pytest.raises(UnprovenError):
+    cluster.verify_api = AsyncMock(return_value=UnverifiedError("the API is not"))
+    with pytest.raises(UnverifiedError):
         cluster.run(rolling(5), phase(steps(RELEASE)))
     assert not cluster.starts(RESTART)
     assert not cluster.starts(RELEASE)

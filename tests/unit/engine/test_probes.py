@@ -7,7 +7,7 @@ import pytest
 
 from orchestrator.core.model.call import Exec, Script
 from orchestrator.core.model.outcome import Failure, Output, ProbeAnswer
-from orchestrator.core.model.plan import Judge, Probe, Query
+from orchestrator.core.model.plan import Evaluator, Probe, Query
 from orchestrator.engine.probes import Prober
 from tests.sim.clock import VirtualClock
 from tests.support.facts_text import facts_text
@@ -60,5 +60,7 @@ async def test_members_are_hashed_once_all_are_ready(cluster, prober, answers, e
         cluster.hosts[name].answers = [member(), member(77)]
     cluster.hosts["master-3"].answers = list(answers)
     looks = tuple(Query(host=name, call=Script(file="start/is_equal.sh")) for name in MASTERS)
-    verdict = await prober.run_once(Probe(looks=looks, judge=Judge.EQUAL, in_turn=True, expect={"cluster_id": "cdf8"}))
+    verdict = await prober.run_once(
+        Probe(looks=looks, judge=Evaluator.EQUAL, in_turn=True, expect={"cluster_id": "cdf8"})
+    )
     assert verdict.answer is expected

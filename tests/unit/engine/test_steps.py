@@ -3,7 +3,7 @@
 import pytest
 
 from orchestrator.core.model.outcome import Output
-from orchestrator.core.model.plan import Judge
+from orchestrator.core.model.plan import Evaluator
 from orchestrator.errors import HaltedError
 from tests.support.facts_text import facts_text
 from tests.support.scripted_hosts import LOST, MASTERS, NO, phase, probe, steps
@@ -33,7 +33,7 @@ def test_step_whose_effect_is_gone_runs_again_despite_its_marker(cluster, repair
 def test_step_does_not_run_on_a_member_of_another_cluster(cluster):
     facts = facts_text({"members": "HTTP/1.0 200 OK\r\nX-Etcd-Cluster-Id: beef\r\n\r\n[]"})
     cluster.hosts[HOST].answers = [Output(0, facts.encode())]
-    is_equal = probe([HOST], judge=Judge.EQUAL, expect={"cluster_id": "cdf8"})
+    is_equal = probe([HOST], judge=Evaluator.EQUAL, expect={"cluster_id": "cdf8"})
     with pytest.raises(HaltedError, match="its cluster id is beef"):
         cluster.run(phase(steps(SWAP, [HOST], done_if=is_equal)))
     assert not cluster.starts(SWAP)

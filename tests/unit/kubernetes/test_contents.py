@@ -8,18 +8,18 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from harness.kubernetes_objects import (
-    claim_bytes,
     definition_bytes,
     disk_bytes,
     lease_bytes,
     node_bytes,
     object_bytes,
     pair_of,
+    pvc_bytes,
     volume_bytes,
     webhooks_bytes,
 )
 from orchestrator.kubernetes.contents import Contents, ContentsReader, Definition, Encryption, Webhook
-from orchestrator.kubernetes.volumes import Volume, VolumeClaim
+from orchestrator.kubernetes.volumes import Pvc, Volume
 
 MOMENT = datetime(2026, 11, 22, 12, 30, 1, 250_000, tzinfo=UTC)
 
@@ -44,7 +44,7 @@ CLUSTER = {
     "leases/kube-node-lease/worker-2": lease_bytes("worker-2", "worker-2", MOMENT - timedelta(hours=1)),
     "persistentvolumes/pv-1": volume_bytes("pv-1", "ebs.csi.aws.com", "vol-0a", ("shop", "data")),
     "persistentvolumes/pv-2": disk_bytes("pv-2", "disk-7"),
-    "persistentvolumeclaims/shop/data": claim_bytes("shop", "data", "pv-1"),
+    "persistentvolumeclaims/shop/data": pvc_bytes("shop", "data", "pv-1"),
     "configmaps/shop/one": object_bytes("v1", "ConfigMap", "shop", "one", ""),
     "configmaps/shop/two": object_bytes("v1", "ConfigMap", "shop", "two", ""),
     "apiextensions.k8s.io/customresourcedefinitions/widgets.example.com": definition_bytes(
@@ -74,7 +74,7 @@ def test_cluster_objects_are_summarised(prefix: str) -> None:
         Volume(name="pv-1", storage_class="fast", driver="ebs.csi.aws.com", handle="vol-0a", claim="shop/data"),
         Volume(name="pv-2", storage_class="", driver="gcePersistentDisk", handle="disk-7", claim=""),
     )
-    assert summary.claims == (VolumeClaim(namespace="shop", name="data", storage_class="fast", volume="pv-1"),)
+    assert summary.claims == (Pvc(namespace="shop", name="data", storage_class="fast", volume="pv-1"),)
     assert summary.definitions == (Definition(name="widgets.example.com", stored_versions=("v1alpha1", "v1")),)
     assert summary.webhooks == (
         Webhook(configuration="inject", kind="mutating", name="a.example.com", failure_policy="Fail"),

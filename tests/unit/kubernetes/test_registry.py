@@ -52,6 +52,6 @@ def test_prefix_is_found() -> None:
 
 def test_custom_resource_with_builtin_name_does_not_change_prefix() -> None:
     lookalikes = [f"/x/example.com/minions/{number}" for number in range(50)]
-    claims = [f"/x/example.com/persistentvolumeclaims/n{number}/a" for number in range(50)]
-    assert prefix_of("/x/namespaces/kube-system", *lookalikes, *claims) == b"/x/"
+    pvcs = [f"/x/example.com/persistentvolumeclaims/n{number}/a" for number in range(50)]
+    assert prefix_of("/x/namespaces/kube-system", *lookalikes, *pvcs) == b"/x/"
     assert prefix_of("/x/minions/w", "/x/masterleases/10.0.0.1", *lookalikes) == b"/x/"

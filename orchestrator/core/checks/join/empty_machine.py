@@ -18,8 +18,8 @@ from orchestrator.core.hosts.join.kubeadm import (
     generated_paths,
     needed_paths,
 )
+from orchestrator.core.hosts.membership import Membership
 from orchestrator.core.hosts.network import url_host
-from orchestrator.core.hosts.roster import Roster
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, block, unchecked, warn
@@ -82,8 +82,8 @@ def _check_quorum(new: Replacement, inventory: Inventory, peers: Mapping[str, Ho
         yield block(Check.UNKNOWN_MEMBER, "", what, "if it is gone for good, name it with --gone")
         return
     remaining = {name: _without_old_members(facts, new) for name, facts in peers.items()}
-    roster = Roster(inventory, {**remaining, new.host.name: new.expected_facts})
-    yield from check_join(roster, new.host.name, aided=False)
+    membership = Membership(inventory, {**remaining, new.host.name: new.expected_facts})
+    yield from check_join(membership, new.host.name, aided=False)
     if len(peers) == 1 and not new.cluster.adds_learner:
         yield block(
             Check.JOIN_VOTES,

@@ -12,7 +12,7 @@ from orchestrator.core.checks.manual import REGROW_BY_RESTORE, RestoreMethod, ch
 from orchestrator.core.checks.volume import WAL_BYTES, sum_by_filesystem
 from orchestrator.core.hosts.etcdctl import etcdctl_advice
 from orchestrator.core.hosts.host_facts import HostFacts, LiveMember, has_started
-from orchestrator.core.hosts.roster import Roster
+from orchestrator.core.hosts.membership import Membership
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, block, warn
@@ -27,21 +27,21 @@ ETCD_BINARY_BYTES = 64 << 20
 """Disk space to reserve for the etcd binary, whose size is 24 MB in version 3.5.1."""
 
 
-def healthy_peers(roster: Roster, host: str) -> dict[str, HostFacts]:
+def healthy_peers(membership: Membership, host: str) -> dict[str, HostFacts]:
     """Return the other masters in the cluster's quorum, which can add the member of ``host``."""
-    side = roster.working_side(without=host)
+    side = membership.working_side(without=host)
     if side is None:
         return {}
     return {name: facts for name, facts in side.serving.items() if name != host}
 
 
-def check_join(roster: Roster, host: str, *, aided: bool) -> tuple[Finding, ...]:
+def check_join(membership: Membership, host: str, *, aided: bool) -> tuple[Finding, ...]:
     """Check whether the member on ``host`` can be replaced, once `split.guard_join` has accepted the cluster.
 
     Block if the other healthy members are not a quorum of the cluster, or if this member is itself healthy.
     """
-    facts = roster.facts[host]
-    peers = list(healthy_peers(roster, host).values())
+    facts = membership.facts[host]
+    peers = list(healthy_peers(membership, host).values())
     if not peers:
         return (block(Check.QUORUM_MISSING, "", "no other member responds with a quorum", ""),)
     if not any(peer.member.revision for peer in peers):  # the new member must catch up to this revision
@@ -56,7 +56,7 @@ def check_join(roster: Roster, host: str, *, aided: bool) -> tuple[Finding, ...]
         what = f"{len(peers)} of {pluralize(voters, 'member')} healthy without it, which is not a quorum"
         return (block(Check.QUORUM_MISSING, "", what, ""),)
     obstacles = (*_check_admission(live, peers, aided=aided), *_check_other_members(facts, peers, aided=aided))
-    if any({host, peers[0].host} <= side.serving.keys() for side in roster.sides):
+    if any({host, peers[0].host} <= side.serving.keys() for side in membership.sides):
         what = f"its member is healthy: it responds at revision {facts.member.revision} and has a quorum"
         return (block(Check.MEMBER_HEALTHY, host, what, "name the failed member", can_override=True), *obstacles)
     return obstacles
@@ -112,19 +112,19 @@ def _check_admission(other: LiveMember, peers: Sequence[HostFacts], *, aided: bo
         yield block(Check.ETCD_AUTH, "", what, f"switch it off until the member has joined; {disable}")
 
 
-def agent_can_join(roster: Roster, host: str) -> bool:
+def agent_can_join(membership: Membership, host: str) -> bool:
     """Return whether an agent, which acts inside etcd's pod and on its manifest, could replace this member."""
-    facts = roster.facts[host]
+    facts = membership.facts[host]
     if facts.markers.hold:  # the pod cannot start
         return False
-    others = (peer.member.live for peer in healthy_peers(roster, host).values())
+    others = (peer.member.live for peer in healthy_peers(membership, host).values())
     return not any(live and _initial_cluster_differs(facts, live) for live in others)
 
 
-def check_join_past_agent(roster: Roster, host: str) -> Iterator[Finding]:
+def check_join_past_agent(membership: Membership, host: str) -> Iterator[Finding]:
     """Say that this program adds the member although the distribution has an agent, or block if that is unsafe."""
-    peers = list(healthy_peers(roster, host).values())
-    facts = roster.facts[host]
+    peers = list(healthy_peers(membership, host).values())
+    facts = membership.facts[host]
     etcd = facts.member.config
     if etcd is None or not peers:
         return  # other checks report both cases
@@ -139,7 +139,9 @@ def check_join_past_agent(roster: Roster, host: str) -> Iterator[Finding]:
         yield block(Check.AGENT_JOINS, host, what, "let etcd's pod start there once, and run `join` again")
     else:
         yield warn(Check.AGENT_JOINS, host, what, "this run stops the agent there, and adds the member itself")
-        yield from check_manual_strategy(roster.inventory, roster.facts, RestoreMethod("manual", brings_tool=True))
+        yield from check_manual_strategy(
+            membership.inventory, membership.facts, RestoreMethod("manual", brings_tool=True)
+        )
 
 
 def _initial_cluster_differs(facts: HostFacts, live: LiveMember) -> bool:

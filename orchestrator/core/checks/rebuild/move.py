@@ -167,13 +167,15 @@ def check_endpoint(
     reachable = {address for address in own if not is_loopback(address)}
     hosts: dict[Finding, list[str]] = {}
     for host, view in views.items():
-        if finding := _judge_view(host, view, lost, move, reachable):
+        if finding := _evaluate_view(host, view, lost, move, reachable):
             hosts.setdefault(finding, []).append(host)
     for finding, names in hosts.items():
         yield on_hosts(finding, names)
 
 
-def _judge_view(host: str, view: EndpointView | None, lost: LostCluster, move: Move, own: set[str]) -> Finding | None:
+def _evaluate_view(
+    host: str, view: EndpointView | None, lost: LostCluster, move: Move, own: set[str]
+) -> Finding | None:
     targets = ", ".join(successor.address for successor in move.successors)
     if view is None:
         what = "where it looks for the API server: the host did not tell"
@@ -198,11 +200,11 @@ def _judge_view(host: str, view: EndpointView | None, lost: LostCluster, move: M
     elif view.addresses <= own:
         return None
     else:
-        return _judge_balancer(host, view, lost, move)
+        return _evaluate_balancer(host, view, lost, move)
     return block(Check.API_ENDPOINT, "", what, remedy, can_override=True)
 
 
-def _judge_balancer(host: str, view: EndpointView, lost: LostCluster, move: Move) -> Finding | None:
+def _evaluate_balancer(host: str, view: EndpointView, lost: LostCluster, move: Move) -> Finding | None:
     # A balancer in a static pod cannot answer yet: the run itself starts it.
     balancers = {each.host: lost.masters[each.model].balancer for each in move.successors}
     is_local = all(map(is_loopback, view.addresses))

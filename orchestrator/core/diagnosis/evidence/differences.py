@@ -131,12 +131,12 @@ def compare_with_past(host: str, traces: Traces) -> Iterator[Lead]:
     """Compare a host with its mirror pods, and with the backup."""
     pasts = {"its mirror pod had": MasterSettings(pod_settings(_pods_before_change(host, traces)))}
     if traces.backup:
-        pasts["the backup has"] = traces.backup.of_node(traces.clues.inventory.host(host).node)
-    today = traces.settings[host]
+        pasts["the backup has"] = traces.backup.of_node(traces.observations.inventory.host(host).node)
+    current = traces.settings[host]
     for source, past in pasts.items():
         # A working peer is the better guide to what the masters share.
-        shared = compare(today, past).differences if traces.working else ()
-        for difference in compare_over_time(today, past):
+        shared = compare(current, past).differences if traces.working else ()
+        for difference in compare_over_time(current, past):
             if difference not in shared:
                 lead = _setting_lead(host, difference, source, traces)
                 # Every intended edit differs from the past too, so a later change is the better suspect.
@@ -201,11 +201,11 @@ def _other_manifests(host: str, traces: Traces) -> Iterator[Lead]:
 
 
 def _pods_of(host: str, traces: Traces) -> dict[str, StaticPod]:
-    return {pod.component: pod for pod in traces.clues.facts[host].pods if pod.component}
+    return {pod.component: pod for pod in traces.observations.facts[host].pods if pod.component}
 
 
 def _lost_manifest(host: str, pod: StaticPod, traces: Traces) -> Lead:
-    directory = traces.clues.inventory.host(host).paths.manifests
+    directory = traces.observations.inventory.host(host).paths.manifests
     path = posixpath.join(directory, pod.file or f"{pod.name}.yaml")
     states = traces.files_of(host)
     if path in states.files:

@@ -32,7 +32,7 @@ def needs_evidence(traces: Traces, verdict: Verdict) -> bool:
     return verdict.step not in _SELF_EXPLAINING and not slow.issuperset(traces.suffering)
 
 
-def has_proven_cause(state: ClusterState, verdict: Verdict) -> bool:
+def has_confirmed_cause(state: ClusterState, verdict: Verdict) -> bool:
     """Return whether the verdict explains the fault. A check's finding may only stand beside the real cause."""
     is_only_a_finding = any(defect.cause == verdict.cause for defect in state.defects)
     has_unexplained = any(service.fault and not service.fault.has_repair for service in state.services)
@@ -44,10 +44,10 @@ def has_proven_cause(state: ClusterState, verdict: Verdict) -> bool:
 def file_queries(traces: Traces) -> dict[str, Script]:
     queries = {}
     for name, settings in traces.settings.items():
-        host = traces.clues.inventory.host(name)
-        logins = {path for path, problem in traces.clues.facts[name].needs.logins if not problem}
+        host = traces.observations.inventory.host(name)
+        logins = {path for path, problem in traces.observations.facts[name].needs.logins if not problem}
         files = traces.named_files(name) | logins
-        queries[name] = file_states_query(host, traces.clues.facts[name], files, _key_pairs(settings))
+        queries[name] = file_states_query(host, traces.observations.facts[name], files, _key_pairs(settings))
     return queries
 
 
@@ -58,9 +58,9 @@ def _key_pairs(settings: MasterSettings) -> Iterator[tuple[str, str]]:
 
 
 def mirror_queries(traces: Traces) -> dict[str, Script]:
-    masters = traces.clues.masters
+    masters = traces.observations.masters
     configs = [facts.member.config for facts in masters.values() if facts.member.config]
-    hosts = [traces.clues.inventory.host(name) for name in traces.suffering if name in masters]
+    hosts = [traces.observations.inventory.host(name) for name in traces.suffering if name in masters]
     return {host.name: stored_pods_query(host, configs) for host in hosts}
 
 

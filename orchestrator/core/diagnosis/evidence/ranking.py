@@ -31,8 +31,8 @@ def weigh_evidence(traces: Traces, said: str, *, has_cause: bool) -> tuple[Indic
     if has_cause:
         return tuple(map(_word, _beside_cause(groups)))
     chosen = _varied(groups)[:_MAX_LEADS]
-    complaints = _merge_hosts(_complaints(traces, said))[:1]
-    return (*map(_word, chosen + complaints), *map(Indication, traces.gaps))
+    error_messages = _merge_hosts(_error_messages(traces, said))[:1]
+    return (*map(_word, chosen + error_messages), *map(Indication, traces.gaps))
 
 
 def _beside_cause(groups: list[list[Lead]]) -> list[list[Lead]]:
@@ -53,13 +53,13 @@ def _all_leads(traces: Traces) -> Iterator[Lead]:
     yield from traces.actions
 
 
-def _complaints(traces: Traces, said: str) -> Iterator[Lead]:
-    for (host, component), symptoms in traces.clues.symptoms.items():
-        message = symptoms.log.fatal or next(iter(symptoms.log.complaints), None)
+def _error_messages(traces: Traces, said: str) -> Iterator[Lead]:
+    for (host, component), symptoms in traces.observations.symptoms.items():
+        message = symptoms.log.fatal or next(iter(symptoms.log.error_messages), None)
         if message and message in said:
             return
         if message:
-            yield Lead(Rank.COMPLAINT, host, f'{component} last complained: "{message}"')
+            yield Lead(Rank.ERROR_MESSAGE, host, f'{component} last complained: "{message}"')
 
 
 def _merge_hosts(leads: Iterable[Lead]) -> list[list[Lead]]:

@@ -9,8 +9,8 @@ from enum import IntEnum, auto
 from functools import cached_property
 from typing import NamedTuple
 
-from orchestrator.core.diagnosis.clues import Clues
 from orchestrator.core.diagnosis.observations.file_states import FileStates
+from orchestrator.core.diagnosis.observed import Observations
 from orchestrator.core.diagnosis.state import ClusterState, ServiceKind, Weight
 from orchestrator.core.hosts.flags import input_files
 from orchestrator.core.hosts.kubelet import StaticPod
@@ -30,7 +30,7 @@ class Rank(IntEnum):
     CHANGE = auto()
     OLD_DIFFERENCE = auto()  # the cluster has probably worked with it
     MINOR_CHANGE = auto()  # such as that of a workload
-    COMPLAINT = auto()
+    ERROR_MESSAGE = auto()
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,7 +78,7 @@ class Traces:
         gaps: A sentence for each source that could not be read.
     """
 
-    clues: Clues
+    observations: Observations
     state: ClusterState
     files: Mapping[str, FileStates] = field(default_factory=dict)
     mirrored: Mapping[str, Sequence[MirroredPod]] = field(default_factory=dict)
@@ -89,9 +89,9 @@ class Traces:
     @cached_property
     def settings(self) -> dict[str, MasterSettings]:
         """The settings of each host of the control plane that has answered, except for empty machines."""
-        names = [host.name for host in self.clues.inventory.hosts_to_stop]
-        examined = self.clues.facts.keys() - {member.host for member in self.state.members if member.is_empty}
-        return {name: host_settings(self.clues.facts[name]) for name in names if name in examined}
+        names = [host.name for host in self.observations.inventory.hosts_to_stop]
+        examined = self.observations.facts.keys() - {member.host for member in self.state.members if member.is_empty}
+        return {name: host_settings(self.observations.facts[name]) for name in names if name in examined}
 
     @cached_property
     def suffering(self) -> list[str]:
@@ -122,8 +122,8 @@ class Traces:
 
     def peers_of(self, host: str) -> list[str]:
         """Return the other hosts with the same role."""
-        role = self.clues.inventory.host(host).role
-        alike = (name for name in self.settings if self.clues.inventory.host(name).role is role)
+        role = self.observations.inventory.host(host).role
+        alike = (name for name in self.settings if self.observations.inventory.host(name).role is role)
         return [name for name in alike if name != host]
 
     def reference_for(self, host: str) -> str | None:
@@ -138,7 +138,7 @@ class Traces:
 
     def manifest_of(self, host: str, component: str) -> str:
         """Return the path of a component's manifest, or an empty string if the host has none."""
-        return next((pod.path for pod in self.clues.facts[host].pods if pod.component == component), "")
+        return next((pod.path for pod in self.observations.facts[host].pods if pod.component == component), "")
 
     def difference(self, host: str, what: str, path: str, advice: str = "") -> Lead:
         """Return the lead for a difference, which is as old as the file that has it."""

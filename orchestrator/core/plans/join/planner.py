@@ -14,7 +14,7 @@ from orchestrator.core import timeouts
 from orchestrator.core.checks.join.member import agent_can_join
 from orchestrator.core.hosts.distro import Distro
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.hosts.roster import Roster
+from orchestrator.core.hosts.membership import Membership
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.plan import Phase, Probe, Step, ToolFile
 from orchestrator.core.model.step_name import PhaseName, StepName
@@ -46,7 +46,7 @@ class JoinPlanner:
             claim_phase(self._masters, self.laptop),
             safeguard_phase(tuple(master for master in self._masters if master.name != self.host), self.distro),
         )
-        if self.distro.etcd.aided and agent_can_join(Roster(self.inventory, self.facts_by_host), self.host):
+        if self.distro.etcd.aided and agent_can_join(Membership(self.inventory, self.facts_by_host), self.host):
             title = "prove that all members agree"
             start = Phase(name=PhaseName.START, title=title, barrier=self._equal_data_probe, destructive=True)
             return (*before, self._agent_phase(), start, self._release_phase())
@@ -87,7 +87,7 @@ class JoinPlanner:
             host=master.name,
             title=title,
             act=request,
-            done_if=probe_one(master, is_replaced, wait_s=timeouts.PROOF_WAIT_S),
+            done_if=probe_one(master, is_replaced, wait_s=timeouts.VERIFICATION_WAIT_S),
             rerunnable=True,
         )
         phase_title = "remove the member, and let it rejoin the others"

@@ -22,7 +22,7 @@ from orchestrator.core.hosts.network import peer_address
 from orchestrator.core.hosts.queries import client_values, peer_values
 from orchestrator.core.hosts.start_requirements import etcd_binary_values
 from orchestrator.core.model.call import Exec
-from orchestrator.core.model.plan import Judge, Order, Phase, Probe, Push, Step, ToolFile
+from orchestrator.core.model.plan import Evaluator, Order, Phase, Probe, Push, Step, ToolFile
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.api import ApiStartPlanner
 from orchestrator.core.plans.master import Master
@@ -83,7 +83,9 @@ class RejoinPlanner:
         start_step = call_step(StepName.START_SERVICES, failed, "start the member", start)
         # The promotion runs on another host, where it would not see why the member has exited.
         responds = Probe(
-            looks=equal_data_probe((failed,), {}, serving=True).looks, judge=Judge.STARTED, wait_s=timeouts.PROOF_WAIT_S
+            looks=equal_data_probe((failed,), {}, serving=True).looks,
+            judge=Evaluator.STARTED,
+            wait_s=timeouts.VERIFICATION_WAIT_S,
         )
         steps.append(start_step.model_copy(update={"done_if": responds}))
         steps += [self._promote_step()] if self.joins_as_learner else []
@@ -107,7 +109,7 @@ class RejoinPlanner:
         values["peer_ca"] = peer.etcd.peer_tls.ca
         title = "let the new member vote, once it has the others' data"
         return script_step(
-            StepName.START_PROMOTE, peer, title, values, timeout_s=timeouts.PROOF_WAIT_S, rerunnable=True
+            StepName.START_PROMOTE, peer, title, values, timeout_s=timeouts.VERIFICATION_WAIT_S, rerunnable=True
         )
 
     def api_phases(self) -> tuple[Phase, ...]:

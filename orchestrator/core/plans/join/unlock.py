@@ -26,7 +26,7 @@ def is_replacement(plan: Plan) -> bool:
 
 def plan_unlock_replacement(target: UndoTarget) -> tuple[Phase, ...]:
     run = target.plan.run
-    hosts = {host.name: RunHost(host, target.run) for host in target.inventory.masters if host.name in target.claims}
+    hosts = {host.name: RunHost(host, target.run) for host in target.inventory.masters if host.name in target.run_locks}
     if not hosts:
         raise RefusedError(f"run {run} holds no master", suggest_command("status", run))
     title = "revoke the token, or let it expire if the API server is down"

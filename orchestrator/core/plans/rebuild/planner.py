@@ -28,7 +28,7 @@ from orchestrator.core.text import join_names
 
 
 @dataclass(frozen=True, slots=True)
-class Outfit:
+class ControlPlaneFiles:
     """The files with which each host can run the control plane.
 
     Attributes:
@@ -56,7 +56,7 @@ class RebuildPlanner:
     """
 
     restore: RestorePlanner
-    outfit: Outfit
+    outfit: ControlPlaneFiles
     present: Mapping[str, HostFacts]
     changes: Mapping[str, HostFileSet]
     needs: Mapping[str, HostNeeds] = field(default_factory=dict)
@@ -114,10 +114,10 @@ class RebuildPlanner:
                 yield from stage_file_steps(machine, change, StepName.STAGE_FILES)
                 yield from self._preparation_steps(machine)
             case PhaseName.STOP:
-                steps = services.stop_steps(self._as_today(machine))
+                steps = services.stop_steps(self._with_current_facts(machine))
                 yield from (step for step in steps if step.name != StepName.STOP_HOLD)
             case PhaseName.DOWN:
-                yield from services.down_steps(self._as_today(machine))
+                yield from services.down_steps(self._with_current_facts(machine))
             case PhaseName.COMMIT:
                 yield write_step(machine, change, self._detour(machine))
                 values = {"units": self._units_to_enable(machine)}
@@ -140,7 +140,7 @@ class RebuildPlanner:
             title = f"create {machine.etcd.data}, unless it exists"
             yield script_step(StepName.STAGE_DIRECTORY, machine, title, values, rerunnable=True)
 
-    def _as_today(self, machine: Machine) -> Machine:
+    def _with_current_facts(self, machine: Machine) -> Machine:
         present = self.present[machine.name]
         return replace(machine, facts=replace(machine.facts, pods=present.pods, machine=present.machine))
 

@@ -88,7 +88,7 @@ def _revert_steps(target: UndoTarget, master: Master) -> Iterable[Step]:
 
 def _restart_phase(target: UndoTarget) -> Phase:
     """Return the phase that starts etcd on its old data. It waits for a quorum only if there was one before the run."""
-    barrier = probe_all(target.masters, target.running_query, wait_s=timeouts.PROOF_WAIT_S)
+    barrier = probe_all(target.masters, target.running_query, wait_s=timeouts.VERIFICATION_WAIT_S)
     if target.plan.had_quorum:
         barrier = target.agreement_probe(target.masters, on_old_data=True)
     steps = (
@@ -125,7 +125,7 @@ def plan_unlock(target: UndoTarget) -> tuple[Phase, ...]:
     has_stopped_services = target.has_phase_started(PhaseName.STOP) or target.holds or target.down
     if has_stopped_services and target.plan.kind is not PlanKind.JOIN:
         raise target.refused("has begun to stop services: resume it, or see `status` for the other ways", "resume")
-    claimed = tuple(master for master in target.masters if master.name in target.claims)
+    claimed = tuple(master for master in target.masters if master.name in target.run_locks)
     if not claimed:
         raise RefusedError(f"run {target.plan.run} holds no master", suggest_command("status", target.plan.run))
     steps = tuple(step for master in claimed for step in (*_cleanup_steps(target, master), undo_release_step(master)))

@@ -36,7 +36,7 @@ def plan_finish(target: UndoTarget) -> tuple[Phase, ...]:
     """
     masters = target.masters
     # One released master is enough: a master that was replaced after the run has no record of the run at all.
-    if target.claims or not any(leftovers.released for leftovers in target.leftovers.values()):
+    if target.run_locks or not any(leftovers.released for leftovers in target.leftovers.values()):
         raise target.refused("is still open", "resume")
     # A `join` run can be cleaned up even if other masters have not joined yet.
     if target.plan.kind is not PlanKind.JOIN:

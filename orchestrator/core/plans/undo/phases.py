@@ -22,7 +22,7 @@ from orchestrator.core.plans.leases import FOREIGN_SERVER_CHECKS, LeasePlanner, 
 from orchestrator.core.plans.master import Machine, Master, RunHost
 from orchestrator.core.plans.resolve import remove_names_step
 from orchestrator.core.plans.services import release_order, start_member_steps
-from orchestrator.core.plans.steps import claim_query, probe_all, probe_one, script_step
+from orchestrator.core.plans.steps import probe_all, probe_one, run_lock_query, script_step
 from orchestrator.core.plans.undo.target import UndoTarget
 from orchestrator.core.plans.volumes import HookContext, hook_note, hook_steps, pause_step
 from orchestrator.core.runs.late import late_marker
@@ -66,7 +66,7 @@ def undo_claim_phase(target: UndoTarget, masters: Sequence[RunHost], *, takes_ov
         title if takes_over else "claim the hosts",
         steps,
         order=Order.SEQUENCE,
-        barrier=probe_all(ordered, claim_query),
+        barrier=probe_all(ordered, run_lock_query),
     )
 
 

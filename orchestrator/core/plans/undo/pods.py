@@ -10,31 +10,31 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.hosts.pods import HostPod, PodCensus
+from orchestrator.core.hosts.pods import HostPod, PodListing
 from orchestrator.core.hosts.replaced_pods import must_not_run_twice
 from orchestrator.core.inventory.inventory import Inventory
-from orchestrator.core.model.parking import ParkedPod, Parking, Rival
+from orchestrator.core.model.parking import ParkedPod, Parking, ReplacementPod
 from orchestrator.core.model.plan import Phase, Plan
 from orchestrator.core.plans.pod_hints import UID_DIGITS
 from orchestrator.core.plans.pods import complete_parking
 from orchestrator.core.runs.parked_pods import can_release
 
 
-def rollback_census(
+def rollback_pod_listing(
     restore: Plan,
     inventory: Inventory,
     facts_by_host: Mapping[str, HostFacts],
     pods_by_host: Mapping[str, Sequence[HostPod]],
     *,
     has_replaced_pods: bool,
-) -> PodCensus:
+) -> PodListing:
     """Return today's pods, and those that the old data knows: the pods that the plan of the restore found.
 
     If pods were replaced after that plan, the old data may lack a pod that the plan found, and that the restore has
     started again. Then no pod that must not run twice counts as known.
     """
     if restore.parking is None:  # every worker has recorded its own pods
-        return PodCensus(pods_by_host, volumes=restore.volumes)
+        return PodListing(pods_by_host, volumes=restore.volumes)
     recreated = set(restore.parking.recreated)
     unbound = set(restore.parking.unbound)
     known_by_node = {}
@@ -52,10 +52,10 @@ def rollback_census(
         known_by_node[host.node] = sorted(known)
         if newer := exclusive - known:
             stopping[host.name] = tuple(sorted(newer))
-    census = PodCensus(pods_by_host, known_by_node, restore.volumes, restore.parking.sidecars)
+    pod_listing = PodListing(pods_by_host, known_by_node, restore.volumes, restore.parking.sidecars)
     parked = _with_awaited_hosts(restore.parking.parked_before, inventory, pods_by_host, stopping)
     parking = Parking(pods=parked, stopping=stopping, recreated=restore.parking.recreated)
-    return replace(census, parking=complete_parking(parking, inventory, facts_by_host, census))
+    return replace(pod_listing, parking=complete_parking(parking, inventory, facts_by_host, pod_listing))
 
 
 def _with_awaited_hosts(
@@ -79,7 +79,7 @@ def _with_awaited_hosts(
 
     def with_hosts(pod: ParkedPod) -> ParkedPod:
         awaited = unobserved | hosts_by_namespace[pod.name.partition("/")[0]]
-        return pod.model_copy(update={"rivals": tuple(Rival(host=host) for host in sorted(awaited))})
+        return pod.model_copy(update={"rivals": tuple(ReplacementPod(host=host) for host in sorted(awaited))})
 
     return tuple(map(with_hosts, parked))
 

@@ -11,8 +11,8 @@ from dataclasses import dataclass, field
 
 from orchestrator.core import timeouts
 from orchestrator.core.hosts.distro import Distro
-from orchestrator.core.hosts.host_facts import Claim, HostFacts
-from orchestrator.core.hosts.pods import PodCensus
+from orchestrator.core.hosts.host_facts import HostFacts, RunLock
+from orchestrator.core.hosts.pods import PodListing
 from orchestrator.core.inventory.declared import Restart
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.call import Script
@@ -28,7 +28,7 @@ from orchestrator.core.plans.workers import with_rollback_restart
 from orchestrator.core.runs.down import DownComponents
 from orchestrator.core.runs.late import late_masters
 from orchestrator.core.runs.markers import all_records, has_phase_started
-from orchestrator.core.runs.way_out import KEEP_RUNNING
+from orchestrator.core.runs.unresumable import KEEP_RUNNING
 from orchestrator.core.text import agree, join_names, pluralize
 from orchestrator.core.timeouts import RESTART_S
 from orchestrator.errors import RefusedError, suggest_command
@@ -74,11 +74,11 @@ class UndoTarget:
     laptop: str
     records: Mapping[str, Sequence[ActionRecord]]
     leftovers: Mapping[str, RunLeftovers]
-    claims: Mapping[str, Claim] = field(default_factory=dict)
+    run_locks: Mapping[str, RunLock] = field(default_factory=dict)
     holds: Mapping[str, str] = field(default_factory=dict)
     other_leftovers: Mapping[str, Mapping[str, RunLeftovers]] = field(default_factory=dict)
     down: DownComponents = field(default_factory=dict)
-    pods: PodCensus = field(default_factory=PodCensus)
+    pods: PodListing = field(default_factory=PodListing)
 
     @property
     def masters(self) -> tuple[Master, ...]:
@@ -341,7 +341,7 @@ def estimate_undo(kind: PlanKind, target: UndoTarget) -> Estimate:
         inventory = with_rollback_restart(target.inventory)
         if target.rollback_has_no_quorum:
             inventory = inventory.with_restart(Restart.NONE)
-        pods = target.pods if target.may_stop_pods else PodCensus()
+        pods = target.pods if target.may_stop_pods else PodListing()
         restore = estimate_restore(
             inventory, target.plan.snapshot, target.facts_by_host, target.plan.strategy, pods=pods
         )

@@ -42,7 +42,7 @@ from orchestrator.core.text import (
     split_reason,
     with_alias,
 )
-from orchestrator.errors import NextStep, OrchestratorError, UnprovenError, suggest_command
+from orchestrator.errors import NextStep, OrchestratorError, UnverifiedError, suggest_command
 
 
 @dataclass(frozen=True)
@@ -81,15 +81,15 @@ class BackupResult(Summary):
 
     @property
     def error(self) -> OrchestratorError | None:
-        if self.comparison and not self.comparison.is_proven:
+        if self.comparison and not self.comparison.is_verified:
             text = f"the masters' backups differ, or could not be compared: {self.comparison.description}"
             # For masters of different clusters, `check` suggests this very backup.
-            return UnprovenError(
+            return UnverifiedError(
                 text, None if self.comparison.is_split else suggest_command("check", compare_data=True)
             )
         if self.secrets and self.secrets.failed:
             text = f"{self.secrets.path} lacks {', '.join(self.secrets.failed)}"
-            return UnprovenError(text, suggest_command("check"))
+            return UnverifiedError(text, suggest_command("check"))
         return self.retention_error
 
     def lines(self) -> Lines:

@@ -52,7 +52,7 @@ def _etcd(member: Member, state: ClusterState) -> str:
 
 
 def _data(member: Member, state: ClusterState) -> str:
-    if member.data is Data.UNKNOWN or (state.rivals and member.data is Data.FOREIGN):
+    if member.data is Data.UNKNOWN or (state.split_sides and member.data is Data.FOREIGN):
         word = "present" if member.written_s else _UNKNOWN
     elif state.loss and member.serves:
         word = "emptied" if state.loss.at else _FLAWS[Flaw.NEW]
@@ -190,7 +190,7 @@ def _source_json(source: Source) -> SourceEntry:
 
 
 def _candidate_json(source: Source, state: ClusterState) -> CandidateEntry:
-    holdings = source.holdings
+    data_summary = source.data_summary
     first = next(filter(source.has_same_objects, state.candidates))
     same_as = None if first is source else first.address
     until_utc = format_utc(source.reach_s) if source.reach_s else None
@@ -198,8 +198,8 @@ def _candidate_json(source: Source, state: ClusterState) -> CandidateEntry:
         kind=source.kind,
         address=source.address,
         until_utc=until_utc,
-        nodes=len(holdings.facts.nodes) if holdings else None,
-        objects=holdings.objects if holdings else None,
+        nodes=len(data_summary.facts.nodes) if data_summary else None,
+        objects=data_summary.objects if data_summary else None,
         flaw=source.flaw,
         same_as=same_as,
     )

@@ -12,7 +12,7 @@ from typing import Literal
 
 from orchestrator.core.model.replay import ReplayFacts
 from orchestrator.core.objects.deletions import FINISH_DELETION_OVERRIDE, Deletions, describe_danger
-from orchestrator.core.objects.displaced_claims import ClaimSteps
+from orchestrator.core.objects.displaced_pvcs import PvcSteps
 from orchestrator.core.objects.recovery import (
     NAMESPACES,
     RecoveryAction,
@@ -21,7 +21,7 @@ from orchestrator.core.objects.recovery import (
     RecoveryPlan,
 )
 from orchestrator.core.objects.resource_names import kubectl_name, kubectl_resource
-from orchestrator.core.objects.way_out import Instruction
+from orchestrator.core.objects.unblock import Instruction
 from orchestrator.core.report.objects.undo import (
     FurtherUndo,
     KeptObject,
@@ -304,7 +304,7 @@ class RecoveryResult(Summary, Suggesting):
     kubectl: KubectlCommand = field(default_factory=lambda: KubectlCommand(()))
     deletions: Deletions = field(default_factory=Deletions)
     steps: tuple[Instruction, ...] = ()
-    claim_steps: tuple[ClaimSteps, ...] = ()
+    pvc_steps: tuple[PvcSteps, ...] = ()
     error: OrchestratorError | None = None
     is_preview: bool = False
     endangered: tuple[ObjectKey, ...] = ()
@@ -339,7 +339,7 @@ class RecoveryResult(Summary, Suggesting):
         return (*recovery_result_lines(self.plan, self.outcome), *undo, *hints, *ending)
 
     def _advice(self) -> Iterator[tuple[str, str]]:
-        yield from self._claim_lines()
+        yield from self._pvc_lines()
         if self.endangered and self.outcome is None and self.error is None:
             yield "warning", f"{describe_danger(self.endangered)}; that takes --override {FINISH_DELETION_OVERRIDE}"
         if self.steps:
@@ -353,8 +353,8 @@ class RecoveryResult(Summary, Suggesting):
             return self.render(step)
         return self.kubectl.line(*step.arguments, output_file=str(step.options.get("output_file", "")))
 
-    def _claim_lines(self) -> Iterator[tuple[str, str]]:
-        for steps in self.claim_steps:
+    def _pvc_lines(self) -> Iterator[tuple[str, str]]:
+        for steps in self.pvc_steps:
             yield "volume data", f"to get it back, run these on {self.cluster} in order, and stop if one fails:"
             yield from (("first", text) for text in steps.preconditions)
             yield from (("", self._text(step)) for step in steps.commands)
@@ -366,8 +366,8 @@ class RecoveryResult(Summary, Suggesting):
         if self.undo:
             added |= self.undo.document_parts(self.render)
         added["endangered"] = tuple(map(kubectl_name, self.endangered))
-        added["claim_commands"] = tuple(self._text(step) for steps in self.claim_steps for step in steps.commands)
-        added["claim_preconditions"] = tuple(text for steps in self.claim_steps for text in steps.preconditions)
+        added["claim_commands"] = tuple(self._text(step) for steps in self.pvc_steps for step in steps.commands)
+        added["claim_preconditions"] = tuple(text for steps in self.pvc_steps for text in steps.preconditions)
         added["steps"] = tuple(
             ManualStep(text=self._text(step), is_command=isinstance(step, NextStep)) for step in self.steps
         )

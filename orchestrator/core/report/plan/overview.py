@@ -193,7 +193,7 @@ def identity_lines(plan: Plan) -> Lines:
             ("taken from", f"members {names}, cluster version {version}"),
             *_copy_lines(plan),
             *_bump_lines(plan),
-            *_proof_lines(plan),
+            *_verification_lines(plan),
             *_id_lines(plan),
         ]
     return tuple((label, printable(value)) for label, value in lines)
@@ -220,7 +220,7 @@ def _bump_lines(plan: Plan) -> Lines:
     return (("revisions", f"raised by {bump.amount:,} to {bump.revision}, older ones compacted: watchers list again"),)
 
 
-def _proof_lines(plan: Plan) -> Lines:
+def _verification_lines(plan: Plan) -> Lines:
     if restored := plan.restored:
         return (("proof", f"every member must report HashKV {restored.hash_kv} at revision {restored.revision}"),)
     return ()

@@ -54,7 +54,7 @@ def _parked_lines(pods: Sequence[ParkedPod], *, shows_all: bool) -> Lines:
 
 def describe_parking(pod: ParkedPod) -> str:
     release = f"starts on {pod.node}" if pod.node else "is made anew, because its Node has left,"
-    if hosts := sorted({rival.host for rival in pod.rivals}):
+    if hosts := sorted({replacement.host for replacement in pod.rivals}):
         return f"pod {pod.name} {release} when its newer pod on {join_names(hosts)} has ended"
     return f"pod {pod.name} {release} when the API is back"
 

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from orchestrator.core.model.call import Exec, Script
 from orchestrator.core.model.hooks import Hook, LocalHook
-from orchestrator.core.model.plan import Judge, Order, Pause, Phase, Plan, Probe, Push, Reboot, Step
+from orchestrator.core.model.plan import Evaluator, Order, Pause, Phase, Plan, Probe, Push, Reboot, Step
 from orchestrator.core.report.output import Lines
 from orchestrator.core.report.plan.overview import describe_hosts
 from orchestrator.core.text import MAX_LISTED, format_duration, format_size, pluralize, printable, shell_line
@@ -33,7 +33,7 @@ def condition_lines(plan: Plan, phase: Phase) -> Lines:
     if phase.order is Order.ROLLING and any(step.requires for step in phase.steps):
         lines.append(("first", "each host's kubelet must reach a ready API server"))
     step_probes = (step.done_if for step in phase.steps if step.done_if)
-    if node_probe := next((probe for probe in step_probes if probe.judge is Judge.NODE), None):
+    if node_probe := next((probe for probe in step_probes if probe.judge is Evaluator.NODE), None):
         lines.append(("each", describe_probe(plan, node_probe)))
     if awaited := next((step.awaits for step in phase.steps if step.awaits), None):
         lines.append(
@@ -125,20 +125,20 @@ def describe_probe(plan: Plan, probe: Probe) -> str:
     """Describe what a probe checks, on which hosts, and how long it may take."""
     hosts = tuple(dict.fromkeys(query.host for query in probe.looks))
     match probe.judge:
-        case Judge.AGREE | Judge.MEMBER:
+        case Evaluator.AGREE | Evaluator.MEMBER:
             description = (
                 f"HashKV {probe.expect['hash_kv']} at revision {probe.expect['revision']} and a new raft log on "
                 f"{describe_hosts(plan, hosts)}"
             )
-            if probe.judge is Judge.AGREE:
+            if probe.judge is Evaluator.AGREE:
                 description += "; one cluster id, a quorum, and no restore scheduled"
-        case Judge.EQUAL:
+        case Evaluator.EQUAL:
             description = f"one HashKV at one revision on {describe_hosts(plan, hosts)}; one cluster id, a quorum"
             if cluster_id := probe.expect.get("cluster_id"):
                 description += f"; the cluster id is {cluster_id}, as before"
-        case Judge.NODE:
+        case Evaluator.NODE:
             description = "the host has restarted, and its Node has been Ready since"
-        case Judge.EXIT:
+        case Evaluator.EXIT:
             conditions_checked = dict.fromkeys(_describe_query(plan, query.call) for query in probe.looks)
             description = f"on {describe_hosts(plan, hosts)}: {'; '.join(conditions_checked)}"
     since = f" since phase {probe.since}" if probe.since else ""

@@ -17,7 +17,7 @@ from collections.abc import Iterator, Mapping
 
 from orchestrator.core.model.call import Exec, Script
 from orchestrator.core.model.hooks import Hook, LocalHook
-from orchestrator.core.model.plan import Judge, Pause, Phase, Plan, Probe, Push, Query, Reboot, Step
+from orchestrator.core.model.plan import Evaluator, Pause, Phase, Plan, Probe, Push, Query, Reboot, Step
 from orchestrator.core.model.script_header import COMMAND_FIXES, COMPLETE_PATH, shell_assignments
 from orchestrator.core.scripts import FUNCTION_TEMPLATES
 
@@ -163,10 +163,12 @@ def _check_files(plan: Plan, name: str, probe: Probe) -> Iterator[tuple[str, str
     whether all members are checked together.
     """
     expected = ""
-    if probe.judge in (Judge.MEMBER, Judge.AGREE):
-        together = " all" if probe.judge is Judge.AGREE else ""
+    if probe.judge in (Evaluator.MEMBER, Evaluator.AGREE):
+        together = " all" if probe.judge is Evaluator.AGREE else ""
         expected = f" {probe.expect['hash_kv']} {probe.expect.get('cluster_id', '-')}{together}"
-    queries = probe.looks[:1] if probe.judge is Judge.NODE else probe.looks  # the operator checks the Node with kubectl
+    queries = (
+        probe.looks[:1] if probe.judge is Evaluator.NODE else probe.looks
+    )  # the operator checks the Node with kubectl
     for number, query in enumerate(queries):
         header = f"# {math.ceil(query.call.timeout_s)} {math.ceil(probe.wait_s)} "
         yield query.host, f"checks/{name}/{number}", header + _call_text(plan, query.call, expected)

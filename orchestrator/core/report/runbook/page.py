@@ -18,7 +18,7 @@ from orchestrator.core.inventory.declared import Sudo
 from orchestrator.core.inventory.ssh_command import SshRoute
 from orchestrator.core.model.hooks import LocalHook
 from orchestrator.core.model.packed_plan import print_whole_plan
-from orchestrator.core.model.plan import Judge, Order, Pause, Phase, Plan, Push, Reboot, Step
+from orchestrator.core.model.plan import Evaluator, Order, Pause, Phase, Plan, Push, Reboot, Step
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.report.plan.applications import release_lines
 from orchestrator.core.report.plan.losses import describe_losses
@@ -193,7 +193,7 @@ def _phase_blocks(plan: Plan, phase: Phase, copies: Mapping[str, str]) -> Iterat
     for step in phase.pod_steps:
         yield CommandBlock((step.host,), (f"./step {step.name}",), f"{step.name}: done", "Skip a host that is dead.")
     if phase.barrier:
-        instruction = "All must show the same cluster id." if phase.barrier.judge is Judge.AGREE else ""
+        instruction = "All must show the same cluster id." if phase.barrier.judge is Evaluator.AGREE else ""
         yield _check_block(phase.name, [query.host for query in phase.barrier.looks], instruction)
 
 

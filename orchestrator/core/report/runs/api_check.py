@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from orchestrator.core.proof.api_check import ApiCheckResult
 from orchestrator.core.report.output import Lines
 from orchestrator.core.text import agree, join_names, pluralize, truncate_list
+from orchestrator.core.verification.api_check import ApiCheckResult
 
 _UNCHECKED_ADVICE = (
     "No fault was found, and etcd's data is proven. To check the rest, see with kubectl that the Nodes are Ready and "

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from orchestrator.core.model.proof import RestoredState
-from orchestrator.core.proof.evidence import Evidence, ResourceEvidence, StaleKind
+from orchestrator.core.model.restored_state import RestoredState
 from orchestrator.core.text import pluralize, printable
+from orchestrator.core.verification.evidence import Evidence, ResourceEvidence, StaleKind
 from orchestrator.etcd.keyspace import NEVER_COMPACTED
 
 Row = tuple[str, ...]

@@ -7,7 +7,7 @@ import json
 from orchestrator.core.health.result import ApplicationHealth, FailingWebhook, MissingWorkload
 from orchestrator.core.report.output import Lines
 from orchestrator.core.text import MAX_LISTED, agree, format_duration, join_names, pluralize, shell_line, truncate_list
-from orchestrator.errors import NextStep, UnprovenError, suggest_external
+from orchestrator.errors import NextStep, UnverifiedError, suggest_external
 
 NOT_BACK_LABEL = "not back"
 WEBHOOK_LABEL = "webhook"
@@ -15,7 +15,7 @@ UNCONFIRMED_LABEL = "unconfirmed"
 _UNCONFIRMED = "the applications are not confirmed to run"
 
 
-class UnhealthyError(UnprovenError):
+class UnhealthyError(UnverifiedError):
     """The applications do not meet `--require-healthy`."""
 
 

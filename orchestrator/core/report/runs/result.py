@@ -11,11 +11,8 @@ from orchestrator.core.inventory.declared import Restart
 from orchestrator.core.leaders.wording import leader_commands
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.plan import Plan, PlanKind
-from orchestrator.core.model.proof import Proof, RestoredState
+from orchestrator.core.model.restored_state import RestoredState, VerifiedHash
 from orchestrator.core.model.step_name import PhaseName, StepName
-from orchestrator.core.proof.api_check import ApiCheckResult
-from orchestrator.core.proof.evidence import Evidence
-from orchestrator.core.proof.old_pods import RESTART_OLD_PODS
 from orchestrator.core.report.documents import ResultDocument, SuggestedCommand
 from orchestrator.core.report.error import down_json
 from orchestrator.core.report.output import Lines, Suggesting, Summary
@@ -37,7 +34,7 @@ from orchestrator.core.report.runs.health import describe_problems, health_lines
 from orchestrator.core.runs.choices import absent_hosts, restore_choices
 from orchestrator.core.runs.pod_steps import HELD_ADVICE
 from orchestrator.core.runs.result import RunResult
-from orchestrator.core.runs.way_out import KEEP_RUNNING
+from orchestrator.core.runs.unresumable import KEEP_RUNNING
 from orchestrator.core.text import (
     MAX_LISTED,
     format_duration,
@@ -47,6 +44,9 @@ from orchestrator.core.text import (
     printable,
     truncate_list,
 )
+from orchestrator.core.verification.api_check import ApiCheckResult
+from orchestrator.core.verification.evidence import Evidence
+from orchestrator.core.verification.old_pods import RESTART_OLD_PODS
 from orchestrator.errors import NextStep, OrchestratorError, suggest_command, suggest_external
 
 
@@ -81,9 +81,9 @@ class CompletedRun(Summary, Suggesting):
     def late_masters(self) -> tuple[str, ...]:
         """The skipped masters: the verification does not cover them, or their control plane was not started."""
         result = self.result
-        if not result.has_late_master or result.proof is None:
+        if not result.has_late_master or result.verified_hash is None:
             return ()
-        restored = result.proof.members.keys() - result.down.keys()
+        restored = result.verified_hash.members.keys() - result.down.keys()
         return tuple(host for host in self.plan.masters if host not in restored)
 
     @property
@@ -106,10 +106,12 @@ class CompletedRun(Summary, Suggesting):
             lines.append(("downtime", _describe_outage(plan, result)))
         lines.append(("total time", _describe_total_time(result.earlier_s, self.total_s)))
         if plan.restored:
-            lines += _proof_lines(plan, plan.restored, result, self.late_masters)
-        elif proof := result.proof:
-            lines.append(("members", f"{describe_masters(plan)}; cluster id {proof.cluster_id}"))
-            lines.append(("proof", f"HashKV {proof.hash_kv} at revision {proof.revision} on every member"))
+            lines += _verification_lines(plan, plan.restored, result, self.late_masters)
+        elif verified_hash := result.verified_hash:
+            lines.append(("members", f"{describe_masters(plan)}; cluster id {verified_hash.cluster_id}"))
+            lines.append(
+                ("proof", f"HashKV {verified_hash.hash_kv} at revision {verified_hash.revision} on every member")
+            )
         lines += _settings_lines(plan)
         if self.peer_settings:
             lines.append(("settings", self.peer_settings))
@@ -164,7 +166,7 @@ class CompletedRun(Summary, Suggesting):
             left_out=tuple(host.name for host in plan.inventory.left_out),
             late_masters=self.late_masters,
             expected=expected_state(plan),
-            proof=result.proof.as_texts() if result.proof else {},
+            proof=result.verified_hash.as_texts() if result.verified_hash else {},
             evidence=self.evidence,
             api=self.served,
             old_pods=dict(result.old_pods),
@@ -221,17 +223,17 @@ def _same_id_warning(plan: Plan, result: RunResult) -> str:
     """
     old_ids = {master.cluster_id for master in plan.facts if master.cluster_id}
     old_ids |= set() if plan.token else {plan.predicted_ids.cluster}
-    if plan.kind is PlanKind.ROLLBACK or not result.proof or result.proof.cluster_id not in old_ids:
+    if plan.kind is PlanKind.ROLLBACK or not result.verified_hash or result.verified_hash.cluster_id not in old_ids:
         return ""
     return "; never start a member on it yourself: it would join the others and corrupt them"
 
 
-def _proof_lines(plan: Plan, restored: RestoredState, result: RunResult, skipped: tuple[str, ...]) -> Lines:
-    proof = result.proof
-    hash_kv, revision = (proof or restored).hash_kv, (proof or restored).revision
-    origin = "" if proof else ", as an earlier attempt proved"
-    cluster = f"; cluster id {proof.cluster_id}" if proof else ""
-    late = _describe_late_members(proof)
+def _verification_lines(plan: Plan, restored: RestoredState, result: RunResult, skipped: tuple[str, ...]) -> Lines:
+    verified_hash = result.verified_hash
+    hash_kv, revision = (verified_hash or restored).hash_kv, (verified_hash or restored).revision
+    origin = "" if verified_hash else ", as an earlier attempt proved"
+    cluster = f"; cluster id {verified_hash.cluster_id}" if verified_hash else ""
+    late = _describe_late_members(verified_hash)
     members = f"every member except {join_names(skipped)}" if skipped else "every member"
     return (
         ("members", describe_masters(plan) + cluster),
@@ -239,16 +241,16 @@ def _proof_lines(plan: Plan, restored: RestoredState, result: RunResult, skipped
     )
 
 
-def _describe_late_members(proof: Proof | None) -> str:
+def _describe_late_members(verified_hash: VerifiedHash | None) -> str:
     """Name the members that started so late that the snapshot's revision was already compacted.
 
-    Such a member cannot report the snapshot's hash. `core.proof.restored` explains why it is enough to compare that
-    member with the others.
+    Such a member cannot report the snapshot's hash. `core.verification.restored` explains why it is enough to compare
+    that member with the others.
     """
-    if not proof or not proof.late:
+    if not verified_hash or not verified_hash.late:
         return ""
-    late = list(proof.late)
-    revision = proof.members[late[0]].revision
+    late = list(verified_hash.late)
+    revision = verified_hash.members[late[0]].revision
     return f"; {join_names(late)} started late: proven by comparison with the others at revision {revision}"
 
 

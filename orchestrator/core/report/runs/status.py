@@ -8,7 +8,7 @@ from typing import Any, Literal
 
 from pydantic import Field
 
-from orchestrator.core.hosts.host_facts import Claim
+from orchestrator.core.hosts.host_facts import RunLock
 from orchestrator.core.model.component import StillDown
 from orchestrator.core.model.plan import Plan, PlanKind
 from orchestrator.core.model.step_name import PhaseName, step_name, step_phase
@@ -24,7 +24,7 @@ from orchestrator.core.runs.phases import point_of_no_return
 from orchestrator.core.runs.result import StillParked
 from orchestrator.core.runs.status import PhaseState, ProgressState, is_released, phase_states
 from orchestrator.core.runs.timeline import Outage
-from orchestrator.core.runs.way_out import take_over_command, way_out_command
+from orchestrator.core.runs.unresumable import fallback_command, take_over_command
 from orchestrator.core.text import format_duration, group_reasons, join_names, pluralize, printable
 from orchestrator.errors import NextStep, suggest_command
 from orchestrator.frozen import Document, Frozen
@@ -58,7 +58,7 @@ class StatusSummary:
 def summarize_status(
     plan: Plan,
     records: RecordsByHost,
-    claims: Mapping[str, Claim],
+    run_locks: Mapping[str, RunLock],
     undone_by: str = "",
     outage: Outage | None = None,
     now_s: float = 0,
@@ -77,7 +77,7 @@ def summarize_status(
         return StatusSummary(
             f"COMPLETE: {plan.kind} planned at {plan.made_at_utc}", (choice,), is_open=False, down=down
         )
-    holder = next((claim for claim in claims.values() if claim.is_held), None)
+    holder = next((run_lock for run_lock in run_locks.values() if run_lock.is_held), None)
     index = next_phase(plan, records)
     phase, hosts = plan.phases[index], phase_states(plan, records)[index].hosts
     is_phase_done = [state for state, names in hosts.items() if names] == [ProgressState.DONE]
@@ -156,7 +156,7 @@ def _describe_old_data(plan: Plan, name: PhaseName) -> str:
 
 def _choices(plan: Plan, records: RecordsByHost, name: PhaseName) -> tuple[OperatorChoice, ...]:
     resume = OperatorChoice(suggest_command("resume", plan.run), "continues from here")
-    way_out = way_out_command(plan, name)
+    fallback = fallback_command(plan, name)
     is_stopped = any(
         step_phase(record.step) is PhaseName.STOP for host_records in records.values() for record in host_records
     )
@@ -172,40 +172,42 @@ def _choices(plan: Plan, records: RecordsByHost, name: PhaseName) -> tuple[Opera
         "restore": "if this run cannot finish: restores the snapshot again in a new run, which takes over",
         "unlock": "gives up, and frees the masters",
     }
-    choice = OperatorChoice(way_out, meanings[way_out.command])
+    choice = OperatorChoice(fallback, meanings[fallback.command])
     if plan.can_run:
         return resume, choice
-    if way_out.command == "rollback":
+    if fallback.command == "rollback":
         return OperatorChoice(
             take_over_command(plan, name), "completes the restore in a new run: this one cannot be resumed"
         ), choice
     return (choice,)
 
 
-def holder_lines(hosts: Sequence[str], claims: Mapping[str, Claim], unreachable: Sequence[str] = ()) -> tuple[str, ...]:
+def holder_lines(
+    hosts: Sequence[str], run_locks: Mapping[str, RunLock], unreachable: Sequence[str] = ()
+) -> tuple[str, ...]:
     """Return a line for each attempt that lists the hosts it has claimed, and a line for the unreachable hosts."""
     by_holder: dict[tuple[str, str, str] | None, list[str]] = {}
     for host in (host for host in hosts if host not in unreachable):
-        claim = claims.get(host)
-        by_holder.setdefault((claim.run, claim.attempt, claim.laptop) if claim else None, []).append(host)
+        run_lock = run_locks.get(host)
+        by_holder.setdefault((run_lock.run, run_lock.attempt, run_lock.laptop) if run_lock else None, []).append(host)
     lines = [
-        printable(f"{join_names(names)}: {_describe_holder([claims[name] for name in names if name in claims])}")
+        printable(f"{join_names(names)}: {_describe_holder([run_locks[name] for name in names if name in run_locks])}")
         for names in by_holder.values()
     ]
     unreachable_hosts = [host for host in hosts if host in unreachable]
     return (*lines, f"{join_names(unreachable_hosts)}: no response") if unreachable_hosts else tuple(lines)
 
 
-def _describe_holder(claims: Sequence[Claim]) -> str:
-    if not claims:
+def _describe_holder(run_locks: Sequence[RunLock]) -> str:
+    if not run_locks:
         return "not held"
-    first = claims[0]
+    first = run_locks[0]
     holder = f"held by attempt {first.attempt} on {first.laptop} since {first.taken_at_utc}"
-    heartbeat_ages_s = [claim.silent_s for claim in claims if claim.silent_s is not None]
+    heartbeat_ages_s = [run_lock.silent_s for run_lock in run_locks if run_lock.silent_s is not None]
     if not heartbeat_ages_s:
         return f"{holder}, which has exited"
     age = format_duration(min(heartbeat_ages_s))
-    if any(claim.is_held for claim in claims):
+    if any(run_lock.is_held for run_lock in run_locks):
         return f"{holder}, last heartbeat {age} ago"
     return f"{holder}, no heartbeat for {age}"
 
@@ -228,7 +230,7 @@ class RunStatus(Suggesting):
 
     plan: Plan
     records: RecordsByHost
-    claims: Mapping[str, Claim]
+    run_locks: Mapping[str, RunLock]
     summary: StatusSummary
     history: Sequence[Mapping[str, Any]] = ()
     undone_by: str = ""
@@ -249,7 +251,7 @@ class RunStatus(Suggesting):
             ),
             undone_by=self.undone_by,
             silent=tuple(self.unreachable),
-            holders=dict(self.claims),
+            holders=dict(self.run_locks),
             phases=tuple(_phase_status(phase_state) for phase_state in phase_states(plan, self.records)),
             history=tuple(dict(event) for event in self.history),
             parked_pods=parked_entries(self.parked_pods),
@@ -316,7 +318,7 @@ class StatusDocument(Document):
     ways: tuple[SuggestedCommand, ...]
     undone_by: str
     silent: tuple[str, ...]
-    holders: dict[str, Claim]
+    holders: dict[str, RunLock]
     phases: tuple[PhaseStatus, ...]
     history: tuple[dict[str, Any], ...]
     parked_pods: tuple[ParkedPodEntry, ...] = ()

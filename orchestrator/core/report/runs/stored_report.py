@@ -174,7 +174,7 @@ def make_report(
         phases=tuple(phase.name.value for phase in plan.phases),
         attempts=attempts,
         steps=tuple(_step_record(span, is_done=is_done) for span in step_spans(events)),
-        tables=(*_application_tables(plan, end), *_proof_tables(plan, end), *_change_tables(plan)),
+        tables=(*_application_tables(plan, end), *_verification_tables(plan, end), *_change_tables(plan)),
         result=end.document() if end else None,
     )
 
@@ -209,8 +209,8 @@ def _warnings(plan: Plan, restarted: frozenset[str]) -> Lines:
     """Return the plan's warnings, but not that a worker is silent if the run has restarted it since."""
     warnings = []
     for finding in plan.findings:
-        is_disproved = finding.name in (Check.WORKER_SILENT, Check.SLOW_HOST) and finding.host in restarted
-        if finding.severity is not Severity.INFO and not is_disproved:
+        has_failed_verification = finding.name in (Check.WORKER_SILENT, Check.SLOW_HOST) and finding.host in restarted
+        if finding.severity is not Severity.INFO and not has_failed_verification:
             warnings.append(finding)
     groups = group_findings(warnings, "plan.json has all")
     return tuple((f"{finding.name} {hosts}", strip_controls(finding.what)) for hosts, finding in groups)
@@ -271,7 +271,7 @@ def _application_tables(plan: Plan, end: CompletedRun | None) -> tuple[ReportTab
     return tuple(tables)
 
 
-def _proof_tables(plan: Plan, end: CompletedRun | None) -> tuple[ReportTable, ...]:
+def _verification_tables(plan: Plan, end: CompletedRun | None) -> tuple[ReportTable, ...]:
     if end is None or end.evidence is None or plan.restored is None:
         return ()
     rows = (("", "What etcd reports"), *evidence_lines(end.evidence))

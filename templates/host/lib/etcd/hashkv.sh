@@ -1,7 +1,7 @@
 {% include "host/lib/etcd/query_peer.sh" %}
 # hashkv REVISION: prints the member's response with its hash at that revision. 0 means the newest.
 # etcd before 3.4.4 has no such request. The response is then a placeholder, which the laptop fills in from a snapshot of
-# the member; see orchestrator/core/proof/snapshot_hashes.py.
+# the member; see orchestrator/core/verification/snapshot_hashes.py.
 hashkv() {
     reply=$(fetch_s=25 && query_peer /members/hashkv "{\"revision\":$1}") # The member reads all its data, up to 8 GiB.
     if [ "$?" = 28 ]; then return 0; fi # 28 is a timeout. Print nothing, because the member has not refused.

@@ -1,5 +1,5 @@
 # keeps_exiting COMPONENT STEP_DIRECTORY: succeeds, and says so, if the component's pod has been restarted at least
-# twice, has run since that step, and is down again. core/proof/exits.py reads the sentence. Needs pod_runs.
+# twice, has run since that step, and is down again. core/verification/exits.py reads the sentence. Needs pod_runs.
 keeps_exiting() (
     [ -e "$2" ] || exit 1
     # kubelet names each log after the number of restarts. It soon deletes the older logs.

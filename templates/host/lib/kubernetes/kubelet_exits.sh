@@ -1,5 +1,5 @@
 # kubelet_exits UNIT STEP_DIRECTORY [TIMES]: succeeds, and prints kubelet's error, if it has exited that often (by
-# default twice) since that step and has not stayed up since. core/proof/exits.py reads the sentence.
+# default twice) since that step and has not stayed up since. core/verification/exits.py reads the sentence.
 kubelet_exits() (
     [ -n "$1" ] && [ -e "$2" ] || exit 1
     unit=$1

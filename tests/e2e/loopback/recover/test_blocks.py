@@ -54,7 +54,7 @@ def follow_steps(plane, ended):
             assert repeated.code == 0, repeated
 
 
-def create_claim(plane, namespace, owner=None):
+def create_pvc(plane, namespace, owner=None):
     """Bind a claim to a volume whose directory the controller manager really deletes, as it does below /tmp."""
     data = plane.folder / namespace / "data"
     data.parent.mkdir()
@@ -86,7 +86,7 @@ def hold(plane, namespace, name):
     ("deleted", "undone"), [("pv/{}", "pv"), ("pvc/data", "pvc"), (BOTH, "pv"), (BOTH, "pvc"), (BOTH, "pv,pvc")]
 )
 def test_volume_in_use_keeps_its_data(plane, namespace, deleted, undone):
-    data = create_claim(plane, namespace)
+    data = create_pvc(plane, namespace)
     # Only a pod on a node holds a claim. Without a grace period, it can end without a kubelet.
     create(plane, "Node", namespace)
     pod = {
@@ -166,7 +166,7 @@ def test_operator_comes_back_while_its_crd_is_held(plane, namespace):
     create(plane, "held.example.org/v1/Database", "spare", namespace=namespace)
     database = create(plane, "held.example.org/v1/Database", "main", namespace=namespace)
     hold(plane, namespace, f"{crd}/main")
-    data = create_claim(plane, namespace, database)
+    data = create_pvc(plane, namespace, database)
     plane.kubectl("delete", "-n", namespace, "deploy/operator", f"crd/{crd}", "--wait=false")
     wait_until(lambda: not get(plane, f"{crd}/spare", namespace))
 
@@ -182,7 +182,7 @@ def test_operator_comes_back_while_its_crd_is_held(plane, namespace):
 
 
 def test_namespace_that_is_held_comes_back(plane, namespace):
-    data = create_claim(plane, namespace)
+    data = create_pvc(plane, namespace)
     create(plane, "ConfigMap", "gone", namespace=namespace)
     hold(plane, namespace, "pvc/data")
     snapshot = plane.snapshot(plane.folder / f"{namespace}.db")

@@ -16,7 +16,7 @@ from harness.real.loopback import NAME
 from harness.snapshots import ETCDCTL
 from orchestrator.core.objects.sanitize import LAST_APPLIED_ANNOTATION
 from tests.e2e.loopback.recover.cluster import PASSWORD, changes, create, get, orchestrator
-from tests.e2e.loopback.recover.rival_edits import DEFINITIONS, SUBJECTS
+from tests.e2e.loopback.recover.concurrent_edits import DEFINITIONS, SUBJECTS
 from tests.support.watching import wait_until
 
 REFUSED, PARTLY_DONE = 3, 10

@@ -59,9 +59,9 @@ def test_only_what_differs_and_can_change_is_replaced(plane: ControlPlane) -> No
 
 @pytest.mark.full
 def test_printed_steps_give_a_stateful_set_its_old_volume(plane: ControlPlane) -> None:
-    def provide(name: str, claim: str, policy: str) -> None:
+    def provide(name: str, pvc: str, policy: str) -> None:
         spec = DISK | {"capacity": SIZE, "hostPath": {"path": f"/{name}"}, "persistentVolumeReclaimPolicy": policy}
-        create(plane, "PersistentVolume", name, spec=spec | {"claimRef": {"namespace": "sets", "name": claim}})
+        create(plane, "PersistentVolume", name, spec=spec | {"claimRef": {"namespace": "sets", "name": pvc}})
         wait_until(lambda: get(plane, f"pv/{name}")["status"]["phase"] == "Bound")
 
     where, retention = "--namespace=sets", {"whenDeleted": "Retain", "whenScaled": "Delete"}
@@ -85,8 +85,8 @@ def test_printed_steps_give_a_stateful_set_its_old_volume(plane: ControlPlane) -
         else:
             assert orchestrator(plane, *words).code == 0
     wait_until(lambda: get(plane, "pod/db-0", "sets"))
-    claim, new = get(plane, "pvc/data-db-0", "sets"), get(plane, "pv/new")
-    assert (claim["spec"]["volumeName"], claim["status"]["phase"]) == ("old", "Bound")
+    pvc, new = get(plane, "pvc/data-db-0", "sets"), get(plane, "pv/new")
+    assert (pvc["spec"]["volumeName"], pvc["status"]["phase"]) == ("old", "Bound")
     assert (new["spec"]["persistentVolumeReclaimPolicy"], new["status"]["phase"]) == ("Retain", "Released")
     assert get(plane, "pvc/data-db-1", "sets")["metadata"]["uid"] == other["uid"]
     assert spec.items() <= get(plane, "sts/db", "sets")["spec"].items()
@@ -99,8 +99,8 @@ def test_replaced_and_recreated_objects_work(plane: ControlPlane) -> None:
     where = "--namespace=disks"
     plane.kubectl("create", "namespace", "disks")
     create(plane, "PersistentVolume", "disk", spec=DISK | {"capacity": SIZE, "hostPath": {"path": "/disk"}})
-    claim = DISK | {"resources": {"requests": SIZE}, "volumeName": "disk"}
-    create(plane, "PersistentVolumeClaim", "data", namespace="disks", spec=claim)
+    pvc = DISK | {"resources": {"requests": SIZE}, "volumeName": "disk"}
+    create(plane, "PersistentVolumeClaim", "data", namespace="disks", spec=pvc)
     create(plane, WORKFLOW, "flow", namespace="disks", spec={"text": "a"}, status={"phase": "Running"})
     applied = "{apiVersion: v1, kind: ConfigMap, metadata: {name: conf}, data: {a: b}}"
     plane.kubectl("apply", "--server-side", where, "--filename=-", stdin=applied)

@@ -31,7 +31,7 @@ class Outcome(StrEnum):
     REPLACES_DATA = "REPLACES DATA"
 
 
-def judge(fault: Fault, report: dict[str, Any], *, suffers: bool) -> Outcome:
+def evaluate(fault: Fault, report: dict[str, Any], *, suffers: bool) -> Outcome:
     verdict = report["state"]["verdict"]
     if verdict in _REPLACING:
         return Outcome.REPLACES_DATA
@@ -52,11 +52,11 @@ def try_seed(seed: int, real: RealCluster, patient: Patient, laptop: Laptop) -> 
         if ailments := patient.lasting_ailments():
             report = json.loads(laptop.run("check", "-i", real.inventory, "--json").out)
             ailments = patient.ailments()
-            outcome = judge(fault, report, suffers=bool(ailments))
-        judged_s = time.monotonic()
+            outcome = evaluate(fault, report, suffers=bool(ailments))
+        evaluated_s = time.monotonic()
     finally:
         patient.heal(fault)
-    times = f"judged in {judged_s - started_s:.0f} s, healed in {time.monotonic() - judged_s:.0f} s"
+    times = f"judged in {evaluated_s - started_s:.0f} s, healed in {time.monotonic() - evaluated_s:.0f} s"
     print("; ".join((f"seed {seed}: {outcome}: {fault}", *ailments, times)), flush=True)
     return outcome
 

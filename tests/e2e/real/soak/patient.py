@@ -85,9 +85,9 @@ class Patient:
             return self._ailments_after(_NODE_GRACE_S - _RESTARTS_WITHIN_S)
         return ailments
 
-    def _ailments_after(self, patience_s: float) -> list[str]:
+    def _ailments_after(self, timeout_s: float) -> list[str]:
         """Return what still does not work after this time. Return early if everything works."""
-        deadline_s = time.monotonic() + patience_s
+        deadline_s = time.monotonic() + timeout_s
         while (ailments := self.ailments()) and time.monotonic() < deadline_s:
             time.sleep(1)
         return ailments

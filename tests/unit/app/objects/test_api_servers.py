@@ -29,7 +29,7 @@ async def test_first_login_with_full_access_is_used(monkeypatch, answers, used):
         return answers.get(client.access.kubeconfig, ResponseBatch(fault="no such file"))
 
     monkeypatch.setattr(api_servers.HostApiClient, "send_batch", send_batch)
-    monkeypatch.setattr(api_servers.refusals, "refuse_claimed", Mock())
+    monkeypatch.setattr(api_servers.refusals, "refuse_locked", Mock())
     observation = Mock(reasons={}, facts_by_host=builders.masters())
     cluster = Mock(remotes=observation.facts_by_host, observe=AsyncMock(return_value=observation))
     session = Mock(inventory=builders.inventory(), cluster=AsyncMock(return_value=cluster))

@@ -7,7 +7,7 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from orchestrator.app.diagnosis import clues as diagnosis
+from orchestrator.app.diagnosis import gather as diagnosis
 from orchestrator.app.join import command as join
 from orchestrator.app.restore import advice, applications, commands, planning
 from orchestrator.app.runs import listing
@@ -56,7 +56,7 @@ async def test_broken_cost_and_forecast_park_nothing_and_stop_protect(session, m
     monkeypatch.setattr(planning, "new_run_id", lambda _: builders.RUN)
     sound = await plan(session)
     monkeypatch.setattr(planning, "compute_cost", raises)
-    monkeypatch.setattr(applications, "_gather_situation", raises)
+    monkeypatch.setattr(applications, "_gather_forecast_input", raises)
     broken = await plan(session)
     for phase, sound_phase in zip(broken.phases, sound.phases, strict=True):
         assert phase == sound_phase or phase.name is PhaseName.DOWN

@@ -61,7 +61,7 @@ def test_a_failed_proof_leaves_the_workers_alone_and_still_gives_a_result():
 
 
 def test_restart_workers_does_not_wait_for_the_proof():
-    completed, has_restarted, _ = restore(NOT_READY, Attempt(needs_proven_api=False))
+    completed, has_restarted, _ = restore(NOT_READY, Attempt(needs_verified_api=False))
 
     assert completed.error.exit_code == 20
     assert has_restarted

@@ -13,7 +13,7 @@ import pytest
 
 from orchestrator.adapters.screen.reporters import QuietReporter
 from orchestrator.adapters.templates import read_templates
-from orchestrator.app.runs.applications import LIMIT_S, PATIENCE_S, check_applications
+from orchestrator.app.runs.applications import GRACE_PERIOD_S, LIMIT_S, check_applications
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.core.model.applications import (
     Applications,
@@ -27,13 +27,13 @@ from orchestrator.core.model.applications import (
 from orchestrator.core.model.leaders import Leader
 from orchestrator.core.model.outcome import Failure, Output
 from orchestrator.core.model.plan import PlanKind
-from orchestrator.core.proof.api_check import ApiCheckResult
-from orchestrator.core.proof.api_queries import ApiServerResponses
 from orchestrator.core.report.runs.health import unhealthy_error
 from orchestrator.core.report.runs.pages import HTML_TEMPLATE, render_report
 from orchestrator.core.report.runs.result import CompletedRun
 from orchestrator.core.report.runs.stored_report import make_report
 from orchestrator.core.runs.result import RunResult
+from orchestrator.core.verification.api_check import ApiCheckResult
+from orchestrator.core.verification.api_queries import ApiServerResponses
 from orchestrator.distros import KUBLR
 from tests.support import builders
 from tests.support.facts_text import facts_text
@@ -155,7 +155,7 @@ def plan_with(**fields):
 @pytest.mark.parametrize(("app", "queries"), [("web", 1), ("unexpected", 0)])
 def test_host_is_asked_only_while_it_can_change_the_verdict(world, app, queries):
     health = world.wait(lambda _: [pod(app=app, is_ready=False)])
-    assert health.waited_s >= PATIENCE_S
+    assert health.waited_s >= GRACE_PERIOD_S
     assert world.container_queries == queries
 
 
@@ -183,10 +183,10 @@ def test_untouched_pod_needs_no_wait(world):
         ([pod(containerID="containerd://old")], "has an old status", LIMIT_S),
         ([pod(is_ready=False)], "runs, but is not ready", LIMIT_S),
         ([pod(node="dead")], "kubelet does not report", 0),
-        ([pod(node="")], "has no Node", PATIENCE_S),
+        ([pod(node="")], "has no Node", GRACE_PERIOD_S),
         ([pod() | {"spec": {"schedulerName": "orchestrator-parked"}}], "is parked", 0),
-        ([pod(state={"waiting": {"reason": "ErrImagePull", "message": "gone"}})], "ErrImagePull: gone", PATIENCE_S),
-        ([], "has not created 1 pod", PATIENCE_S),
+        ([pod(state={"waiting": {"reason": "ErrImagePull", "message": "gone"}})], "ErrImagePull: gone", GRACE_PERIOD_S),
+        ([], "has not created 1 pod", GRACE_PERIOD_S),
     ],
 )
 def test_waits_only_as_long_as_it_can_help(world, pods, reason, waited_s):

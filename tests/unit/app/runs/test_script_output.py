@@ -16,7 +16,7 @@ from orchestrator.app.stored_runs.loading import executed_plan_hashes
 from orchestrator.cli.exit import show
 from orchestrator.core.model.outcome import Output
 from orchestrator.core.model.plan import Order
-from orchestrator.core.model.proof import Proof
+from orchestrator.core.model.restored_state import VerifiedHash
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.report.error import ErrorDocument
 from orchestrator.core.runs.result import RunResult
@@ -53,8 +53,8 @@ def restore(tmp_path, monkeypatch):
         hosts = {host.name: ScriptedHost([answer], newest_attempt="") for host in plan.inventory.hosts}
         for name in failing:
             hosts[name].outcomes = {PLACE: FAILED, RESTART: FAILED}
-        members = {name: Proof("1", 5, 7) for name in MASTERS if name not in failing}
-        result = RunResult(proof=Proof("1", 5, 7, members=members))
+        members = {name: VerifiedHash("1", 5, 7) for name in MASTERS if name not in failing}
+        result = RunResult(verified_hash=VerifiedHash("1", 5, 7, members=members))
         monkeypatch.setattr("orchestrator.app.runs.execute.Coordinator", partial(Coordinator, result=result))
         cluster = Cluster(plan.inventory, KUBLR, builders.scripts(), Connections(hosts), VirtualClock(), Mock())
         return run_in_virtual_time(run_plan(cluster, plan.model_copy(update={"phases": phases})))

@@ -16,7 +16,7 @@ from orchestrator.app.runs.execute import wait_for_leaders
 from orchestrator.app.runs.served import ControlPlaneCheck, query_api_servers
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.core.model.outcome import Command, Failure, Output
-from orchestrator.core.proof.api_queries import ApiServerResponses
+from orchestrator.core.verification.api_queries import ApiServerResponses
 from orchestrator.distros import KUBLR
 from orchestrator.ports import Remote
 from tests.support.builders import inventory, plan, scripts

@@ -28,11 +28,11 @@ class BoundedClock(SystemClock):
 
 @pytest.mark.parametrize("silent_s", ["0", "30", "-3600"])
 async def test_wait_stops_if_heartbeat_age_does_not_grow(silent_s: str) -> None:
-    run_plan, claim = (
+    run_plan, run_lock = (
         plan(),
         f'{{"run":"{RUN}","attempt":"1-a1b2c3","laptop":"other","taken_at_utc":"2026-11-22T03:10:07Z"}}',
     )
-    host = cast(Remote, Recorded(run_plan, {"claim": claim, "silent_s": silent_s}))
+    host = cast(Remote, Recorded(run_plan, {"claim": run_lock, "silent_s": silent_s}))
     cluster = Cluster(
         inventory(),
         KUBLR,

@@ -3,7 +3,7 @@
 import json
 
 from orchestrator.core.applications.forecast import forecast_applications
-from orchestrator.core.applications.situation import Situation
+from orchestrator.core.applications.forecast_input import ForecastInput
 from orchestrator.core.applications.writes import new_values
 from orchestrator.core.hosts.pods import HostPod
 from orchestrator.core.runs.timeline import to_unix_time
@@ -32,12 +32,12 @@ def workload(kind, name, replicas=1, image="app:1"):
     return stored(kind, f"shop/{name}", {"replicas": replicas, "template": template}, {"readyReplicas": replicas})
 
 
-def volume(name, claim="", policy="Delete", uid=""):
-    reference = {"namespace": "shop", "name": claim, "uid": uid or f"shop/{claim}"} if claim else None
+def volume(name, pvc="", policy="Delete", uid=""):
+    reference = {"namespace": "shop", "name": pvc, "uid": uid or f"shop/{pvc}"} if pvc else None
     return stored("PersistentVolume", name, {"claimRef": reference, "persistentVolumeReclaimPolicy": policy})
 
 
-def claim(name, **metadata):
+def pvc(name, **metadata):
     return stored("PersistentVolumeClaim", f"shop/{name}", **metadata)
 
 
@@ -52,11 +52,11 @@ def store(objects):
     return result
 
 
-def situation(snapshot, live=None, pods=None, stopped_s=NOW_S, **fields):
+def forecast_input(snapshot, live=None, pods=None, stopped_s=NOW_S, **fields):
     """Without ``pods``, the host of the Node `w1` has not answered."""
     pods_by_node = {} if pods is None else {"w1": pods}
     live_store = None if live is None else store(live)
-    return Situation(store(snapshot), NOW_S, live_store, pods_by_node=pods_by_node, stopped_s=stopped_s, **fields)
+    return ForecastInput(store(snapshot), NOW_S, live_store, pods_by_node=pods_by_node, stopped_s=stopped_s, **fields)
 
 
 def protect(given):
@@ -65,5 +65,5 @@ def protect(given):
 
 
 def effects(*arguments, **fields):
-    forecast = forecast_applications(situation(*arguments, **fields), protects=False)
+    forecast = forecast_applications(forecast_input(*arguments, **fields), protects=False)
     return [f"{effect.subject} {effect.what}" for effect in forecast.applications.effects]

@@ -3,7 +3,7 @@ from hashlib import sha256
 
 import pytest
 
-from tests.unit.core.applications.objects import claim, effects, protect, running, situation, stored, volume
+from tests.unit.core.applications.objects import effects, forecast_input, protect, pvc, running, stored, volume
 
 DISK = "kubernetes.io/csi/ebs^disk-1"
 OTHER_DISK = "kubernetes.io/csi/ebs^disk-2"
@@ -14,7 +14,7 @@ IN_TREE = {"awsElasticBlockStore": {"volumeID": "aws://zone/disk-1"}}
 def disk(source=CSI):
     kind, name, content = volume("pv", "data")
     content["spec"] |= source
-    return [(kind, name, content), claim("data")]
+    return [(kind, name, content), pvc("data")]
 
 
 def node(name, *disks):
@@ -41,7 +41,7 @@ def test_a_moved_disk_gets_todays_attachment_with_both_nodes_lists(source, known
     snapshot = [*disk(source), node("w1", OTHER_DISK, DISK), *known, attachment("w1")]
     live = [*disk(source), node("w1", OTHER_DISK), node("w2", DISK), attachment("w2")]
 
-    forecast, restored = protect(situation(snapshot, live))
+    forecast, restored = protect(forecast_input(snapshot, live))
 
     (name,) = restored.names("VolumeAttachment")
     assert json.loads(restored.value("VolumeAttachment", name)) == attachment("w2")[2]
@@ -51,11 +51,11 @@ def test_a_moved_disk_gets_todays_attachment_with_both_nodes_lists(source, known
     assert effects(snapshot, live)[0].startswith("volume pv is attached to w2")
 
 
-@pytest.mark.parametrize(("today", "devices"), [([], []), ([attachment("w1", "/dev/b")], ["/dev/b"])])
-def test_an_attachment_that_has_ended_is_not_believed(today, devices):
+@pytest.mark.parametrize(("current", "devices"), [([], []), ([attachment("w1", "/dev/b")], ["/dev/b"])])
+def test_an_attachment_that_has_ended_is_not_believed(current, devices):
     common = [*disk(), node("w1", DISK)]
 
-    _, restored = protect(situation([*common, attachment("w1")], [*common, *today]))
+    _, restored = protect(forecast_input([*common, attachment("w1")], [*common, *current]))
 
     assert [one.status.attachmentMetadata[0].value for _, one in restored.items("VolumeAttachment")] == devices
 
@@ -63,11 +63,11 @@ def test_an_attachment_that_has_ended_is_not_believed(today, devices):
 def test_an_attachment_that_has_stayed_needs_no_write():
     objects = [*disk(), node("w1", DISK), attachment("w1")]
 
-    assert protect(situation(objects, objects))[0].writes == ()
+    assert protect(forecast_input(objects, objects))[0].writes == ()
 
 
 def test_an_attachment_is_never_written_without_its_node():
-    forecast, _ = protect(situation(disk(), [*disk(), attachment("w2")]))
+    forecast, _ = protect(forecast_input(disk(), [*disk(), attachment("w2")]))
 
     assert forecast.writes == ()
     assert [effect.kind for effect in forecast.applications.effects] == ["disk-moved"]

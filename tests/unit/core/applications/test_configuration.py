@@ -3,7 +3,7 @@ from base64 import b64encode
 import pytest
 
 from orchestrator.core.applications.forecast import forecast_applications
-from tests.unit.core.applications.objects import effects, pod, situation, stored, workload
+from tests.unit.core.applications.objects import effects, forecast_input, pod, stored, workload
 
 OLDER = "gets older data from Secret shop/login"
 
@@ -46,17 +46,19 @@ def test_only_the_keys_that_a_workload_uses_count(spec, goes_back):
     assert found == [f"{subject} {OLDER}" for subject in subjects]
 
 
-@pytest.mark.parametrize("today", [[secret(labels={"a": "b"})], [secret(uid="another")], []])
-def test_a_write_that_leaves_the_data_or_a_deletion_is_no_effect(today):
+@pytest.mark.parametrize("current", [[secret(labels={"a": "b"})], [secret(uid="another")], []])
+def test_a_write_that_leaves_the_data_or_a_deletion_is_no_effect(current):
     user = web(variable("password"))
 
-    assert effects([user, secret()], [user, *today]) == []
+    assert effects([user, secret()], [user, *current]) == []
 
 
 def test_the_result_learns_of_the_doubt_but_not_of_the_data():
     user = web(variable("password"))
 
-    applications = forecast_applications(situation([user, secret()], [user, secret("new")]), protects=True).applications
+    applications = forecast_applications(
+        forecast_input([user, secret()], [user, secret("new")]), protects=True
+    ).applications
 
     assert applications.ready[0].doubt == OLDER
     assert applications.ready_before[0].doubt is None

@@ -9,27 +9,29 @@ from orchestrator.core.applications.forecast import forecast_applications
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.pods import HostPod
 from orchestrator.core.model.cost import Cost
-from orchestrator.core.model.parking import ParkedPod, Parking, Rival
+from orchestrator.core.model.parking import ParkedPod, Parking, ReplacementPod
 from orchestrator.kubernetes.parked_pods import SCHEDULER
 from tests.support import builders
 from tests.unit.core.applications.moved_pods import CLAIMED, DB, HOSTS, NEW_DB, deployment, successor_on, with_fields
-from tests.unit.core.applications.objects import running, situation, store
+from tests.unit.core.applications.objects import forecast_input, running, store
 
 RELEASED = [*DB[:-1], with_fields(DB[-1], "spec", schedulerName=SCHEDULER)]
 PARKED = [*DB[:-1], with_fields(with_fields(RELEASED[-1], "spec", nodeName=""), "status", nominatedNodeName="w1")]
 OLD_DB = running("db-0", has_identity=True)
 OLD_LOGS = HostPod("shop/db-0", "shop", "db-0")
 MOVED = {"w1": [], "w2": [NEW_DB]}
-REPLACEMENT = Rival(host="host-2", uid="new")
-ANY_POD = Rival(host="host-2")
+REPLACEMENT = ReplacementPod(host="host-2", uid="new")
+ANY_POD = ReplacementPod(host="host-2")
 
 
-def waiting_for(*rivals):
-    return (ParkedPod(name="shop/db-0", uid="shop/db-0", node="w1", rivals=rivals),)
+def waiting_for(*replacements):
+    return (ParkedPod(name="shop/db-0", uid="shop/db-0", node="w1", rivals=replacements),)
 
 
 def restored(snapshot, live, pods_by_node, open_run=None, **fields):
-    given = situation(snapshot, live, hosts_by_node=HOSTS, workers=list(HOSTS), can_park=True, may_be_restored=True)
+    given = forecast_input(
+        snapshot, live, hosts_by_node=HOSTS, workers=list(HOSTS), can_park=True, may_be_restored=True
+    )
     given = replace(given, pods_by_node=pods_by_node, changed_resources={"leases"})
     return with_earlier_restore(replace(given, **fields), Cost(compared_with="master-1"), open_run)
 
@@ -58,7 +60,7 @@ def test_a_deployments_pod_waits_for_a_replacement_of_another_name():
 def test_a_pod_waits_for_both_the_running_pod_and_that_of_another_snapshot():
     result = forecast(DB, successor_on("w2"), {"w1": [running("db-0", "newest")], "w2": []})
 
-    assert result.parking.pods == waiting_for(REPLACEMENT, Rival(host="host-1", uid="newest"))
+    assert result.parking.pods == waiting_for(REPLACEMENT, ReplacementPod(host="host-1", uid="newest"))
 
 
 @pytest.mark.parametrize(("snapshot", "live"), [(DB, PARKED), (DB, DB), (PARKED, PARKED), (PARKED, None)])
@@ -73,11 +75,11 @@ def test_a_pod_stays_parked_for_a_worker_that_is_skipped_again():
 
 
 @pytest.mark.parametrize("live", [PARKED, None])
-@pytest.mark.parametrize("rival", [REPLACEMENT, ANY_POD])
-def test_a_take_over_inherits_what_no_host_can_show(live, rival):
-    result = forecast(DB, live, {}, inherited=Parking(pods=waiting_for(rival), grace_s=90))
+@pytest.mark.parametrize("replacement", [REPLACEMENT, ANY_POD])
+def test_a_take_over_inherits_what_no_host_can_show(live, replacement):
+    result = forecast(DB, live, {}, inherited=Parking(pods=waiting_for(replacement), grace_s=90))
 
-    assert result.parking.pods == waiting_for(rival)
+    assert result.parking.pods == waiting_for(replacement)
     assert result.parking.grace_s == 90
 
 

@@ -12,11 +12,11 @@ from tests.support import builders
 from tests.unit.core.applications.objects import (
     DELETING,
     NOW_S,
-    claim,
     effects,
+    forecast_input,
     pod,
+    pvc,
     running,
-    situation,
     stored,
     volume,
     workload,
@@ -36,7 +36,7 @@ FINISHED_JOB = stored("Job", "shop/pay", status={"conditions": [{"type": "Comple
 
 
 def screen(*arguments, shows_all=False, **fields):
-    applications = forecast_applications(situation(*arguments, **fields), protects=False).applications
+    applications = forecast_applications(forecast_input(*arguments, **fields), protects=False).applications
     plan = builders.plan().model_copy(update={"applications": applications})
     return [text for _, text in application_lines(plan, shows_all=shows_all)]
 
@@ -156,12 +156,12 @@ def test_schedules_are_read_as_kubernetes_reads_them(schedule, zone, expected):
     ("objects", "reason"),
     [
         ([], "the claim is gone"),
-        ([claim("data", uid="another")], "the claim is gone"),
-        ([claim("data", **DELETING)], "the claim is being deleted"),
-        ([claim("data"), stored("Namespace", "shop", **DELETING)], "the namespace is being deleted"),
-        ([claim("data", owner="StatefulSet db")], "the claim goes with StatefulSet db"),
+        ([pvc("data", uid="another")], "the claim is gone"),
+        ([pvc("data", **DELETING)], "the claim is being deleted"),
+        ([pvc("data"), stored("Namespace", "shop", **DELETING)], "the namespace is being deleted"),
+        ([pvc("data", owner="StatefulSet db")], "the claim goes with StatefulSet db"),
         (
-            [claim("data", owner="Cluster db"), stored("Custom", "shop/db", **DELETING)],
+            [pvc("data", owner="Cluster db"), stored("Custom", "shop/db", **DELETING)],
             "the claim goes with Cluster db",
         ),
     ],
@@ -206,7 +206,7 @@ def test_what_cannot_be_read_is_unknown_and_not_missing():
         ("Pod", "shop/p", sealed),
     ]
 
-    forecast = forecast_applications(situation(snapshot, live_note="etcd is gone"), protects=True)
+    forecast = forecast_applications(forecast_input(snapshot, live_note="etcd is gone"), protects=True)
 
     assert forecast.known_by_node is None
     assert forecast.applications.effects == ()
@@ -250,14 +250,14 @@ def test_the_result_can_wait_for_the_pods_of_any_controller():
     content["status"]["conditions"] = [{"type": "Ready", "status": "True"}]
     content["metadata"] |= {"namespace": "shop", "name": "db-1"}
 
-    ready = forecast_applications(situation([(kind, name, content), *JOB]), protects=False).applications.ready
+    ready = forecast_applications(forecast_input([(kind, name, content), *JOB]), protects=False).applications.ready
 
     assert expected_pods(ready, unlisted_workloads(ready)) == {read_pod(content).workload: 1}
 
 
 def test_one_unreadable_pod_leaves_only_its_namesake_in_doubt():
     snapshot = [*WEB, workload("StatefulSet", "db"), ("Pod", "shop/db-0", b"damaged")]
-    given = situation(snapshot, None, [*OLD_WEB, running("db-0")])
+    given = forecast_input(snapshot, None, [*OLD_WEB, running("db-0")])
 
     forecast = forecast_applications(given, protects=False)
 
@@ -270,9 +270,9 @@ def test_a_stateful_set_of_another_api_group_is_not_the_built_in_one():
     kind, name, content = pod("db-0", "StatefulSet.apps.kruise.io db", restartPolicy="Always")
     content["status"]["conditions"] = [{"type": "Ready", "status": "True"}]
     content["metadata"] |= {"namespace": "shop", "name": "db-0"}
-    snapshot = [(kind, name, content), volume("pv", "data"), claim("data", owner="StatefulSet.apps.kruise.io db")]
+    snapshot = [(kind, name, content), volume("pv", "data"), pvc("data", owner="StatefulSet.apps.kruise.io db")]
 
-    applications = forecast_applications(situation(snapshot, snapshot), protects=False).applications
+    applications = forecast_applications(forecast_input(snapshot, snapshot), protects=False).applications
 
     assert applications.effects == ()
     expected = expected_pods(applications.ready, unlisted_workloads(applications.ready))

@@ -6,7 +6,7 @@ from orchestrator.core.applications.forecast import forecast_applications
 from orchestrator.core.model.applications import Protection
 from orchestrator.core.report.plan.applications import check_lines, release_lines
 from tests.support import builders
-from tests.unit.core.applications.objects import effects, pod, protect, running, situation, stored
+from tests.unit.core.applications.objects import effects, forecast_input, pod, protect, running, stored
 
 COMPLETE = {"conditions": [{"type": "Complete", "status": "True"}], "completionTime": "2030-01-02T01:00:00Z"}
 ACTIVE = {"active": [{"name": "pay", "uid": "shop/pay"}], "lastScheduleTime": "2030-01-02T02:00:00Z"}
@@ -31,7 +31,7 @@ def plan_of(forecast):
 
 @pytest.mark.parametrize("pods", [None, []])
 def test_a_finished_job_gets_its_status_and_nothing_is_held_back(pods):
-    forecast, restored = protect(situation([job({"active": 1}), shard(0)], [job(COMPLETE), shard(0)], pods))
+    forecast, restored = protect(forecast_input([job({"active": 1}), shard(0)], [job(COMPLETE), shard(0)], pods))
 
     assert json.loads(restored.value("Job", "shop/pay"))["status"] == COMPLETE
     assert not restored.get("Job", "shop/pay").spec.suspend
@@ -42,10 +42,10 @@ def test_a_finished_job_gets_its_status_and_nothing_is_held_back(pods):
 
 
 def test_only_the_pods_of_completed_indexes_are_removed():
-    today = job({"succeeded": 4, "completedIndexes": "1,3-5"})
+    current = job({"succeeded": 4, "completedIndexes": "1,3-5"})
     pods = [running("pay-0-bbbbb"), running("pay-7-ccccc")]
 
-    forecast, restored = protect(situation([job(), *map(shard, range(7))], [today], pods))
+    forecast, restored = protect(forecast_input([job(), *map(shard, range(7))], [current], pods))
 
     assert restored.get("Job", "shop/pay").status.completedIndexes == "1,3-5"
     assert sorted(restored.names("Pod")) == [f"shop/pay-{index}-bbbbb" for index in (0, 2, 6)]
@@ -63,14 +63,14 @@ def test_only_the_pods_of_completed_indexes_are_removed():
     ],
 )
 def test_a_pod_that_may_still_run_is_not_stopped_and_the_plan_keeps_its_warning(live, pods):
-    forecast, _ = protect(situation([job(), shard(0), shard(1), stored("Node", "w1")], live, pods))
+    forecast, _ = protect(forecast_input([job(), shard(0), shard(1), stored("Node", "w1")], live, pods))
 
     assert forecast.writes == ()
     assert [effect.kind for effect in forecast.applications.effects] == ["runs-again"]
 
 
 def test_a_run_that_its_cron_job_has_pruned_is_removed():
-    forecast, restored = protect(situation([cron_job(), job(owner="CronJob night"), shard(0)], [cron_job()], []))
+    forecast, restored = protect(forecast_input([cron_job(), job(owner="CronJob night"), shard(0)], [cron_job()], []))
 
     assert not restored.names("Job")
     assert not restored.names("Pod")
@@ -78,7 +78,7 @@ def test_a_run_that_its_cron_job_has_pruned_is_removed():
 
 
 def test_a_run_that_is_held_back_does_not_block_its_cron_job():
-    _, restored = protect(situation([cron_job(), job(owner="CronJob night"), shard(0)], None, []))
+    _, restored = protect(forecast_input([cron_job(), job(owner="CronJob night"), shard(0)], None, []))
 
     assert restored.get("Job", "shop/pay").spec.suspend
     assert not restored.get("CronJob", "shop/night").status.active
@@ -87,7 +87,7 @@ def test_a_run_that_is_held_back_does_not_block_its_cron_job():
 def test_a_cron_job_stays_suspended_and_keeps_its_last_run():
     older = cron_job({"lastScheduleTime": "2030-01-01T02:00:00Z"})
 
-    forecast, restored = protect(situation([older], [cron_job(suspend=True)]))
+    forecast, restored = protect(forecast_input([older], [cron_job(suspend=True)]))
 
     written = json.loads(restored.value("CronJob", "shop/night"))
     assert written["spec"]["suspend"]
@@ -112,7 +112,7 @@ def test_a_running_job_under_an_old_jobs_name_is_named(live, pods, what):
 def test_a_job_of_another_api_group_is_not_the_built_in_one():
     snapshot = [job(), pod("pay-task-0", "Job.batch.volcano.sh pay", restartPolicy="Never")]
 
-    forecast, restored = protect(situation(snapshot, [job(COMPLETE)], []))
+    forecast, restored = protect(forecast_input(snapshot, [job(COMPLETE)], []))
 
     assert restored.names("Pod")
     assert [effect.subject for effect in forecast.applications.effects] == ["Job.batch.volcano.sh shop/pay"]
@@ -125,13 +125,13 @@ def test_a_job_of_another_api_group_is_not_the_built_in_one():
 def test_the_result_names_a_job_that_the_run_signals(policy, is_signalled):
     snapshot = [job(), shard(0, volumes=[{"persistentVolumeClaim": {"claimName": "data"}}])]
 
-    forecast, _ = protect(situation(snapshot, snapshot, [running("pay-0-bbbbb")], **policy))
+    forecast, _ = protect(forecast_input(snapshot, snapshot, [running("pay-0-bbbbb")], **policy))
 
     assert any("may then count as Complete" in text for _, text in check_lines(plan_of(forecast))) == is_signalled
 
 
 def test_a_rollback_names_the_jobs_that_the_restore_has_cut_off():
-    applications = forecast_applications(situation([], [job()]), protects=False).applications
+    applications = forecast_applications(forecast_input([], [job()]), protects=False).applications
 
     (effect,) = applications.after_rollback().effects
 

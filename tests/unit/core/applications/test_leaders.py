@@ -15,7 +15,7 @@ from orchestrator.core.leaders.protection import (
 from orchestrator.core.leaders.table import find_leaders, read_record
 from orchestrator.core.leaders.wording import leader_commands
 from orchestrator.core.model.applications import Applications, EffectKind, WriteKind
-from tests.unit.core.applications.objects import pod, running, situation, store, stored, volume
+from tests.unit.core.applications.objects import forecast_input, pod, running, store, stored, volume
 
 INSTANCES = ("db-1", "db-2", "db-3")
 LABELS = {"application": "patroni", "cluster-name": "db"}
@@ -298,7 +298,7 @@ def test_unknown_operators_share_one_warning():
         objects += [pod(f"{owner.split()[1]}-{number}", owner, **spec) for number in range(2)]
     objects.append(pod("alone-0", "PodSet.example.com alone", **spec))
 
-    (effect,) = forecast_applications(situation(objects), protects=False).applications.effects
+    (effect,) = forecast_applications(forecast_input(objects), protects=False).applications.effects
 
     assert effect.kind is EffectKind.REPLICATED_DATA
     assert effect.subject == "PodSet shop/kafka, Redis shop/cache"

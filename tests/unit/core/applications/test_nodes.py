@@ -1,7 +1,7 @@
 import pytest
 
 from orchestrator.core.applications.forecast import forecast_applications
-from tests.unit.core.applications.objects import effects, pod, running, situation, stored, workload
+from tests.unit.core.applications.objects import effects, forecast_input, pod, running, stored, workload
 
 NODES = [stored("Node", "w1"), stored("Node", "w2")]
 
@@ -39,7 +39,7 @@ def test_without_todays_objects_a_namesake_may_be_on_an_omitted_node(node, pods,
 
 
 def test_an_unchanged_stateful_set_on_an_omitted_node_is_named_as_unknown():
-    given = situation(database("w2"), database("w2"), [], listed_nodes=["w1"])
+    given = forecast_input(database("w2"), database("w2"), [], listed_nodes=["w1"])
 
     applications = forecast_applications(given, protects=False).applications
 

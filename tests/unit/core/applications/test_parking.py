@@ -7,10 +7,10 @@ from dataclasses import replace
 import pytest
 
 from orchestrator.core.applications.forecast import forecast_applications
-from orchestrator.core.applications.parking import unseen_rivals
+from orchestrator.core.applications.parking import unseen_replacements
 from orchestrator.core.applications.writes import new_values
 from orchestrator.core.hosts.pods import HostPod, belongs_to_any
-from orchestrator.core.model.parking import ParkedPod, Rival
+from orchestrator.core.model.parking import ParkedPod, ReplacementPod
 from orchestrator.kubernetes.parked_pods import SCHEDULER
 from tests.unit.core.applications.moved_pods import (
     CLAIMED,
@@ -22,13 +22,13 @@ from tests.unit.core.applications.moved_pods import (
     successor_on,
     with_fields,
 )
-from tests.unit.core.applications.objects import DELETING, pod, running, situation, store, stored, volume, workload
+from tests.unit.core.applications.objects import DELETING, forecast_input, pod, running, store, stored, volume, workload
 
 
 def forecast(snapshot, pods_by_node, live=None, **fields):
     terms = {"hosts_by_node": HOSTS, "workers": list(HOSTS), "can_park": True, **fields}
-    today = replace(situation(snapshot, live, **terms), pods_by_node=pods_by_node)
-    return forecast_applications(today, protects=False)
+    current = replace(forecast_input(snapshot, live, **terms), pods_by_node=pods_by_node)
+    return forecast_applications(current, protects=False)
 
 
 def parking(*arguments, **fields):
@@ -38,8 +38,8 @@ def parking(*arguments, **fields):
 def test_a_moved_pod_waits_for_its_namesake_and_returns_to_its_node():
     chosen = parking(DB, {"w1": [], "w2": [NEW_DB]})
 
-    rival = Rival(host="host-2", uid="new")
-    assert chosen.pods == (ParkedPod(name="shop/db-0", uid="shop/db-0", node="w1", rivals=(rival,)),)
+    replacement = ReplacementPod(host="host-2", uid="new")
+    assert chosen.pods == (ParkedPod(name="shop/db-0", uid="shop/db-0", node="w1", rivals=(replacement,)),)
     assert chosen.stopping == {}
     assert chosen.grace_s == 90
 
@@ -50,7 +50,7 @@ def test_each_replica_waits_only_for_its_own_successor():
 
     chosen = parking(snapshot, {"w1": pods, "w2": []})
 
-    assert {parked.name: [rival.uid for rival in parked.rivals] for parked in chosen.pods} == {
+    assert {parked.name: [replacement.uid for replacement in parked.rivals] for parked in chosen.pods} == {
         "shop/db-0": ["new"],
         "shop/db-1": ["new-1"],
     }
@@ -74,7 +74,7 @@ def test_a_pod_waits_for_the_staging_mount_of_another_workload_that_has_its_disk
     (parked,) = parking(snapshot, {"w1": [], "w2": [running("stranger", volumes=("disk",))]}).pods
 
     handle_hash = hashlib.sha256(b"vol-1").hexdigest()
-    assert parked.rivals == (Rival(host="host-2", uid="shop/stranger", mounts=("disk", handle_hash)),)
+    assert parked.rivals == (ReplacementPod(host="host-2", uid="shop/stranger", mounts=("disk", handle_hash)),)
 
 
 @pytest.mark.parametrize("pods", [[running("db-0")], []], ids=["still runs", "has no successor"])
@@ -97,14 +97,14 @@ def test_a_pod_that_may_run_on_a_silent_host_is_not_parked():
 def test_a_successor_between_two_crashes_is_a_rival():
     (parked,) = parking(DB, {"w1": [], "w2": [HostPod("new", "shop", "db-0")]}).pods
 
-    assert parked.rivals == (Rival(host="host-2", uid="new"),)
+    assert parked.rivals == (ReplacementPod(host="host-2", uid="new"),)
 
 
 @pytest.mark.parametrize(("live", "uid"), [(successor_on("w2"), "new"), (None, "")])
 def test_a_successor_may_be_on_a_silent_worker(live, uid):
     (parked,) = parking(DB, {"w1": []}, live).pods
 
-    assert parked.rivals == (Rival(host="host-2", uid=uid),)
+    assert parked.rivals == (ReplacementPod(host="host-2", uid=uid),)
 
 
 def test_a_successor_without_a_node_is_watched_for():
@@ -187,7 +187,10 @@ def test_only_the_unseen_pods_that_may_be_rivals_are_read():
     snapshot = store([*deployment("app", "Recreate"), *deployment("web")])
     created = ["shop/app-cccccc-ccccc", "shop/app-cccccc-ddddd", "shop/web-cccccc-ccccc", "shop/db-3"]
 
-    assert unseen_rivals(snapshot, created, [running("app-cccccc-ddddd")]) == ["shop/app-cccccc-ccccc", "shop/db-3"]
+    assert unseen_replacements(snapshot, created, [running("app-cccccc-ddddd")]) == [
+        "shop/app-cccccc-ccccc",
+        "shop/db-3",
+    ]
 
 
 @pytest.mark.parametrize("length", [3, 50, 55, 70])

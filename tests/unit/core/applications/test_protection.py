@@ -1,10 +1,10 @@
 import json
 from itertools import product
 
-from tests.unit.core.applications.objects import DELETING, claim, pod, protect, situation, stored, volume
+from tests.unit.core.applications.objects import DELETING, forecast_input, pod, protect, pvc, stored, volume
 
 POLICIES = ("Delete", "Recycle", "Retain")
-CLAIM_STATES = ("bound", "terminating", "released")
+PVC_STATES = ("bound", "terminating", "released")
 
 
 def volume_in(state, policy, name="old", uid="1"):
@@ -12,23 +12,25 @@ def volume_in(state, policy, name="old", uid="1"):
         return []
     if state == "free":
         return [volume("pv", policy=policy)]
-    claims = {"bound": [claim(name, uid=uid)], "terminating": [claim(name, uid=uid, **DELETING)], "released": []}
-    return [volume("pv", name, policy, uid), *claims[state]]
+    pvcs = {"bound": [pvc(name, uid=uid)], "terminating": [pvc(name, uid=uid, **DELETING)], "released": []}
+    return [volume("pv", name, policy, uid), *pvcs[state]]
 
 
 def test_no_history_of_a_volume_ends_with_wanted_data_deleted_or_offered():
-    states = ("missing", "free", *CLAIM_STATES)
-    claims = (("old", "1"), ("old", "2"), ("new", "2"))
-    for case in product(states, POLICIES, states, POLICIES, claims):
+    states = ("missing", "free", *PVC_STATES)
+    pvcs = (("old", "1"), ("old", "2"), ("new", "2"))
+    for case in product(states, POLICIES, states, POLICIES, pvcs):
         before, old_policy, after, new_policy, (name, uid) = case
 
-        forecast, restored = protect(situation(volume_in(before, old_policy), volume_in(after, new_policy, name, uid)))
+        forecast, restored = protect(
+            forecast_input(volume_in(before, old_policy), volume_in(after, new_policy, name, uid))
+        )
 
         assert len(forecast.writes) <= 1, case
         result = restored.get("PersistentVolume", "pv")
         if before in ("terminating", "released"):
             assert result.spec.persistentVolumeReclaimPolicy == "Retain", case
-        is_wanted = after == "bound" or (after in CLAIM_STATES and new_policy == "Retain")
+        is_wanted = after == "bound" or (after in PVC_STATES and new_policy == "Retain")
         if is_wanted and before in ("missing", "free"):
             assert result.spec.persistentVolumeReclaimPolicy == "Retain", case
             assert result.spec.claimRef.name == name, case
@@ -38,7 +40,7 @@ def test_no_history_of_a_volume_ends_with_wanted_data_deleted_or_offered():
 
 
 def test_a_job_is_suspended_and_loses_its_pod():
-    forecast, restored = protect(situation([stored("Job", "shop/pay"), pod("pay-bbbbb", "Job pay")], None, []))
+    forecast, restored = protect(forecast_input([stored("Job", "shop/pay"), pod("pay-bbbbb", "Job pay")], None, []))
 
     assert restored.get("Job", "shop/pay").spec.suspend
     assert not restored.names("Pod")
@@ -50,7 +52,7 @@ def test_a_newer_node_keeps_all_but_a_range_that_another_node_has():
     def node(name, address_range):
         return stored("Node", name, {"podCIDR": address_range, "taints": ["t"]}, {"phase": "x"}, labels={"a": "b"})
 
-    forecast, restored = protect(situation([node("left", "r1")], [node("heir", "r1"), node("new", "r2")]))
+    forecast, restored = protect(forecast_input([node("left", "r1")], [node("heir", "r1"), node("new", "r2")]))
 
     assert json.loads(restored.value("Node", "new")) == {
         "metadata": {"uid": "new", "labels": {"a": "b"}},
@@ -62,7 +64,7 @@ def test_a_newer_node_keeps_all_but_a_range_that_another_node_has():
 
 
 def test_an_encrypted_object_is_read_but_never_written():
-    given = situation([("Job", "shop/pay", b"k8s:enc:{}")], [])
+    given = forecast_input([("Job", "shop/pay", b"k8s:enc:{}")], [])
     given.snapshot.decrypt = lambda value, _key: value.removeprefix(b"k8s:enc:")
 
     forecast, _ = protect(given)
@@ -73,9 +75,9 @@ def test_an_encrypted_object_is_read_but_never_written():
 
 
 def test_a_claim_that_was_made_again_keeps_both_disks_and_is_still_named():
-    live = [volume("old", "data"), volume("new", "data", uid="2"), claim("data", uid="2")]
+    live = [volume("old", "data"), volume("new", "data", uid="2"), pvc("data", uid="2")]
 
-    forecast, restored = protect(situation([volume("old", "data"), claim("data")], live))
+    forecast, restored = protect(forecast_input([volume("old", "data"), pvc("data")], live))
 
     assert [pv.spec.persistentVolumeReclaimPolicy for _, pv in restored.items("PersistentVolume")] == ["Retain"] * 2
     (effect,) = forecast.applications.effects

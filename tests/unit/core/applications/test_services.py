@@ -4,7 +4,7 @@ from orchestrator.core.applications.writes import new_values
 from orchestrator.core.model.applications import EffectKind
 from orchestrator.etcd import wire
 from orchestrator.kubernetes.outlines import patch_object, true_conditions
-from tests.unit.core.applications.objects import running, situation, store, stored, workload
+from tests.unit.core.applications.objects import forecast_input, running, store, stored, workload
 
 OLDER = ("web-5d-bbbbb", "web-5d-ccccc")
 NEWER = running("web-7f-ddddd")
@@ -21,7 +21,7 @@ def service(owner="Deployment web"):
 
 def restore(objects, pods, can_park=True):
     """Return the Services that lose all endpoints, and the pods that stay ready in the copy."""
-    given = situation(objects, pods=pods, can_park=can_park)
+    given = forecast_input(objects, pods=pods, can_park=can_park)
     forecast = forecast_applications(given, protects=False)
     copy = given.snapshot.with_changes(new_values(forecast.parking.writes, given.snapshot, None))
     ready = [name for name, pod in copy.items("Pod") if "Ready" in true_conditions(pod)]

@@ -31,7 +31,7 @@ from orchestrator.core.checks.backup_metadata import check_changes_since_backup
 from orchestrator.core.model.finding import Severity
 from orchestrator.core.report.backups.results import BackupList, BackupResult, backup_rows, describe_backup_checks
 from orchestrator.errors import RefusedError, UsageError, suggest_command
-from tests.support.builders import altered, inventory, masters, roster, snapshot_facts
+from tests.support.builders import altered, inventory, masters, membership, snapshot_facts
 
 DAY_S = 86_400.0
 NOW_S = 100 * DAY_S
@@ -182,8 +182,8 @@ def test_quorum_member_with_highest_revision_is_tried_first() -> None:
     assert live is not None
     facts["master-2"] = altered(facts["master-2"], live=replace(live, revision=live.revision + 5))
     facts["master-3"] = altered(facts["master-3"], live=replace(live, has_quorum=False, revision=live.revision + 9))
-    assert [host_facts.host for host_facts in backup_candidates(roster(facts))] == ["master-2", "master-1"]
-    assert backup_candidates(roster(masters(3))) == ()
+    assert [host_facts.host for host_facts in backup_candidates(membership(facts))] == ["master-2", "master-1"]
+    assert backup_candidates(membership(masters(3))) == ()
 
 
 def test_surviving_member_is_used_without_quorum() -> None:
@@ -192,7 +192,7 @@ def test_surviving_member_is_used_without_quorum() -> None:
     live = masters(3, quorum=True)["master-3"].member.live
     assert live is not None
     facts["master-3"] = altered(facts["master-3"], live=replace(live, has_quorum=False))
-    assert [host_facts.host for host_facts in backup_candidates(roster(facts))] == ["master-3"]
+    assert [host_facts.host for host_facts in backup_candidates(membership(facts))] == ["master-3"]
     metadata = describe_backup("prod-1", "2026-11-23T03:00:07Z", facts["master-3"], snapshot_facts())
     assert not metadata.has_quorum
     assert '"has_quorum":false' in format_metadata(metadata)

@@ -31,14 +31,14 @@ def test_comparison_point_is_oldest_revision_and_newest_compaction() -> None:
 
 def test_equal_hashes_prove_consistency() -> None:
     result = compare_snapshots(digests(7, 7, 7), POINT, MASTERS)
-    assert result.is_proven
+    assert result.is_verified
     assert result.equal == MASTERS
     assert "HashKV at revision 100" in result.description
 
 
 def test_differing_snapshot_is_named() -> None:
     result = compare_snapshots(digests(8, 7, 7), POINT, MASTERS)
-    assert not result.is_proven
+    assert not result.is_verified
     assert (result.equal, dict(result.differing)) == (("master-2", "master-3"), {"master-1": "HashKV 8, not 7"})
     other = compare_snapshots(digests(7, 7, 7, cluster_ids=("a", "b", "a")), POINT, MASTERS)
     assert dict(other.differing) == {"master-2": "cluster id b, not a"}
@@ -46,7 +46,7 @@ def test_differing_snapshot_is_named() -> None:
 
 def test_missing_snapshot_or_hash_proves_nothing() -> None:
     incomplete = compare_snapshots(digests(7, 7), POINT, MASTERS)
-    assert (incomplete.is_proven, incomplete.missing, dict(incomplete.differing)) == (False, ("master-3",), {})
+    assert (incomplete.is_verified, incomplete.missing, dict(incomplete.differing)) == (False, ("master-3",), {})
     without_hashes = compare_snapshots([SnapshotDigest(host, "a", None) for host in MASTERS], None, MASTERS)
-    assert (without_hashes.is_proven, dict(without_hashes.differing)) == (False, {})
+    assert (without_hashes.is_verified, dict(without_hashes.differing)) == (False, {})
     assert "cluster ids only" in without_hashes.description

@@ -10,7 +10,7 @@ import pytest
 import yaml
 
 from orchestrator.core.backups.monitoring import prometheus_metrics
-from orchestrator.core.backups.rebuild_status import judge_rebuild
+from orchestrator.core.backups.rebuild_status import evaluate_rebuild
 from orchestrator.core.backups.schedule_status import backup_statuses
 from tests.unit.core.backups.sample_schedule import ARCHIVED, UPLOADED, VERIFIED, master_schedule
 from tools.docs.markdown import ROOT, read
@@ -27,7 +27,7 @@ METRICS = prometheus_metrics(
     "prod-1",
     backup_statuses((master_schedule(verification=VERIFIED, wal=ARCHIVED, upload=UPLOADED),)),
     {"master-1": True},
-    judge_rebuild({}, {}),
+    evaluate_rebuild({}, {}),
 )
 
 

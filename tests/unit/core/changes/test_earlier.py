@@ -6,7 +6,7 @@ from dataclasses import replace
 import pytest
 
 from harness.wal import START_S, ApiServer, base_snapshot, stored_lease
-from orchestrator.core.changes.earlier import EarlierValues, UnprovenValue
+from orchestrator.core.changes.earlier import EarlierValues, UnverifiedValue
 from orchestrator.core.changes.edits import find_edits
 from orchestrator.etcd.history import KeyVersion
 from tests.unit.core.changes.recorded_cluster import READER, Cluster
@@ -21,7 +21,7 @@ def deployment(generation, observed=1, **metadata):
 
 
 @pytest.mark.parametrize(
-    ("written", "is_proven"),
+    ("written", "is_verified"),
     [
         pytest.param(deployment(2), True, id="the next generation"),
         pytest.param(deployment(3), False, id="a missing generation"),
@@ -30,17 +30,17 @@ def deployment(generation, observed=1, **metadata):
         pytest.param(deployment(2, managedFields=[{"time": "2030-01-31T13:00:00Z"}]), False, id="an earlier edit"),
     ],
 )
-def test_update_can_prove_the_backups_value(written, is_proven):
+def test_update_can_prove_the_backups_value(written, is_verified):
     cluster = Cluster([(KEY, b"{}")])
     cluster.write("deployments/pay/web", written)
     cluster.pause()
     log = cluster.infer()
     (write,) = (write for write in log.writes() if write.key == KEY)
-    value = UnprovenValue(KeyVersion(KEY, 1, 1, 1, deployment(1)), "a backup", write)
-    earlier = EarlierValues(log, log.first_revision, unproven={KEY: value})
+    value = UnverifiedValue(KeyVersion(KEY, 1, 1, 1, deployment(1)), "a backup", write)
+    earlier = EarlierValues(log, log.first_revision, unverified={KEY: value})
     (edit,) = earlier.complete(find_edits([write], b"/registry/", READER, {}), READER)
     assert edit.old == deployment(1)
-    assert bool(earlier.unproven_origins([edit])) is not is_proven
+    assert bool(earlier.unverified_origins([edit])) is not is_verified
 
 
 @pytest.mark.parametrize(("taken_s", "is_same_history"), [(2, True), (-3600, False), (3600, False)])
@@ -57,5 +57,5 @@ def test_backup_of_another_history_proves_nothing_by_its_revision(taken_s, is_sa
     renewal = (lease, stored_lease(b"kube-scheduler", START_S + taken_s))
     backup = base_snapshot([(KEY, b"{}"), (b"/registry/other", b"{}"), renewal])
     assert earlier.add(backup, "a backup") is is_same_history
-    assert (KEY in earlier.proven) is is_same_history
-    assert (KEY in earlier.unproven) is not is_same_history
+    assert (KEY in earlier.verified) is is_same_history
+    assert (KEY in earlier.unverified) is not is_same_history

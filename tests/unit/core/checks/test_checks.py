@@ -386,8 +386,8 @@ def test_members_without_names_are_known_by_their_peer_urls(moved, expected):
         members[index] = members[index].model_copy(update={"peer_urls": (f"https://other-{index}:2380",)})
     snapshot = snapshot.model_copy(update={"members": tuple(members)})
     hosts = [(host, masters()[host.name]) for host in inventory().masters]
-    unproven = next(check_snapshot_matches(snapshot, hosts, (), is_own=False))
-    assert (unproven.name, unproven.severity) == ("other-cluster", Severity.BLOCK)
+    unverified = next(check_snapshot_matches(snapshot, hosts, (), is_own=False))
+    assert (unverified.name, unverified.severity) == ("other-cluster", Severity.BLOCK)
     found = list(check_snapshot_matches(snapshot, hosts, (), is_own=True))
     assert [finding.name for finding in found] == expected
     assert all("https://other-0:2380" in finding.what for finding in found)

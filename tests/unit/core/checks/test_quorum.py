@@ -10,7 +10,7 @@ from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, Severity, apply_overrides, block
 from orchestrator.core.report.findings import findings_footer
-from tests.support.builders import altered, inventory, masters, roster
+from tests.support.builders import altered, inventory, masters, membership
 
 WRITTEN_S = 1_766_052_131  # 2025-12-18 10:02:11 UTC
 
@@ -43,10 +43,10 @@ def test_one_member_down_leaves_a_quorum() -> None:
 
 
 def test_healthy_quorum_blocks_only_a_restore() -> None:
-    (healthy,) = check_quorum(roster(masters(quorum=True)), restores=True)
+    (healthy,) = check_quorum(membership(masters(quorum=True)), restores=True)
     assert healthy.severity is Severity.BLOCK
     assert "--override quorum-healthy" in healthy.remedy
-    (healthy,) = check_quorum(roster(masters(quorum=True)), restores=False)
+    (healthy,) = check_quorum(membership(masters(quorum=True)), restores=False)
     assert healthy.severity is Severity.INFO
 
 
@@ -85,7 +85,7 @@ def test_restore_is_blocked_while_a_running_majority_cannot_be_asked() -> None:
         for name, host_facts in facts.items():
             if live := host_facts.member.live:
                 facts[name] = altered(host_facts, live=replace(live, has_quorum=False, answers_clients=False))
-        return any(finding.name == "quorum-unknown" for finding in check_quorum(roster(facts), restores=True))
+        return any(finding.name == "quorum-unknown" for finding in check_quorum(membership(facts), restores=True))
 
     assert is_blocked()
     assert is_blocked("master-3")

@@ -5,21 +5,21 @@ from functools import cache
 
 from orchestrator.core.backups.catalog import StoredBackup, describe_backup
 from orchestrator.core.checks.health import compare_hashes
-from orchestrator.core.diagnosis import inquiry
-from orchestrator.core.diagnosis.clues import Clues
+from orchestrator.core.diagnosis import queries
 from orchestrator.core.diagnosis.observations.earlier_data import DataCopy, EarlierData
 from orchestrator.core.diagnosis.observations.symptoms import Symptoms, WalFiles, read_symptoms
-from orchestrator.core.hosts.host_facts import ApiServerFacts, Claim, HostFacts, LiveMember
+from orchestrator.core.diagnosis.observed import Observations
+from orchestrator.core.hosts.host_facts import ApiServerFacts, HostFacts, LiveMember, RunLock
 from orchestrator.core.hosts.kubelet import CONTROLLERS, ControlPlaneComponent
+from orchestrator.core.hosts.membership import Membership
 from orchestrator.core.hosts.new_cluster import mark_new_clusters, suspect_new_clusters
-from orchestrator.core.hosts.roster import Roster
 from orchestrator.core.hosts.trust import Certificate, StartRequirements, Trust
 from orchestrator.core.model.outcome import Failure, Output
 from orchestrator.distros import KUBEADM
 from orchestrator.distros.common import config_fault
 from orchestrator.etcd.members import HashKv, ResponseError
 from tests.support.builders import PODS, RUN, altered, inventory, masters, snapshot_facts
-from tests.support.clues import ENDPOINT, NOW_S, vitals
+from tests.support.observations import ENDPOINT, NOW_S, host_health
 from tests.unit.core.diagnosis.model import ALONE, SERVING, UNSEEN
 from tests.unit.core.diagnosis.recorded_logs import API_SERVER, ETCD, LOGS
 
@@ -42,11 +42,11 @@ _STRANGER_URL = "https://10.20.0.99:2380"
 def observe(world):
     cluster = inventory_of(world)
     facts = raw_facts(world)
-    suspicions = suspect_new_clusters(Roster(cluster, facts), NOW_S)
+    suspicions = suspect_new_clusters(Membership(cluster, facts), NOW_S)
     confirmed = [each for each in suspicions if each.query.values["uid"] != uid_on(world, each.other)]
     failures = dict.fromkeys(world.hosts("off", "lost"), Failure.UNREACHABLE)
     failures |= dict.fromkeys(world.hosts("locked"), Failure.LOGIN)
-    clues = Clues(
+    observations = Observations(
         cluster,
         mark_new_clusters(facts, confirmed),
         {host: Output(None, failure=failure) for host, failure in failures.items()},
@@ -54,10 +54,10 @@ def observe(world):
         now_s=NOW_S,
     )
     return replace(
-        clues,
-        vitals={host: _vitals(world, host, working) for host, working in vitals(facts).items()},
+        observations,
+        host_health={host: _host_health(world, host, working) for host, working in host_health(facts).items()},
         symptoms=_symptoms(world, facts),
-        earlier=dict.fromkeys(inquiry.earlier_data_queries(clues), _earlier_data(world)),
+        earlier=dict.fromkeys(queries.earlier_data_queries(observations), _earlier_data(world)),
         comparison=_comparison(world),
         backups={name: _backup(name) for name in AGES_S if name.endswith("backup") and world.has(name)},
     )
@@ -92,10 +92,10 @@ def raw_facts(world):
 @cache
 def at_rest(count, host, kind="well", is_expired=False, is_claimed=False):
     facts = masters(count)[host]
-    claim = Claim(RUN, "1", "laptop", "", None) if is_claimed else None
+    run_lock = RunLock(RUN, "1", "laptop", "", None) if is_claimed else None
     if kind == "empty":
         fault = config_fault(inventory(count).host(host), "there is no manifest of etcd")
-        return altered(HostFacts(host, facts.machine, faults=(fault,)), claim=claim)
+        return altered(HostFacts(host, facts.machine, faults=(fault,)), run_lock=run_lock)
     hashes = {CA: host if kind == "reinstalled" else "ours"}
     expired = (Certificate("/peer.crt", "expired", "Jan 1", frozenset()),) if is_expired else ()
     urls = {f"etcd{index}": f"https://{each.address}:2380" for index, each in enumerate(inventory(count).masters)}
@@ -109,7 +109,7 @@ def at_rest(count, host, kind="well", is_expired=False, is_claimed=False):
         needs=StartRequirements(hashes=hashes),
         trust=Trust(expired, hashes),
         renewal=KUBEADM.renewal,
-        claim=claim,
+        run_lock=run_lock,
         data_written_s=NOW_S - AGES_S["member"],
         members_on_disk=() if kind == "detached" else facts.volume.members_on_disk,
     )
@@ -141,7 +141,7 @@ def _live(world, host):
     )
 
 
-def _vitals(world, host, working):
+def _host_health(world, host, working):
     peers = {_STRANGER_URL: False}
     for name, kind in world.kinds.items():
         is_blocked = "cut off" in (kind, world.kinds[host])
@@ -170,8 +170,8 @@ def _symptoms(world, facts):
 def _etcd_symptoms(kind):
     if kind in ("empty", "detached"):
         return Symptoms()
-    situation = {"stopped": "port-in-use", "removed": "port-in-use", "damaged": "zeroed-database"}.get(kind)
-    logged = read_symptoms({"component_log": LOGS.get((ETCD, situation), "")})
+    forecast_input = {"stopped": "port-in-use", "removed": "port-in-use", "damaged": "zeroed-database"}.get(kind)
+    logged = read_symptoms({"component_log": LOGS.get((ETCD, forecast_input), "")})
     wal = WalFiles(is_whole=False, begun_s=NOW_S - 200, written_s=NOW_S - AGES_S["member"])
     return replace(logged, has_database=True, is_headless=kind == "damaged", wal=wal)
 

@@ -12,23 +12,23 @@ from orchestrator.core.diagnosis.observations.symptoms import read_symptoms
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent
 from orchestrator.etcd.members import HashKv
 from tests.support.builders import altered, masters, snapshot_facts
-from tests.support.clues import NOW_S, clues
+from tests.support.observations import NOW_S, observations
 from tests.unit.core.diagnosis.recorded_logs import ETCD, LOGS
 
 BACKUP = "master-1:/var/backups/etcd-prod-1/prod-1-a.db"
 
 
 def diagnosis(facts, *comparison, cluster=None, **changes):
-    found = clues(facts, cluster, comparison=comparison, **changes)
+    found = observations(facts, cluster, comparison=comparison, **changes)
     findings = (*check_all(found.inventory, None, facts, frozenset()), *comparison)
     result = diagnose(found, findings)
     line = render_after("check -i i.yml")(result.next_step) if result.next_step else ""
     return result.text, line, (*cause_findings(result.state), *findings, *verdict_findings(result))
 
 
-def logged(situation, hosts=("master-1", "master-2", "master-3"), component=ControlPlaneComponent.ETCD, **printed):
-    log = LOGS.get((ETCD, situation), situation)
-    if situation == "zeroed-database":
+def logged(forecast_input, hosts=("master-1", "master-2", "master-3"), component=ControlPlaneComponent.ETCD, **printed):
+    log = LOGS.get((ETCD, forecast_input), forecast_input)
+    if forecast_input == "zeroed-database":
         printed["database_headless"] = "yes"
     return {(host, component): read_symptoms({"component_log": log, **printed}) for host in hosts}
 

@@ -17,7 +17,7 @@ from orchestrator.core.settings.upgrade import Versions, has_upgrade_begun
 from orchestrator.core.text import format_utc
 from orchestrator.kubernetes.nodes import Node
 from tests.support.builders import masters, snapshot_facts
-from tests.support.clues import NOW_S, clues
+from tests.support.observations import NOW_S, observations
 
 OLD = "1.33.4"
 NEW = "1.34.3"
@@ -41,7 +41,7 @@ def advice(facts, wal_images="", findings=(), wal_begun_s=0, **changes):
     span = f"7-9.wal {wal_begun_s} {NOW_S}"
     damaged = read_symptoms({"database_headless": "yes", "wal_span": span, "wal_images": wal_images})
     symptoms = {(host, ControlPlaneComponent.ETCD): damaged for host in facts}
-    found = clues(facts, symptoms=symptoms, can_restore_settings=True, backups={"a.db": backup(OLD)})
+    found = observations(facts, symptoms=symptoms, can_restore_settings=True, backups={"a.db": backup(OLD)})
     step = diagnose(replace(found, **changes), findings).next_step
     return render_after("check -i i.yml")(step).removeprefix("orchestrator restore -i i.yml --snapshot ")
 
@@ -91,10 +91,10 @@ def test_blocker_that_the_old_settings_cure_is_no_obstacle():
     assert advice(running(NEW, OLD, OLD), findings=[missing]) == "a.db --with-settings"
 
 
-@pytest.mark.parametrize(("today", "has_point"), [(OLD, True), (NEW, False)])
-def test_point_before_a_deletion_may_lie_after_the_upgrade(today, has_point):
+@pytest.mark.parametrize(("current", "has_point"), [(OLD, True), (NEW, False)])
+def test_point_before_a_deletion_may_lie_after_the_upgrade(current, has_point):
     earlier = {"master-1": EarlierData(deleted_at=10**9, keys_before=900)}
-    result = diagnose(clues(running(today, quorum=True), earlier=earlier, backups={"a.db": backup(OLD)}))
+    result = diagnose(observations(running(current, quorum=True), earlier=earlier, backups={"a.db": backup(OLD)}))
     assert ("--at" in render_after("check -i i.yml")(result.next_step)) == has_point
     assert ("up to the deletion" in result.text) == has_point
 

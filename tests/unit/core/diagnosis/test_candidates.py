@@ -7,7 +7,7 @@ import pytest
 from orchestrator.core.backups.catalog import StoredBackup, describe_backup
 from orchestrator.core.checks.preflight import check_all
 from orchestrator.core.diagnosis.advice import diagnose
-from orchestrator.core.diagnosis.holdings import Holdings, HoldingsReader
+from orchestrator.core.diagnosis.data_summary import DataSummary, DataSummaryReader
 from orchestrator.core.diagnosis.observations.earlier_data import DataCopy, EarlierData
 from orchestrator.core.diagnosis.observations.symptoms import FileReading, Symptoms, WalFiles
 from orchestrator.core.diagnosis.state import Data, Flaw
@@ -16,7 +16,7 @@ from orchestrator.core.report.check.cluster_state import candidate_rows
 from orchestrator.core.text import format_utc
 from orchestrator.etcd import wire
 from tests.support.builders import altered, masters, snapshot_facts
-from tests.support.clues import NOW_S, clues
+from tests.support.observations import NOW_S, observations
 from tests.unit.core.diagnosis.observed import SNAPSHOT
 from tests.unit.core.diagnosis.refusals import METHOD
 
@@ -28,7 +28,7 @@ BACKUPS = {"a.db": StoredBackup("a", NOW_S - 7200, True, metadata=METADATA)}
 
 def holding(digest, age_s=0, nodes=("master-1",), objects=900):
     facts = snapshot_facts().model_copy(update={"nodes": nodes, "newest_renewal_utc": format_utc(NOW_S - age_s)})
-    return Holdings(facts, objects, digest)
+    return DataSummary(facts, objects, digest)
 
 
 def alone(facts, **changes):
@@ -55,7 +55,7 @@ def offered(diagnosis):
 def test_each_usable_and_different_side_is_offered_once(members, expected):
     facts = {name: alone(found) for name, found in masters(quorum=True).items()}
     readings = {f"{name}:{MEMBER}": reading for name, reading in zip(facts, members, strict=True) if reading}
-    diagnosis = diagnose(clues(facts, readings=readings, backups=BACKUPS))
+    diagnosis = diagnose(observations(facts, readings=readings, backups=BACKUPS))
     assert [address.partition(":")[0] for address in offered(diagnosis)] == expected
     assert bool(diagnosis.next_step) == (len(expected) == 1)
 
@@ -64,7 +64,7 @@ def test_each_usable_and_different_side_is_offered_once(members, expected):
 def test_older_backup_is_offered_if_it_differs_from_the_rivals(digest, count):
     facts = {name: alone(found) for name, found in masters(quorum=True).items()}
     readings = {f"{name}:{MEMBER}": holding(1) for name in facts} | {"a.db": holding(digest, 7200)}
-    assert len(offered(diagnose(clues(facts, readings=readings, backups=BACKUPS)))) == count
+    assert len(offered(diagnose(observations(facts, readings=readings, backups=BACKUPS)))) == count
 
 
 @pytest.mark.parametrize(("wal_index", "count"), [(500, 1), (501, 2)])
@@ -75,7 +75,10 @@ def test_stopped_rival_with_more_in_its_wal_is_offered(wal_index, count):
     symptoms = Symptoms(
         has_database=True, wal=WalFiles(False, 0, NOW_S), reading=FileReading(applied_index=500, wal_index=wal_index)
     )
-    assert len(offered(diagnose(clues(facts, readings=readings, symptoms={("master-3", "etcd"): symptoms})))) == count
+    assert (
+        len(offered(diagnose(observations(facts, readings=readings, symptoms={("master-3", "etcd"): symptoms}))))
+        == count
+    )
 
 
 def test_members_of_one_cluster_are_salvaged_together():
@@ -83,7 +86,7 @@ def test_members_of_one_cluster_are_salvaged_together():
     earlier = {"master-1": EarlierData(copies=(DataCopy(SUBFOLDER, NOW_S, True),))}
     readings = {f"{name}:{MEMBER}": holding(number) for number, name in enumerate(facts)}
     readings[f"master-1:{SUBFOLDER}"] = holding(9, 86400)
-    state = diagnose(clues(facts, earlier=earlier, readings=readings)).state
+    state = diagnose(observations(facts, earlier=earlier, readings=readings)).state
     damaged = tuple(replace(member, data=Data.DAMAGED) for member in state.members)
     assert [offer.names_data for offer in decide(replace(state, members=damaged)).offers] == [True, False]
 
@@ -95,7 +98,7 @@ def test_restore_into_a_subfolder_is_offered_beside_a_newer_backup(count):
     facts["master-1"] = alone(founder, kube_system_uid="new", kube_system_created_s=NOW_S - 240)
     earlier = EarlierData(created_s=NOW_S - 250, copies=(DataCopy(SUBFOLDER, NOW_S - 300, True),))
     readings = {f"{name}:{SUBFOLDER}": holding(1, 86400) for name in facts}
-    found = clues(facts, earlier=dict.fromkeys(facts, earlier), readings=readings, backups=BACKUPS)
+    found = observations(facts, earlier=dict.fromkeys(facts, earlier), readings=readings, backups=BACKUPS)
     diagnosis = diagnose(found, check_all(found.inventory, None, facts, frozenset(), METHOD))
     assert offered(diagnosis) == [f"master-1:{SUBFOLDER}", "a.db"]
     assert not diagnosis.verdict.blockers
@@ -108,7 +111,7 @@ def test_restore_into_a_subfolder_is_offered_beside_a_newer_backup(count):
 
 def digest_of(key, label=b"a", spec=b"a", status=b"a"):
     body = wire.encode((1, wire.encode((11, label), (17, status))), (2, spec), (3, status))
-    reader = HoldingsReader("/registry")
+    reader = DataSummaryReader("/registry")
     reader.add(key, memoryview(wire.encode((1, key), (5, b"k8s\0" + wire.encode((2, body))))), 1)
     return reader.result(snapshot_facts()).digest
 

@@ -9,7 +9,7 @@ import pytest
 from orchestrator.core.diagnosis.dead_addresses import check_master_leases
 from orchestrator.core.diagnosis.observations.master_leases import read_master_leases
 from tests.support.builders import altered, masters
-from tests.support.clues import clues
+from tests.support.observations import observations
 
 
 def findings(address="10.9.9.9", lease=None, status=200, **changes):
@@ -19,9 +19,9 @@ def findings(address="10.9.9.9", lease=None, status=200, **changes):
         "master_leases": f"HTTP/1.0 {status} \r\n\r\n{json.dumps(body) if status == 200 else ''}",
         "master_lease_times": json.dumps({"ID": "7", **lease}) if lease else "",
     }
-    found = clues({name: altered(facts, **changes) for name, facts in masters(quorum=True).items()})
-    vitals = replace(found.vitals["master-1"], master_leases=read_master_leases(printed))
-    return list(check_master_leases(found.with_vitals({"master-1": vitals})))
+    found = observations({name: altered(facts, **changes) for name, facts in masters(quorum=True).items()})
+    host_health = replace(found.host_health["master-1"], master_leases=read_master_leases(printed))
+    return list(check_master_leases(found.with_host_health({"master-1": host_health})))
 
 
 @pytest.mark.parametrize(

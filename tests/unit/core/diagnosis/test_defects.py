@@ -7,7 +7,7 @@ from orchestrator.core.diagnosis.verdict import Question, Remedy
 from orchestrator.core.hosts.trust import Certificate, Trust
 from orchestrator.core.model.finding import apply_overrides, block
 from tests.support.builders import altered, masters
-from tests.support.clues import clues
+from tests.support.observations import observations
 from tests.unit.core.checks.trust_files import with_trust_files
 from tests.unit.core.diagnosis.outages import diagnosis, hash_findings, logged, without_quorum
 
@@ -17,7 +17,7 @@ def blocker(name, host="master-2"):
 
 
 def healthy(**changes):
-    return clues(masters(quorum=True), **changes)
+    return observations(masters(quorum=True), **changes)
 
 
 @pytest.mark.parametrize(
@@ -71,7 +71,7 @@ def test_copied_certificates_are_the_cause_of_a_lost_quorum(log):
 @pytest.mark.parametrize(("host", "is_mentioned"), [("master-2", True), ("master-1", False)])
 def test_suspect_is_evidence_only_on_the_broken_host(host, is_mentioned):
     facts = masters(quorum=True) | {"master-2": masters()["master-2"]}
-    result = diagnose(clues(facts), [blocker("static-pod-port", host)])
+    result = diagnose(observations(facts), [blocker("static-pod-port", host)])
     assert result.verdict.step is Question.WHAT_IS_THE_CAUSE
     assert ("perhaps the cause: static-pod-port" in result.text) == is_mentioned
 

@@ -17,8 +17,8 @@ from orchestrator.core.hosts.kubelet import CONTROLLERS, ControlPlaneComponent
 from orchestrator.core.hosts.trust import Certificate, StartRequirements, Trust
 from orchestrator.core.model.finding import warn
 from orchestrator.etcd.members import ResponseError
-from tests.support.builders import altered, inventory, masters, roster
-from tests.support.clues import ENDPOINT, NOW_S, vitals
+from tests.support.builders import altered, inventory, masters, membership
+from tests.support.observations import ENDPOINT, NOW_S, host_health
 from tests.unit.core.diagnosis.outages import (
     BACKUP,
     backup,
@@ -82,7 +82,7 @@ def test_full_disk_needs_no_restore():
 def test_api_server_that_rejects_a_flag_is_no_fault_of_etcd():
     facts = masters(1, quorum=True)
     symptoms = logged(LOGS[API_SERVER, "unknown-flag"], facts, ControlPlaneComponent.API_SERVER)
-    sentence, _, findings = diagnosis(facts, symptoms=symptoms, vitals=vitals(facts, is_api_ready=False))
+    sentence, _, findings = diagnosis(facts, symptoms=symptoms, host_health=host_health(facts, is_api_ready=False))
     for part in ("unknown flag: --audit-log-maxagee", "No restore is needed", "/manifests/kube-apiserver.yaml"):
         assert part in sentence
     assert ("recover" in sentence, findings[0].name, findings[0].host) == (False, "api-down", "master-1")
@@ -96,7 +96,7 @@ def test_invalid_manifest_is_the_cause():
 def test_invalid_manifest_of_the_api_server_is_no_fault_of_etcd():
     ignored = warn("static-pod-ignored", "master-1", "kube-apiserver.yaml is not YAML", "correct it")
     facts = {name: altered(found, pods=(), faults=(ignored,)) for name, found in masters(1, quorum=True).items()}
-    assert "kube-apiserver.yaml is not YAML" in diagnosis(facts, vitals=vitals(facts, is_api_ready=False))[0]
+    assert "kube-apiserver.yaml is not YAML" in diagnosis(facts, host_health=host_health(facts, is_api_ready=False))[0]
 
 
 def test_new_address_is_not_blamed_on_dns():
@@ -160,7 +160,7 @@ def test_new_installation_is_not_a_loss():
 
 def test_member_whose_wal_is_gone_is_backed_up_at_once():
     facts = masters(1, quorum=True)
-    assert "Do not restart etcd" in diagnosis(facts, vitals=vitals(facts, has_wal=False))[0]
+    assert "Do not restart etcd" in diagnosis(facts, host_health=host_health(facts, has_wal=False))[0]
 
 
 def test_wal_that_was_begun_again_continues_no_backup():
@@ -217,15 +217,15 @@ def test_last_master_has_newer_data_than_the_backup(without):
 
 def test_master_that_its_peers_hear_is_not_taken_for_lost():
     facts = masters(quorum=True)
-    heard = vitals(facts)
+    heard = host_health(facts)
     del facts["master-2"]
-    assert "signs of life" in diagnosis(facts, cluster=inventory().leave_out(["master-2"]), vitals=heard)[0]
+    assert "signs of life" in diagnosis(facts, cluster=inventory().leave_out(["master-2"]), host_health=heard)[0]
 
 
 def test_firewall_is_named_with_its_port():
     facts = masters(quorum=True) | {"master-3": without_quorum()["master-3"]}
-    peers = vitals(facts)["master-1"].peers | {facts["master-3"].member.config.peer_url: False}
-    sentence, command, findings = diagnosis(facts, vitals=vitals(facts, peers=peers))
+    peers = host_health(facts)["master-1"].peers | {facts["master-3"].member.config.peer_url: False}
+    sentence, command, findings = diagnosis(facts, host_health=host_health(facts, peers=peers))
     assert "On master-3, port 2380 cannot be reached from master-1, master-2" in sentence
     assert (findings[0].name, "iptables" in command) == ("peer-port", True)
 
@@ -235,7 +235,7 @@ def test_master_that_was_restored_alone_joins_the_others(changes):
     facts = masters(quorum=True)
     facts["master-1"] = alone(facts["master-1"], ids={"etcd0": "1"}, **changes)
     assert diagnosis(facts)[1] == "orchestrator join -i i.yml master-1"
-    assert check_join(roster(facts), "master-1", aided=False) == ()
+    assert check_join(membership(facts), "master-1", aided=False) == ()
 
 
 def test_masters_that_return_after_a_restore_do_not_outvote_it():
@@ -247,20 +247,20 @@ def test_masters_that_return_after_a_restore_do_not_outvote_it():
 def test_controllers_with_an_old_login_are_restarted():
     facts = masters(1, quorum=True)
     log = "E1227 13:08:01.1 1 leaderelection.go:448] error retrieving resource lock kube-system/x: Unauthorized"
-    stale = vitals(facts, leases=dict.fromkeys(CONTROLLERS, False))
-    assert "pkill" in diagnosis(facts, vitals=stale, symptoms=logged(log, facts, CONTROLLERS[0]))[1]
+    stale = host_health(facts, leases=dict.fromkeys(CONTROLLERS, False))
+    assert "pkill" in diagnosis(facts, host_health=stale, symptoms=logged(log, facts, CONTROLLERS[0]))[1]
 
 
 def test_lost_virtual_address_is_not_blamed_on_the_controllers():
     facts = masters(quorum=True)
-    gone = vitals(facts, endpoints=(replace(ENDPOINT, answers=False),), leases=dict.fromkeys(CONTROLLERS, False))
-    sentence = diagnosis(facts, vitals=gone)[0]
+    gone = host_health(facts, endpoints=(replace(ENDPOINT, answers=False),), leases=dict.fromkeys(CONTROLLERS, False))
+    sentence = diagnosis(facts, host_health=gone)[0]
     assert f"the API server works, but {ENDPOINT.url}" in sentence
     assert "scheduler" not in sentence
 
 
 def test_failed_queries_are_not_fine():
-    sentence = diagnosis(masters(quorum=True), vitals={})[0]
+    sentence = diagnosis(masters(quorum=True), host_health={})[0]
     assert ("fine" in sentence, "Not confirmed: the links" in sentence) == (False, True)
 
 
@@ -356,7 +356,10 @@ def test_empty_new_cluster_is_not_copied_to_the_others():
     single_member = replace(masters(quorum=True)["master-1"].member.live, members={"etcd0": ("https://etcd0:2380",)})
     facts["master-1"] = altered(facts["master-1"], live=single_member)
     assert diagnosis(facts)[0].startswith("The masters are not one cluster")
-    assert "may be a new, empty cluster" in next(guard_join(roster(facts), roster(facts).rivals(), "master-2")).what
+    assert (
+        "may be a new, empty cluster"
+        in next(guard_join(membership(facts), membership(facts).split_sides(), "master-2")).what
+    )
 
 
 def test_members_that_run_without_a_quorum_keep_their_data():

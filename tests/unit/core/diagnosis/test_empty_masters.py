@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from harness.next_steps import render_after
 from orchestrator.core.diagnosis.advice import diagnose
-from orchestrator.core.diagnosis.clues import Clues
+from orchestrator.core.diagnosis.observed import Observations
 from orchestrator.core.hosts.host_facts import HostFacts
 from tests.support.builders import inventory
 
@@ -13,14 +13,14 @@ NO_DATA = dict.fromkeys(FACTS, ())
 
 
 def test_empty_masters_are_rebuilt_from_the_named_backup():
-    step = diagnose(Clues(inventory(), FACTS, stray_data=NO_DATA, snapshot="backups/")).next_step
+    step = diagnose(Observations(inventory(), FACTS, stray_data=NO_DATA, snapshot="backups/")).next_step
     assert step.command == "restore"
     assert step.options["with_secrets"]
     assert not step.options["without"]
 
 
 def test_without_a_backup_it_says_what_is_needed():
-    diagnosis = diagnose(Clues(inventory(), FACTS, stray_data=NO_DATA))
+    diagnosis = diagnose(Observations(inventory(), FACTS, stray_data=NO_DATA))
     assert "name it with --snapshot" in diagnosis.text
     assert render_after()(diagnosis.next_step) == "find ~ -name 'prod-1-*.db*'"
 
@@ -28,4 +28,6 @@ def test_without_a_backup_it_says_what_is_needed():
 def test_data_that_is_left_or_was_not_looked_for_is_not_replaced():
     left = NO_DATA | {"master-2": ["/var/lib/etcd/member"]}
     for stray_data in (left, {}):
-        assert not diagnose(Clues(inventory(), FACTS, stray_data=stray_data, snapshot="backups/")).verdict.restore
+        assert not diagnose(
+            Observations(inventory(), FACTS, stray_data=stray_data, snapshot="backups/")
+        ).verdict.restore

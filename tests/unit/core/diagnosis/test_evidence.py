@@ -5,12 +5,12 @@ from dataclasses import replace
 import pytest
 
 from orchestrator.core.checks.agreement import check_agreement, check_configured_version
-from orchestrator.core.diagnosis.clues import Clues
 from orchestrator.core.diagnosis.evidence.queries import needs_backup
 from orchestrator.core.diagnosis.evidence.ranking import weigh_evidence
 from orchestrator.core.diagnosis.evidence.traces import Lead, MirroredPod, Rank, Traces
 from orchestrator.core.diagnosis.observations.file_states import Condition, FileOnHost, FileStates
 from orchestrator.core.diagnosis.observations.symptoms import Symptoms
+from orchestrator.core.diagnosis.observed import Observations
 from orchestrator.core.diagnosis.state import ClusterState, Member
 from orchestrator.core.hosts.host_facts import ApiServerFacts, HostFacts, MachineFacts
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent
@@ -18,7 +18,7 @@ from orchestrator.core.hosts.logs import LogEnd
 from orchestrator.core.settings.snapshot import SnapshotSettings
 from orchestrator.distros.static_pods import read_static_pod
 from tests.support.builders import inventory
-from tests.support.clues import NOW_S
+from tests.support.observations import NOW_S
 from tests.unit.distros.kubeadm_host import manifest
 
 HOSTS = ("master-1", "master-2", "master-3")
@@ -46,7 +46,7 @@ def cluster(*broken):
         files[host] = FileStates(states, now_s=NOW_S, set_up_s=SET_UP_S)
     state = ClusterState(tuple(Member(host, serves=host not in broken) for host in HOSTS))
     mirrored = {host: [MirroredPod(SET_UP_S, SOUND_PODS[host])] for host in broken}
-    return Traces(Clues(inventory(3), facts), state, files, mirrored)
+    return Traces(Observations(inventory(3), facts), state, files, mirrored)
 
 
 def change(traces, host, path, condition=Condition.PRESENT, sha256="new", age_s=60):
@@ -54,7 +54,7 @@ def change(traces, host, path, condition=Condition.PRESENT, sha256="new", age_s=
 
 
 def edit(traces, host, old, new, age_s=60):
-    traces.clues.facts[host] = replace(traces.clues.facts[host], pods=(pod(host, old, new),))
+    traces.observations.facts[host] = replace(traces.observations.facts[host], pods=(pod(host, old, new),))
     change(traces, host, MANIFEST, age_s=age_s)
 
 
@@ -65,7 +65,7 @@ def shown(traces):
 def test_untouched_masters_give_no_evidence_and_no_warning():
     traces = cluster("master-2")
     assert shown(traces) == []
-    assert list(check_agreement(inventory(3), traces.clues.facts)) == []
+    assert list(check_agreement(inventory(3), traces.observations.facts)) == []
 
 
 @pytest.mark.parametrize("broken", [HOSTS[:1], HOSTS])
@@ -74,7 +74,7 @@ def test_every_lost_flag_comes_first_even_if_the_broken_manifest_was_mirrored(br
         traces = cluster(*broken)
         for host in broken:
             edit(traces, host, f"- --{flag}=", "# ")
-            traces.mirrored[host].append(MirroredPod(NOW_S - 59, *traces.clues.facts[host].pods))
+            traces.mirrored[host].append(MirroredPod(NOW_S - 59, *traces.observations.facts[host].pods))
         assert f"etcd lacks --{flag}=" in shown(traces)[0]
         assert not needs_backup(traces)
 
@@ -133,7 +133,7 @@ def test_file_is_described_once(path, condition, sha256, words):
 def test_manifest_that_all_have_lost_is_known_from_its_mirror_pod():
     traces = cluster(*HOSTS)
     for host in HOSTS:
-        traces.clues.facts[host] = HostFacts(host)
+        traces.observations.facts[host] = HostFacts(host)
         del traces.files[host].files[MANIFEST]
     (only,) = shown(traces)
     assert f"{MANIFEST}, is missing" in only
@@ -186,7 +186,7 @@ def test_old_change_counts_only_after_a_reboot():
 
 def test_order_is_new_differences_then_changes_then_old_differences_then_the_complaint():
     traces = cluster("master-2")
-    traces.clues.symptoms["master-2", ControlPlaneComponent.ETCD] = Symptoms(LogEnd(complaints=("ouch",)))
+    traces.observations.symptoms["master-2", ControlPlaneComponent.ETCD] = Symptoms(LogEnd(error_messages=("ouch",)))
     edit(traces, "master-2", "- --name", "- --debug\n    - --name", age_s=30 * 86400)
     change(traces, "master-2", CERTIFICATE, age_s=20)
     change(traces, "master-2", CONFIG, age_s=600)
@@ -200,7 +200,7 @@ def test_order_is_new_differences_then_changes_then_old_differences_then_the_com
 def test_warning_names_the_master_that_differs_from_the_rest(odd):
     traces = cluster()
     edit(traces, odd, "- --name", "- --debug\n    - --name")
-    (finding,) = check_agreement(inventory(3), traces.clues.facts)
+    (finding,) = check_agreement(inventory(3), traces.observations.facts)
     assert finding.host == odd
     assert finding.what.startswith(f"etcd has --debug=true on {odd}, but not on")
 

@@ -8,7 +8,7 @@ from orchestrator.core.diagnosis.state import SourceKind
 from orchestrator.core.hosts.history import is_older
 from orchestrator.core.text import format_utc
 from tests.support.builders import altered, masters, snapshot_facts
-from tests.support.clues import NOW_S, clues
+from tests.support.observations import NOW_S, observations
 from tests.unit.core.diagnosis.outages import backup, without_quorum
 
 
@@ -18,7 +18,7 @@ def test_master_that_a_restore_left_out_is_not_as_new_as_a_later_backup(placed_s
         "master-1": altered(without_quorum()["master-1"], data_written_s=NOW_S - 9000),
         "master-2": altered(masters()["master-2"], data_placed_s=placed_s, members_on_disk=()),
     }
-    state = diagnose(clues(facts, backups={"a.db": backup()})).state
+    state = diagnose(observations(facts, backups={"a.db": backup()})).state
     (member,) = (source for source in state.sources if source.kind is SourceKind.MEMBER)
     assert member.written_s == written_s
 
@@ -27,7 +27,7 @@ def test_master_that_a_restore_left_out_is_not_as_new_as_a_later_backup(placed_s
 def test_revision_of_a_deletion_is_not_applied_to_a_backup_from_before_a_restore(placed_s, at):
     facts = {name: altered(found, data_placed_s=placed_s) for name, found in masters(quorum=True).items()}
     earlier = {"master-1": EarlierData(deleted_at=10**9, keys_before=900)}
-    assert diagnose(clues(facts, earlier=earlier, backups={"a.db": backup()})).state.loss.at == at
+    assert diagnose(observations(facts, earlier=earlier, backups={"a.db": backup()})).state.loss.at == at
 
 
 @pytest.mark.parametrize(

@@ -52,20 +52,24 @@ def test_rules_hold_on_every_cluster_and_along_the_advice(count, max_broken, set
 @cache
 def follow_advice(world):
     """Check the diagnosis. Return the next world, or None at a healthy cluster or a question."""
-    clues = observe(world)
-    findings = check_all(clues.inventory, SNAPSHOT if clues.snapshot else None, clues.facts, frozenset(), METHOD)
-    findings += tuple(unreachable_host_findings(clues.inventory, dict.fromkeys(clues.unreachable, "no answer"), ()))
-    diagnosis = diagnose(clues, (*findings, *clues.comparison))
+    observations = observe(world)
+    findings = check_all(
+        observations.inventory, SNAPSHOT if observations.snapshot else None, observations.facts, frozenset(), METHOD
+    )
+    findings += tuple(
+        unreachable_host_findings(observations.inventory, dict.fromkeys(observations.unreachable, "no answer"), ())
+    )
+    diagnosis = diagnose(observations, (*findings, *observations.comparison))
     verdict = diagnosis.verdict
     assert all(diagnosis.sentences)
     if verdict.restore and verdict.restore.with_secrets:  # `check` then takes the findings of the hosts as they will be
         rebuilt = observe(world.without("expired").turning(world.hosts("empty"), "damaged"))
-        findings = check_all(clues.inventory, SNAPSHOT, rebuilt.facts, frozenset(), METHOD)
-        advised_commands_pass_their_checks(world, rebuilt, diagnose(clues, findings))
+        findings = check_all(observations.inventory, SNAPSHOT, rebuilt.facts, frozenset(), METHOD)
+        advised_commands_pass_their_checks(world, rebuilt, diagnose(observations, findings))
     else:
-        advised_commands_pass_their_checks(world, clues, diagnosis)
+        advised_commands_pass_their_checks(world, observations, diagnosis)
     world = as_it_appears(world)
-    no_command_chooses_between_rivals(world, clues, diagnosis.state)
+    no_command_chooses_between_split_sides(world, observations, diagnosis.state)
     fine_needs_every_yes(world, verdict)
     replacing_needs_evidence(world, verdict)
     smallest_remedy_wins(world, verdict)
@@ -76,33 +80,33 @@ def follow_advice(world):
     return None if verdict.step is Remedy.NONE else apply(world, verdict)
 
 
-def advised_commands_pass_their_checks(world, clues, diagnosis):
+def advised_commands_pass_their_checks(world, observations, diagnosis):
     steps = [step for condition, step in diagnosis.choices if condition != "then"]
     if (diagnosis.verdict.if_lost or diagnosis.verdict).offers and diagnosis.verdict.blockers:
         assert "Resolve the blockers first" in diagnosis.text
-        assert all(refusals(step, clues) for step in steps)
+        assert all(refusals(step, observations) for step in steps)
         return
     if diagnosis.next_step:
         steps.append(diagnosis.next_step)
     elif isinstance(diagnosis.verdict.step, Remedy):  # only another CA is a reason to resolve blockers first
         assert world.has("reinstalled"), world
     if diagnosis.verdict.step is Question.WHICH_NEW_MACHINE:  # the command is for when it has arrived
-        clues = observe(world.turning(diagnosis.verdict.hosts[:1], "empty"))
+        observations = observe(world.turning(diagnosis.verdict.hosts[:1], "empty"))
     for step in steps:
-        seen = observe(world.without("stranger")) if step.options.get("gone") else clues
+        seen = observe(world.without("stranger")) if step.options.get("gone") else observations
         assert not refusals(step, seen), (world, step)
 
 
-def no_command_chooses_between_rivals(world, clues, state):
+def no_command_chooses_between_split_sides(world, observations, state):
     if 2 * len(world.serving) > len(world.masters):
-        assert not state.rivals
+        assert not state.split_sides
         assert [member.host for member in state.serving] == world.serving
     elif 2 * len(world.hosts("forced")) > len(world.masters):
-        assert state.rivals
-        assert refusals(suggest_command("backup"), clues)
-    if state.rivals:
-        assert "split-cluster" in refusals(suggest_command("salvage", salvage=True), clues)
-        assert all(refusals(suggest_command("join", host), clues) for host in world.hosts("damaged", "empty"))
+        assert state.split_sides
+        assert refusals(suggest_command("backup"), observations)
+    if state.split_sides:
+        assert "split-cluster" in refusals(suggest_command("salvage", salvage=True), observations)
+        assert all(refusals(suggest_command("join", host), observations) for host in world.hosts("damaged", "empty"))
 
 
 def fine_needs_every_yes(world, verdict):

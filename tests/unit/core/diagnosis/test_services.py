@@ -7,15 +7,15 @@ from datetime import UTC, datetime
 import pytest
 
 from orchestrator.core.diagnosis.assembly import assemble_state
-from orchestrator.core.diagnosis.inquiry import idle_member_queries, members_to_read, service_queries
 from orchestrator.core.diagnosis.observations.api_trial import ApiTrial, Renewal, Reply, mirror_name, read_api_trial
+from orchestrator.core.diagnosis.observations.host_health import read_host_health
 from orchestrator.core.diagnosis.observations.self_reports import PodReport
 from orchestrator.core.diagnosis.observations.symptoms import FileReading, Symptoms, WalFiles, read_symptoms
-from orchestrator.core.diagnosis.observations.vitals import read_vitals
+from orchestrator.core.diagnosis.queries import idle_member_queries, members_to_read, service_queries
 from orchestrator.core.diagnosis.state import ServiceKind
 from orchestrator.core.hosts.kubelet import CONTROLLERS
 from tests.support.builders import PODS, altered, inventory, masters
-from tests.support.clues import ENDPOINT, NOW_S, TRIAL, clues, vitals
+from tests.support.observations import ENDPOINT, NOW_S, TRIAL, host_health, observations
 
 DENIED = Reply("pods", 400, 'admission webhook "policy.example.com" denied the request: no owner')
 UNFIT = Reply("pods", 500, "Internal error occurred: add operation does not apply: doc is missing path")
@@ -25,9 +25,9 @@ FILLING = Reply("secrets", 429, "storage is (re)initializing")
 def services(everywhere=None, **on_second):
     """Return the services of master-2 that are not known to work."""
     facts = masters(quorum=True)
-    found = vitals(facts, **everywhere or {})
+    found = host_health(facts, **everywhere or {})
     found["master-2"] = replace(found["master-2"], **on_second)
-    state = assemble_state(clues(facts, vitals=found))
+    state = assemble_state(observations(facts, host_health=found))
     return {part.kind: part for part in state.services if part.host == "master-2" and not part.works}
 
 
@@ -143,7 +143,9 @@ def test_pod_is_judged_as_kubelet_reports_it(ready, since_s, event_age_s, event_
 def test_controllers_beside_an_unready_server_are_blamed_only_for_their_own_faults(error, blamed):
     facts = masters(1, quorum=True)
     unready = PodReport(mirror_name(inventory().host("master-1"), PODS[0]), unready_s=900)
-    found = clues(facts, vitals=vitals(facts, api=replace(TRIAL, pods=(unready,)), processes={"kube-apiserver"}))
+    found = observations(
+        facts, host_health=host_health(facts, api=replace(TRIAL, pods=(unready,)), processes={"kube-apiserver"})
+    )
     symptoms = read_symptoms({"component_log": f"Error: {error}"})
     answers = dict.fromkeys(service_queries(found, assemble_state(found)), symptoms)
     assert [part.kind for part in assemble_state(replace(found, symptoms=answers)).services if part.fault] == blamed
@@ -175,8 +177,8 @@ def test_endpoint_is_dead_only_if_no_master_reaches_it():
 @pytest.mark.parametrize(("wal_index", "data"), [(7, "absent"), (500, "sound")])
 def test_member_that_reads_but_stores_nothing_has_its_wal_read(wal_index, data):
     facts = masters(1, quorum=True)
-    assert not idle_member_queries(clues(facts))
-    idle = clues(facts, vitals=vitals(facts, leases=dict.fromkeys(CONTROLLERS, False)))
+    assert not idle_member_queries(observations(facts))
+    idle = observations(facts, host_health=host_health(facts, leases=dict.fromkeys(CONTROLLERS, False)))
     symptoms = Symptoms(has_database=True, database_born_s=1000, wal=WalFiles(True, 2000, 2000))
     (key,) = idle_member_queries(idle)
     idle = replace(idle, symptoms={key: symptoms})
@@ -188,25 +190,25 @@ def test_member_that_reads_but_stores_nothing_has_its_wal_read(wal_index, data):
 def test_member_that_its_disk_keeps_from_serving_has_one_cause():
     (facts,) = masters(1, quorum=True).values()
     stalled = {facts.host: altered(facts, live=replace(facts.member.live, has_quorum=False))}
-    state = assemble_state(clues(stalled, vitals=vitals(stalled, sync_s=2.5)))
+    state = assemble_state(observations(stalled, host_health=host_health(stalled, sync_s=2.5)))
     assert [part.fault for part in state.services if part.fault] == [state.members[0].fault]
 
 
 def test_slow_disk_is_blamed_instead_of_the_api_server():
-    sync_s = read_vitals({"sync_times": "9000 10 50000\n9002 12 55000\n"}).sync_s
+    sync_s = read_host_health({"sync_times": "9000 10 50000\n9002 12 55000\n"}).sync_s
     assert faults(sync_s=sync_s, is_api_ready=False) == ["disk"]
     assert "takes 2.5 s" in services(sync_s=sync_s)[ServiceKind.DISK].fault.summary
 
 
 @pytest.mark.parametrize("later", ["120 90 225040", "101 91 225600", "100 90 225000", "3 0 9", ""])
 def test_disk_that_was_slow_is_not_blamed(later):
-    assert not services(sync_s=read_vitals({"sync_times": f"100 90 225000\n{later}"}).sync_s)
+    assert not services(sync_s=read_host_health({"sync_times": f"100 90 225000\n{later}"}).sync_s)
 
 
 def test_kubelet_that_keeps_failing_beside_running_pods_has_its_log_quoted():
     facts = masters(quorum=True)
     facts["master-2"] = altered(facts["master-2"], units={"kublr-kubelet.service": "activating"})
-    found = clues(facts)
+    found = observations(facts)
     log = 'E1229 01:33:03.1 7 run.go:72] "command failed" err="running with swap on is not supported"'
     answers = dict.fromkeys(service_queries(found, assemble_state(found)), read_symptoms({"kubelet_log": log}))
     (fault,) = (part.fault for part in assemble_state(replace(found, symptoms=answers)).services if part.fault)
@@ -215,9 +217,9 @@ def test_kubelet_that_keeps_failing_beside_running_pods_has_its_log_quoted():
 
 def test_structured_message_is_not_quoted_twice():
     log = 'E1229 01:40:31.1 1 controllermanager.go:340] "leaderelection lost"'
-    assert read_symptoms({"component_log": log}).log.complaints == ("leaderelection lost",)
+    assert read_symptoms({"component_log": log}).log.error_messages == ("leaderelection lost",)
 
 
 def test_failed_watch_is_quoted_by_its_error():
     log = 'E1229 01:45:01.1 1 reflector.go:205] "Failed to watch" err="Unauthorized" logger="UnhandledError" type="x"'
-    assert read_symptoms({"component_log": log}).log.complaints == ("Unauthorized",)
+    assert read_symptoms({"component_log": log}).log.error_messages == ("Unauthorized",)

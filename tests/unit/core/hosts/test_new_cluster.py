@@ -12,8 +12,8 @@ from orchestrator.core.diagnosis.advice import diagnose
 from orchestrator.core.diagnosis.verdict import Remedy, Verdict
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.new_cluster import mark_new_clusters, suspect_new_clusters
-from tests.support.builders import altered, masters, roster
-from tests.support.clues import NOW_S, clues
+from tests.support.builders import altered, masters, membership
+from tests.support.observations import NOW_S, observations
 from tests.unit.core.diagnosis.model import world_of
 from tests.unit.core.diagnosis.observed import raw_facts
 
@@ -35,7 +35,7 @@ def with_new_cluster(*down: str, uid: str | None = UID) -> dict[str, HostFacts]:
 
 
 def suspicions(facts):
-    return list(suspect_new_clusters(roster(facts), NOW_S))
+    return list(suspect_new_clusters(membership(facts), NOW_S))
 
 
 def marked(facts):
@@ -63,19 +63,19 @@ def test_invalid_uid_is_not_sent_to_other_hosts() -> None:
 
 def test_new_cluster_is_neither_a_quorum_nor_a_backup_source() -> None:
     facts = marked(with_new_cluster("master-2", "master-3"))
-    assert backup_candidates(roster(facts)) == ()
-    findings = {finding.name: finding for finding in check_quorum(roster(facts), restores=False)}
+    assert backup_candidates(membership(facts)) == ()
+    findings = {finding.name: finding for finding in check_quorum(membership(facts), restores=False)}
     assert set(findings) == {"new-cluster", "member-down", "quorum-lost"}
-    assert diagnose(clues(facts)).state.newest_source.address.startswith("master-2:")
+    assert diagnose(observations(facts)).state.newest_source.address.startswith("master-2:")
     assert "no etcd member responds" in findings["quorum-lost"].what
 
 
 def test_join_is_suggested_if_the_other_members_are_healthy() -> None:
     facts = marked(with_new_cluster())
-    assert {host_facts.host for host_facts in backup_candidates(roster(facts))} == {"master-2", "master-3"}
-    findings = {finding.name: finding for finding in check_quorum(roster(facts), restores=False)}
+    assert {host_facts.host for host_facts in backup_candidates(membership(facts))} == {"master-2", "master-3"}
+    findings = {finding.name: finding for finding in check_quorum(membership(facts), restores=False)}
     assert set(findings) == {"new-cluster", "quorum-healthy"}
-    assert diagnose(clues(facts)).verdict == Verdict(Remedy.JOIN, ("master-1",))
+    assert diagnose(observations(facts)).verdict == Verdict(Remedy.JOIN, ("master-1",))
 
 
 def aged(facts, age_s):
@@ -86,18 +86,18 @@ def aged(facts, age_s):
 def test_reinstalled_master_does_not_make_the_others_look_new(age_s):
     facts = raw_facts(world_of(("reinstalled", "well", "well")))
     facts |= {name: aged(facts[name], age_s) for name in ("master-2", "master-3")}
-    found = roster(marked(facts))
+    found = membership(marked(facts))
     assert found.started_anew == ["master-1"]
     assert list(found.serving) == ["master-2", "master-3"]
-    assert not found.rivals()
+    assert not found.split_sides()
 
 
 @pytest.mark.parametrize(
-    ("age_s", "is_new", "has_rivals"), [(90 * 86400, False, False), (3600, False, True), (30, True, False)]
+    ("age_s", "is_new", "has_split_sides"), [(90 * 86400, False, False), (3600, False, True), (30, True, False)]
 )
-def test_majority_outvotes_another_clusters_stopped_member_only_if_it_is_old(age_s, is_new, has_rivals):
+def test_majority_outvotes_another_clusters_stopped_member_only_if_it_is_old(age_s, is_new, has_split_sides):
     facts = raw_facts(world_of(("removed", "well", "well")))
     facts |= {name: aged(facts[name], age_s) for name in ("master-2", "master-3")}
-    found = roster(marked(facts))
+    found = membership(marked(facts))
     assert bool(found.started_anew) == is_new
-    assert bool(found.rivals()) == has_rivals
+    assert bool(found.split_sides()) == has_split_sides

@@ -6,10 +6,10 @@ from base64 import b64encode
 import pytest
 
 from orchestrator.core.hosts.replaced_pods import MAX_PODS, replaced_pods
-from orchestrator.core.model.parking import ParkedPod, Parking, Rival
+from orchestrator.core.model.parking import ParkedPod, Parking, ReplacementPod
 
 PARKING = Parking(
-    pods=(ParkedPod(name="shop/db-0", uid="old", node="w1", rivals=(Rival(host="w2", uid="planned"),)),),
+    pods=(ParkedPod(name="shop/db-0", uid="old", node="w1", rivals=(ReplacementPod(host="w2", uid="planned"),)),),
     revision=100,
     had_quorum=True,
     recreated=("shop/wiki",),

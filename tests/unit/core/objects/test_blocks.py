@@ -5,14 +5,14 @@ import pytest
 from orchestrator.core.hosts.api_calls import ApiResponse
 from orchestrator.core.objects.deletions import Deletions, block_doomed
 from orchestrator.core.objects.moved_services import is_side_effect, lost_addresses, plan_moved_service
-from orchestrator.core.objects.recovery import CRDS, VOLUME_CLAIMS, VOLUMES, RecoveryAction, RecoveryItem, RecoveryPlan
+from orchestrator.core.objects.recovery import CRDS, PVCS, VOLUMES, RecoveryAction, RecoveryItem, RecoveryPlan
 from orchestrator.core.objects.revert import ObjectToRevert
 from orchestrator.core.objects.shortfalls import mark_shortfall
-from orchestrator.core.objects.way_out import WayOut
+from orchestrator.core.objects.unblock import UnblockSteps
 from orchestrator.core.objects.webhooks import backend_objects
 from orchestrator.kubernetes.registry import ObjectKey
 
-CLAIM = ObjectKey(VOLUME_CLAIMS, "shop", "data")
+CLAIM = ObjectKey(PVCS, "shop", "data")
 VOLUME = ObjectKey(VOLUMES, "", "disk")
 SERVICE = ObjectKey("services", "shop", "dns")
 DATABASE = ObjectKey("databases.example.org", "shop", "main")
@@ -24,7 +24,9 @@ def held(*finalizers, **spec):
 
 
 def commands(deletions):
-    return [" ".join(step.arguments) for step in deletions.way_out(WayOut()).before if not isinstance(step, str)]
+    return [
+        " ".join(step.arguments) for step in deletions.unblock_steps(UnblockSteps()).before if not isinstance(step, str)
+    ]
 
 
 @pytest.mark.parametrize(
@@ -36,8 +38,8 @@ def commands(deletions):
     ],
 )
 def test_claim_keeps_its_protection_and_its_volume_is_retained_first(volume, loss, is_patched):
-    claim = held("kubernetes.io/pvc-protection", volumeName="disk")
-    deletions = Deletions({CLAIM: claim}, {CLAIM: {}}, {VOLUME: volume})
+    pvc = held("kubernetes.io/pvc-protection", volumeName="disk")
+    deletions = Deletions({CLAIM: pvc}, {CLAIM: {}}, {VOLUME: volume})
     assert loss in deletions.describe(CLAIM)
     assert ("Retain" in commands(deletions)[0]) is is_patched
     assert "finalizers" not in str(commands(deletions))
@@ -51,7 +53,7 @@ def test_dependents_that_could_not_be_listed_are_detached():
 
 def test_object_that_nothing_would_recover_is_named_but_not_released():
     deletions = Deletions({CRD: held()}, {CRD: {DATABASE: held("example.org/drop")}})
-    assert "shop/main" in deletions.way_out(WayOut()).before[0]
+    assert "shop/main" in deletions.unblock_steps(UnblockSteps()).before[0]
     assert "main" not in str(commands(deletions))
 
 

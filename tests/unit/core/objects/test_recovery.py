@@ -14,7 +14,7 @@ from orchestrator.core.objects.compare import decide_action
 from orchestrator.core.objects.owners import attach_created_owners, order_dependents_first, with_owner_references
 from orchestrator.core.objects.recovery import (
     CRDS,
-    VOLUME_CLAIMS,
+    PVCS,
     RecoveryAction,
     RecoveryItem,
     prerequisite_keys,
@@ -101,7 +101,7 @@ RESOURCES = (
     CRDS,
     "serviceaccounts",
     "secrets",
-    VOLUME_CLAIMS,
+    PVCS,
     "widgets.example.com",
     "deployments",
     "pods",
@@ -123,19 +123,19 @@ def test_prerequisites_are_namespaces_and_crds() -> None:
 # --- volumes ------------------------------------------------------------------------------------------------
 
 CLAIM = RecoveryItem(
-    ObjectKey(VOLUME_CLAIMS, "shop", "data"),
+    ObjectKey(PVCS, "shop", "data"),
     RecoveryAction.CREATE,
     "",
     manifest("PersistentVolumeClaim", spec={"volumeName": "pv-1"}),
 )
 
 
-def volume(claim: dict[str, Any] | None, policy: str = "Retain") -> dict[str, Any]:
+def volume(pvc: dict[str, Any] | None, policy: str = "Retain") -> dict[str, Any]:
     return {
         "apiVersion": "v1",
         "kind": "PersistentVolume",
         "metadata": {"name": "pv-1", "resourceVersion": "7"},
-        "spec": {"claimRef": claim, "persistentVolumeReclaimPolicy": policy},
+        "spec": {"claimRef": pvc, "persistentVolumeReclaimPolicy": policy},
     }
 
 
@@ -143,8 +143,8 @@ OLD_CLAIM_REF = {"namespace": "shop", "name": "data", "uid": "old"}
 
 
 def test_released_volume_is_rebound_to_the_recovered_claim() -> None:
-    first, claim = plan_volume_binding(CLAIM, ApiResponse(200, volume(OLD_CLAIM_REF)), None, allow_empty=False)
-    assert (first.action, first.key.name, claim) == (RecoveryAction.RECONNECT, "pv-1", CLAIM)
+    first, pvc = plan_volume_binding(CLAIM, ApiResponse(200, volume(OLD_CLAIM_REF)), None, allow_empty=False)
+    assert (first.action, first.key.name, pvc) == (RecoveryAction.RECONNECT, "pv-1", CLAIM)
     request = write_request(first)
     assert (request.method, request.media) == ("PATCH", MERGE_PATCH)
     assert request.body["spec"] == {"claimRef": {"uid": None, "resourceVersion": None}}
@@ -152,8 +152,8 @@ def test_released_volume_is_rebound_to_the_recovered_claim() -> None:
 
 
 def test_volume_that_is_also_selected_is_still_reconnected() -> None:
-    first, claim = plan_volume_binding(CLAIM, ApiResponse(200, volume(OLD_CLAIM_REF)), None, allow_empty=False)
-    assert sort_for_writing((first, claim, RecoveryItem(first.key, RecoveryAction.SAME))) == (first, claim)
+    first, pvc = plan_volume_binding(CLAIM, ApiResponse(200, volume(OLD_CLAIM_REF)), None, allow_empty=False)
+    assert sort_for_writing((first, pvc, RecoveryItem(first.key, RecoveryAction.SAME))) == (first, pvc)
 
 
 def test_released_volume_does_not_get_a_policy_that_deletes_it() -> None:
@@ -164,15 +164,15 @@ def test_released_volume_does_not_get_a_policy_that_deletes_it() -> None:
 
 @pytest.mark.parametrize("status", [403, 429, 500])
 def test_unreadable_volume_is_a_conflict(status: int) -> None:
-    (claim,) = plan_volume_binding(CLAIM, ApiResponse(status), volume(OLD_CLAIM_REF), allow_empty=True)
-    assert claim.action is RecoveryAction.CONFLICT
+    (pvc,) = plan_volume_binding(CLAIM, ApiResponse(status), volume(OLD_CLAIM_REF), allow_empty=True)
+    assert pvc.action is RecoveryAction.CONFLICT
 
 
 def test_volume_of_another_claim_is_not_rebound() -> None:
-    (claim,) = plan_volume_binding(
+    (pvc,) = plan_volume_binding(
         CLAIM, ApiResponse(200, volume({**OLD_CLAIM_REF, "name": "other"})), None, allow_empty=True
     )
-    assert (claim.value, claim.reason, claim.is_waiting) == (CLAIM.value, "its volume pv-1 belongs to shop/other", True)
+    assert (pvc.value, pvc.reason, pvc.is_waiting) == (CLAIM.value, "its volume pv-1 belongs to shop/other", True)
 
 
 def test_deleted_volume_with_retain_policy_is_recreated() -> None:
@@ -185,10 +185,10 @@ def test_deleted_volume_with_retain_policy_is_recreated() -> None:
 
 @pytest.mark.parametrize("stored", [None, volume(OLD_CLAIM_REF, "Delete")])
 def test_claim_gets_an_empty_volume_only_on_request(stored: dict[str, Any] | None) -> None:
-    (claim,) = plan_volume_binding(CLAIM, NOT_FOUND, stored, allow_empty=False)
-    assert claim.value["spec"] == {"volumeName": "pv-1"}
-    (claim,) = plan_volume_binding(CLAIM, NOT_FOUND, stored, allow_empty=True)
-    assert claim.value["spec"] == {}
+    (pvc,) = plan_volume_binding(CLAIM, NOT_FOUND, stored, allow_empty=False)
+    assert pvc.value["spec"] == {"volumeName": "pv-1"}
+    (pvc,) = plan_volume_binding(CLAIM, NOT_FOUND, stored, allow_empty=True)
+    assert pvc.value["spec"] == {}
 
 
 # --- owners, service addresses and cluster identity ---------------------------------------------------------
@@ -266,9 +266,9 @@ def test_service_loses_only_addresses_and_ports_in_use() -> None:
         "clusterIPs": ["10.96.0.10"],
         "ports": [{"nodePort": 30080}, {"nodePort": 30081}],
     }
-    value, rival = manifest("Service", spec=spec), manifest("Service", spec={"ports": [{"nodePort": 30081}]})
+    value, competitor = manifest("Service", spec=spec), manifest("Service", spec={"ports": [{"nodePort": 30081}]})
     item = with_old_addresses(
-        decide_action(key, value, NOT_FOUND, replace_existing=False), value, services_by_address([rival])
+        decide_action(key, value, NOT_FOUND, replace_existing=False), value, services_by_address([competitor])
     )
     assert item.value["spec"] == {**spec, "ports": [{"nodePort": 30080}, {}]}
     assert item.reason == "node port 30081 is taken by shop/web: it gets a new one"

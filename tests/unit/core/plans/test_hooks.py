@@ -19,8 +19,8 @@ from orchestrator.core.plans.volumes import VOLUMES_DONE_OPTION
 from orchestrator.core.runs.phases import last_started_phase
 from orchestrator.core.runs.progress import (
     PriorResult,
+    evaluate_past,
     is_confirmed,
-    judge_past,
     records_for_step,
     rerun_refusal,
     step_failure_error,
@@ -221,7 +221,7 @@ def begun(attempt: int, state: ActionState = ENDED) -> ActionRecord:
     ],
 )
 def test_only_hooks_own_exit_status_counts_as_result(records: tuple[ActionRecord, ...], expected: PriorResult) -> None:
-    assert judge_past(HOOK_STEP, records) is expected
+    assert evaluate_past(HOOK_STEP, records) is expected
 
 
 @pytest.mark.parametrize(
@@ -239,13 +239,13 @@ def test_only_hooks_own_exit_status_counts_as_result(records: tuple[ActionRecord
 def test_laptop_hook_result_follows_start_and_end_markers(
     records: tuple[ActionRecord, ...], expected: PriorResult
 ) -> None:
-    assert judge_past(LOCAL_STEP, records) is expected
+    assert evaluate_past(LOCAL_STEP, records) is expected
 
 
 def test_laptop_hook_result_is_read_from_any_master() -> None:
     records = {"master-1": (), "master-2": (begun(1), ended(1, 0)), "master-3": (begun(1),)}
-    assert judge_past(LOCAL_STEP, records_for_step(LOCAL_STEP, records)) is PriorResult.DONE
-    assert judge_past(HOOK_STEP, records_for_step(HOOK_STEP, records)) is PriorResult.NEVER
+    assert evaluate_past(LOCAL_STEP, records_for_step(LOCAL_STEP, records)) is PriorResult.DONE
+    assert evaluate_past(HOOK_STEP, records_for_step(HOOK_STEP, records)) is PriorResult.NEVER
 
 
 @pytest.mark.parametrize("step", [HOOK_STEP, LOCAL_STEP])

@@ -14,11 +14,11 @@ from orchestrator.core.checks.volume import WAL_BYTES, check_data_volume
 from orchestrator.core.hosts.host_facts import Disk, HostFacts, restored_data_owner
 from orchestrator.core.model.call import Exec
 from orchestrator.core.model.finding import Severity
-from orchestrator.core.model.plan import Judge, Order
+from orchestrator.core.model.plan import Evaluator, Order
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.plans.join.planner import JoinPlanner
 from orchestrator.distros import KUBEADM, KUBLR
-from tests.support.builders import DATA, LAPTOP, RUN, altered, etcd_of, inventory, masters, roster
+from tests.support.builders import DATA, LAPTOP, RUN, altered, etcd_of, inventory, masters, membership
 
 FAILED = "master-2"
 GIB = 1 << 30
@@ -49,7 +49,7 @@ def cluster_facts(*unreachable: str, other_cluster: str = "") -> dict[str, HostF
 def test_join_requires_failed_member_and_quorum_of_others(
     facts_by_host: Mapping[str, HostFacts], blocked_by: str
 ) -> None:
-    findings = check_join(roster(facts_by_host), FAILED, aided=False)
+    findings = check_join(membership(facts_by_host), FAILED, aided=False)
     assert [finding.name for finding in findings if finding.severity is Severity.BLOCK] == [blocked_by] * bool(
         blocked_by
     )
@@ -62,7 +62,7 @@ def test_config_matching_another_member_blocks_join(name: str, peer: str) -> Non
     facts_by_host = cluster_facts(FAILED)
     copied = replace(etcd_of(facts_by_host[FAILED]), member=name, peer_url=f"https://{peer}.kublr.local:2380")
     (finding,) = check_join(
-        roster(facts_by_host | {FAILED: altered(facts_by_host[FAILED], config=copied)}), FAILED, aided=False
+        membership(facts_by_host | {FAILED: altered(facts_by_host[FAILED], config=copied)}), FAILED, aided=False
     )
     assert (finding.name, finding.can_override) == ("members", False)
 
@@ -99,7 +99,7 @@ def test_join_requires_quorum_of_listed_members(
     facts_by_host: Mapping[str, HostFacts], aided: bool, expected: list[str]
 ) -> None:
     """The inventory's master count is irrelevant: after a disaster, the cluster lists fewer members."""
-    assert [finding.name for finding in check_join(roster(facts_by_host), FAILED, aided=aided)] == expected
+    assert [finding.name for finding in check_join(membership(facts_by_host), FAILED, aided=aided)] == expected
 
 
 def test_another_dead_voter_blocks_before_the_member_is_removed() -> None:
@@ -107,11 +107,11 @@ def test_another_dead_voter_blocks_before_the_member_is_removed() -> None:
         name: altered(facts, live=facts.member.live and replace(facts.member.live, ids={"etcd4": "e4"}))
         for name, facts in facts_with_members("etcd0", "etcd1", "etcd2", "etcd4").items()
     }
-    (finding,) = check_join(roster(facts_by_host), FAILED, aided=False)
+    (finding,) = check_join(membership(facts_by_host), FAILED, aided=False)
     assert (finding.name, finding.severity, finding.can_override) == ("join-refused", Severity.BLOCK, True)
     assert "the member etcd4 " in finding.what
     assert finding.remedy.endswith(" member remove e4`")
-    assert "restore it on all masters" in check_join(roster(facts_by_host), FAILED, aided=True)[-1].remedy
+    assert "restore it on all masters" in check_join(membership(facts_by_host), FAILED, aided=True)[-1].remedy
 
 
 def test_join_is_blocked_if_no_member_reports_its_revision() -> None:
@@ -119,7 +119,7 @@ def test_join_is_blocked_if_no_member_reports_its_revision() -> None:
         name: altered(facts, live=facts.member.live and replace(facts.member.live, revision=0))
         for name, facts in facts_with_members("etcd0", "etcd1", "etcd2").items()
     }
-    assert [finding.what for finding in check_join(roster(facts_by_host), FAILED, aided=False)] == [
+    assert [finding.what for finding in check_join(membership(facts_by_host), FAILED, aided=False)] == [
         "no other member reported its revision in time"
     ]
 
@@ -130,7 +130,7 @@ def test_already_added_member_is_not_blocked_by_dead_voter() -> None:
     for name, facts in facts_by_host.items():
         if live := facts.member.live:
             facts_by_host[name] = altered(facts, live=replace(live, members=live.members | {url: (url,)}))
-    assert check_join(roster(facts_by_host), FAILED, aided=False) == ()
+    assert check_join(membership(facts_by_host), FAILED, aided=False) == ()
 
 
 def with_disks(
@@ -209,7 +209,7 @@ def test_aided_join_stops_nothing_and_changes_only_failed_member() -> None:
     assert FAILED not in {step.host for step in by_name[PhaseName.SAFEGUARD].steps}
     barrier = by_name[PhaseName.START].barrier
     assert barrier is not None
-    assert (barrier.judge, [query.host for query in barrier.looks]) == (Judge.EQUAL, sorted(facts_by_host))
+    assert (barrier.judge, [query.host for query in barrier.looks]) == (Evaluator.EQUAL, sorted(facts_by_host))
     assert barrier.expect == {
         "cluster_id": next(facts.member.live.cluster_id for facts in facts_by_host.values() if facts.member.live)
     }
@@ -248,7 +248,7 @@ def test_authentication_blocks_before_the_member_is_stopped() -> None:
         name: altered(facts, live=facts.member.live and replace(facts.member.live, requires_user=True))
         for name, facts in facts_with_members("etcd0", "etcd2").items()
     }
-    assert [finding.name for finding in check_join(roster(facts_by_host), FAILED, aided=False)] == ["etcd-auth"]
+    assert [finding.name for finding in check_join(membership(facts_by_host), FAILED, aided=False)] == ["etcd-auth"]
 
 
 def kublr_steps(*members: str) -> list[str]:
@@ -273,7 +273,7 @@ def test_second_member_joins_past_the_agent_only_as_learner(version: str, severi
         name: altered(facts, live=facts.member.live and replace(facts.member.live, version=version))
         for name, facts in facts_with_members("etcd0").items()
     }
-    (finding,) = check_join_past_agent(roster(facts_by_host), FAILED)
+    (finding,) = check_join_past_agent(membership(facts_by_host), FAILED)
     assert (finding.name, finding.severity) == ("agent-joins", severity)
 
 

@@ -13,7 +13,7 @@ from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.declared import Volumes
 from orchestrator.core.inventory.inventory import Inventory, Role
 from orchestrator.core.model.plan import Pause, Plan
-from orchestrator.core.model.proof import Proof
+from orchestrator.core.model.restored_state import VerifiedHash
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.leave_out import leave_out, refuse_minority
 from orchestrator.core.report.runs.result import CompletedRun
@@ -203,7 +203,7 @@ def test_pause_step_moves_to_another_master() -> None:
 
 @pytest.mark.parametrize("restore", [without_lost(), leave_out(plan(), [LOST])], ids=["planned", "derived"])
 def test_report_warns_against_starting_left_out_master(restore: Plan) -> None:
-    result = RunResult(proof=Proof("cdf818194e3a8c32", 48213, 2893040912))
+    result = RunResult(verified_hash=VerifiedHash("cdf818194e3a8c32", 48213, 2893040912))
     lines = dict(CompletedRun(restore, result, 60.0, render=render_after()).lines())
     assert lines["members"].startswith("master-1 (etcd0), master-3 (etcd2), without master-2")
     assert "never start it on its old disk" in lines["left out"]

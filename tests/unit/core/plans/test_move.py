@@ -194,8 +194,8 @@ def test_a_new_instance_in_the_old_place_loses_the_provider_id(own_id, expected)
 def test_only_an_instance_that_shows_the_old_id_keeps_the_node():
     lost = replace(LOST, nodes={**LOST.nodes, "old-1": replace(LOST.nodes["old-1"], provider_id="vm://1")})
     assert list(choose_successors(lost, SAME, INVENTORY).gone_nodes) == ["old-1"]
-    proven = replace(SAME[0], kubeadm=replace(SAME[0].kubeadm, kubelet_flags=(("provider-id", "vm://1"),)))
-    assert changes_nothing(choose_successors(lost, [proven, *SAME[1:]], INVENTORY))
+    verified = replace(SAME[0], kubeadm=replace(SAME[0].kubeadm, kubelet_flags=(("provider-id", "vm://1"),)))
+    assert changes_nothing(choose_successors(lost, [verified, *SAME[1:]], INVENTORY))
 
 
 @pytest.mark.parametrize(("url", "can_override"), [(ENDPOINT, False), ("https://10.0.0.2:6443", True)])

@@ -7,16 +7,16 @@ from dataclasses import replace
 import pytest
 
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.hosts.pods import HostPod, PodCensus
+from orchestrator.core.hosts.pods import HostPod, PodListing
 from orchestrator.core.inventory.declared import Paths, PodPolicy, Restart, Volumes
 from orchestrator.core.inventory.inventory import Inventory
-from orchestrator.core.model.parking import ParkedPod, Parking, Rival
+from orchestrator.core.model.parking import ParkedPod, Parking, ReplacementPod
 from orchestrator.core.model.plan import Phase, Plan
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.parking import can_park
 from orchestrator.core.plans.pod_hints import PodHints
 from orchestrator.core.plans.pods import complete_parking, estimate_pod_wait_s, releases_after, with_kubelet_releases
-from orchestrator.core.plans.undo.pods import rollback_census
+from orchestrator.core.plans.undo.pods import rollback_pod_listing
 from orchestrator.core.plans.workers import workers_phase
 from orchestrator.core.report.plan.parking import planned_lines, released_lines
 from orchestrator.core.runs.pod_steps import pod_steps
@@ -28,7 +28,7 @@ from tests.support import builders
 KNOWN = HostPod("11111111-a", "shop", "files", ("c1",), grace_s=90, volumes=("disk",))
 NEWER = HostPod("22222222-b", "shop", "db-0", ("c2",), grace_s=60, has_identity=True)
 STATELESS = HostPod("33333333-c", "shop", "web", ("c3",), grace_s=300)
-CENSUS = PodCensus({"worker-1": (KNOWN, NEWER, STATELESS)}, {"worker-1": (KNOWN.uid,), "worker-2": (NEWER.uid,)})
+POD_LISTING = PodListing({"worker-1": (KNOWN, NEWER, STATELESS)}, {"worker-1": (KNOWN.uid,), "worker-2": (NEWER.uid,)})
 
 
 def with_policy(pods: PodPolicy) -> Inventory:
@@ -44,20 +44,20 @@ def phase_of(plan: Plan, name: PhaseName) -> Phase:
 
 
 def test_outage_counts_only_the_pods_that_it_waits_for() -> None:
-    assert estimate_pod_wait_s(with_policy(PodPolicy()), CENSUS) == 60
-    assert estimate_pod_wait_s(with_policy(PodPolicy(grace_limit_s=20)), CENSUS) == 20
-    assert estimate_pod_wait_s(with_policy(PodPolicy(stop_for_volumes=True)), CENSUS) == 90
-    assert estimate_pod_wait_s(builders.inventory(restart=Restart.NONE), CENSUS) == 0
+    assert estimate_pod_wait_s(with_policy(PodPolicy()), POD_LISTING) == 60
+    assert estimate_pod_wait_s(with_policy(PodPolicy(grace_limit_s=20)), POD_LISTING) == 20
+    assert estimate_pod_wait_s(with_policy(PodPolicy(stop_for_volumes=True)), POD_LISTING) == 90
+    assert estimate_pod_wait_s(builders.inventory(restart=Restart.NONE), POD_LISTING) == 0
 
 
 def test_plan_names_the_pods_and_the_limit() -> None:
-    down = phase_of(builders.plan(with_policy(PodPolicy(grace_limit_s=20)), pods=CENSUS), PhaseName.DOWN)
+    down = phase_of(builders.plan(with_policy(PodPolicy(grace_limit_s=20)), pods=POD_LISTING), PhaseName.DOWN)
     assert "up to 20s" in down.title
     assert "if shop/db-0 may need longer" in down.note
 
 
 def test_unreadable_pods_all_count_as_newer() -> None:
-    plan = builders.plan(pods=replace(CENSUS, known_by_node=None))
+    plan = builders.plan(pods=replace(POD_LISTING, known_by_node=None))
     assert "every pod with an identity or a volume stops" in phase_of(plan, PhaseName.DOWN).note
 
 
@@ -68,7 +68,7 @@ def test_masters_stop_their_pods_before_docker_kills_them() -> None:
 
 def test_pause_names_the_pods_that_still_write() -> None:
     def question(pods: PodPolicy) -> str:
-        (step,) = phase_of(builders.plan(with_policy(pods), pods=CENSUS), PhaseName.VOLUMES).steps
+        (step,) = phase_of(builders.plan(with_policy(pods), pods=POD_LISTING), PhaseName.VOLUMES).steps
         assert step.act.kind == "pause"
         return step.act.question
 
@@ -78,51 +78,57 @@ def test_pause_names_the_pods_that_still_write() -> None:
 
 
 def test_policy_none_touches_only_the_workers_that_an_earlier_run_may_hold() -> None:
-    plan = builders.plan(builders.inventory(restart=Restart.NONE), pods=CENSUS)
+    plan = builders.plan(builders.inventory(restart=Restart.NONE), pods=POD_LISTING)
     assert {step.host for phase in plan.phases for step in phase.all_steps} == set(plan.masters)
     phases = with_kubelet_releases(plan.phases, releases_after(builders.plan(), plan.inventory, stops_pods=True))
     releases = pod_steps(plan.model_copy(update={"phases": phases}), StepName.API_KUBELET)
     assert [step.host for step in releases] == ["worker-1", "worker-2"]
 
 
-def parked_census(inventory: Inventory, census: PodCensus = CENSUS) -> PodCensus:
-    parked = ParkedPod(name="shop/db-0", uid="old", node="worker-2", rivals=(Rival(host="worker-1", uid=NEWER.uid),))
-    return replace(census, parking=complete_parking(Parking(pods=(parked,)), inventory, builders.masters(), census))
+def parked_pod_listing(inventory: Inventory, pod_listing: PodListing = POD_LISTING) -> PodListing:
+    parked = ParkedPod(
+        name="shop/db-0", uid="old", node="worker-2", rivals=(ReplacementPod(host="worker-1", uid=NEWER.uid),)
+    )
+    return replace(
+        pod_listing, parking=complete_parking(Parking(pods=(parked,)), inventory, builders.masters(), pod_listing)
+    )
 
 
 def test_parking_keeps_the_workers_out_of_the_outage_unless_their_volumes_go_back() -> None:
     writer = replace(NEWER, volumes=("data",))
-    census = replace(CENSUS, by_host={"worker-1": (writer,), "worker-2": ()})
-    assert estimate_pod_wait_s(builders.inventory(), parked_census(builders.inventory(), census)) == 0
+    pod_listing = replace(POD_LISTING, by_host={"worker-1": (writer,), "worker-2": ()})
+    assert estimate_pod_wait_s(builders.inventory(), parked_pod_listing(builders.inventory(), pod_listing)) == 0
     pausing = with_policy(PodPolicy())
-    assert estimate_pod_wait_s(pausing, parked_census(pausing, census)) == 60
+    assert estimate_pod_wait_s(pausing, parked_pod_listing(pausing, pod_listing)) == 60
 
 
 def test_the_node_of_a_parked_pod_restarts_before_a_worker_that_has_to_wait() -> None:
     inventory = builders.inventory(restart=Restart.SERVICES)
     views = {**builders.masters(), **{worker.name: HostFacts(worker.name) for worker in inventory.workers}}
-    phase = workers_phase(inventory, views, KUBLR, builders.RUN, parked_census(inventory), is_bumped=True)
+    phase = workers_phase(inventory, views, KUBLR, builders.RUN, parked_pod_listing(inventory), is_bumped=True)
     assert [step.host for step in phase.steps] == ["worker-2", "worker-1"]
 
 
 @pytest.mark.parametrize(("has_replaced_pods", "stopping"), [(False, {}), (True, {"worker-1": (KNOWN.uid,)})])
 def test_a_rollback_stops_only_the_pods_that_the_old_data_may_lack(has_replaced_pods, stopping) -> None:
     inventory = builders.inventory()
-    restore = builders.plan().model_copy(update={"parking": parked_census(inventory).parking})
+    restore = builders.plan().model_copy(update={"parking": parked_pod_listing(inventory).parking})
     restored = HostPod("44444444-d", "shop", "db-0", ("c4",), has_identity=True)
-    today = {**dict.fromkeys(restore.masters, ()), "worker-1": (KNOWN,), "worker-2": (restored,)}
-    census = rollback_census(restore, inventory, builders.masters(), today, has_replaced_pods=has_replaced_pods)
-    assert census.parking
-    assert census.parking.stopping == {**stopping, "worker-2": (restored.uid,)}
+    current = {**dict.fromkeys(restore.masters, ()), "worker-1": (KNOWN,), "worker-2": (restored,)}
+    pod_listing = rollback_pod_listing(
+        restore, inventory, builders.masters(), current, has_replaced_pods=has_replaced_pods
+    )
+    assert pod_listing.parking
+    assert pod_listing.parking.stopping == {**stopping, "worker-2": (restored.uid,)}
 
 
 def test_a_host_is_told_only_of_its_own_volumes_and_sidecars() -> None:
     volumes = [
         Volume(name=name, storage_class="", driver="hostPath", handle=f"/{name}", claim="") for name in ("disk", "b")
     ]
-    census = replace(CENSUS, volumes=volumes, sidecars={"shop/db": "proxy,logs", "shop/other": "proxy"})
+    pod_listing = replace(POD_LISTING, volumes=volumes, sidecars={"shop/db": "proxy,logs", "shop/other": "proxy"})
     inventory = builders.inventory()
-    assert PodHints(parked_census(inventory, census)).for_stop(inventory.host("worker-1")) == {
+    assert PodHints(parked_pod_listing(inventory, pod_listing)).for_stop(inventory.host("worker-1")) == {
         "chosen": NEWER.uid,
         "host_volumes": "disk=/disk",
         "sidecars": "shop/db=proxy,logs",
@@ -135,13 +141,13 @@ PARKED = ParkedPod(name="shop/db-0", uid="old", node="worker-2")
 def test_a_rollback_to_restored_data_stops_the_pods_that_only_the_hosts_knew() -> None:
     inventory = builders.inventory()
     before = Parking(unbound=(NEWER.uid,), parked_before=(PARKED,))
-    parking = complete_parking(before, inventory, builders.masters(), CENSUS)
+    parking = complete_parking(before, inventory, builders.masters(), POD_LISTING)
     restore = builders.plan().model_copy(update={"parking": parking})
-    pods = {**dict.fromkeys(restore.masters, ()), **CENSUS.by_host}
-    census = rollback_census(restore, inventory, builders.masters(), pods, has_replaced_pods=False)
-    assert census.parking
-    assert census.parking.stopping == {"worker-1": (NEWER.uid,), "worker-2": ()}
-    assert census.parking.pods[0].rivals == (Rival(host="worker-1"), Rival(host="worker-2"))
+    pods = {**dict.fromkeys(restore.masters, ()), **POD_LISTING.by_host}
+    pod_listing = rollback_pod_listing(restore, inventory, builders.masters(), pods, has_replaced_pods=False)
+    assert pod_listing.parking
+    assert pod_listing.parking.stopping == {"worker-1": (NEWER.uid,), "worker-2": ()}
+    assert pod_listing.parking.pods[0].rivals == (ReplacementPod(host="worker-1"), ReplacementPod(host="worker-2"))
 
 
 @pytest.mark.parametrize("park", [True, False])
@@ -166,10 +172,12 @@ def test_the_result_advises_recreating_only_the_pods_that_were_bound() -> None:
 
 def test_rollback_stops_a_restored_pod_whose_logs_were_left_before_the_restore() -> None:
     inventory = builders.inventory()
-    before = PodCensus({"worker-1": (replace(KNOWN, containers=()),)}, {})
+    before = PodListing({"worker-1": (replace(KNOWN, containers=()),)}, {})
     parking = complete_parking(Parking(), inventory, builders.masters(), before)
     restore = builders.plan().model_copy(update={"parking": parking})
 
-    census = rollback_census(restore, inventory, builders.masters(), {"worker-1": (KNOWN,)}, has_replaced_pods=False)
+    pod_listing = rollback_pod_listing(
+        restore, inventory, builders.masters(), {"worker-1": (KNOWN,)}, has_replaced_pods=False
+    )
 
-    assert census.parking.stopping["worker-1"] == (KNOWN.uid,)
+    assert pod_listing.parking.stopping["worker-1"] == (KNOWN.uid,)

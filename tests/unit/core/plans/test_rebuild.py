@@ -15,7 +15,7 @@ from orchestrator.core.model.plan import PlanKind
 from orchestrator.core.model.rebuild import Rebuild
 from orchestrator.core.plans.master import build_masters
 from orchestrator.core.plans.put_back import HostFileSet
-from orchestrator.core.plans.rebuild.planner import Outfit, RebuildPlanner
+from orchestrator.core.plans.rebuild.planner import ControlPlaneFiles, RebuildPlanner
 from orchestrator.core.plans.rebuild.undo import with_files_undone, with_planned_facts
 from orchestrator.core.plans.restore import RestorePlanner, make_strategy
 from orchestrator.core.plans.steps import script_step
@@ -41,7 +41,7 @@ pytestmark = [
 ]
 
 
-def today(empty):
+def current_facts(empty):
     return FACTS | {name: HostFacts(name) for name in empty}
 
 
@@ -54,7 +54,9 @@ def plan_rebuild(distro, empty):
     facts = FACTS | {name: replace(FACTS[name], is_rebuilt=True) for name in empty}
     strategy = make_strategy("manual", builders.snapshot_facts(), build_masters(INVENTORY, facts, RUN), distro, RUN)
     restore = RestorePlanner(INVENTORY, facts, distro, strategy, RUN, LAPTOP)
-    planner = RebuildPlanner(restore, Outfit({}, steps=steps), today(empty), dict.fromkeys(empty, FILES))
+    planner = RebuildPlanner(
+        restore, ControlPlaneFiles({}, steps=steps), current_facts(empty), dict.fromkeys(empty, FILES)
+    )
     rebuild = Rebuild(archive="archive", taken_at_utc="", hosts=planner.describe_hosts())
     return builders.plan().model_copy(update={"phases": planner.phases(), "rebuild": rebuild, "strategy": "manual"})
 
@@ -77,7 +79,7 @@ def test_files_arrive_under_the_hold_and_only_on_empty_masters(distro, empty):
 def test_undo_takes_the_files_away_and_starts_only_the_others(distro, empty, kind):
     plan = plan_rebuild(distro, empty)
     started = ["stage.files", "stop.hold", "commit.files"]
-    facts = with_planned_facts(today(empty), plan)
+    facts = with_planned_facts(current_facts(empty), plan)
     planner = plan_abort
     if kind is PlanKind.ROLLBACK:
         started.append("start.lift")

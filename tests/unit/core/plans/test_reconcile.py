@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from orchestrator.core.hosts.host_facts import Claim
+from orchestrator.core.hosts.host_facts import RunLock
 from orchestrator.core.inventory.declared import HookPlace, VolumesHook
 from orchestrator.core.model.call import Exec
 from orchestrator.core.model.hooks import LocalHook
@@ -12,7 +12,7 @@ from orchestrator.core.model.outcome import ActionRecord, ActionState
 from orchestrator.core.model.plan import Phase, Plan, Step
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.plans.leave_out import leave_out
-from orchestrator.core.plans.reconcile import median_live_claim, most_reported_plan, open_runs
+from orchestrator.core.plans.reconcile import median_live_run_lock, most_reported_plan, open_runs
 from orchestrator.core.plans.trust import agreed_plan, credible_records, foreign_parts
 from orchestrator.errors import HaltedError
 from tests.support.builders import inventory, plan, scripts
@@ -29,9 +29,9 @@ def forged_plan() -> Plan:
 
 def open_runs_for(first: str, second: str, third: str) -> tuple[str, ...]:
     """Return the open runs, given the run that claims each master. Every master knows the run `real`."""
-    claims = dict(zip(MASTERS, (first, second, third), strict=True))
+    run_locks = dict(zip(MASTERS, (first, second, third), strict=True))
     return open_runs(
-        {name: run for name, run in claims.items() if run}, {name: {"real", claims[name]} for name in MASTERS}
+        {name: run for name, run in run_locks.items() if run}, {name: {"real", run_locks[name]} for name in MASTERS}
     )
 
 
@@ -47,11 +47,11 @@ def test_stale_claim_on_one_master_does_not_hide_open_run() -> None:
 
 
 def test_one_fresh_heartbeat_of_three_does_not_keep_run_live() -> None:
-    stale, fresh = Claim("r", "1-a", "ana", "", 300), Claim("r", "1-a", "eve", "", 0)
-    assert not median_live_claim([fresh, stale, stale])
-    assert median_live_claim([fresh, fresh, stale])
-    assert median_live_claim([fresh])  # the run has claimed its first master
-    assert not median_live_claim([])
+    stale, fresh = RunLock("r", "1-a", "ana", "", 300), RunLock("r", "1-a", "eve", "", 0)
+    assert not median_live_run_lock([fresh, stale, stale])
+    assert median_live_run_lock([fresh, fresh, stale])
+    assert median_live_run_lock([fresh])  # the run has claimed its first master
+    assert not median_live_run_lock([])
 
 
 def test_masters_must_report_same_plan() -> None:

@@ -1,7 +1,7 @@
 from dataclasses import replace
 
 from orchestrator.core.hosts.etcd_tools import RestoreTool, ToolLocation
-from orchestrator.core.hosts.pods import HostPod, PodCensus
+from orchestrator.core.hosts.pods import HostPod, PodListing
 from orchestrator.core.inventory.declared import Restart
 from orchestrator.core.model.applications import ChangedService
 from orchestrator.core.model.parking import ParkedPod, Parking
@@ -25,8 +25,8 @@ PROXIES = ["api.proxy/worker-1", "api.proxy/worker-2"]
 def early_steps(*services, pods=(), parked=(), restart=Restart.IF_NEEDED):
     """``pods`` are the newer pods of worker-1."""
     plan = builders.plan(builders.inventory(restart=restart))
-    census = PodCensus({"worker-1": pods, "worker-2": ()}, {}, parking=Parking(pods=parked), services=services)
-    phases = RelistPlanner(plan.inventory, WORKER_FACTS, KUBLR, plan.run, census).add_to(plan.phases)
+    pod_listing = PodListing({"worker-1": pods, "worker-2": ()}, {}, parking=Parking(pods=parked), services=services)
+    phases = RelistPlanner(plan.inventory, WORKER_FACTS, KUBLR, plan.run, pod_listing).add_to(plan.phases)
     steps = [step for phase in phases for step in phase.pod_steps]
     return [step.id for step in steps if step.name in (StepName.API_RELIST, StepName.API_PROXY)]
 
@@ -54,10 +54,10 @@ def test_a_masters_dns_pod_serves_until_the_kube_proxies_have_relisted():
     facts = {name: builders.altered(host, tools=(tool,)) for name, host in masters.items()} | WORKER_FACTS
     inventory = builders.inventory()
     pods = {"master-1": (HostPod("dns", "kube-system", "coredns", ("c1",)),), "worker-1": (), "worker-2": ()}
-    census = PodCensus(pods, {}, parking=Parking(), services=(replace(DNS, newer=frozenset({"dns"})),))
+    pod_listing = PodListing(pods, {}, parking=Parking(), services=(replace(DNS, newer=frozenset({"dns"})),))
     strategy = make_strategy("manual", builders.snapshot_facts(), build_masters(inventory, facts, RUN), KUBEADM, RUN)
 
-    phases = RestorePlanner(inventory, facts, KUBEADM, strategy, RUN, LAPTOP, pods=census).phases()
+    phases = RestorePlanner(inventory, facts, KUBEADM, strategy, RUN, LAPTOP, pods=pod_listing).phases()
 
     (api,) = (phase for phase in phases if phase.name == "api")
     own = {step.name: step for step in api.steps if step.host == "master-1"}

@@ -8,7 +8,7 @@ from harness.next_steps import render_after
 from orchestrator.core.checks import blockers
 from orchestrator.core.checks.join.empty_machine import check_replacement
 from orchestrator.core.diagnosis.advice import diagnose
-from orchestrator.core.hosts.host_facts import Claim, Disk, HostFacts, MachineFacts
+from orchestrator.core.hosts.host_facts import Disk, HostFacts, MachineFacts, RunLock
 from orchestrator.core.hosts.join.kubeadm import KubeadmCluster, KubeadmMachine, Replacement
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent, StaticPod
 from orchestrator.core.model.call import Script
@@ -23,7 +23,7 @@ from orchestrator.core.scripts import host_calls
 from orchestrator.distros import KUBEADM
 from orchestrator.distros.join.kubeadm_facts import read_cluster
 from tests.support.builders import LAPTOP, RUN, altered, inventory, masters, plan, scripts
-from tests.support.clues import clues
+from tests.support.observations import observations
 
 INVENTORY = inventory(2)
 HOST = INVENTORY.host("master-2")
@@ -128,8 +128,8 @@ def test_unlock_revokes_the_token_and_never_stops_a_voter(learners, is_emptied):
     assert "api.webhooks" in step_names(planned)
     joined = plan().model_copy(update={"phases": planned, "facts": binding_facts(INVENTORY, facts)})
     records = {"master-2": [ActionRecord("commit.kubeadm", 1, ActionState.ENDED, 1)]}
-    claims = dict.fromkeys(facts, Claim(RUN, "1", LAPTOP, "", None))
-    target = UndoTarget(joined, INVENTORY, facts, KUBEADM, "undo", LAPTOP, records, {}, claims)
+    run_locks = dict.fromkeys(facts, RunLock(RUN, "1", LAPTOP, "", None))
+    target = UndoTarget(joined, INVENTORY, facts, KUBEADM, "undo", LAPTOP, records, {}, run_locks)
     names = step_names(plan_unlock_replacement(target))
     assert {"start.revoke", "release.webhooks", "release.credentials"} <= set(names)
     assert ("start.vacate" in names) is is_emptied
@@ -147,5 +147,5 @@ def test_check_suggests_the_join_of_a_renamed_machine():
     }
     old = facts["master-3"].member.config.member
     facts = {name: altered(known, resolves={}) for name, known in facts.items()} | {"master-3": HostFacts("master-3")}
-    diagnosis = diagnose(clues(facts))
+    diagnosis = diagnose(observations(facts))
     assert render_after("check -i i.yml")(diagnosis.next_step) == f"orchestrator join -i i.yml master-3 --gone {old}"

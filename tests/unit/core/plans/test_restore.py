@@ -183,9 +183,9 @@ def test_data_is_untouched_until_all_masters_are_held(restore: Plan) -> None:
 def test_masters_are_claimed_sequentially_in_fixed_order() -> None:
     cluster = inventory()
     reordered = cluster.model_copy(update={"hosts": (*reversed(cluster.masters), *cluster.workers)})
-    claim = phase_of(plan(reordered), PhaseName.CLAIM)
-    assert claim.order is Order.SEQUENCE
-    assert [step.host for step in claim.steps] == ["master-1", "master-2", "master-3"]
+    run_lock = phase_of(plan(reordered), PhaseName.CLAIM)
+    assert run_lock.order is Order.SEQUENCE
+    assert [step.host for step in run_lock.steps] == ["master-1", "master-2", "master-3"]
 
 
 def test_missing_unit_is_not_stopped() -> None:

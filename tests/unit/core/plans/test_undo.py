@@ -9,12 +9,12 @@ import pytest
 
 from harness.next_steps import render_after
 from orchestrator.core.hosts.distro import Distro
-from orchestrator.core.hosts.host_facts import Claim, HostFacts, LiveMember
+from orchestrator.core.hosts.host_facts import HostFacts, LiveMember, RunLock
 from orchestrator.core.inventory.declared import Restart, Volumes
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.finding import warn
 from orchestrator.core.model.outcome import ActionRecord, ActionState, ProbeAnswer
-from orchestrator.core.model.plan import Judge, Pause, Phase, PlanKind
+from orchestrator.core.model.plan import Evaluator, Pause, Phase, PlanKind
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.plans.join.planner import JoinPlanner
 from orchestrator.core.plans.leases import FOREIGN_SERVER_CHECKS
@@ -27,13 +27,13 @@ from orchestrator.core.plans.undo.target import (
     describe_undo_loss,
     estimate_undo,
 )
-from orchestrator.core.proof.agreement import AgreementOutput, judge_equal
 from orchestrator.core.report.plan.overview import describe_set_aside
 from orchestrator.core.report.runs.result import CompletedRun
 from orchestrator.core.report.runs.status import summarize_status
 from orchestrator.core.runs.result import RunResult
 from orchestrator.core.runs.status import is_released
 from orchestrator.core.scripts import scripts_used_by
+from orchestrator.core.verification.agreement import AgreementOutput, evaluate_equal
 from orchestrator.distros import KUBEADM, KUBLR
 from orchestrator.errors import RefusedError, suggest_command
 from orchestrator.etcd.members import HashKv
@@ -126,7 +126,7 @@ def test_abort_after_stop_starts_all_masters_after_barrier() -> None:
     assert commit.barrier is not None
     assert start.barrier is not None
     assert tuple(query.host for query in commit.barrier.looks) == MASTERS
-    assert (start.barrier.judge, start.barrier.expect) == (Judge.EQUAL, {"cluster_id": "cdf818194e3a8c32"})
+    assert (start.barrier.judge, start.barrier.expect) == (Evaluator.EQUAL, {"cluster_id": "cdf818194e3a8c32"})
     assert {values["undone"] for values in step_values(start, "start.lift").values()} == {RUN}, "RUN owns the hold"
 
 
@@ -134,7 +134,7 @@ def test_abort_does_not_require_quorum_if_cluster_had_none() -> None:
     phases = abort.plan_abort(undo_target("stop.hold"))
     barrier = phase_of(phases, PhaseName.START).barrier
     assert barrier is not None
-    assert barrier.judge is Judge.EXIT
+    assert barrier.judge is Evaluator.EXIT
     assert PhaseName.API not in [phase.name for phase in phases]
 
 
@@ -282,9 +282,9 @@ PATHS = ((f"/var/lib/orchestrator/{RUN}/snapshot.db", 400 << 20), (KEPT, 520 << 
 def test_finish_repeats_proof_and_lists_paths_with_sizes() -> None:
     phases = finish.plan_finish(undo_target("release.claim", released=True, paths=PATHS, quorum=True))
     assert phase_names(phases) == ["claim", "start", "release"]
-    proof = phase_of(phases, PhaseName.START).barrier
-    assert proof is not None
-    assert (proof.judge, proof.expect) == (Judge.EQUAL, {}), "a restored cluster may have a new id"
+    verification = phase_of(phases, PhaseName.START).barrier
+    assert verification is not None
+    assert (verification.judge, verification.expect) == (Evaluator.EQUAL, {}), "a restored cluster may have a new id"
     titles = [step.title for step in phases[-1].steps if step.host == "master-1"]
     assert titles == [
         f"delete /var/lib/orchestrator/{RUN}/snapshot.db (400.0 MiB)",
@@ -328,11 +328,11 @@ def test_finish_is_refused_if_nothing_is_left() -> None:
         finish.plan_finish(undo_target(released=True))
 
 
-CLAIM = Claim(RUN, "1-a1b2", "bob@desk", "2026-11-22T03:10:07Z", silent_s=120)
+CLAIM = RunLock(RUN, "1-a1b2", "bob@desk", "2026-11-22T03:10:07Z", silent_s=120)
 
 
 def test_unlock_affects_only_masters_claimed_by_run() -> None:
-    phases = abort.plan_unlock(replace(undo_target("claim.take"), claims={"master-2": CLAIM}))
+    phases = abort.plan_unlock(replace(undo_target("claim.take"), run_locks={"master-2": CLAIM}))
     assert phase_names(phases) == ["claim", "release"]
     assert {step.host for phase in phases for step in phase.steps} == {"master-2"}
     assert step_values(phases[-1], "release.unstage") == {
@@ -351,7 +351,7 @@ def interrupted_join(distro: Distro, **etcd: str) -> UndoTarget:
     phases = JoinPlanner(target.inventory, facts_by_host, distro, RUN, LAPTOP, "master-2").phases()
     join_plan = target.plan.model_copy(update={"kind": PlanKind.JOIN, "phases": phases})
     return replace(
-        target, plan=join_plan, facts_by_host=facts_by_host, distro=distro, claims=dict.fromkeys(MASTERS, CLAIM)
+        target, plan=join_plan, facts_by_host=facts_by_host, distro=distro, run_locks=dict.fromkeys(MASTERS, CLAIM)
     )
 
 
@@ -387,7 +387,7 @@ def test_unlock_is_refused_after_stop_has_started(steps: tuple[str, ...]) -> Non
 
 def test_unlock_is_refused_while_services_are_held() -> None:
     with pytest.raises(RefusedError):
-        abort.plan_unlock(replace(undo_target("claim.take"), claims={"master-1": CLAIM}, holds={"master-1": RUN}))
+        abort.plan_unlock(replace(undo_target("claim.take"), run_locks={"master-1": CLAIM}, holds={"master-1": RUN}))
 
 
 def test_unlock_is_refused_without_claims() -> None:
@@ -401,7 +401,7 @@ UNDO_PHASES = {
     "abort": abort.plan_abort(undo_target("stop.hold", "commit.schedule", "volumes.pause", quorum=True)),
     "rollback": rollback.plan_rollback(undo_target(*STARTED, kept={"master-2": "none"})),
     "finish": finish.plan_finish(undo_target(released=True, paths=PATHS, quorum=True)),
-    "unlock": abort.plan_unlock(replace(undo_target(), claims=dict.fromkeys(MASTERS, CLAIM))),
+    "unlock": abort.plan_unlock(replace(undo_target(), run_locks=dict.fromkeys(MASTERS, CLAIM))),
 }
 
 
@@ -417,8 +417,8 @@ def test_steps_are_unique_rerunnable_and_use_known_scripts(phases: tuple[Phase, 
 
 @pytest.mark.parametrize("kind", ["abort", "rollback", "unlock"])
 def test_undo_takes_over_claim_and_releases_it_last(kind: str) -> None:
-    claim, release = UNDO_PHASES[kind][0], UNDO_PHASES[kind][-1]
-    assert {values["undone"] for values in step_values(claim, "claim.take").values()} == {RUN}
+    run_lock, release = UNDO_PHASES[kind][0], UNDO_PHASES[kind][-1]
+    assert {values["undone"] for values in step_values(run_lock, "claim.take").values()} == {RUN}
     assert "release.claim" not in {step.name for step in release.steps}
     assert release.steps[-1].name == "release.host"
 
@@ -466,8 +466,8 @@ def test_undo_on_minority_does_not_wait_for_quorum(kind: PlanKind) -> None:
     phases = rollback.plan_rollback(target) if kind == "rollback" else abort.plan_abort(target)
     trimmed = drop_waits_without_quorum(kind, target.inventory, phases)
     assert drop_waits_without_quorum(kind, inventory(), phases) == phases
-    judges = {phase.barrier.judge for phase in trimmed if phase.barrier}
-    assert Judge.EQUAL not in judges
+    evaluators = {phase.barrier.judge for phase in trimmed if phase.barrier}
+    assert Evaluator.EQUAL not in evaluators
     assert not [step for phase in trimmed if phase.name is PhaseName.WORKERS for step in phase.steps]
     undo = target.plan.model_copy(
         update={"kind": kind, "undoes": RUN, "phases": trimmed, "snapshot": None, "snapshot_path": ""}
@@ -530,9 +530,9 @@ def test_members_agree_at_round_revision() -> None:
         "a": agreement_output(hash_kv(2013, 1), hash_kv(2000)),
         "b": agreement_output(hash_kv(2014, 2), hash_kv(2000)),
     }
-    verdict = judge_equal(outputs, {"cluster_id": "cdf8"})
+    verdict = evaluate_equal(outputs, {"cluster_id": "cdf8"})
     assert verdict.answer is ProbeAnswer.YES
-    assert verdict.proof and verdict.proof.as_texts() == {
+    assert verdict.verification and verdict.verification.as_texts() == {
         "cluster_id": "cdf8",
         "revision": "2000",
         "hash_kv": "42",
@@ -562,20 +562,20 @@ def test_members_agree_at_round_revision() -> None:
     ],
 )
 def test_disagreeing_member_is_reported(other: AgreementOutput, answer: ProbeAnswer, reason: str) -> None:
-    verdict = judge_equal({"a": agreement_output(hash_kv(2000)), "b": other}, {"cluster_id": "cdf8"})
+    verdict = evaluate_equal({"a": agreement_output(hash_kv(2000)), "b": other}, {"cluster_id": "cdf8"})
     assert verdict.answer is answer
     assert verdict.reasons["b"].startswith(reason)
 
 
 def test_different_cluster_ids_are_wrong() -> None:
     outputs = {"a": agreement_output(hash_kv(2000)), "b": agreement_output(hash_kv(2000), cluster_id="beef")}
-    assert judge_equal(outputs, {}).answer is ProbeAnswer.WRONG
+    assert evaluate_equal(outputs, {}).answer is ProbeAnswer.WRONG
 
 
 def test_member_on_rolled_back_files_is_accepted() -> None:
     returned = agreement_output(hash_kv(2000), files=f"{FILE}\n{OTHER}", returned=FILE)
     assert (
-        judge_equal({"a": returned, "b": agreement_output(hash_kv(2000), returned="none")}, {}).answer
+        evaluate_equal({"a": returned, "b": agreement_output(hash_kv(2000), returned="none")}, {}).answer
         is ProbeAnswer.YES
     )
 

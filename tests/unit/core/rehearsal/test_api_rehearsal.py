@@ -10,8 +10,8 @@ from hypothesis import strategies as st
 from orchestrator.core.hosts.api_calls import ApiResponse
 from orchestrator.core.rehearsal.api import (
     ResourceListing,
+    evaluate_listings,
     group_versions,
-    judge_listings,
     listable_resources,
     read_listings,
     resources_to_list,
@@ -46,7 +46,7 @@ def test_every_object_in_the_snapshot_must_be_listed() -> None:
         ResourceListing("/secrets", 0, "unable to transform key"),
         ResourceListing("example.com/widgets", 0, "conversion webhook for example.com/v1, Kind=Widget failed"),
     )
-    result = judge_listings(
+    result = evaluate_listings(
         contents(pods=4, configmaps=8, events=5, secrets=2, jobs=1, masterleases=3), listings, "v1.34.3", 4.04
     )
     assert result.faults == (

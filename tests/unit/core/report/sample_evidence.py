@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from orchestrator.core.model.cost import ResourceCount
-from orchestrator.core.proof.evidence import Evidence, KeyCensus, MemberEvidence
+from orchestrator.core.verification.evidence import Evidence, KeyStatistics, MemberEvidence
 from tests.support import builders
 
 SNAPSHOT = builders.snapshot_facts()
@@ -49,14 +49,14 @@ def member(number: int, **changed: object) -> MemberEvidence:
 
 
 def evidence(**changed: object) -> Evidence:
-    census = KeyCensus("/registry/", REVISION)
+    key_statistics = KeyStatistics("/registry/", REVISION)
     for key, revision in KEYS.items():
-        census.add(f"/registry/{key}".encode(), revision)
+        key_statistics.add(f"/registry/{key}".encode(), revision)
     default = Evidence(
         revision=REVISION,
         snapshot_keys=SNAPSHOT.live_keys,
         members=tuple(member(number) for number in range(3)),
-        resources=census.resource_counts(COUNTS),
-        stale=census.stale_objects(builders.masters()["master-1"]),
+        resources=key_statistics.resource_counts(COUNTS),
+        stale=key_statistics.stale_objects(builders.masters()["master-1"]),
     )
     return default.model_copy(update=changed)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from orchestrator.core.model.plan import Plan
-from orchestrator.core.model.proof import Proof
+from orchestrator.core.model.restored_state import VerifiedHash
 from orchestrator.core.report.runs.result import CompletedRun
 from orchestrator.core.report.runs.stored_report import RunReport, make_report
 from orchestrator.core.runs.result import RunResult
@@ -14,7 +14,7 @@ from tests.support import builders
 BEGAN_S = 1795317000
 
 
-PROOF = Proof("8d5f1b0c2a3e4f60", 48213, 2893040912)
+VERIFIED_HASH = VerifiedHash("8d5f1b0c2a3e4f60", 48213, 2893040912)
 
 
 def history(plan: Plan, *, reason: str = "") -> list[Event]:
@@ -47,5 +47,5 @@ def history(plan: Plan, *, reason: str = "") -> list[Event]:
 
 
 def report_of(plan: Plan, reason: str = "exit 1: no space left") -> RunReport:
-    end = CompletedRun(plan, RunResult(proof=PROOF), 251.0)
+    end = CompletedRun(plan, RunResult(verified_hash=VERIFIED_HASH), 251.0)
     return make_report(plan, history(plan, reason=reason), "2026-11-22T04:00:00Z", BEGAN_S + 200000, end=end)

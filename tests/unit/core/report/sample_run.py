@@ -6,21 +6,21 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from orchestrator.core.hosts.host_facts import Claim
+from orchestrator.core.hosts.host_facts import RunLock
 from orchestrator.core.model.outcome import ActionRecord, ActionState
 from orchestrator.core.model.plan import Plan
-from orchestrator.core.model.proof import Proof
+from orchestrator.core.model.restored_state import VerifiedHash
 from orchestrator.core.report.runs.status import StatusSummary, summarize_status
 from orchestrator.core.runs.result import RunResult
 from orchestrator.core.runs.status import ProgressState, phase_states
 from orchestrator.core.runs.timeline import Outage
 from tests.support import builders
 
-PROOF = Proof("8d5f1b0c2a3e4f60", 48213, 2893040912)
+VERIFIED_HASH = VerifiedHash("8d5f1b0c2a3e4f60", 48213, 2893040912)
 
 
 def good_result(**changed: Any) -> RunResult:
-    values: dict[str, Any] = {"proof": PROOF, "stopped_at_s": 10.0, "up_at_s": 68.4, "dwell_s": 2.0}
+    values: dict[str, Any] = {"verified_hash": VERIFIED_HASH, "stopped_at_s": 10.0, "up_at_s": 68.4, "dwell_s": 2.0}
     values |= {"etcd_down_at_s": 13.0, "etcd_up_at_s": 54.0}
     return RunResult(**{**values, **changed})
 
@@ -54,9 +54,9 @@ def run_in_stop_phase() -> RunMarkers:
     return hosts
 
 
-def claim(silent_s: int | None) -> Claim:
-    return Claim(builders.RUN, "1-5f1c0a", builders.LAPTOP, "2026-11-22T03:11:02Z", silent_s)
+def run_lock(silent_s: int | None) -> RunLock:
+    return RunLock(builders.RUN, "1-5f1c0a", builders.LAPTOP, "2026-11-22T03:11:02Z", silent_s)
 
 
-def status_summary(hosts: RunMarkers, claims: Mapping[str, Claim], outage: Outage | None = None) -> StatusSummary:
-    return summarize_status(hosts.plan, hosts.records, claims, "", outage, 250)
+def status_summary(hosts: RunMarkers, run_locks: Mapping[str, RunLock], outage: Outage | None = None) -> StatusSummary:
+    return summarize_status(hosts.plan, hosts.records, run_locks, "", outage, 250)

@@ -10,16 +10,16 @@ from orchestrator.core.model.finding import block, unchecked, warn
 from orchestrator.core.report.check.result import CheckResult, blocker_error, health_error
 from orchestrator.core.report.fleet import ClusterResult
 from tests.support.builders import inventory, masters
-from tests.support.clues import clues
+from tests.support.observations import observations
 
 SERVING = masters(quorum=True)
 SITUATIONS = {
-    "fine": clues(SERVING),
-    "too large to compare": clues(SERVING, comparison=[unchecked("data-differs", "", "too large", "")]),
-    "untested": clues(SERVING, vitals={}),
-    "down": clues(masters()),
-    "lost": clues({"master-1": masters()["master-1"]}, inventory().leave_out(["master-2", "master-3"])),
-    "asked about a restore": clues(SERVING, snapshot="a.db"),
+    "fine": observations(SERVING),
+    "too large to compare": observations(SERVING, comparison=[unchecked("data-differs", "", "too large", "")]),
+    "untested": observations(SERVING, host_health={}),
+    "down": observations(masters()),
+    "lost": observations({"master-1": masters()["master-1"]}, inventory().leave_out(["master-2", "master-3"])),
+    "asked about a restore": observations(SERVING, snapshot="a.db"),
 }
 
 

@@ -6,11 +6,11 @@ import json
 
 from orchestrator.adapters.screen.result_tables import print_evidence
 from orchestrator.core.model.cost import ResourceCount
-from orchestrator.core.model.proof import restored_state
-from orchestrator.core.proof.evidence import Evidence, KeyCensus, MemberEvidence, ResourceEvidence
+from orchestrator.core.model.restored_state import restored_state
 from orchestrator.core.report.runs.evidence import MAX_RESOURCE_ROWS, evidence_lines, resource_rows
 from orchestrator.core.report.runs.result import CompletedRun
 from orchestrator.core.runs.result import RunResult
+from orchestrator.core.verification.evidence import Evidence, KeyStatistics, MemberEvidence, ResourceEvidence
 from tests.support import builders
 from tests.support.screens import Printed, assert_golden
 from tests.unit.core.report.sample_evidence import COUNTS, REVISION, SNAPSHOT, evidence, member
@@ -51,20 +51,22 @@ def test_long_resource_list_is_truncated() -> None:
 
 
 def test_no_node_is_stale_without_node_leases() -> None:
-    census = KeyCensus("/registry/", REVISION)
-    census.add(b"/registry/minions/w1", 5)
-    assert census.stale_objects(builders.masters()["master-1"]) == ()
+    key_statistics = KeyStatistics("/registry/", REVISION)
+    key_statistics.add(b"/registry/minions/w1", 5)
+    assert key_statistics.stale_objects(builders.masters()["master-1"]) == ()
 
 
 def test_previous_count_is_unknown_without_comparison() -> None:
-    census = KeyCensus("/registry/", REVISION)
-    census.add(b"/registry/pods/a/b", 5)
+    key_statistics = KeyStatistics("/registry/", REVISION)
+    key_statistics.add(b"/registry/pods/a/b", 5)
     uncompared = (ResourceCount(resource="nodes", snapshot=2, live=None),)
-    assert [(row.resource, row.before, row.snapshot, row.now) for row in census.resource_counts(uncompared)] == [
+    assert [
+        (row.resource, row.before, row.snapshot, row.now) for row in key_statistics.resource_counts(uncompared)
+    ] == [
         ("nodes", None, 2, 0),
         ("pods", None, 0, 1),
     ]
-    assert census.resource_counts(COUNTS)[-1].before == 12_000
+    assert key_statistics.resource_counts(COUNTS)[-1].before == 12_000
 
 
 def test_evidence_json() -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from orchestrator.adapters.screen.check_tables import print_check
 from orchestrator.adapters.screen.errors import print_error
 from orchestrator.errors import RefusedError, UsageError
-from tests.support.clues import check_result
+from tests.support.observations import check_result
 from tests.support.screens import Printed
 from tests.unit.core.report.sample_findings import FINDINGS, HOSTS
 

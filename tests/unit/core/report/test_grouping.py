@@ -22,7 +22,7 @@ from orchestrator.core.runs.result import StepResult
 from orchestrator.core.text import truncate_list
 from orchestrator.distros import KUBLR
 from tests.support import builders
-from tests.support.clues import check_result
+from tests.support.observations import check_result
 from tests.support.screens import ManualClock, Printed
 from tests.unit.adapters.screen.live_screen import _screen, _terminal
 from tests.unit.adapters.screen.plain_screen import Screen

@@ -28,7 +28,7 @@ from orchestrator.core.runs.result import RunResult
 from orchestrator.core.runs.timeline import Event, marker_events, sort_events
 from orchestrator.core.text import format_utc
 from tests.support import builders
-from tests.unit.core.report.sample_report import BEGAN_S, PROOF, history, report_of
+from tests.unit.core.report.sample_report import BEGAN_S, VERIFIED_HASH, history, report_of
 
 HOSTILE_TEXT = "</title><script>alert(1)</script> | `x` \x1b[2J"
 LONG_REASON = "exit 1: Failed to restart kubelet.service: the unit depends on a mount that timed out after 90 s; " * 3
@@ -145,7 +145,7 @@ def test_pages_of_longest_run_are_small() -> None:
         for worker in plan.inventory.workers
     ]
     plan = plan.model_copy(update={"findings": tuple(warnings)})
-    end = CompletedRun(plan, RunResult(proof=PROOF), 251.0)
+    end = CompletedRun(plan, RunResult(verified_hash=VERIFIED_HASH), 251.0)
     report = make_report(plan, tuple(longest_history(plan)), "2026-11-22T04:00:00Z", BEGAN_S + 9000, end=end)
     assert len(render_report(read_templates(), HTML_TEMPLATE, report).encode()) < 300_000
     # A longer text does not fit in a ticket.

@@ -14,7 +14,7 @@ from orchestrator.adapters.screen.reporters import make_console
 from orchestrator.core.inventory.declared import HookPlace, Restart, Volumes, VolumesHook
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.finding import Finding, Severity
-from orchestrator.core.model.plan import Judge, Plan, PlanKind, Reboot
+from orchestrator.core.model.plan import Evaluator, Plan, PlanKind, Reboot
 from orchestrator.core.model.step_name import StepName
 from orchestrator.core.plans.workers import WorkerRestartPlanner
 from orchestrator.core.report.plan.overview import NO_RETURN_LABEL, PlanPreview
@@ -117,7 +117,7 @@ def test_old_data_path_is_shown_per_master(printed: Printed) -> None:
 def test_every_probe_script_has_a_question() -> None:
     plan = builders.plan(views=builders.masters(resolving=False))
     probes = [probe for phase in plan.phases for probe in (phase.requires, phase.barrier) if probe]
-    calls = [query.call for probe in probes if probe.judge is Judge.EXIT for query in probe.looks]
+    calls = [query.call for probe in probes if probe.judge is Evaluator.EXIT for query in probe.looks]
     questions = {call.file: call.question for call in calls if isinstance(call, Script)}
     assert len(questions) >= 6
     assert all(questions.values()), questions

@@ -10,7 +10,7 @@ import pytest
 from harness.next_steps import render_after
 from orchestrator.adapters.screen.result_tables import print_result
 from orchestrator.adapters.screen.run_tables import print_status
-from orchestrator.core.hosts.host_facts import Claim
+from orchestrator.core.hosts.host_facts import RunLock
 from orchestrator.core.inventory.declared import Restart
 from orchestrator.core.model.outcome import ActionState
 from orchestrator.core.model.plan import Plan
@@ -23,7 +23,7 @@ from orchestrator.core.runs.timeline import Outage, seconds_before
 from orchestrator.core.text import format_utc
 from tests.support import builders
 from tests.support.screens import Printed
-from tests.unit.core.report.sample_run import RunMarkers, claim, good_result, run_in_stop_phase, status_summary
+from tests.unit.core.report.sample_run import RunMarkers, good_result, run_in_stop_phase, run_lock, status_summary
 
 # --- Result -------------------------------------------------------------------------------------------
 
@@ -106,23 +106,23 @@ HISTORY = (
 def status_text(
     printed: Printed,
     hosts: RunMarkers,
-    claims: Mapping[str, Claim],
+    run_locks: Mapping[str, RunLock],
     *history: object,
     outage: Outage | None = None,
     width: int = 200,
 ) -> str:
-    summary = status_summary(hosts, claims, outage)
+    summary = status_summary(hosts, run_locks, outage)
     return printed(
         print_status,
-        RunStatus(hosts.plan, hosts.records, claims, summary, *history, render=render_after(), shows_history=True),
+        RunStatus(hosts.plan, hosts.records, run_locks, summary, *history, render=render_after(), shows_history=True),
         width=width,
     )
 
 
 def test_status_of_active_run_does_not_suggest_resume(printed: Printed) -> None:
     hosts = run_in_stop_phase()
-    claims = {"master-1": claim(4), "master-2": claim(9)}
-    text = status_text(printed, hosts, claims)
+    run_locks = {"master-1": run_lock(4), "master-2": run_lock(9)}
+    text = status_text(printed, hosts, run_locks)
     assert "master-1, master-2: held by attempt" in text
     assert "last heartbeat 4s ago" in text
     assert "master-3: not held" in text
@@ -134,8 +134,8 @@ def test_status_of_active_run_does_not_suggest_resume(printed: Printed) -> None:
 
 def test_status_suggests_resume_after_attempt_ended(printed: Printed) -> None:
     hosts = run_in_stop_phase()
-    claims = {name: claim(None) for name in hosts.plan.masters}
-    text = status_text(printed, hosts, claims)
+    run_locks = {name: run_lock(None) for name in hosts.plan.masters}
+    text = status_text(printed, hosts, run_locks)
     assert "which has exited" in text
     assert f"next: orchestrator resume -i prod-1.yml {builders.RUN}\n" in text
 
@@ -178,8 +178,8 @@ def test_unstarted_run_has_no_done_phase() -> None:
 
 def test_status_json() -> None:
     hosts = run_in_stop_phase()
-    claims = {"master-1": claim(75)}
-    status = RunStatus(hosts.plan, hosts.records, claims, status_summary(hosts, {}), HISTORY).document()
+    run_locks = {"master-1": run_lock(75)}
+    status = RunStatus(hosts.plan, hosts.records, run_locks, status_summary(hosts, {}), HISTORY).document()
     document = json.loads(status.model_dump_json())
     stop = next(phase for phase in document["phases"] if phase["phase"] == "stop")
     assert stop["state"] == "in doubt"

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from orchestrator.core.hosts.host_facts import Claim
+from orchestrator.core.hosts.host_facts import RunLock
 from orchestrator.core.model.outcome import ActionRecord, ActionState
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.step_name import PhaseName
@@ -91,8 +91,8 @@ def test_hold_alone_stops_nothing() -> None:
 
 
 def test_run_on_another_laptop_suggests_watching() -> None:
-    claim = Claim(builders.RUN, "1-5f1c0a", builders.LAPTOP, "2026-11-22T03:11:02Z", 4)
-    summary = summarize_status(PLAN, records_until(PhaseName.KEEP), {"master-1": claim}, "", DOWN, 1010.0)
+    run_lock = RunLock(builders.RUN, "1-5f1c0a", builders.LAPTOP, "2026-11-22T03:11:02Z", 4)
+    summary = summarize_status(PLAN, records_until(PhaseName.KEEP), {"master-1": run_lock}, "", DOWN, 1010.0)
     assert summary.sentence.startswith(
         f"RUNNING in phase 7/13 (move the current data aside) on {builders.LAPTOP}, {BEFORE}; "
     )

@@ -21,7 +21,7 @@ from orchestrator.core.report.runs.status import RunStatus
 from orchestrator.core.runs.timeline import Outage
 from orchestrator.errors import suggest_command
 from tests.support import builders
-from tests.support.clues import check_result
+from tests.support.observations import check_result
 from tests.support.screens import ManualClock, assert_golden, text_of
 from tests.unit.core.report import sample_findings, sample_run
 
@@ -47,9 +47,9 @@ def show_check(console: Console) -> None:
 
 def show_status(console: Console) -> None:
     hosts = sample_run.run_in_stop_phase()
-    claims = {name: sample_run.claim(75) for name in hosts.plan.masters}
-    summary = sample_run.status_summary(hosts, claims, Outage(0))
-    print_status(console, RunStatus(hosts.plan, hosts.records, claims, summary, render=render_after()))
+    run_locks = {name: sample_run.run_lock(75) for name in hosts.plan.masters}
+    summary = sample_run.status_summary(hosts, run_locks, Outage(0))
+    print_status(console, RunStatus(hosts.plan, hosts.records, run_locks, summary, render=render_after()))
 
 
 def show_result(console: Console) -> None:

@@ -10,7 +10,7 @@ from orchestrator.core.plans.restore import RestorePlanner, make_strategy
 from orchestrator.core.report.runs.down import down_lines
 from orchestrator.core.runs.down import still_down
 from orchestrator.core.runs.late import late_refusal_reason
-from orchestrator.core.runs.way_out import way_out_command
+from orchestrator.core.runs.unresumable import fallback_command
 from orchestrator.distros import KUBEADM
 from orchestrator.etcd.details import Bump
 from tests.support.builders import LAPTOP, RUN, altered, inventory, masters, plan, self_contained, snapshot_facts
@@ -73,7 +73,7 @@ def test_component_stopped_by_earlier_run_stays_down_until_started():
     [(False, "commit", "abort"), (True, "start", "rollback"), (False, "start", "restore")],
 )
 def test_way_out_never_returns_to_data_without_quorum(quorum, phase, command):
-    assert way_out_command(plan(views=masters(quorum=quorum)), PhaseName(phase)).command == command
+    assert fallback_command(plan(views=masters(quorum=quorum)), PhaseName(phase)).command == command
 
 
 def test_late_refusal_gives_specific_reason():

@@ -21,8 +21,8 @@ from orchestrator.core.runs.progress import (
     PriorResult,
     barrier_error,
     batchable_step_count,
+    evaluate_past,
     group_by_host,
-    judge_past,
     phase_rounds,
     rerun_refusal,
     step_failure_error,
@@ -36,8 +36,8 @@ from orchestrator.errors import (
     HaltedError,
     LockedError,
     OrchestratorError,
-    UnprovenError,
     UnreachableError,
+    UnverifiedError,
     suggest_command,
 )
 from tests.support.builders import inventory, masters, plan
@@ -72,7 +72,7 @@ ENDED, WAITING, RUNNING, DIED = ActionState.ENDED, ActionState.WAITING, ActionSt
     ],
 )
 def test_newest_attempt_decides(records: tuple[ActionRecord, ...], expected: PriorResult) -> None:
-    assert judge_past(step(), records) is expected
+    assert evaluate_past(step(), records) is expected
 
 
 @pytest.mark.parametrize("prior", list(PriorResult))
@@ -167,8 +167,8 @@ WRONG = StepResult.from_failed_probe(step(), ProbeVerdict(ProbeAnswer.WRONG, {"m
         (PhaseName.STOP, (LOST,), HaltedError, 10),
         (PhaseName.START, (FAILED,), HaltedError, 10),
         (PhaseName.START, (UNMET_PRECONDITION,), HaltedError, 10),
-        (PhaseName.START, (LATE,), UnprovenError, 20),
-        (PhaseName.START, (FAILED, WRONG), UnprovenError, 20),
+        (PhaseName.START, (LATE,), UnverifiedError, 20),
+        (PhaseName.START, (FAILED, WRONG), UnverifiedError, 20),
         (PhaseName.START, (WRONG, LOST), HaltedError, 10),
         (PhaseName.WORKERS, (FAILED,), HaltedError, 10),
     ],

@@ -48,9 +48,9 @@ def mirror_of(pod, managed_fields=()):
     return reader.result().pods["a"][0]
 
 
-def choose(mirror, today, *backups):
+def choose(mirror, current, *backups):
     candidates = [Candidate(pod, Origin.KUBEADM) for pod in backups]
-    return list(choose_manifests(Role.MASTER, HostFacts("a", pods=today), [mirror], candidates))
+    return list(choose_manifests(Role.MASTER, HostFacts("a", pods=current), [mirror], candidates))
 
 
 @pytest.mark.parametrize("keys", list(combinations(ADMITTED, 2)))
@@ -78,8 +78,8 @@ def test_variable_that_kubelet_sent_goes_back():
 
 
 def test_plan_shows_every_edit_without_secrets():
-    today = manifest(command=["etcd", "--auth-token=SECRET"], env=[{"name": "A", "value": "SECRET"}])
-    [(change, _)] = choose(mirror_of(document()), (today,), manifest(resources=LIMITS))
+    current = manifest(command=["etcd", "--auth-token=SECRET"], env=[{"name": "A", "value": "SECRET"}])
+    [(change, _)] = choose(mirror_of(document()), (current,), manifest(resources=LIMITS))
     assert [text for _, text in settings_lines(PlannedSettings(manifests=(change,)))][1:5] == [
         "etcd.yaml on a:",
         "- remove etcd.command --auth-token: (hidden)",
@@ -90,8 +90,8 @@ def test_plan_shows_every_edit_without_secrets():
 
 def test_saved_plans_find_their_manifests_again():
     mirror = mirror_of(document(**ADMITTED))
-    today = (manifest(**UPGRADED),)
-    found = [pod.text for pod in derivable_manifests(mirror, today)]
-    assert choose(mirror, today)[0][1] in found
+    current = (manifest(**UPGRADED),)
+    found = [pod.text for pod in derivable_manifests(mirror, current)]
+    assert choose(mirror, current)[0][1] in found
     assert choose(mirror, ())[0][1] in found
     assert write_document(document(**ADMITTED)) in found  # as 0.5.0 has planned it

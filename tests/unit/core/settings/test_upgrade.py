@@ -22,7 +22,7 @@ from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.report.plan.overview import PlanPreview
 from orchestrator.core.report.plan.settings import settings_heading
 from orchestrator.core.runs.choices import with_overrides_of
-from orchestrator.core.runs.way_out import take_over_command
+from orchestrator.core.runs.unresumable import take_over_command
 from orchestrator.core.settings.old_manifests import Candidate
 from orchestrator.core.settings.since_snapshot import compare_with_snapshot
 from orchestrator.core.settings.snapshot import SnapshotSettings
@@ -76,7 +76,7 @@ def test_text_stays_text_for_kubelet(text):
 
 
 @pytest.mark.parametrize(
-    ("recorded", "today", "blocks"),
+    ("recorded", "current", "blocks"),
     [
         ({"cp-2": "1.33.4"}, "1.33.1", False),
         ({"cp-2": "1.33.4"}, "1.34.0", False),
@@ -87,8 +87,8 @@ def test_text_stays_text_for_kubelet(text):
         ({"cp-1": "1.33.4", "cp-2": "1.34.3"}, "1.33.4", True),
     ],
 )
-def test_data_must_fit_the_api_server(recorded, today, blocks):
-    findings = checks.check_snapshot_version(snapshot_of(recorded), INVENTORY, running(today), KUBEADM)
+def test_data_must_fit_the_api_server(recorded, current, blocks):
+    findings = checks.check_snapshot_version(snapshot_of(recorded), INVENTORY, running(current), KUBEADM)
     assert [(finding.name, finding.can_override) for finding in findings] == [("kubernetes-version", True)] * blocks
 
 
@@ -170,13 +170,13 @@ def test_way_back_from_a_failed_rollback_brings_the_old_manifests_again():
     assert take_over_command(with_overrides_of(restore, rollback), PhaseName.START).options["with_settings"]
 
 
-@pytest.mark.parametrize(("today", "blocks"), [("1.32.0", True), ("1.34.0", False), ("1.35.0", True)])
-def test_without_mirror_pods_the_backups_metadata_has_the_version(today, blocks):
+@pytest.mark.parametrize(("current", "blocks"), [("1.32.0", True), ("1.34.0", False), ("1.35.0", True)])
+def test_without_mirror_pods_the_backups_metadata_has_the_version(current, blocks):
     snapshot = SnapshotSettings(backup_versions=("1.33.4",))
-    findings = list(checks.check_snapshot_version(snapshot, INVENTORY, running(today), KUBEADM))
+    findings = list(checks.check_snapshot_version(snapshot, INVENTORY, running(current), KUBEADM))
     assert bool(findings) == blocks
     assert "--with-settings" not in repr(findings)
-    assert compare_with_snapshot(snapshot, INVENTORY, running(today), KUBEADM).versions_differ
+    assert compare_with_snapshot(snapshot, INVENTORY, running(current), KUBEADM).versions_differ
 
 
 def test_pod_of_an_external_etcd_blocks_nothing_and_is_left_to_the_operator():

@@ -1,0 +1,156 @@
+"""Gather the clues from which every command draws its diagnosis. This changes nothing on the hosts."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
+from typing import TypeVar
+
+from orchestrator.app.session.cluster import Cluster
+from orchestrator.app.session.health import compare_members
+from orchestrator.app.sources.catalog import Schedules, find_local_backups, list_scheduled_backups, query_schedules
+from orchestrator.core.backups.catalog import StoredBackup
+from orchestrator.core.checks.preflight import check_all
+from orchestrator.core.diagnosis import queries
+from orchestrator.core.diagnosis.advice import Diagnosis, diagnose
+from orchestrator.core.diagnosis.assembly import assemble_state
+from orchestrator.core.diagnosis.defects import MEANINGS
+from orchestrator.core.diagnosis.findings import verdict_findings
+from orchestrator.core.diagnosis.observations.earlier_data import read_earlier_data
+from orchestrator.core.diagnosis.observations.host_health import read_host_health
+from orchestrator.core.diagnosis.observations.symptoms import read_symptoms
+from orchestrator.core.diagnosis.observed import Observations
+from orchestrator.core.hosts.fact_blocks import parse_facts
+from orchestrator.core.hosts.kubelet import ControlPlaneComponent
+from orchestrator.core.model.call import Script
+from orchestrator.core.model.finding import Finding
+from orchestrator.core.settings.upgrade import Versions
+from orchestrator.core.timeouts import MAX_CLOCK_AHEAD_S
+from orchestrator.engine.observe import Observation
+from orchestrator.errors import OrchestratorError
+
+_Key = TypeVar("_Key", bound=str | tuple[str, str])
+_Answer = TypeVar("_Answer")
+
+
+def first_observations(
+    cluster: Cluster, observation: Observation, snapshot: str = "", versions: Versions | None = None
+) -> Observations:
+    return Observations(
+        cluster.inventory,
+        observation.facts_by_host,
+        observation.unreachable,
+        snapshot=snapshot,
+        snapshot_versions=versions or Versions(),
+        can_restore_settings=not cluster.distro.settings_instructions,
+        is_aided=cluster.distro.etcd.aided,
+        now_s=cluster.clock.time(),
+    )
+
+
+async def examine(cluster: Cluster, observations: Observations, *, tests_api: bool = True) -> Observations:
+    """Test what works, and read the logs of the members that do not serve."""
+    if observations.open_run:  # a run stops services on purpose
+        return observations
+    host_health, symptoms, earlier, stray_data = await asyncio.gather(
+        ask(cluster, queries.host_health_queries(observations, tests_api=tests_api), read_host_health),
+        ask(cluster, queries.member_queries(observations), read_symptoms),
+        ask(cluster, queries.earlier_data_queries(observations), read_earlier_data),
+        ask(cluster, queries.stray_data_queries(observations), lambda facts: facts.get("members", "").splitlines()),
+    )
+    return replace(
+        observations.with_host_health(host_health), symptoms=symptoms, earlier=earlier, stray_data=stray_data
+    )
+
+
+async def examine_and_compare(cluster: Cluster, observations: Observations, *, even_if_large: bool) -> Observations:
+    comparing = compare_members(cluster, observations.membership.serving, even_if_large=even_if_large)
+    if even_if_large:  # hashing a large database pauses its member, which would then look broken
+        examined = await examine(cluster, observations)
+        comparison = await comparing
+    else:
+        examined, comparison = await asyncio.gather(examine(cluster, observations), comparing)
+    return replace(examined, comparison=comparison)
+
+
+async def investigate(cluster: Cluster, observations: Observations, *, reads_files: bool = True) -> Observations:
+    """Follow up on ``examine``: read the files and logs of what does not work, and look for data if it is needed."""
+    if observations.open_run:
+        return observations
+    if reads_files:
+        idle = await ask(cluster, queries.idle_member_queries(observations), read_symptoms)
+        observations = replace(observations, symptoms={**observations.symptoms, **idle})
+        for host in queries.members_to_read(observations, assemble_state(observations)):
+            observations = await _with_files_read(cluster, observations, host)
+    state = assemble_state(observations)
+    symptoms = {
+        **observations.symptoms,
+        **await ask(cluster, queries.service_queries(observations, state), read_symptoms),
+    }
+    if queries.may_need_backup(observations, state):
+        schedules, unread = await query_schedules(cluster)
+        observations = replace(
+            observations, schedules=schedules, backups=await find_backups(cluster, (schedules, unread))
+        )
+    return replace(observations, symptoms=symptoms)
+
+
+async def diagnose_control_plane(cluster: Cluster) -> Diagnosis:
+    """Diagnose without comparing the members' data, which would pause their writes."""
+    observation = await cluster.observe_until_quorum([host.name for host in cluster.inventory.hosts_to_stop])
+    observations = await examine(cluster, first_observations(cluster, observation))
+    observations = await investigate(cluster, observations)
+    # What would block a restore depends on options that only `check` and `plan` have.
+    findings = check_all(cluster.inventory, None, observations.facts, frozenset())
+    return diagnose(observations, [finding for finding in findings if finding.name in MEANINGS])
+
+
+async def diagnose_for_plan(
+    cluster: Cluster, observation: Observation, findings: Sequence[Finding], snapshot: str, versions: Versions
+) -> tuple[Finding, ...]:
+    """Return what `check` would say about an outage, as findings for the plan."""
+    # Waiting for an API server without its etcd, or for a download, would lengthen the outage.
+    observations = await examine(cluster, first_observations(cluster, observation, snapshot, versions), tests_api=False)
+    observations = await investigate(cluster, observations, reads_files=False)
+    return tuple(verdict_findings(diagnose(observations, findings)))
+
+
+async def _with_files_read(cluster: Cluster, observations: Observations, host: str) -> Observations:
+    from orchestrator.app.diagnosis.member_files import read_member_files  # a healthy cluster needs no reader of WALs
+
+    key = (host, ControlPlaneComponent.ETCD)
+    symptoms = observations.symptoms[key]
+    etcd = observations.facts[host].member.config
+    if etcd is None or symptoms.wal is None:
+        return observations
+    reading = await read_member_files(cluster, host, etcd, symptoms.wal)
+    return replace(observations, symptoms={**observations.symptoms, key: replace(symptoms, reading=reading)})
+
+
+async def ask(
+    cluster: Cluster, queries: Mapping[_Key, Script], read: Callable[[Mapping[str, str]], _Answer]
+) -> dict[_Key, _Answer]:
+    """Run each query on the host that its key starts with. What a failed one would have shown stays unknown."""
+    hosts = [key if isinstance(key, str) else key[0] for key in queries]
+    outputs = await asyncio.gather(*map(cluster.query, hosts, queries.values()))
+    answers = {}
+    for key, host, output in zip(queries, hosts, outputs, strict=True):
+        if output.exit_code == 0:
+            answers[key] = read(parse_facts(output.text))
+        else:
+            cluster.reporter.note(f"{host} is not fully examined: {output.reason}")
+    return answers
+
+
+async def find_backups(cluster: Cluster, known: Schedules | None = None) -> dict[str, StoredBackup]:
+    """Return the cluster's good backups on the masters and in the working directory, by their address."""
+    found: dict[str, StoredBackup] = {}
+    try:
+        for location, backups in (await list_scheduled_backups(cluster, known)).items():
+            found |= {str(location.child(backup.file)): backup for backup in backups}
+    except OrchestratorError as error:
+        cluster.reporter.note(f"cannot list the masters' backups: {error.message}")
+    found |= {str(path): backup for path, backup in find_local_backups(cluster.inventory.cluster).items()}
+    latest_s = cluster.clock.time() + MAX_CLOCK_AHEAD_S
+    return {address: backup for address, backup in found.items() if backup.good and backup.taken_at_s <= latest_s}

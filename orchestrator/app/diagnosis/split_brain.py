@@ -1,0 +1,21 @@
+"""Ask whether the masters are one cluster, for the commands that must not choose between several."""
+
+from __future__ import annotations
+
+from orchestrator.app.session.cluster import Cluster
+from orchestrator.app.session.optional import Unavailable, optional
+from orchestrator.core.hosts.membership import Groups, Membership
+from orchestrator.core.timeouts import reading_s
+
+
+async def confirm_split_brain(cluster: Cluster, membership: Membership) -> Groups:
+    """Return the rivals as `check` sees them, which reads the logs of those that are down."""
+    if not (membership.split_sides() and membership.dropped):
+        return membership.split_sides()
+    from orchestrator.app.diagnosis.gather import diagnose_control_plane
+
+    diagnosis = await optional(diagnose_control_plane(cluster), reading_s(membership.database_bytes))
+    if isinstance(diagnosis, Unavailable):
+        cluster.reporter.note(f"the stopped members were not examined: {diagnosis.reason}")
+        return membership.split_sides()
+    return diagnosis.state.split_sides

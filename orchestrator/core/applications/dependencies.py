@@ -1,0 +1,75 @@
+"""What happens to the things on which applications depend: namespaces, webhooks and the network plugin."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator
+
+from orchestrator.core.applications.forecast_input import ForecastInput, Harm
+from orchestrator.core.applications.pod_groups import PodGroups
+from orchestrator.core.model.applications import EffectKind
+from orchestrator.kubernetes.outlines import CUSTOM, Outline, is_terminating
+
+_ADDRESS_RECORDS = {
+    "Antrea": ("ippools.crd.antrea.io",),
+    "Calico": ("ipamblocks.crd.projectcalico.org", "ipamblocks.projectcalico.org", "/calico"),
+    "Cilium": ("ciliumendpoints.cilium.io", "ciliumidentities.cilium.io", "ciliumnodes.cilium.io", "cilium"),
+    "Flannel": ("/coreos.com",),
+    "Kube-OVN": ("ips.kubeovn.io",),
+    "Whereabouts": ("ippools.whereabouts.cni.cncf.io",),
+}
+"""The resources and key prefixes in which network plugins record the addresses that are in use."""
+
+
+def deletion_harms(forecast_input: ForecastInput) -> Iterator[Harm]:
+    snapshot = forecast_input.snapshot
+    for name, namespace in snapshot.items("Namespace"):
+        if is_terminating(namespace):
+            what = "is deleted with all that it contains: its deletion began before the snapshot"
+            yield Harm(EffectKind.NAMESPACE_DELETED, f"namespace {name}", what)
+        elif forecast_input.is_replaced("Namespace", name):
+            what = "loses all that it contains today: the snapshot has an older namespace of that name"
+            yield Harm(EffectKind.NAMESPACE_DELETED, f"namespace {name}", what)
+    for name, custom in snapshot.items(CUSTOM):
+        if is_terminating(custom):
+            what = "is being deleted in the snapshot, so its controller may delete what it stands for"
+            yield Harm(EffectKind.DELETION_RESUMES, name, what)
+    in_use = {pod.namespace for pod in forecast_input.running_pods() if pod.namespace}
+    for name in in_use.union(forecast_input.created("Namespace")).difference(snapshot.names("Namespace")):
+        what = "is deleted with all that it contains: it is newer than the snapshot"
+        yield Harm(EffectKind.NAMESPACE_DELETED, f"namespace {name}", what)
+
+
+def webhook_harms(forecast_input: ForecastInput, groups: PodGroups) -> Iterator[Harm]:
+    gone_pods = {name for group in groups.by_workload.values() for name in group.gone}
+    for kind in ("MutatingWebhookConfiguration", "ValidatingWebhookConfiguration"):
+        for name, configuration in forecast_input.snapshot.items(kind):
+            hooks = _refusing_hooks(configuration)
+            live_object = forecast_input.live_object(kind, name)
+            was_removed = live_object is not None and bool(hooks.keys() - _refusing_hooks(live_object).keys())
+            if was_removed or (hooks and forecast_input.is_deleted(kind, name)):
+                what = "comes back, and refuses writes while its server does not answer"
+                yield Harm(EffectKind.WEBHOOK_RETURNS, f"webhook {name}", what)
+            elif any(_has_no_server(forecast_input, hook, gone_pods) for hook in hooks.values()):
+                what = "refuses writes until its server runs: the snapshot has no running pod for it"
+                yield Harm(EffectKind.WEBHOOK_RETURNS, f"webhook {name}", what)
+
+
+def _refusing_hooks(configuration: Outline) -> dict[str, Outline]:
+    return {hook.name: hook for hook in configuration.webhooks if hook.failurePolicy != "Ignore"}
+
+
+def _has_no_server(forecast_input: ForecastInput, hook: Outline, gone_pods: Collection[str]) -> bool:
+    service = hook.clientConfig.service
+    name = f"{service.namespace}/{service.name}"
+    endpoints = forecast_input.snapshot.get("Endpoints", name)
+    if endpoints is None:
+        return bool(service.name) and name not in forecast_input.snapshot.names("Endpoints")
+    targets = [address.targetRef for subset in endpoints.subsets for address in subset.addresses]
+    return all(f"{target.namespace}/{target.name}" in gone_pods for target in targets)
+
+
+def network_harms(forecast_input: ForecastInput) -> Iterator[Harm]:
+    for plugin, resources in _ADDRESS_RECORDS.items():
+        if any(resource in forecast_input.changed_resources for resource in resources):
+            what = "goes back to its older records, and may give out an address that is in use"
+            yield Harm(EffectKind.NETWORK_RECORDS, f"network plugin {plugin}", what)

@@ -1,0 +1,113 @@
+"""What a forecast starts from, and the harms that it finds."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+
+from orchestrator.core.hosts.pods import HostPod
+from orchestrator.core.model.applications import EffectKind, ProtectiveWrite
+from orchestrator.core.model.parking import ParkedPod, Parking
+from orchestrator.kubernetes.outline_store import OutlineStore
+from orchestrator.kubernetes.outlines import Outline
+
+MADE_AGAIN = "was made again since, and goes back to the older object"
+
+
+@dataclass(frozen=True, slots=True)
+class ForecastInput:
+    """The snapshot, and what is known of the cluster today.
+
+    Attributes:
+        live: Today's objects, or None if no member has them. Newer pods may be missing: the hosts report those.
+        live_note: Why ``live`` is None, or why it may lack the last writes.
+        skipped_database: Whether a master has a database that only `--protect` would have read.
+        pods_by_node: The pods of each host that has answered.
+        workers: The Nodes of the inventory's workers.
+        hosts_by_node: The name of each Node's host in the inventory.
+        can_park: Whether kubelet will see the restored data by itself, and the run can release parked pods.
+        listed_nodes: The Nodes of all the inventory's hosts. None stands for every Node.
+        lost_nodes: The Nodes of the hosts that the operator has declared lost.
+        restarted_nodes: The Nodes on which the run stops even the pods that the snapshot knows.
+        stops_for_volumes: Whether the run stops every pod that has a volume.
+        stopped_s: When the controllers stopped working at the latest, or None if they may still work.
+        changed_resources: The resources and foreign key prefixes that may differ from the snapshot's.
+        may_be_restored: Whether an earlier restore may have replaced the live data. Then ``live`` does not show which
+            pods run, even if it is current.
+        inherited: The parking of the open run that this restore takes over.
+        parked_before: The pods that are parked in the live data. Without ``live``, the pods that may be parked.
+    """
+
+    snapshot: OutlineStore
+    now_s: float
+    live: OutlineStore | None = None
+    live_note: str = ""
+    skipped_database: bool = False
+    pods_by_node: Mapping[str, Sequence[HostPod]] = field(default_factory=dict)
+    workers: Collection[str] = ()
+    hosts_by_node: Mapping[str, str] = field(default_factory=dict)
+    can_park: bool = False
+    listed_nodes: Collection[str] | None = None
+    lost_nodes: Collection[str] = ()
+    restarted_nodes: Collection[str] = ()
+    stops_for_volumes: bool = False
+    stopped_s: float | None = None
+    changed_resources: Collection[str] = ()
+    may_be_restored: bool = False
+    inherited: Parking = field(default_factory=Parking)
+    parked_before: tuple[ParkedPod, ...] = ()
+
+    @property
+    def has_current_objects(self) -> bool:
+        """Whether ``live`` is certainly complete. If it is not, the hosts may know better."""
+        return self.live is not None and not self.live_note
+
+    def live_object(self, kind: str, name: str) -> Outline | None:
+        """Return what has that name today. It may be another object than the snapshot's."""
+        return self.live.get(kind, name) if self.live else None
+
+    def is_replaced(self, kind: str, name: str) -> bool:
+        """Return whether an object of the snapshot was deleted, and another was made under its name."""
+        if self.live is None or self.live.shares(self.snapshot, kind, name):
+            return False
+        stored = self.snapshot.get(kind, name)
+        live_object = self.live.get(kind, name)
+        return bool(stored and live_object and stored.metadata.uid != live_object.metadata.uid)
+
+    def is_deleted(self, kind: str, name: str) -> bool:
+        """Return whether the live data has nothing under the name of an object of the snapshot."""
+        return self.live is not None and name not in self.live.names(kind)
+
+    def created(self, kind: str) -> list[str]:
+        """Return the names that only the live data has."""
+        if self.live is None:
+            return []
+        known = self.snapshot.names(kind)
+        return [name for name in self.live.names(kind) if name not in known]
+
+    def has_left(self, node: str) -> bool:
+        """Return whether a Node of the snapshot is gone. If its host answers, only the object was deleted."""
+        if node in self.pods_by_node:
+            return False
+        return node in self.lost_nodes or self.is_deleted("Node", node)
+
+    def omitted_nodes(self) -> set[str]:
+        """Return the Nodes that may run pods, but whose hosts the inventory does not have."""
+        if self.listed_nodes is None:
+            return set()
+        return set((self.live or self.snapshot).names("Node")).difference(self.listed_nodes)
+
+    def running_pods(self) -> Iterator[HostPod]:
+        for pods in self.pods_by_node.values():
+            yield from (pod for pod in pods if pod.containers)
+
+
+@dataclass(frozen=True, slots=True)
+class Harm:
+    """An effect of the restore, and the writes that prevent it, if any can. If it ``remains``, they soften it."""
+
+    kind: EffectKind
+    subject: str
+    what: str
+    writes: tuple[ProtectiveWrite, ...] = ()
+    remains: bool = False

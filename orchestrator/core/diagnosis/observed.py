@@ -1,0 +1,101 @@
+"""What the hosts have reported for a diagnosis."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from functools import cached_property
+
+from orchestrator.core.backups.catalog import StoredBackup
+from orchestrator.core.backups.schedule_status import JobOutcome, MasterSchedule, backup_statuses
+from orchestrator.core.diagnosis.data_summary import DataSummary
+from orchestrator.core.diagnosis.observations.earlier_data import EarlierData
+from orchestrator.core.diagnosis.observations.host_health import HostHealth
+from orchestrator.core.diagnosis.observations.symptoms import Symptoms
+from orchestrator.core.diagnosis.state import Flaw
+from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.hosts.kubelet import ControlPlaneComponent
+from orchestrator.core.hosts.membership import Membership
+from orchestrator.core.inventory.inventory import Host, Inventory
+from orchestrator.core.model.finding import Finding
+from orchestrator.core.model.outcome import Output
+from orchestrator.core.settings.upgrade import Versions
+from orchestrator.etcd.snapshot import SnapshotFacts
+
+
+@dataclass(frozen=True)
+class Observations:
+    """The answers to all queries, by host. A query that has failed leaves no entry.
+
+    Attributes:
+        unreachable: The failure of each host that has no facts.
+        stray_data: The member directories on each bare machine, if no master knows where etcd keeps its data.
+        comparison: What comparing the members' data has found; None if that was not tried.
+        backups: The good backups that were found, by the value of `--snapshot` that names each.
+        readings: What each candidate for a restore holds, by its address.
+        snapshot: The value of `--snapshot` that the operator has typed, if any.
+        snapshot_versions: The versions that this snapshot records.
+        snapshot_facts: Its facts, which show whether a WAL can continue it.
+        can_restore_settings: Whether `--with-settings` works on the distribution.
+        is_aided: Whether the distribution's agent restores by default.
+        schedules: None if the masters were not asked for them.
+    """
+
+    inventory: Inventory
+    facts: Mapping[str, HostFacts]
+    unreachable: Mapping[str, Output] = field(default_factory=dict)
+    host_health: Mapping[str, HostHealth] = field(default_factory=dict)
+    symptoms: Mapping[tuple[str, ControlPlaneComponent], Symptoms] = field(default_factory=dict)
+    earlier: Mapping[str, EarlierData] = field(default_factory=dict)
+    stray_data: Mapping[str, Sequence[str]] = field(default_factory=dict)
+    comparison: Sequence[Finding] | None = None
+    backups: Mapping[str, StoredBackup] = field(default_factory=dict)
+    snapshot: str = ""
+    snapshot_versions: Versions = field(default_factory=Versions)
+    snapshot_facts: SnapshotFacts | None = None
+    can_restore_settings: bool = False
+    is_aided: bool = False
+    now_s: float = 0.0
+    readings: Mapping[str, DataSummary | Flaw] = field(default_factory=dict)
+    schedules: Mapping[str, MasterSchedule] | None = None
+
+    @cached_property
+    def membership(self) -> Membership:
+        return Membership(self.inventory, self.facts)
+
+    @property
+    def master_hosts(self) -> list[Host]:
+        return self.membership.hosts
+
+    @property
+    def masters(self) -> dict[str, HostFacts]:
+        return self.membership.masters
+
+    @property
+    def open_run(self) -> str:
+        return next((facts.markers.run_lock.run for facts in self.masters.values() if facts.markers.run_lock), "")
+
+    @property
+    def has_working_schedule(self) -> bool:
+        statuses = backup_statuses((self.schedules or {}).values())
+        return any(status.timer_active and status.outcome is JobOutcome.GOOD for status in statuses)
+
+    def etcd_symptoms(self, host: str) -> Symptoms | None:
+        return self.symptoms.get((host, ControlPlaneComponent.ETCD))
+
+    @property
+    def api_servers(self) -> list[HostFacts]:
+        examined = (self.facts[host.name] for host in self.inventory.hosts_to_stop if host.name in self.facts)
+        return [facts for facts in examined if facts.api.is_installed]
+
+    @property
+    def etcd_prefix(self) -> str:
+        """The prefix of the cluster's keys. A member on a host of its own does not know it."""
+        return next((facts.api.etcd_prefix for facts in self.api_servers), "/registry")
+
+    def with_host_health(self, host_health: Mapping[str, HostHealth]) -> Observations:
+        facts = dict(self.facts)
+        for name, found in host_health.items():
+            if found.etcdctl:
+                facts[name] = replace(facts[name], member=replace(facts[name].member, etcdctl=found.etcdctl))
+        return replace(self, facts=facts, host_health=host_health)

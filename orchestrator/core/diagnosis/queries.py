@@ -1,0 +1,123 @@
+"""Choose the queries of a diagnosis. Logs and disks are searched only where something does not work."""
+
+from __future__ import annotations
+
+from orchestrator.core.diagnosis.links import listens, peers_of
+from orchestrator.core.diagnosis.lost_data import may_be_new
+from orchestrator.core.diagnosis.observations.earlier_data import earlier_data_query
+from orchestrator.core.diagnosis.observations.host_health import HostHealth, host_health_query
+from orchestrator.core.diagnosis.observations.symptoms import symptoms_query
+from orchestrator.core.diagnosis.observed import Observations
+from orchestrator.core.diagnosis.services import COMPONENTS
+from orchestrator.core.diagnosis.state import ClusterState, Data, Outlook
+from orchestrator.core.hosts.bare import is_bare, stray_data_query
+from orchestrator.core.hosts.etcdctl import has_etcdctl
+from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.hosts.kubelet import ControlPlaneComponent
+from orchestrator.core.model.call import Script
+
+ComponentQueries = dict[tuple[str, ControlPlaneComponent], Script]
+
+
+def host_health_queries(observations: Observations, *, tests_api: bool) -> dict[str, Script]:
+    membership = observations.membership
+    is_degraded = 0 < len(membership.serving) < len(membership.keys)
+    # One member is enough for the API servers' keys. The repair of a key needs an etcdctl on the same host.
+    lease_reader = max(membership.serving, key=lambda name: has_etcdctl(membership.serving[name]), default=None)
+    queries = {}
+    for host in observations.inventory.hosts_to_stop:
+        facts = observations.facts.get(host.name)
+        if facts and (tests_api or listens(observations, host.name)):
+            peers = peers_of(host.name, observations, membership)
+            reads_leases = tests_api and host.name == lease_reader
+            queries[host.name] = host_health_query(
+                host,
+                facts,
+                peers,
+                finds_etcdctl=is_degraded or reads_leases,
+                tests_api=tests_api,
+                lease_prefix=observations.etcd_prefix if reads_leases else "",
+            )
+    return queries
+
+
+def member_queries(observations: Observations) -> ComponentQueries:
+    usual = next((facts.member.config for facts in observations.masters.values() if facts.member.config), None)
+    etcd = ControlPlaneComponent.ETCD
+    queries: ComponentQueries = {}
+    for name, facts in observations.masters.items():
+        if usual and not facts.member.has_quorum:
+            queries[name, etcd] = symptoms_query(
+                observations.inventory.host(name), facts, etcd, facts.member.config or usual
+            )
+    return queries
+
+
+def stray_data_queries(observations: Observations) -> dict[str, Script]:
+    if any(facts.member.config for facts in observations.masters.values()):
+        return {}
+    bare = (name for name, facts in observations.masters.items() if is_bare(facts))
+    return {name: stray_data_query(observations.inventory.host(name)) for name in bare}
+
+
+def idle_member_queries(observations: Observations) -> ComponentQueries:
+    """Also ask about a serving member if it has no renewed lease: etcd's health check only reads."""
+    etcd = ControlPlaneComponent.ETCD
+    queries: ComponentQueries = {}
+    for name, facts in observations.membership.serving.items():
+        host_health = observations.host_health.get(name, HostHealth())
+        leases = [
+            is_held for controller, is_held in host_health.leases.items() if controller not in host_health.unelected
+        ]
+        if False in leases and True not in leases:
+            queries[name, etcd] = symptoms_query(observations.inventory.host(name), facts, etcd, facts.member.config)
+    return queries
+
+
+def earlier_data_queries(observations: Observations) -> dict[str, Script]:
+    serving = observations.membership.serving
+
+    def is_needed(facts: HostFacts) -> bool:
+        if facts.member.config is None:
+            return False
+        if observations.membership.split_sides() and facts.host not in serving:
+            return True
+        if facts.member.live:
+            return facts.host in serving and may_be_new(facts, observations.now_s)
+        return not facts.volume.members_on_disk or not (serving or observations.snapshot)
+
+    return {name: earlier_data_query(facts) for name, facts in observations.masters.items() if is_needed(facts)}
+
+
+def service_queries(observations: Observations, state: ClusterState) -> ComponentQueries:
+    faulty = [part for part in state.services if part.fault]
+    down = [(part.host, COMPONENTS[part.kind]) for part in faulty if part.kind in COMPONENTS]
+    return {
+        (name, component): symptoms_query(observations.inventory.host(name), observations.facts[name], component)
+        for name, component in down
+    }
+
+
+def members_to_read(observations: Observations, state: ClusterState) -> list[str]:
+    """Return the hosts whose files may explain what nothing else does. Reading them takes a download."""
+    hosts = []
+    for member in state.members:
+        symptoms = observations.etcd_symptoms(member.host)
+        if symptoms is None or not symptoms.has_database:
+            continue
+        is_unexplained = member.fault is not None and member.fault.outlook is Outlook.UNKNOWN
+        is_suspect = symptoms.may_have_new_wal or not member.running
+        may_explain = is_suspect and (is_unexplained or member.serves)
+        # Only its WAL shows whether a stopped rival has more than its database does.
+        is_stopped_split_side = not member.running and any(member.host in group for group in state.split_sides)
+        if may_explain or is_stopped_split_side:
+            hosts.append(member.host)
+    return hosts
+
+
+def may_need_backup(observations: Observations, state: ClusterState) -> bool:
+    if state.split_sides or not state.has_quorum:
+        return bool(observations.masters) and not observations.snapshot
+    if state.data_agrees is False:
+        return True
+    return any(member.host in observations.earlier or member.data is Data.ABSENT for member in state.serving)

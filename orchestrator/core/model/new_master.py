@@ -1,0 +1,25 @@
+"""What the plan of a `join` stores about the settings of an empty machine."""
+
+from __future__ import annotations
+
+from orchestrator.core.model.settings import Difference
+from orchestrator.frozen import Frozen
+
+
+class NewMasterSettings(Frozen):
+    """How an empty machine's settings are made from another master's. They may hold secrets, so no plan has them.
+
+    Attributes:
+        sponsor: The master whose settings the machine gets.
+        renames: What the machine has in place of each name and address of the sponsor.
+        etcd_flags: The flags that identify the new member and its cluster.
+        configuration: kubeadm's JoinConfiguration as JSON, without kubelet's flags.
+        accepted: The differences from the sponsor that the plan has warned of. Any other fails the proof.
+    """
+
+    host: str
+    sponsor: str
+    renames: dict[str, str]
+    etcd_flags: dict[str, str]
+    configuration: str
+    accepted: tuple[Difference, ...] = ()

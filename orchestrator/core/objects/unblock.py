@@ -1,0 +1,87 @@
+"""The steps that remove what blocks a recovery. They stop pods or skip safeguards, so the operator runs them."""
+
+from __future__ import annotations
+
+import json
+from collections import defaultdict
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field
+from typing import Any
+
+from orchestrator.core.objects.recovery import CRDS, PVCS, VOLUMES, RecoveryItem
+from orchestrator.core.objects.resource_names import kubectl_resource
+from orchestrator.errors import Change, NextStep, suggest_command, suggest_external, suggest_variant
+from orchestrator.kubernetes.registry import ObjectKey
+
+Instruction = NextStep | str
+"""A command, or a sentence about the commands after it."""
+_SHORT_NAMES = {CRDS: "crd", PVCS: "pvc", VOLUMES: "pv"}
+
+
+@dataclass(slots=True)
+class UnblockSteps:
+    """What to do before the recovery is repeated, and after it.
+
+    Attributes:
+        removed: The objects that ``before`` removes from the cluster. Each must be recovered afterwards.
+    """
+
+    before: list[Instruction] = field(default_factory=list)
+    removed: list[ObjectKey] = field(default_factory=list)
+    after: list[Instruction] = field(default_factory=list)
+
+    def extend(self, other: UnblockSteps) -> None:
+        self.before += other.before
+        self.removed += other.removed
+        self.after += other.after
+
+
+def _targets_by_namespace(keys: Iterable[ObjectKey]) -> dict[str, list[str]]:
+    """Return the objects as `RESOURCE/NAME` arguments."""
+    targets = defaultdict(list)
+    for key in keys:
+        resource = _SHORT_NAMES.get(key.resource, kubectl_resource(key))
+        targets[key.namespace].append(f"{resource}/{key.name}")
+    return targets
+
+
+def kubectl(verb: str, keys: Iterable[ObjectKey], *options: str) -> list[NextStep]:
+    """Return a command for each namespace. The report adds the options that lead to the cluster."""
+    commands = []
+    for namespace, targets in _targets_by_namespace(keys).items():
+        scope = ("-n", namespace) if namespace else ()
+        commands.append(suggest_external("kubectl", verb, *scope, *targets, *options))
+    return commands
+
+
+def patch(keys: Iterable[ObjectKey], change: Mapping[str, Any], *options: str) -> list[NextStep]:
+    return kubectl("patch", keys, *options, "-p", json.dumps(change, separators=(",", ":")))
+
+
+def recover_only(keys: Iterable[ObjectKey], options: Mapping[str, Change], *, is_undo: bool) -> list[NextStep]:
+    """Narrow the typed recovery to objects that the steps have removed. ``options`` lead to the same snapshot."""
+    commands = []
+    for namespace, targets in _targets_by_namespace(keys).items():
+        if is_undo:
+            # Without --replace, an undo does not create an object that its action has only changed.
+            undo = suggest_variant("recover", *targets, namespace=namespace, selector=None, replace=True)
+            commands.append(undo.with_options(confirm=options.get("confirm")))
+        else:
+            commands.append(suggest_command("recover", *targets, namespace=namespace, **options))
+    return commands
+
+
+def retain(volumes: Iterable[ObjectKey]) -> list[NextStep]:
+    return patch(volumes, {"spec": {"persistentVolumeReclaimPolicy": "Retain"}})
+
+
+def make_room(items: Iterable[RecoveryItem]) -> UnblockSteps:
+    """Delete the live objects whose immutable fields are in the way."""
+    keys_by_advice = defaultdict(list)
+    for item in items:
+        if item.deletion_advice:
+            keys_by_advice[item.deletion_advice].append(item.key)
+    way = UnblockSteps()
+    for advice, keys in keys_by_advice.items():
+        way.extend(UnblockSteps([advice, *kubectl("delete", keys)], removed=keys))
+    return way

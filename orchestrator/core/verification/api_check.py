@@ -1,0 +1,330 @@
+"""Prove that the API servers serve the restored cluster.
+
+The result says what is proven, what failed, and what could not be checked. Nothing here depends on a clock. A lease
+counts as renewed since the restore if its resourceVersion (the revision of its last write) is newer than the restored
+revision. A watch counts as fresh if it delivers a lease renewal while the query runs.
+
+etcd itself is checked in `core.verification.restored`. The parameter ``verified_hash`` is the result of that check. It
+is None in a resumed run if an earlier process has already made the check.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+
+from orchestrator.core.hosts.api_calls import is_node_ready
+from orchestrator.core.model.plan import Plan
+from orchestrator.core.model.restored_state import VerifiedHash
+from orchestrator.core.text import join_names
+from orchestrator.core.verification.api_queries import ApiServerResponses, expected_counts
+from orchestrator.core.verification.evidence import Evidence, StaleKind
+from orchestrator.errors import NextStep, suggest_external
+from orchestrator.frozen import Frozen
+from orchestrator.kubernetes.registry import api_resource
+
+
+class ApiFailure(Frozen):
+    """One failed check of the API servers.
+
+    Attributes:
+        host: The affected host. It is empty if the failure concerns the whole cluster.
+        what: A description of the failure.
+        kubectl: The arguments of a kubectl command that shows more details.
+    """
+
+    host: str
+    what: str
+    remedy: str
+    kubectl: tuple[str, ...]
+
+    def __str__(self) -> str:
+        return f"{self.host}: {self.what}" if self.host else self.what
+
+
+class ApiCheckResult(Frozen):
+    """The result of checking the API servers.
+
+    Attributes:
+        answers: The responses of each API server.
+        counted: The number of resources whose object counts were compared with the snapshot.
+        uncounted: The resources that are in the snapshot, but are not served under any known API name.
+        unchecked: What could not be checked, and why.
+        ready_nodes: The number of Nodes that are Ready and renewed their lease during the check.
+    """
+
+    answers: tuple[ApiServerResponses, ...] = ()
+    failures: tuple[ApiFailure, ...] = ()
+    counted: int = 0
+    uncounted: tuple[str, ...] = ()
+    unchecked: tuple[str, ...] = ()
+    ready_nodes: int = 0
+
+    @property
+    def fully_queried(self) -> tuple[ApiServerResponses, ...]:
+        """The responses of the ready API servers that also responded to the requests other than `/readyz`."""
+        return tuple(server for server in self.answers if server.is_fully_queried)
+
+    @property
+    def silent_nodes(self) -> set[str]:
+        """The Nodes that did not renew their lease. Their status may still be the snapshot's."""
+        listed = {name for server in self.fully_queried for name in server.nodes}
+        return listed - {name for server in self.fully_queried for name in server.renewed}
+
+    @property
+    def next_step(self) -> NextStep | None:
+        """The command that shows details of the first failure, if there is one."""
+        arguments = self.failures[0].kubectl if self.failures else ()
+        return suggest_external("kubectl", *arguments) if arguments else None
+
+
+_RESTART_REMEDY = "restart this API server: stop its process, and its supervisor will start it again"
+_READ_LOG_REMEDY = "read the API server's log on this host"
+_KUBELET_REMEDY = "start its kubelet; if the machine is gone for good, delete its Node"
+_BINDING_REMEDY = (
+    "bind a role to that user; kubeadm's certificates need the ClusterRoleBinding kubeadm:cluster-admins or "
+    "kubeadm:apiserver-kubelet-client, which the user of /etc/kubernetes/super-admin.conf may create"
+)
+_CONTROLLERS = ("kube-controller-manager", "kube-scheduler")
+_FORBIDDEN = "HTTP 403"
+_SHOW_READY = ("get", "--raw", "/readyz?verbose")
+_SHOW_LEASES = ("get", "leases", "--all-namespaces")
+
+
+def evaluate_api_servers(
+    plan: Plan, responses: Sequence[ApiServerResponses], verified_hash: VerifiedHash | None, evidence: Evidence | None
+) -> ApiCheckResult:
+    """Judge the responses of all API servers. ``evidence`` describes the current content of etcd."""
+    expected = expected_counts(plan)
+    api_names = {name: api_resource(name) for name in expected}
+    checked = [server for server in responses if server.is_fully_queried]
+    served = _served_resources(checked)
+    refused = {api_name for server in checked for api_name in server.errors}
+    counted = {name for name in expected if api_names[name] in served}
+    unlistable = {name for name in expected if api_names[name] in refused}
+    uncounted = expected.keys() - counted - unlistable if checked else set()
+    ready_nodes = _ready_nodes(checked)
+    unchecked = [*_skipped_checks(responses, ready_nodes), *_skipped_controller_check(plan, checked, verified_hash)]
+
+    etcd_counts = {row.resource: row.now for row in evidence.resources} if evidence else {}
+    comparable = {name: (api_names[name], expected[name]) for name in sorted(counted)}
+    differences = list(_count_mismatches(checked, comparable, etcd_counts))
+    failures = [*_refusals(responses), *liveness_failures(plan, responses, verified_hash)]
+    if evidence and evidence.missing:  # without etcd's own counts, a difference may just be a client's recent write
+        unchecked += [f"{failure}; {evidence.missing[0]}" for failure in differences]
+    else:
+        failures += differences
+    failures += _dead_endpoints(evidence)
+    return ApiCheckResult(
+        answers=tuple(responses),
+        failures=tuple(failures),
+        counted=len(counted),
+        uncounted=tuple(sorted(uncounted)),
+        unchecked=tuple(dict.fromkeys(unchecked)),
+        ready_nodes=len(ready_nodes),
+    )
+
+
+def _served_resources(checked: Sequence[ApiServerResponses]) -> set[str]:
+    """Return the API names of the resources that at least one API server has counted."""
+    served: set[str] = set()
+    for server in checked:
+        served.update(api_name for api_name, count in server.counts.items() if count is not None)
+    return served
+
+
+def _ready_nodes(checked: Sequence[ApiServerResponses]) -> set[str]:
+    """Return the Nodes that are Ready, and have renewed their lease during the check."""
+    ready: set[str] = set()
+    for server in checked:
+        ready.update(name for name in server.renewed if is_node_ready(server.nodes.get(name, "")))
+    return ready
+
+
+def _skipped_checks(responses: Sequence[ApiServerResponses], renewed: set[str]) -> Iterator[str]:
+    hosts: dict[str, list[str]] = {}
+    for server in responses:
+        if server.unasked and not server.forbidden:
+            hosts.setdefault(server.unasked, []).append(server.host)
+    for reason, names in hosts.items():
+        yield f"objects, watches, controllers and Nodes on {join_names(names)}: {reason}"
+    checked = [server for server in responses if server.is_fully_queried]
+    if not checked:
+        return
+    for server in checked:
+        for resource, error in server.errors.items():
+            if not _is_server_fault(error) and not error.startswith(_FORBIDDEN):
+                yield f"{resource.lstrip('/')}: {error}"
+    for name in _CONTROLLERS:
+        if all(server.leaders.get(name) is None for server in checked):
+            yield f"{name}: it has no lease to renew"
+    if not renewed:
+        yield "watches: no Node renewed its lease"
+
+
+def _skipped_controller_check(
+    plan: Plan, checked: Sequence[ApiServerResponses], verified_hash: VerifiedHash | None
+) -> Iterator[str]:
+    if checked and not plan.restored and verified_hash is None:
+        yield "controllers: an earlier attempt started etcd, so it is unknown which of their renewals are new"
+
+
+def _is_server_fault(error: str) -> bool:
+    """Return whether an error is the API server's fault.
+
+    A failing conversion webhook does not count, because its pod may not have started yet.
+    """
+    return error.startswith("HTTP 5") and "conversion webhook" not in error
+
+
+def _refusals(responses: Sequence[ApiServerResponses]) -> Iterator[ApiFailure]:
+    """Yield a failure for each lack of rights. Rights are in the data, so the restore may have taken them away."""
+    for server in responses:
+        problems = [server.forbidden]
+        refused = [name.lstrip("/") for name, error in server.errors.items() if error.startswith(_FORBIDDEN)]
+        if refused:
+            problems.append(f"the user of its kubeconfig may not list {join_names(refused)}")
+        for problem in filter(None, problems):
+            what = f"{problem} ({_FORBIDDEN})"
+            yield ApiFailure(host=server.host, what=what, remedy=_BINDING_REMEDY, kubectl=("auth", "can-i", "--list"))
+
+
+def _list_failures(checked: Sequence[ApiServerResponses]) -> Iterator[ApiFailure]:
+    for server in checked:
+        for resource, error in server.errors.items():
+            if _is_server_fault(error):
+                problem = f"its API server cannot list {resource.lstrip('/')}: {error}"
+                remedy = "an encryption key may be missing: read the API server's log on this host"
+                yield ApiFailure(host=server.host, what=problem, remedy=remedy, kubectl=_show_objects(resource))
+
+
+def _show_objects(api_name: str) -> tuple[str, ...]:
+    """Return the arguments with which kubectl lists a `GROUP/RESOURCE`."""
+    group, _, kind = api_name.partition("/")
+    return ("get", f"{kind}.{group}".strip("."), "--all-namespaces")
+
+
+def _dead_endpoints(evidence: Evidence | None) -> Iterator[ApiFailure]:
+    """Yield a failure for each API server lease that came back with the snapshot and has not been renewed.
+
+    Most of these leases expire within 15 s.
+    """
+    for lease in evidence.stale if evidence else ():
+        if lease.kind is StaleKind.API_SERVER:
+            problem = (
+                f"the Service `kubernetes` still sends clients to {lease.name}, where no API server renews its lease"
+            )
+            remedy = f"on {lease.host}, run: {lease.command}"
+            yield ApiFailure(host="", what=problem, remedy=remedy, kubectl=("get", "endpointslices", "kubernetes"))
+
+
+def may_be_transient(plan: Plan, served: ApiCheckResult, verified_hash: VerifiedHash | None) -> bool:
+    """Return whether the check failed only in comparing the API servers with etcd. ``served`` is the check's result.
+
+    Such failures may disappear on a retry, because objects and leases come and go during the comparison.
+    """
+    return bool(served.failures) and not liveness_failures(plan, served.answers, verified_hash)
+
+
+def liveness_failures(
+    plan: Plan, responses: Sequence[ApiServerResponses], verified_hash: VerifiedHash | None
+) -> tuple[ApiFailure, ...]:
+    """Return the failures that waiting may resolve: API servers, watches, Nodes and controllers that are not up yet."""
+    return (
+        *server_failures(plan, responses),
+        *_idle_leaders(plan, [server for server in responses if server.is_fully_queried], verified_hash),
+    )
+
+
+def server_failures(plan: Plan, responses: Sequence[ApiServerResponses]) -> tuple[ApiFailure, ...]:
+    """Return the failures of API servers, watches and Nodes. The controllers are left out, because they start last."""
+    checked = [server for server in responses if server.is_fully_queried]
+    excluded_nodes = {host.node for host in (*plan.inventory.left_out, *plan.inventory.skipped)}
+    return (
+        *_unavailable_servers(responses),
+        *_list_failures(checked),
+        *_nodes_down(checked, excluded_nodes),
+        *_stale_watches(checked, excluded_nodes),
+    )
+
+
+def _unavailable_servers(responses: Sequence[ApiServerResponses]) -> Iterator[ApiFailure]:
+    for server in responses:
+        if not server.is_ready and not server.unasked and not server.fault:
+            problem = f"its API server is not ready: {server.readyz or 'no response'}"
+            yield ApiFailure(host=server.host, what=problem, remedy=_READ_LOG_REMEDY, kubectl=_SHOW_READY)
+        elif server.fault:
+            problem = f"its API server does not respond: {server.fault}"
+            yield ApiFailure(host=server.host, what=problem, remedy=_RESTART_REMEDY, kubectl=_SHOW_READY)
+
+
+def _nodes_down(checked: Sequence[ApiServerResponses], excluded_nodes: set[str]) -> Iterator[ApiFailure]:
+    """Yield a failure for each Node that is not Ready, or whose Ready status is stale.
+
+    The status is stale if no watch delivered a renewal of the Node's lease.
+    """
+    renewed = {name for server in checked for name in server.renewed}
+    listed = {name for server in checked for name in server.nodes}
+    for name in sorted(listed - excluded_nodes):
+        statuses = (server.nodes.get(name, "Ready") for server in checked)
+        not_ready = [status for status in statuses if not is_node_ready(status)]
+        if not_ready:
+            problem = f"node {name} is {not_ready[0]}"
+        elif name not in renewed:
+            problem = f"node {name} does not renew its lease"
+        else:
+            continue
+        yield ApiFailure(host="", what=problem, remedy=_KUBELET_REMEDY, kubectl=("describe", "node", name))
+
+
+def _stale_watches(checked: Sequence[ApiServerResponses], excluded_nodes: set[str]) -> Iterator[ApiFailure]:
+    """Yield a failure for each API server whose watch missed a lease renewal that another server delivered."""
+    renewed: set[str] = set()
+    for server in checked:
+        renewed.update(name for name in server.renewed if name in server.nodes)
+    renewed -= excluded_nodes
+    for server in checked:
+        if missed := sorted(renewed - set(server.renewed)):
+            problem = f"its watch does not deliver the lease renewals of {join_names(missed)}"
+            yield ApiFailure(host=server.host, what=problem, remedy=_RESTART_REMEDY, kubectl=_SHOW_LEASES)
+
+
+def _idle_leaders(
+    plan: Plan, checked: Sequence[ApiServerResponses], verified_hash: VerifiedHash | None
+) -> Iterator[ApiFailure]:
+    """Yield a failure for each controller that has not renewed its leader lease since the restore.
+
+    A controller without a lease is skipped, because it runs without leader election.
+    """
+    baseline = plan.restored or verified_hash
+    since = baseline.revision if baseline else 0
+    for name in _CONTROLLERS:
+        reported = [server.leaders.get(name) for server in checked]
+        revisions = [revision for revision in reported if revision is not None]
+        if revisions and max(revisions) <= since:
+            problem = f"{name} has not renewed its lease since etcd started"
+            remedy = f"read the log of {name} on the masters"
+            yield ApiFailure(host="", what=problem, remedy=remedy, kubectl=_SHOW_LEASES)
+
+
+def _count_mismatches(
+    checked: Sequence[ApiServerResponses], expected: Mapping[str, tuple[str, int]], etcd_counts: Mapping[str, int]
+) -> Iterator[ApiFailure]:
+    """Yield a failure for each resource whose object count on an API server is implausible.
+
+    Clients write again as soon as the first API server is up. Any number between the count in the snapshot and the
+    current count in etcd is therefore accepted. ``expected`` maps each resource to its API name and its count in the
+    snapshot.
+    """
+    for server in checked:
+        for name, (api_name, in_snapshot) in expected.items():
+            count = server.counts.get(api_name)
+            in_etcd = etcd_counts.get(name, in_snapshot)
+            if count is None and api_name not in server.errors:  # some other API server does serve this resource
+                problem = f"its API server does not serve {name}"
+                yield ApiFailure(host=server.host, what=problem, remedy=_RESTART_REMEDY, kubectl=("api-resources",))
+            elif count is not None and not min(in_snapshot, in_etcd) <= count <= max(in_snapshot, in_etcd):
+                problem = f"its API server has {count:,} {name}, the snapshot {in_snapshot:,}"
+                if in_etcd != in_snapshot:
+                    problem += f", etcd {in_etcd:,}"
+                kubectl = _show_objects(api_name)
+                yield ApiFailure(host=server.host, what=problem, remedy=_RESTART_REMEDY, kubectl=kubectl)
