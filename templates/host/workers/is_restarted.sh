@@ -16,7 +16,8 @@ began=$(began_at "$restarts"/*/started | tail -n 1) # the latest attempt; 0 if t
 is_after_step() { # TICKS: succeeds if that time since boot is after the step began, or if the host has rebooted since.
     [ "$began" -eq 0 ] || [ "$1" -gt "$began" ]
 }
-# A kubelet may renew its Lease just before it exits, so its Node can look Ready. core/verification/exits.py reads the remarks.
+# A kubelet may renew its Lease just before it exits, so its Node can look Ready.
+# core/verification/exits.py reads the remarks.
 fail_if_kubelet_exits() {
     error=$(kubelet_exits "$kubelet" "$restarts" 1) || return 0
     if [ "$(systemctl is-system-running)" = starting ]; then
