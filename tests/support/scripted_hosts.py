@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import json
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from functools import cache
@@ -28,6 +29,9 @@ from tests.support import builders
 
 MASTERS = ("master-1", "master-2", "master-3")
 WORKERS = ("worker-1", "worker-2", "worker-3", "worker-4", "worker-5")
+RESTART = "workers.restart"
+_NO_NODES = json.dumps({"columnDefinitions": [{"name": "Name"}, {"name": "Status"}], "rows": []})
+READY = {"readyz": "ok", "nodes": f"{_NO_NODES}\n200"}
 ATTEMPT = "2-a1b2c3"
 NEWER_ATTEMPT = "3-d4e5f6"
 

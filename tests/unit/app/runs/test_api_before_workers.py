@@ -1,6 +1,5 @@
 """What the operator sees and gets, depending on the check of the API servers before the rolling restart."""
 
-import json
 from unittest.mock import Mock
 
 import pytest
@@ -15,11 +14,8 @@ from orchestrator.ports import Connections
 from tests.sim.clock import VirtualClock, run_in_virtual_time
 from tests.support import builders
 from tests.support.facts_text import facts_text
-from tests.support.scripted_hosts import ScriptedHost, phase, steps
+from tests.support.scripted_hosts import READY, RESTART, ScriptedHost, phase, steps
 
-RESTART = "workers.restart"
-READY = {"readyz": "ok", "nodes": json.dumps({"columnDefinitions": [{"name": "Name"}, {"name": "Status"}], "rows": []})}
-READY["nodes"] += "\n200"
 NOT_READY = {"readyz": "[-]etcd failed"}
 
 

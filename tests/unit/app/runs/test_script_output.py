@@ -28,8 +28,7 @@ from tests.sim.clock import VirtualClock, run_in_virtual_time
 from tests.sim.random_scenarios import with_late_master
 from tests.support import builders
 from tests.support.facts_text import facts_text
-from tests.support.scripted_hosts import FAILED, MASTERS, ScriptedHost, phase, steps
-from tests.unit.app.runs.test_api_before_workers import READY, RESTART
+from tests.support.scripted_hosts import FAILED, MASTERS, READY, RESTART, ScriptedHost, phase, steps
 
 PLACE = "commit.place"
 
