@@ -65,7 +65,7 @@ class LivenessMonitor:
     """Watches the connections that are in use. ``peers`` has those whose first login has succeeded, by name."""
 
     uplink: UplinkGate
-    ping_s: float = PING_S
+    min_ping_s: float = PING_S
     link_lost_s: float = LINK_LOST_S
     note: Callable[[str], None] = lambda _: None
     is_link_lost: bool = False
@@ -75,9 +75,15 @@ class LivenessMonitor:
     _tasks: set[asyncio.Task[None]] = field(default_factory=set)
     _ticker: asyncio.Task[None] | None = None
     _now_s: float = 0.0
+    _round_trip_s: float = 0.0
     _host_heard_s: float = 0.0
     _host_prompt_s: float = -math.inf
     _reconnected: set[WatchedPeer] = field(default_factory=set)
+
+    @property
+    def ping_s(self) -> float:
+        """The interval of pings, and the time after which a reply is overdue. A high latency extends it."""
+        return max(self.min_ping_s, 2 * self._round_trip_s)
 
     def add(self, peer: WatchedPeer) -> None:
         if peer not in self.peers.setdefault(peer.name, []):
@@ -99,6 +105,19 @@ class LivenessMonitor:
             yield
         finally:
             self._users[name] -= 1
+
+    async def wait_for_link(self) -> bool:
+        """Wait until a connected host responds, if there is one. Return whether the link was lost meanwhile."""
+        began_s = self._now_s
+        was_lost = self.is_link_lost
+        for witness in self._witnesses():
+            self._ping(witness)
+        while self._host_heard_s < began_s or self.is_link_lost:
+            if not any(peer.is_host for peer in self._watched) or self._now_s - began_s > self.link_lost_s:
+                return False
+            await asyncio.sleep(_TICK_S)
+            was_lost |= self.is_link_lost
+        return was_lost
 
     def on_bytes(self, peer: WatchedPeer) -> None:
         peer.heard_s = self._now_s
@@ -127,7 +146,7 @@ class LivenessMonitor:
         return task
 
     async def _run(self) -> None:
-        tick_s = min(_TICK_S, self.ping_s / 4)
+        tick_s = min(_TICK_S, self.min_ping_s / 4)
         while self._watched:
             await asyncio.sleep(tick_s)
             self._now_s += tick_s
@@ -183,13 +202,15 @@ class LivenessMonitor:
     def _hosts(self) -> Iterator[WatchedPeer]:
         return (peer for peers in self.peers.values() for peer in peers if peer.is_host)
 
+    def _witnesses(self) -> list[WatchedPeer]:
+        return list(islice((host for host in self._hosts() if not self._is_overdue(host, self.ping_s)), _WITNESSES))
+
     def _check_link(self) -> None:
         suspects = [
             peer for peer in self._watched if self._is_overdue(peer, self.ping_s / 2) and not peer.is_unreachable
         ]
         if suspects:
-            witnesses = (host for host in self._hosts() if not self._is_overdue(host, self.ping_s))
-            for witness in (*islice(witnesses, _WITNESSES), *(peer.via for peer in suspects if peer.via)):
+            for witness in (*self._witnesses(), *(peer.via for peer in suspects if peer.via)):
                 self._ping(witness)
         if self._now_s - self._host_heard_s >= self.ping_s:
             is_lost = any(self._is_long_ago(peer.heard_s) and not self._route_works(peer) for peer in suspects)
@@ -217,8 +238,7 @@ class LivenessMonitor:
         if not has_replied:
             return
         self.uplink.confirm(ticket)
-        if peer.login:
-            peer.login.cancel()
+        self._round_trip_s = min(self.uplink.round_trip_s, self._now_s - peer.pinged_s, 2 * self.min_ping_s)
         peer.confirmed_s = peer.pinged_s
         if self._now_s - peer.pinged_s < self.ping_s:
             peer.prompt_s = self._now_s

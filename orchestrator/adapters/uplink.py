@@ -1,7 +1,7 @@
 """Shares the laptop's link among the hosts, so that its own queue never makes a healthy host look dead.
 
 Bytes that were written to a socket cannot be overtaken or taken back. So they wait here instead, and only as many are
-on their way as the link has just proved to carry in a moment. This module knows nothing of SSH, and reads only the
+in flight as the link's measured throughput allows. This module knows nothing of SSH, and reads only the
 event loop's clock.
 """
 
@@ -16,9 +16,9 @@ from dataclasses import dataclass
 from enum import Enum, auto
 
 MIN_WINDOW_BYTES = 32 << 10
-"""What may be on its way before the link has proved anything. This is half a second of 0.5 Mbit/s."""
+"""What may be in flight before the throughput is known. This is half a second of 0.5 Mbit/s."""
 QUEUE_S = 0.4
-"""How much longer than a round trip the bytes on their way may take. A master's call waits behind no more than this."""
+"""How much longer than a round trip the bytes in flight may take. A master's call waits behind no more than this."""
 WINDOW_S = 4.0
 """After this time, a full window has left the laptop even if no host confirms it. That holds down to 64 kbit/s."""
 _RECHECK_S = 0.05
@@ -64,7 +64,7 @@ class HostClock:
 
 
 class UplinkGate:
-    """Limits the bytes on their way to all hosts.
+    """Limits the bytes in flight to all hosts.
 
     A sender awaits ``admit``, sends, and calls ``confirm`` when the host has the bytes. A dead host confirms nothing.
     Its parcel counts as delivered once a later one has arrived, or once the slowest link would have carried it.
@@ -72,11 +72,11 @@ class UplinkGate:
 
     def __init__(self) -> None:
         self._queues: dict[Priority, deque[SendTicket]] = {Priority.UPLOAD: deque(), Priority.WORKER: deque()}
-        self._on_the_way: dict[SendTicket, asyncio.TimerHandle] = {}
-        self._on_the_way_bytes = 0
+        self._in_flight: dict[SendTicket, asyncio.TimerHandle] = {}
+        self._in_flight_bytes = 0
         self._confirmed: deque[tuple[float, int]] = deque()  # time and size
         self._confirmed_bytes = 0
-        self._round_trip_s = math.inf
+        self.round_trip_s = math.inf
         self._queued_s = math.inf
         self._first_slow: tuple[int, float] | None = None  # bytes in flight and round trip
         self._drained_at_s = 0.0
@@ -84,19 +84,19 @@ class UplinkGate:
 
     @property
     def window_bytes(self) -> int:
-        """How much may be on its way. On a link with room to spare, this doubles with about every round trip."""
-        oldest_s = _now_s() - self._round_trip_s - QUEUE_S
+        """How much may be in flight. On a link with room to spare, this doubles with about every round trip."""
+        oldest_s = _now_s() - self.round_trip_s - QUEUE_S
         while self._confirmed and self._confirmed[0][0] < oldest_s:
             self._confirmed_bytes -= self._confirmed.popleft()[1]
         if self._first_slow and self._confirmed_bytes < MIN_WINDOW_BYTES <= self._first_slow[0]:
             return MIN_WINDOW_BYTES // 2  # measuring the latency needs a second, different load
-        growth = 2 if self._queued_s < self._round_trip_s / 8 else 1
+        growth = 2 if self._queued_s < self.round_trip_s / 8 else 1
         return max(MIN_WINDOW_BYTES, growth * self._confirmed_bytes)
 
     @property
     def is_busy(self) -> bool:
         """Whether the bytes in flight could delay a reply by more than a second on the slowest link."""
-        return self._on_the_way_bytes > MIN_WINDOW_BYTES / WINDOW_S
+        return self._in_flight_bytes > MIN_WINDOW_BYTES / WINDOW_S
 
     async def admit(self, host: str, size_bytes: int, priority: Priority) -> SendTicket:
         """Wait until the bytes may be sent. The host's clock stands still until they are delivered."""
@@ -127,8 +127,8 @@ class UplinkGate:
 
     def _measure_latency(self, in_flight_bytes: int, round_trip_s: float) -> None:
         """Keep the shortest round trip, but follow a rise. Unlike a queue, latency is the same for any load."""
-        self._round_trip_s = min(self._round_trip_s, round_trip_s)
-        self._queued_s = round_trip_s - self._round_trip_s
+        self.round_trip_s = min(self.round_trip_s, round_trip_s)
+        self._queued_s = round_trip_s - self.round_trip_s
         if self._queued_s < QUEUE_S:
             self._first_slow = None
             return
@@ -136,12 +136,12 @@ class UplinkGate:
         (few_bytes, few_s), (many_bytes, many_s) = sorted((self._first_slow, (in_flight_bytes, round_trip_s)))
         if many_bytes > 1.25 * few_bytes:
             s_per_byte = (many_s - few_s) / (many_bytes - few_bytes)
-            self._round_trip_s = max(self._round_trip_s, few_s - few_bytes * abs(s_per_byte))
+            self.round_trip_s = max(self.round_trip_s, few_s - few_bytes * abs(s_per_byte))
             self._first_slow = None
 
     def forget(self, ticket: SendTicket) -> None:
         """Stop counting a parcel that may never be confirmed. This does nothing if the parcel no longer counts."""
-        if ticket in self._on_the_way:
+        if ticket in self._in_flight:
             self._first_slow = None
             self._remove(ticket)
             self._send_waiting()
@@ -185,10 +185,10 @@ class UplinkGate:
 
     def _delivered_with(self, confirmed: SendTicket) -> list[SendTicket]:
         """Return the parcel and those that it has overtaken. A fair router lets a small one pass a far larger one."""
-        if confirmed not in self._on_the_way:
+        if confirmed not in self._in_flight:
             return []
         delivered = []
-        for ticket in self._on_the_way:
+        for ticket in self._in_flight:
             if ticket.size_bytes <= 2 * confirmed.size_bytes:
                 delivered.append(ticket)
             if ticket is confirmed:
@@ -197,26 +197,26 @@ class UplinkGate:
 
     def _send_waiting(self) -> None:
         for queue in self._queues.values():
-            while queue and self._on_the_way_bytes < self.window_bytes:
+            while queue and self._in_flight_bytes < self.window_bytes:
                 ticket = queue.popleft()
                 if not ticket.turn.cancelled():
                     self._send(ticket)
 
     def _send(self, ticket: SendTicket) -> None:
         ticket.sent_s = _now_s()
-        self._on_the_way_bytes += ticket.size_bytes
-        ticket.in_flight_bytes = self._on_the_way_bytes
+        self._in_flight_bytes += ticket.size_bytes
+        ticket.in_flight_bytes = self._in_flight_bytes
         # The window shrinks when the link fails. That must not stretch the time for the bytes that were sent before.
         s_per_byte = WINDOW_S / max(self.window_bytes, MIN_WINDOW_BYTES)
         after_others_s = max(0.0, self._drained_at_s - _now_s()) + s_per_byte * ticket.size_bytes
-        longest_s = min(after_others_s, s_per_byte * self._on_the_way_bytes)
+        longest_s = min(after_others_s, s_per_byte * self._in_flight_bytes)
         self._drained_at_s = _now_s() + longest_s
-        self._on_the_way[ticket] = asyncio.get_running_loop().call_later(longest_s, self.forget, ticket)
+        self._in_flight[ticket] = asyncio.get_running_loop().call_later(longest_s, self.forget, ticket)
         ticket.turn.set_result(None)
 
     def _remove(self, ticket: SendTicket) -> None:
-        self._on_the_way.pop(ticket).cancel()
-        self._on_the_way_bytes -= ticket.size_bytes
+        self._in_flight.pop(ticket).cancel()
+        self._in_flight_bytes -= ticket.size_bytes
         self.clocks[ticket.host].resume()
 
 

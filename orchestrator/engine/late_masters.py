@@ -148,8 +148,8 @@ class LateMasters:
 
     async def _responds(self, host: str) -> bool:
         remote = self.remotes[host]
-        await while_reachable(remote, remote.query(Command(("true",))))
-        return not remote.is_unreachable
+        output = await while_reachable(remote, remote.query(Command(("true",))))
+        return output is not None and output.exit_code == 0
 
     def _try_skip(self, masters: frozenset[str], reason: str) -> bool:
         """Skip these masters if the policy allows it, or else tell the operator how to skip them.

@@ -15,7 +15,6 @@ import socket
 import sys
 from collections.abc import AsyncIterator
 from dataclasses import dataclass
-from functools import partial
 from pathlib import Path
 from typing import cast
 
@@ -148,6 +147,7 @@ class Connection:
         self._key_sufficed = False
         self._refusal = ""
         self._error: SshError | None = None
+        self._dialogue: LoginDialogue | None = None
         self._has_tried = asyncio.Event()
         self._opening: asyncio.Task[asyncssh.SSHClientConnection | SshError] | None = None
         self._connection: asyncssh.SSHClientConnection | None = None
@@ -200,7 +200,12 @@ class Connection:
             reraise=True,
         )
         with self.monitor.watching((self._via or self).endpoint.name):
-            await retrying(self.ensure_connected)
+            try:
+                await retrying(self.ensure_connected)
+            except SshError as error:
+                if not (is_worth_retrying(error) and await self.monitor.wait_for_link()):
+                    raise
+                await retrying(self.ensure_connected)
 
     def is_open(self) -> bool:
         return self._connection is not None and not self._connection.is_closed()
@@ -235,6 +240,11 @@ class Connection:
 
     async def _log_in_again(self) -> bool:
         return not isinstance(await self._start_login(), SshError)
+
+    def _on_bytes(self) -> None:
+        self.monitor.on_bytes(self.peer)
+        if self._dialogue:  # the open connection has won the race
+            self._dialogue.end_unless_prompted()
 
     def _start_login(self) -> asyncio.Task[asyncssh.SSHClientConnection | SshError]:
         if self._opening is None or self._opening.done():
@@ -334,8 +344,8 @@ class Connection:
             self.monitor.add(self.peer)
         self.peer.via = self._via.peer if self._via and tunnel else None  # the operator's session is not ours to watch
         self.abort()
-        call_on_bytes(connection, partial(self.monitor.on_bytes, self.peer))
-        self.monitor.on_bytes(self.peer)
+        call_on_bytes(connection, self._on_bytes)
+        self._on_bytes()
         self._proxy = proxy
         self._key_sufficed = not check.state.was_asked
         self.login = connection.get_extra_info("username", "")
@@ -381,10 +391,12 @@ class Connection:
                     stack.push(lambda failed, *_: sock.close() if failed else None)
                 keys = await stack.enter_async_context(offered_keys(endpoint))
             await stack.enter_async_context(check.within(timeout_s))
+            self._dialogue = check
+            stack.callback(setattr, self, "_dialogue", None)
             if self._first_login_s is None:
                 self._tries.append(check)
-            else:  # a new try notices sooner than TCP's backoff that the link is back
-                greeting_s = 2 * timeouts.ping_s + self._first_login_s
+            elif not (self._error or _may_greet_late(endpoint)):  # a short first try finds a dead host sooner
+                greeting_s = 2 * self.monitor.ping_s + self._first_login_s
                 stack.callback(asyncio.get_running_loop().call_later(greeting_s, check.end_unless_greeted).cancel)
             return await asyncssh.connect(
                 settings.hostname,
@@ -412,6 +424,11 @@ class Connection:
                 # To a host, they only keep NAT entries alive. The monitor does not watch an SFTP store.
                 keepalive_count_max=sys.maxsize if endpoint.is_in_cluster else 8,
             )
+
+
+def _may_greet_late(endpoint: Endpoint) -> bool:
+    is_resolved_by_bastion = endpoint.via and is_dns_name(endpoint.settings.hostname)
+    return bool(endpoint.proxy_command or endpoint.settings.connect_timeout or is_resolved_by_bastion)
 
 
 def _needs_lookup(endpoint: Endpoint) -> bool:

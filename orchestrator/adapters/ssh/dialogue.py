@@ -59,6 +59,11 @@ class LoginDialogue(HostKeyCheck):
         if not self.has_greeted():
             self._allow(0)
 
+    def end_unless_prompted(self) -> None:
+        """End the login, but never take a prompt away from an operator who may be typing."""
+        if not self.state.was_asked:
+            self._allow(0)
+
     def _raise_verdict(self, error: Exception) -> None:
         label = self._endpoint.label
         if interruption := self.state.why_interrupted():

@@ -22,6 +22,10 @@ class SshError(Exception):
         return Output(None, failure=self.failure, detail=self.detail, is_final=self.is_final)
 
 
+class ShellStartTimeoutError(SshError):
+    """sudo or the login shell hangs, which a new connection would not change."""
+
+
 def is_worth_retrying(error: BaseException) -> bool:
     """Return whether a retry can help. A broken network may recover, but a refused login stays refused."""
     return isinstance(error, SshError) and error.failure is Failure.UNREACHABLE

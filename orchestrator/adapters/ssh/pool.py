@@ -71,7 +71,7 @@ class ConnectionPool:
         self._lookups = ThreadPoolExecutor(MAX_CONCURRENT_LOOKUPS, "ssh-config")
         self._cleanup.callback(self._lookups.shutdown, wait=False, cancel_futures=True)
         self._timeouts = timeouts or Timeouts()
-        self._scope.monitor.ping_s = self._timeouts.ping_s
+        self._scope.monitor.min_ping_s = self._timeouts.ping_s
         self._scope.monitor.link_lost_s = self._timeouts.link_lost_s
         self._scope.monitor.note = note
         self._connections_by_endpoint: dict[Endpoint, Connection] = {}
@@ -222,7 +222,7 @@ def _raise_open_files_limit() -> None:
 
 
 class PendingLogin:
-    """Opens the connection, and measures how long the host stays silent once its turn has come.
+    """Opens the connection, and measures how long the host does not respond once its turn has come.
 
     Attributes:
         task: Ends with the error, or with None once the connection is open.
@@ -234,7 +234,7 @@ class PendingLogin:
         self.task = asyncio.create_task(self._log_in())
 
     async def wait(self, *, is_needed: bool) -> None:
-        """Wait until the login ends, or the host has been silent for too long. Earlier silence counts."""
+        """Wait until the login ends, or the host has not responded for too long, including earlier waits."""
         while not self.task.done() and not self.is_overdue(is_needed=is_needed):
             await self._connection.wait_for_first_turn()
             await asyncio.wait((self.task,), timeout=_TICK_S)
@@ -247,7 +247,7 @@ class PendingLogin:
 
     def describe_silence(self) -> str:
         silent = self._connection.silent_hop or self._connection
-        reason = "no response in time" if self.is_overdue(is_needed=True) else "silent so far, and not waited for"
+        reason = "no response in time" if self.is_overdue(is_needed=True) else "no response yet, and not waited for"
         if silent.endpoint.via and is_dns_name(silent.endpoint.settings.hostname):
             reason += f" (or DNS is slow on {silent.endpoint.via.name})"
         return silent.last_error or f"{silent.endpoint.label}: {reason}"

@@ -29,7 +29,7 @@ from orchestrator.adapters.ssh.command_text import (
 )
 from orchestrator.adapters.ssh.connection import Connection, Timeouts
 from orchestrator.adapters.ssh.delivery import Upload
-from orchestrator.adapters.ssh.errors import SshError, is_worth_retrying
+from orchestrator.adapters.ssh.errors import ShellStartTimeoutError, SshError, is_worth_retrying
 from orchestrator.adapters.ssh.interpreter import START_SCRIPT, Interpreter
 from orchestrator.adapters.ssh.passwords import WrongPasswordError
 from orchestrator.adapters.ssh.sessions import SessionOpener, ShellPool
@@ -268,7 +268,7 @@ class Shell:
                 on_failure.pop_all()
         except TimeoutError as error:
             reason = f"starting {'sudo' if become.value else 'a shell'} took longer than {self.login_timeout_s:g} s"
-            raise SshError(Failure.TIMEOUT, f"{self.connection.endpoint.name}: {reason}") from error
+            raise ShellStartTimeoutError(Failure.TIMEOUT, f"{self.connection.endpoint.name}: {reason}") from error
         return Interpreter(process, has_gzip=unpacker.startswith(b"gzip"))
 
     async def _read_greeting(self, process: Process, *, as_root: bool) -> bytes:
@@ -357,7 +357,7 @@ class Shell:
             try:
                 return await self.run_with_reconnect(STDIN_SHELL_ARGV, text, timeout_s=timeout_s, watcher=watcher)
             except SshError as error:
-                if error.failure is not Failure.TIMEOUT:
+                if error.failure is not Failure.TIMEOUT or isinstance(error, ShellStartTimeoutError):
                     raise
             self._sessions.abort()
         raise self.unreachable_error(f"no response to {name}")

@@ -169,6 +169,31 @@ def test_limits_run_again_if_the_link_stays_lost(has_bastion):
     run_in_virtual_time(scenario())
 
 
+def test_dead_host_is_found_over_a_link_with_seconds_of_latency(has_bastion):
+    async def scenario():
+        network = Network(has_bastion)
+        network.queue_s = 2.3
+        await network.run_for(10)
+        network.notes.clear()
+        network.hosts[1].is_alive = False
+        await network.run_for(40)
+        assert network.blamed == {"b"}
+        assert not network.notes
+
+    run_in_virtual_time(scenario())
+
+
+@pytest.mark.parametrize("changes", [False, True])
+def test_failed_first_login_learns_whether_the_link_was_lost(has_bastion, changes):
+    async def scenario():
+        network = Network(has_bastion)
+        await network.run_for(5)
+        network.number += changes
+        assert await network.monitor.wait_for_link() is changes
+
+    run_in_virtual_time(scenario())
+
+
 def test_bastion_that_stops_forwarding_is_reconnected():
     async def scenario():
         network = Network(has_bastion=True)
