@@ -238,7 +238,7 @@ def refuses(host: SimHost, call: ScriptCall, undone: str = "") -> bool:
         call.print_line("refused: this host is not held")
         return True
     if host.etcd:
-        call.print_line("refused: an etcd runs")
+        call.print_line("refused: etcd is running")
         return True
     return False
 

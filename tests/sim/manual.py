@@ -131,7 +131,7 @@ async def is_placed(world: World, host: SimHost, call: ScriptCall) -> int:
         f"{call['state']}/{call['run']}/staged"
     ):
         return 0
-    call.print_line(f"{member} is not what this run has restored")
+    call.print_line(f"{member} is not the data that this run restored")
     return 1
 
 
@@ -170,7 +170,7 @@ async def is_unplaced(world: World, host: SimHost, call: ScriptCall) -> int:
         call.print_line(f"the data from before the restore is in {kept}")
         return 1
     if _is_restored_by_run(host, state, undone, member):
-        call.print_line(f"{member} is what run {undone} has restored")
+        call.print_line(f"{member} is the data that run {undone} restored")
         return 1
     return 0
 

@@ -80,7 +80,7 @@ def report_live_processes(host: SimHost, call: ScriptCall) -> int:
     if host.api and host.api.port_is_open:
         call.print_line("port 6443 still listens")
     if host.api:
-        call.print_line("kube-apiserver (pid 1) is alive")
+        call.print_line("kube-apiserver (pid 1) is still running")
     return 1 if call.output else 0
 
 
@@ -174,7 +174,7 @@ async def is_restarted(world: World, host: SimHost, call: ScriptCall) -> int:
     at_s = host.booted_at_s if how == "reboot" else host.units.since.get(call["kubelet"])
     since = None if at_s is None else int(clock.time() - clock.monotonic() + at_s)
     if since is None or (since < int(began) and (how != "reboot" or boot == str(host.actions.boot))):
-        call.print_line("not back yet")
+        call.print_line("not restarted yet")
         return 1
     if how == "pods" and clock.time() - clock.monotonic() + host.pods_since_s < int(began):
         call.print_line("a pod is not restarted yet")

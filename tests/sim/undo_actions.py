@@ -95,7 +95,7 @@ async def unkeep(world: World, host: SimHost, call: ScriptCall) -> int:
     if not disk.is_dir(kept):
         return 0
     if not disk.is_dir(member):
-        call.print_line(f"refused: {member} is gone, and {kept} is what is left of it")
+        call.print_line(f"refused: {member} is gone, and {kept} is the only remaining copy")
         return REFUSED
     if not is_intact(host, f"{call.state}/{undone}/kept", kept):
         call.print_line(f"refused: {kept} has changed since it was made")

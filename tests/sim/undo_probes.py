@@ -80,7 +80,7 @@ async def is_unchanged(world: World, host: SimHost, call: ScriptCall) -> int:
         call.print_line(f"{kept} is gone")
         return 1
     if not is_intact(host, listing, kept):
-        call.print_line(f"{kept} is no longer what was kept")
+        call.print_line(f"{kept} has changed since it was set aside")
         return 1
     return 0
 
@@ -89,7 +89,7 @@ async def is_returned(world: World, host: SimHost, call: ScriptCall) -> int:
     data, member = call["data"], call["member"]
     listing = host.disk.text(f"{call['state']}/{call['run']}/returned")
     if not listing:
-        call.print_line("the data from before the restore is not back yet")
+        call.print_line("the data from before the restore is not in place yet")
         return 1
     if (listing != "none") != host.disk.is_dir(member):
         call.print_line(f"{member} is gone, or should not be there")

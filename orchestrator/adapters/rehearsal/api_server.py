@@ -1,7 +1,7 @@
 """Run a temporary local kube-apiserver for a few seconds, on top of a temporary etcd.
 
 The server listens on loopback, with its own certificate and a token that only this process knows. It never contacts
-the cluster that the snapshot came from: it calls no webhooks and no other API servers.
+the cluster that the snapshot came from: it does not call webhooks or other API servers.
 """
 
 from __future__ import annotations
@@ -53,7 +53,9 @@ def find_api_server(path: Path | None, encryption: Path | None, *, required: boo
     binary = shutil.which(str(path.absolute()) if path else API_SERVER_BINARY)
     if not binary:
         if required:
-            raise UsageError(f"cannot find the executable {path or API_SERVER_BINARY}: name it with --kube-apiserver")
+            raise UsageError(
+                f"cannot find the executable {path or API_SERVER_BINARY}: specify it with --kube-apiserver"
+            )
         return None
     return ApiServerBinary(binary, read_version_line(binary).removeprefix("Kubernetes "), encryption)
 

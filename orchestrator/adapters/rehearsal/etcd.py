@@ -86,7 +86,7 @@ def find_etcd_binaries(directory: Path | None) -> EtcdBinaries:
         missing = "etcdutl" if etcd else "etcd"
         raise UsageError(
             f"no {missing} in {directory or 'the PATH'}: rehearse on a host with --on HOST, or unpack the release that "
-            "your masters run from https://github.com/etcd-io/etcd/releases and name its directory with --etcd"
+            "your masters run from https://github.com/etcd-io/etcd/releases and pass its directory with --etcd"
         )
     return EtcdBinaries(
         str(Path(etcd).absolute()),
@@ -203,7 +203,7 @@ def copy_binaries(image: str, names: Sequence[str], directory: Path) -> None:
     """
     docker = shutil.which("docker")
     if not docker:
-        raise UsageError("--image needs docker, which is not installed: name a directory with --etcd instead")
+        raise UsageError("--image needs docker, which is not installed: pass a directory with --etcd instead")
     argv = ["sh", "-c", _COPY_SCRIPT, "sh", docker, image, str(directory), *names]
     # The shell has its own session and is never killed, so it removes the container even if this process is killed.
     with subprocess.Popen(argv, stderr=subprocess.PIPE, text=True, start_new_session=True) as shell:

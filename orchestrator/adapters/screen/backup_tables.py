@@ -1,4 +1,4 @@
-"""Prints the results of `backup list`, `backup schedule`, `put-back` and `fleet`."""
+"""Print the results of `backup list`, `backup schedule`, `put-back` and `fleet`."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ def print_schedule_change(console: Console, change: ScheduleChange, verbose: int
     """Print the summary last, where it stays on the screen."""
     if change.plan and verbose:
         print_preformatted(console, change.diffs)
-        # The plan's commands have the same files as their arguments, so they take another -v.
+        # The plan's commands repeat these files in their arguments, so they are shown only with -vv.
         print_plan(console, PlanPreview(change.plan, verbose=verbose - 1, shows_steps=True))
         console.print()
     print_pairs(console, change.summary)
@@ -58,7 +58,7 @@ def print_schedule_change(console: Console, change: ScheduleChange, verbose: int
 def print_put_back(console: Console, planned: PutBackPlan) -> None:
     print_rows(console, file_state_rows(planned.states, planned.not_in_archive))
     if not planned.plan:
-        print_lines(console, ("nothing to write: every path is as in the archive",))
+        print_lines(console, ("nothing to write: every path matches the archive",))
     elif planned.plan.findings:
         print_finding_rows(console, planned.plan.findings)
 

@@ -99,19 +99,19 @@ def encrypt_bytes(content: bytes, target: Path, recipients: Sequence[Any]) -> No
 
 
 def require_identity(typed: Path | None, name: str) -> Path:
-    """Return the file with the secret keys for ``name``: that of `--identity`, or else that of the environment."""
+    """Return the file with the secret keys for ``name``, from `--identity` or else from the environment."""
     if typed:
         return typed.expanduser().absolute()
     if variable := os.environ.get(IDENTITY_FILE_VARIABLE):
         return Path(variable)
-    raise UsageError(f"{name} is encrypted: name the file with your secret key, with --identity FILE")
+    raise UsageError(f"{name} is encrypted: pass your secret key with --identity FILE")
 
 
 def decrypt(source: Path, target: Path, identity: Path, name: str) -> None:
     """Decrypt the file ``source`` into the file ``target``.
 
     ``identity`` is a file with secret keys, and ``name`` identifies the source in error messages. Raises UsageError if
-    no key fits, and OSError if the source is damaged.
+    no key matches, and OSError if the source is damaged.
     """
     with source.open("rb") as reader, target.open("wb") as writer:
         _decrypt(reader, writer, identity, name)
@@ -120,7 +120,7 @@ def decrypt(source: Path, target: Path, identity: Path, name: str) -> None:
 def decrypt_bytes(content: bytes, identity: Path, name: str) -> bytes:
     """Decrypt bytes in memory, without writing the plaintext to disk. ``name`` identifies them in error messages.
 
-    Raises UsageError if no key in the file ``identity`` fits, and OSError if the content is damaged.
+    Raises UsageError if no key in the file ``identity`` matches, and OSError if the content is damaged.
     """
     writer = io.BytesIO()
     _decrypt(io.BytesIO(content), writer, identity, name)

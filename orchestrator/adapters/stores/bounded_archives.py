@@ -1,4 +1,4 @@
-"""Walk through tar and zip archives in an amount of memory that their headers cannot raise.
+"""Read tar and zip archives in bounded memory, whatever sizes their headers declare.
 
 tarfile and zipfile trust the sizes in the headers, and build objects that are ten times larger than the headers.
 """
@@ -14,7 +14,7 @@ from typing import IO, cast
 from orchestrator.reasons import InvalidValueError
 
 _MAX_TAR_HEADER_BYTES = 128 << 10
-"""For all headers of one entry. On Linux, a path has at most 4 KiB, and an extended attribute 64 KiB."""
+"""The limit for all headers of one entry. On Linux, a path has at most 4 KiB, and an extended attribute 64 KiB."""
 _MAX_GLOBAL_HEADER_CHARACTERS = 1024
 """tarfile copies a global header into every entry. `git archive` writes one, with the id of the commit."""
 _MAX_ZIP_LIST_BYTES = 4 << 20
@@ -66,7 +66,7 @@ def walk_tar(file: IO[bytes]) -> Iterator[tuple[tarfile.TarInfo, IO[bytes] | Non
 
 
 def _check_headers(archive: tarfile.TarFile, entry: tarfile.TarInfo) -> None:
-    if entry.size < 0 or archive.offset < entry.offset_data:  # tarfile would go back, and never reach the end
+    if entry.size < 0 or archive.offset < entry.offset_data:  # tarfile would seek backwards, and never reach the end
         raise InvalidValueError("an entry has a negative size")
     global_characters = sum(len(name) + len(value) for name, value in archive.pax_headers.items())
     if global_characters > _MAX_GLOBAL_HEADER_CHARACTERS:

@@ -175,7 +175,9 @@ def _no_snapshot_error(source: Path, skipped: SkippedContent) -> RefusedError:
 def skip_by_content(file: ListedFile, head: bytes) -> Skipped | None:
     """Return why a file that starts with these bytes is skipped, or None if it is or contains a snapshot."""
     if head.startswith(age.MAGIC_PREFIXES):
-        return Skipped(file.name, "encrypted with age: name the file, and add --identity", SnapshotLikelihood.UNDECIDED)
+        return Skipped(
+            file.name, "encrypted with age: specify the file, and add --identity", SnapshotLikelihood.UNDECIDED
+        )
     skipped = SkippedContent(file.name)
     is_damaged = False
     try:
@@ -185,7 +187,7 @@ def skip_by_content(file: ListedFile, head: bytes) -> Skipped | None:
         is_damaged = True
     members = [str(member) for member in skipped.possible_snapshots[:1]]
     if needs_unpacking(head) and len(head) < file.size_bytes:
-        reason = "; ".join((*members, "only its start was read: name the file to read all of it"))
+        reason = "; ".join((*members, "only its start was read: specify the file to read all of it"))
         return Skipped(file.name, reason, SnapshotLikelihood.UNDECIDED)
     if members:
         return Skipped(file.name, members[0], SnapshotLikelihood.UNREADABLE)

@@ -28,11 +28,11 @@ def require_snapshot_file(path: Path) -> None:
     Reading from a device such as a terminal might never finish.
     """
     if path.is_dir():
-        raise UsageError(f"{path} is a directory: name a file in it", suggest_command("backup list", str(path)))
+        raise UsageError(f"{path} is a directory: specify a file in it", suggest_command("backup list", str(path)))
     if str(path) != STDIN and not path.exists():
         raise UsageError(f"cannot read the snapshot {path}: no such file", suggest_listing(path))
     if Path("/dev/stdin" if str(path) == STDIN else path).is_char_device():
-        raise UsageError(f"{path} is a device: name a file or a pipe")
+        raise UsageError(f"{path} is a device: specify a file or a pipe")
 
 
 def is_encrypted(path: Path) -> bool:

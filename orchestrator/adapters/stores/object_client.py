@@ -51,7 +51,7 @@ _CAUSES = (
     (r'"(failed to lookup address[^"]*)"', r"\1"),
     (r'Os \{[^}]*message: "([^"]+)"', r"\1"),
     (r"TimedOut|kind: Timeout", "the request timed out"),
-    (r"IncompleteBody|IncompleteMessage|UnexpectedEof", "the connection was cut"),
+    (r"IncompleteBody|IncompleteMessage|UnexpectedEof", "the connection was interrupted"),
 )
 """Patterns to search for in the debug section of an obstore error, each with a readable description of the cause.
 
@@ -61,12 +61,12 @@ The error's own summary is nearly always just "error sending request".
 
 @dataclass(frozen=True, slots=True)
 class StoreTimeouts:
-    """The time limits for an object store.
+    """The timeouts for an object store.
 
     Attributes:
         stalled_s: How long a small request, or the next 64 KiB of a download, may take.
         give_up_s: How long a download keeps retrying while no data arrives.
-        part_s: How long one part of a multipart upload may take. The limit is for a whole part, because obstore reports
+        part_s: How long one part of a multipart upload may take. This covers a whole part, because obstore reports
             no progress within a part. With four parts of 5 MiB in flight, the default requires 280 kbit/s.
         pause_s: The shortest pause before a retry.
     """

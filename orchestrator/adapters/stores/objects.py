@@ -61,8 +61,8 @@ maximum of 10,000 parts, an upload can have 48 GiB.
 _CONCURRENT_PARTS = 4
 _PART_RETRIES = 20
 _MAX_SINGLE_BYTES = 5 << 30
-"""The most that S3 accepts in one request."""
-_UPLOAD_HINT = "allow s3:PutObject; if the bucket demands encryption headers, set AWS_SERVER_SIDE_ENCRYPTION"
+"""The largest upload that S3 accepts in one request."""
+_UPLOAD_HINT = "allow s3:PutObject; if the bucket requires encryption headers, set AWS_SERVER_SIDE_ENCRYPTION"
 
 _METADATA_SERVICE = "169.254.169.254"
 """The address of the instance metadata service, from which a cloud machine gets its identity."""
@@ -82,7 +82,7 @@ class ObjectStoreFiles:
         self.progress_label = str(location)
         self._location, self._limits = location, limits or StoreTimeouts()
         self.is_write_only = self.keeps_versions = False
-        # Some other servers reject a checksum header, so they get one only after they have asked for it.
+        # Some other servers reject a checksum header, so it is sent only if an error shows that they require it.
         self._sends_checksum = is_amazon(location)
         check_credential_files(location)
         with self._translated_errors(f"cannot use {location}"):
@@ -136,7 +136,7 @@ class ObjectStoreFiles:
     async def _upload(self, key: str, content: Path | bytes, put: _Put) -> None:
         """Upload with ``put`` or, if the bucket denies that, in one request that cannot overwrite an object.
 
-        A policy against overwrites demands `If-None-Match`, which obstore cannot send with a multipart upload.
+        A policy against overwrites requires `If-None-Match`, which obstore cannot send with a multipart upload.
         """
         size_bytes = len(content) if isinstance(content, bytes) else content.stat().st_size  # noqa: ASYNC240
         try:
@@ -160,7 +160,7 @@ class ObjectStoreFiles:
                 raise
 
     async def _send(self, put: _Put, timeout_s: float, retries: int = _PART_RETRIES) -> None:
-        """Upload, and upload again with a checksum if the bucket asks for one."""
+        """Upload, and upload again with a checksum if the bucket requires one."""
         client = open_client(self._location, timeout_s, self._limits.pause_s, retries, checksum=self._sends_checksum)
         try:
             version = (await put(client))["version"]

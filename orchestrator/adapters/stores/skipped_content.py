@@ -1,4 +1,4 @@
-"""Say what a file holds instead of a readable snapshot, and which command makes it readable."""
+"""Describe what a file contains instead of a readable snapshot, and which command makes it readable."""
 
 from __future__ import annotations
 
@@ -53,7 +53,7 @@ _TYPES_BY_MAGIC = {
 
 
 def detect_content_type(head: bytes, name: str) -> ContentType:
-    """Identify a file that is not a snapshot by its first bytes. The name counts only where those are too few."""
+    """Identify a file that is not a snapshot by its first bytes. The name is used only if they are ambiguous."""
     for magic, content_type in _TYPES_BY_MAGIC.items():
         if head.startswith(magic):
             return content_type
@@ -68,7 +68,7 @@ def detect_content_type(head: bytes, name: str) -> ContentType:
 
 @dataclass(frozen=True, slots=True)
 class Layer:
-    """An archive or a compression around some content, with the program that removes it."""
+    """An archive or compression layer, and the program that unpacks it."""
 
     program: str
     member: str | None = None

@@ -97,7 +97,7 @@ def temporary_spool(parent: Path) -> Iterator[Spool]:
     """Yield a spool under ``parent`` that is deleted afterwards, even if this process is killed.
 
     First delete the spools that a power failure left behind: their snapshots contain every Secret.
-    Spools that are still in use are spared; the command that uses a spool holds a lock on it.
+    Spools that are still in use are kept; the command that uses a spool holds a lock on it.
     """
     Spool(parent)  # creates the directory
     _require_private(parent)

@@ -62,7 +62,7 @@ class ScheduleRequest:
 
     Attributes:
         settings: None removes the schedule. An empty directory stands for the default one.
-        preview: Called with the change before the operator is asked.
+        preview: Called with the change before the operator confirms it.
     """
 
     settings: ScheduleSettings | None
@@ -105,7 +105,7 @@ async def _find_move_obstacle(cluster: Cluster, schedules: Mapping[str, MasterSc
         return ONLY_KUBEADM_MOVES
     observation = await cluster.observe(schedules, all_must_answer=False, with_members=False)
     if observation.unreachable:
-        return f"whether other addresses would do is unknown: {'; '.join(group_reasons(observation.reasons))}"
+        return f"it is unknown whether other addresses would work: {'; '.join(group_reasons(observation.reasons))}"
     masters = []
     for name, facts in observation.facts_by_host.items():
         master = LostMaster(name, name, facts.pods, (), schedules[name].saved_paths, "")
@@ -117,7 +117,7 @@ async def _find_move_obstacle(cluster: Cluster, schedules: Mapping[str, MasterSc
 
 @dataclass(frozen=True, slots=True)
 class NagiosRequest:
-    """The periods are as typed, because Nagios must see a wrong one as UNKNOWN too."""
+    """The periods are passed unparsed, so that an invalid period is also reported to Nagios as UNKNOWN."""
 
     warn_after: str
     critical_after: str

@@ -42,12 +42,12 @@ from orchestrator.errors import UnverifiedError, suggest_command
 from orchestrator.ports import BackupStore
 
 _MAX_ROUNDS = 5
-"""An admission configuration names a file, which names a kubeconfig, which names a key. Each takes a round."""
+"""Each round follows one reference, for example: admission configuration, plugin file, kubeconfig, key."""
 
 
 @dataclass(frozen=True, slots=True)
 class _SavedHost:
-    """A host's files, which all lie below ``roots``. ``notes`` name what the host has left out."""
+    """A host's files, which all lie below ``roots``. ``notes`` list the files that the host omitted."""
 
     roots: tuple[str, ...]
     files: tuple[HostFile, ...]
@@ -67,7 +67,7 @@ async def store_secrets_archive(
     ``backup`` is the name and the time of that backup. The archive is encrypted for the public keys in ``recipients``,
     and waits in ``spool``, a directory for temporary files, until it is stored. Unreachable masters are left out.
 
-    Raises UnprovenError if no master provides its files, and OrchestratorError if the store rejects the archive.
+    Raises UnverifiedError if no master provides its files, and OrchestratorError if the store rejects the archive.
     """
     name, at_utc = backup
     hosts = cluster.inventory.hosts_to_stop
@@ -134,7 +134,7 @@ async def _read_hosts(
 
 
 async def _read_host(cluster: Cluster, host: str, directories: tuple[str, ...]) -> _SavedHost | str:
-    """Read the directories, and then the configuration that their files name, until nothing more is named."""
+    """Read the directories, and then recursively the configuration files that their files refer to."""
     asked: set[str] = set()
     notes: list[str] = []
     saved = await _read_files(cluster, host, directories)
@@ -165,7 +165,7 @@ def _describe_omissions(needs: HostNeeds) -> Iterator[str]:
     if paths := sorted({*needs.left_out, *(each.path for each in needs.from_machine)}):
         yield f"left out as data, logs or system files: {', '.join(truncate_list(paths))}"
     if lacking := [str(each) for each in needs.missing_configuration]:
-        yield f"warning: a rebuild needs what the archive lacks: {', '.join(truncate_list(lacking))}"
+        yield f"warning: the archive lacks files that a rebuild needs: {', '.join(truncate_list(lacking))}"
 
 
 async def _read_files(cluster: Cluster, host: str, directories: tuple[str, ...]) -> _SavedHost | str:

@@ -193,7 +193,7 @@ async def _take_snapshots(
     outsiders = [facts for side in membership.sides for facts in side.serving.values() if facts not in candidates]
     failed = {host: f"no response: {reason}" for host, reason in observation.reasons.items() if host in parts}
     for facts in (*candidates, *outsiders):
-        if facts in outsiders and not snapshots:  # theirs are only for the comparison
+        if facts in outsiders and not snapshots:  # their snapshots are only used in the comparison
             break
         remark = "" if facts.member.has_quorum else " (there is no quorum: this is the member's local state)"
         cluster.reporter.note(f"taking a snapshot on {facts.host}{remark}")
@@ -238,7 +238,7 @@ def _compare_snapshots(cluster: Cluster, spool: Spool, snapshots: list[_SpooledS
 async def _observe_masters(cluster: Cluster, hosts: Iterable[Host]) -> Observation:
     """Gather facts from the masters. An unreachable master does not prevent a backup.
 
-    Raises LockedError if an unfinished run, such as a restore, has reserved a master, and RefusedError if it is
+    Raises LockedError if an unfinished run, such as a restore, has locked a master, and RefusedError if it is
     unclear which cluster is meant.
     """
     masters = {host.name for host in hosts}

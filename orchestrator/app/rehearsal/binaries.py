@@ -30,7 +30,7 @@ class RehearsalBinaries:
         api_server: The kube-apiserver binary.
         images: The container images from which binaries are extracted.
         encryption: The location of the masters' encryption configuration, or an empty string.
-        api: Whether the operator has asked for an API server with `--api`.
+        api: Whether the operator requested an API server with `--api`.
     """
 
     etcd: Path | None
@@ -68,12 +68,12 @@ class RehearsalBinaries:
         """
         files = {API_SERVER_BINARY: self.api_server} if self.api_server else {}
         if self.api_server and not self.api_server.is_file():
-            raise UsageError(f"no binary {self.api_server}: name it with --kube-apiserver")
+            raise UsageError(f"cannot find the binary {self.api_server}: specify it with --kube-apiserver")
         if self.etcd:
             tool = next((name for name in _TOOLS if (self.etcd / name).is_file()), _TOOLS[0])
             for name in (tool, _ETCD):
                 if not (self.etcd / name).is_file():
-                    raise UsageError(f"no {name} in {self.etcd}: name the directory that has it with --etcd")
+                    raise UsageError(f"no {name} in {self.etcd}: pass the directory that contains it with --etcd")
                 files[name] = self.etcd / name
         return files
 
@@ -81,4 +81,6 @@ class RehearsalBinaries:
         """Raise UsageError if a binary is missing, or if encryption keys would have to be sent to the host."""
         self.files_to_upload()
         if self.encryption and not self.encryption.startswith(f"{host}:/"):
-            raise UsageError(f"keys are not sent to a host: name its own file, --encryption-config {host}:PATH")
+            raise UsageError(
+                f"keys are not sent to a host: specify the host's own file with --encryption-config {host}:PATH"
+            )

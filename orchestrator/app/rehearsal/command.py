@@ -41,7 +41,7 @@ async def rehearse_backup(request: RehearseRequest, session: Session) -> Rehears
 
 async def _locally(request: RehearseRequest, session: Session) -> tuple[ReadableSnapshot, Rehearsal]:
     keys = None
-    if location := request.binaries.encryption:  # it can be wherever a snapshot can
+    if location := request.binaries.encryption:  # accepts the same locations as a snapshot
         keys = (await load_snapshot(SnapshotRequest.parse(location, request.snapshot.identity), session)).path
     source = await load_snapshot(request.snapshot, session)
     with interruptible():
@@ -50,7 +50,7 @@ async def _locally(request: RehearseRequest, session: Session) -> tuple[Readable
 
 async def _on_host(host: str, request: RehearseRequest, session: Session) -> tuple[ReadableSnapshot, Rehearsal]:
     request.binaries.require_usable_on(host)
-    session.inventory.host(host)  # refuses another name before the first login
+    session.inventory.host(host)  # rejects an unknown host before connecting
     try:
         source = await load_snapshot(request.snapshot, session)
         cluster = await session.cluster(needs=())

@@ -67,7 +67,9 @@ def rehearse(
     """
     binaries = find_etcd_binaries(etcd)
     if needs_snapshot_for_hash(binaries.version):
-        raise UsageError(f"etcd {binaries.version} cannot rehearse: name the directory of 3.4.4 or newer with --etcd")
+        raise UsageError(
+            f"etcd {binaries.version} is too old to rehearse: pass the directory of 3.4.4 or newer with --etcd"
+        )
     reporter.note(f"reading {source.address}")
     reader = ContentsReader()
     with reading_progress(source.path, reporter) as progress:

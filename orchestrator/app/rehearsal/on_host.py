@@ -3,7 +3,7 @@
 All rehearsals on a host share one run id, and so one directory. A host lets only the newest process (attempt) use a
 run's directory, so each rehearsal locks out the earlier ones and deletes their leftovers.
 
-After the upload, a rehearsal does not depend on this process: the host ends it within its time limit and deletes the
+After the upload, a rehearsal does not depend on this process: the host stops it within its timeout and deletes the
 uploaded files.
 """
 
@@ -170,7 +170,7 @@ class _RemoteWorkdir:
             raise RefusedError(f"cannot rehearse on {self._remote.name}: {outcome.last_line}")
         if outcome.result is not ActionResult.DONE:
             raise OrchestratorError(
-                f"the rehearsal on {self._remote.name} was cut off: {outcome.last_line}", suggest_retry()
+                f"the rehearsal on {self._remote.name} was interrupted: {outcome.last_line}", suggest_retry()
             )
 
 
@@ -186,7 +186,7 @@ async def _observe_host(cluster: Cluster, host: str) -> tuple[ScriptValues, ApiS
     """Return a pair: variables for the rehearsal's shell scripts, and the facts of the host's own API server.
 
     The variables hold the member directory of the host's own etcd and the port of its API server. A variable is empty
-    if the host lacks that component. Raises LockedError if an unfinished run has reserved the host.
+    if the host lacks that component. Raises LockedError if an unfinished run has locked the host.
     """
     if cluster.inventory.host(host).role not in (Role.MASTER, Role.API):
         return {}, ApiServerFacts(is_installed=False)
@@ -212,9 +212,9 @@ async def _start_attempt(remote: Remote) -> str:
         attempt = new_attempt_name(attempt_number(result.fenced_by) + 1)
         result = await remote.settle(REHEARSAL_RUN, attempt, _SETTLE_S)
     if result.busy_with:
-        raise LockedError(f"{remote.name} is busy with {result.busy_with}: wait until that has ended", suggest_retry())
+        raise LockedError(f"{remote.name} is busy with {result.busy_with}: wait until it finishes", suggest_retry())
     if not result.ok:
         raise OrchestratorError(
-            f"cannot rehearse on {remote.name}: {result.detail or 'another one has started'}", suggest_retry()
+            f"cannot rehearse on {remote.name}: {result.detail or 'another rehearsal has started'}", suggest_retry()
         )
     return attempt

@@ -63,7 +63,7 @@ class Archive:
             lists their locations, separated by commas.
         about: The metadata in the archive, which describes the archive and its cluster.
         files: The archived files, by host.
-        hosts: The hosts that the cluster had then, as far as the archive tells. Some may have no ``files``.
+        hosts: The hosts that the cluster had at the time, according to the archive. Some may have no ``files``.
     """
 
     address: str
@@ -75,7 +75,7 @@ class Archive:
 async def open_archive(address: str, identity: Path | None, cluster: Cluster) -> Archive:
     """Read and decrypt a local or remote archive. Raises OrchestratorError.
 
-    ``address`` may also name a backup as `--snapshot` does, and then stands for the archive that fits that backup.
+    ``address`` may also specify a backup, as `--snapshot` does. The archive that matches that backup is then read.
     """
     parts = _BETWEEN_ADDRESSES.split(address)
     if len(parts) > 1:
@@ -91,7 +91,8 @@ async def open_archive(address: str, identity: Path | None, cluster: Cluster) ->
 async def find_archive(source: ReadableSnapshot, identity: Path | None, cluster: Cluster) -> Archive:
     """Open the files that the masters had at the time of the snapshot's data, from the snapshot's directory.
 
-    A master may be missing from the result, because it may need no files. Raises OrchestratorError if all are.
+    A master may be missing from the result, because it may not need any files. Raises OrchestratorError if all
+    masters are missing.
     """
     moment = _moment_of_backup(source.address, source.metadata, cluster)
     if source.replay:
@@ -223,9 +224,9 @@ def _choose_set(best: Mapping[str, Archive], moment: SnapshotTime) -> tuple[list
 
 
 def _combine(archives: Sequence[Archive]) -> Archive:
-    """Merge the hosts' archives, of which the first fits the snapshot best."""
+    """Merge the hosts' archives, of which the first matches the snapshot best."""
     if len({archive.about.cluster for archive in archives}) != 1:
-        raise UsageError("these secrets archives are not of one cluster")
+        raise UsageError("these secrets archives are from different clusters")
     folders: dict[str, tuple[str, ...]] = {}
     shared_files: dict[str, str] = {}
     for archive in archives:

@@ -54,11 +54,11 @@ Schedules = tuple[dict[str, MasterSchedule], dict[str, str]]
 _USUAL_HOST_DIRECTORY = "/var/backups"
 """KubeKey and kubespray store their backups below this directory."""
 _HINT_S = 10
-"""How long to search a place that the operator has not named."""
+"""The timeout for searching a location that the operator did not specify."""
 
 
 def find_local_backups(cluster_name: str) -> dict[Path, StoredBackup]:
-    """Return the cluster's backups that `check` and `salvage` find on the laptop without being told where."""
+    """Return the cluster's backups that `check` and `salvage` find in the default location on the laptop."""
     found: dict[Path, StoredBackup] = {}
     for directory in _LOCAL_BACKUP_DIRECTORIES:
         with suppress(UsageError):
@@ -190,18 +190,18 @@ async def _newest_in_directory(directory: Location, session: Session, pick: Back
 
 
 def _choice_error(directory: Location, names: Sequence[str], skipped: Sequence[Skipped]) -> UsageError:
-    """Leave a choice to the operator: copying changes a file's time, and the files may be of several clusters."""
+    """Make the operator choose: copying changes a file's time, and the files may be from different clusters."""
     newest = newest_of_each_series(names)
     typed = str(directory.child("") if isinstance(directory, ObjectStoreLocation) else directory)
     next_step = replace(suggest_retry(), replaced_value=(typed, str(directory.child(names[0]))))
-    message = f"{directory} has several backups without metadata, so name one; "
+    message = f"{directory} has several backups without metadata, so specify one; "
     if len(newest) > 1:
-        message += f"these may be of different clusters: {join_names(newest)}"
+        message += f"these may be from different clusters: {join_names(newest)}"
         next_step = suggest_command("backup list", str(directory))
     elif len(names) > 1:
         message += f"the newest seems to be {printable(names[0])}, and before it {printable(names[1])}"
     else:
-        message = f"{directory} has {printable(names[0])}, without metadata; name it if it is of the right cluster"
+        message = f"{directory} has {printable(names[0])}, without metadata; specify it if it is from the right cluster"
     return UsageError(_with_skipped(message, skipped), next_step)
 
 
@@ -212,9 +212,9 @@ def _with_skipped(message: str, skipped: Iterable[Skipped]) -> str:
 def _only_cluster_in(directory: Location, backups: Iterable[StoredBackup]) -> str:
     names = sorted({backup.metadata.cluster for backup in backups if backup.metadata})
     if len(names) != 1:
-        found = f"backups of {join_names(names)}: name the inventory with -i, or" if names else "no complete backup:"
+        found = f"backups of {join_names(names)}: pass the inventory with -i, or" if names else "no complete backup:"
         next_step = suggest_command("backup list", str(directory))
-        raise UsageError(f"{directory} has {found} name a file in it", next_step)
+        raise UsageError(f"{directory} has {found} specify a file in it", next_step)
     return names[0]
 
 
@@ -232,7 +232,7 @@ async def newest_scheduled_backup(
         cluster.require_masters_connected()
     listings = await list_scheduled_backups(cluster)
     all_backups = [backup for listing in listings.values() for backup in listing]
-    searched = "the folders of the masters' schedules"
+    searched = "the masters' backup directories"
     if unread := {host.name for host in cluster.inventory.masters} - {location.host for location in listings}:
         searched += f" (not read: {join_names(sorted(unread))})"
     try:
@@ -284,7 +284,7 @@ async def _find_unused_backups(
 async def _named_like_backups(place: Location, cluster: Cluster) -> list[Skipped] | Unavailable:
     try:
         async with open_directory(place, cluster) as directory:
-            # Nobody has asked for these files, and /var/backups may hold a copy of /etc/shadow.
+            # The operator did not request these files, and /var/backups may hold a copy of /etc/shadow.
             survey = await survey_directory(directory, reads_content=False)
     except OrchestratorError as error:
         is_missing = re.search(r"No such file|can't cd", error.message)  # the second is dash's wording
@@ -298,7 +298,7 @@ async def list_scheduled_backups(
     """Return the cluster's backups in the directory of each master's schedule."""
     name = cluster.inventory.cluster
     schedules, unreachable = known or await query_schedules(cluster)
-    for api_host in cluster.inventory.api_hosts:  # they take no backups
+    for api_host in cluster.inventory.api_hosts:  # they do not take backups
         schedules.pop(api_host.name, None)
         unreachable.pop(api_host.name, None)
     _warn_skipped(cluster.reporter, (f"the backups on {reason}" for reason in group_reasons(unreachable)))
@@ -335,7 +335,7 @@ def _warn_skipped(reporter: Reporter | None, skipped: Iterable[str]) -> None:
     """
     for text in skipped:
         with reporter.suspended() if reporter else nullcontext():
-            print_warning(stderr_console(), f"passed over {text}")
+            print_warning(stderr_console(), f"skipped {text}")
 
 
 async def query_schedules(cluster: Cluster) -> Schedules:

@@ -1,4 +1,4 @@
-"""Locate a stored snapshot, bring it to the laptop, verify its checksum, and decrypt and decompress it."""
+"""Locate a stored snapshot, download it to the laptop, verify its checksum, and decrypt and decompress it."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ async def load_stored(location: Location, identity: Path | None, session: Sessio
 
 
 async def _fetch(location: Location, session: Session) -> ReadableSnapshot:
-    """Return the file as it is stored, after a copy to the laptop unless it is a regular file here."""
+    """Return the file as it is stored. Anything but a regular local file is first copied to the laptop."""
     if isinstance(location, LocalLocation):
         return await _fetch_local(location, session)
     cluster = await session.cluster(needs=[location.host]) if isinstance(location, HostLocation) else None
@@ -117,7 +117,7 @@ def _replace_copy(old: Path, new: Path, spool: Spool) -> Path:
 async def locate_snapshot(
     requested: Location | NewestInDirectory | LatestScheduled, session: Session, pick: BackupPicker = newest_good_backup
 ) -> Location:
-    """Return the one file that the operator means. A missing local file is refused before any login."""
+    """Resolve the request to a single file. A missing local file is rejected before connecting to any host."""
     requested = resolve_local(requested, session)
     if session.needs_hosts:
         _ = session.inventory  # refuse a bad inventory or a wrong --confirm before a long download

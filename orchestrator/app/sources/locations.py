@@ -95,7 +95,7 @@ async def open_directory(location: Location, cluster: Cluster | None) -> AsyncIt
 def master_connection(location: HostLocation, cluster: Cluster | None) -> Remote:
     """Return the connection to the master that has the file. Raises OrchestratorError."""
     if cluster is None:
-        raise UsageError(f"{location} is on a host: name the inventory with -i; for a local file, write ./NAME")
+        raise UsageError(f"{location} is on a host: pass the inventory with -i; for a local file, write ./NAME")
     names = [host.name for host in cluster.inventory.hosts_to_stop]
     if location.host not in names:
         raise UsageError(

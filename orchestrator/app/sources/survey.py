@@ -79,7 +79,7 @@ async def _walk(directory: ReadableDirectory) -> tuple[list[ListedFile], list[Sk
             skipped.append(Skipped(f"{path}/", error.message, SnapshotLikelihood.UNREADABLE))
             return
         files.extend(replace(file, name=posixpath.join(path, file.name)) for file in found)
-        for name in sorted(names, reverse=True):  # if the limit is reached, the oldest dates are left
+        for name in sorted(names, reverse=True):  # if the limit is reached, the oldest dates are skipped
             child = posixpath.join(path, name)
             if skip := skip_directory(child, found):
                 skipped.append(skip)

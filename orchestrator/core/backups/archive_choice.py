@@ -1,4 +1,4 @@
-"""Choose the secrets archives that fit a snapshot.
+"""Choose the secrets archives that match a snapshot.
 
 `backup --with-secrets` stores one archive of all hosts, `CLUSTER-TIME.secrets.tar.age`. Under a schedule, each host
 stores its own, `CLUSTER-TIME.HOST.secrets.tar.age`, some minutes after its files have changed. So the files of a given
@@ -15,7 +15,7 @@ from orchestrator.core.backups.catalog import SECRETS_SUFFIX, StoredBackup, pars
 from orchestrator.core.backups.host_files import ArchiveMetadata, ScheduledArchiveMetadata
 
 ALL_HOSTS = ""
-"""Stands for the host of an archive that has the files of all hosts."""
+"""The placeholder host name of an archive that contains the files of all hosts."""
 
 
 @dataclass(frozen=True, slots=True, order=True)
@@ -51,7 +51,7 @@ def parse_archive_names(files: Iterable[str], cluster: str) -> list[ArchiveName]
 
 
 def archives_around(names: Sequence[ArchiveName], host: str, at_s: float) -> list[ArchiveName]:
-    """Return the host's last archive up to that time and its first one afterwards, as far as they exist."""
+    """Return the host's last archive up to that time and its first one afterwards, if they exist."""
     own = [name for name in names if name.host == host]
     before = [name for name in own if name.saved_s <= at_s]
     after = [name for name in own if name.saved_s > at_s]
@@ -59,7 +59,7 @@ def archives_around(names: Sequence[ArchiveName], host: str, at_s: float) -> lis
 
 
 def is_of_other_cluster(about: ArchiveMetadata, moment: SnapshotTime) -> bool:
-    """Return whether no CA or key is the backup's. A cluster never replaces them all at once."""
+    """Return whether all CAs and keys differ from the backup's. A cluster never replaces them all at once."""
     if not about.shared_files.keys() & moment.shared_files.keys():
         return False
     return set(about.shared_files.values()).isdisjoint(moment.shared_files.values())
@@ -73,7 +73,7 @@ def unchanged_since_s(about: ArchiveMetadata) -> float:
 
 
 def rank_fit(about: ArchiveMetadata, moment: SnapshotTime) -> tuple[bool, bool, float]:
-    """Return a key that is highest for the best archive. The backup's own record of its keys outranks the clocks."""
+    """Return a sort key that is highest for the best archive. Matching key hashes count for more than timestamps."""
     has_same_keys = not moment.is_replayed and moment.shared_files.items() <= about.shared_files.items()
     since_s = unchanged_since_s(about)
     return has_same_keys, since_s <= moment.at_s, -abs(moment.at_s - since_s)
@@ -82,7 +82,7 @@ def rank_fit(about: ArchiveMetadata, moment: SnapshotTime) -> tuple[bool, bool, 
 def needed_archives(
     names: Sequence[ArchiveName], backups: Iterable[StoredBackup], expired: Collection[str]
 ) -> set[str]:
-    """Return the archives of the backups that stay. A backup without its own archive relies on an earlier backup's."""
+    """Return the archives of the retained backups. A backup without its own archive relies on an earlier backup's."""
     needed = set[str]()
     for backup in backups:
         if backup.name not in expired:

@@ -257,18 +257,18 @@ def newest_good_backup(
     if unreadable := next((backup for backup in faulty if backup.metadata_error), None):
         raise RefusedError(
             f"{unreadable.file} in {location} is newer than {newest.file}, but {unreadable.fault}; "
-            "name the file that you want",
+            "specify which file to use",
             list_command,
         )
     if newest.taken_at_s > now_s + MAX_CLOCK_AHEAD_S:
         raise RefusedError(
-            f"{newest.file} in {location} is dated in the future: set this machine's clock, or move that backup away",
+            f"{newest.file} in {location} is dated in the future: correct this machine's clock, or move that backup",
             list_command,
         )
     others = (backup for backup in good if from_different_clusters(backup.metadata, newest.metadata))
     if other := next(others, None):
         raise UsageError(
-            f"two clusters named {cluster} have backups in {location}: {newest.name} and {other.name}; name the file",
+            f"two clusters named {cluster} have backups in {location}: {newest.name} and {other.name}; specify a file",
             list_command,
         )
     return newest

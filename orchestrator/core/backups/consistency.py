@@ -61,7 +61,7 @@ class ConsistencyResult:
     @property
     def description(self) -> str:
         if self.revision is None:
-            compared = "cluster ids only: one was compacted past the last revision of another"
+            compared = "cluster ids only: one snapshot was compacted past the last revision of another"
         else:
             compared = f"cluster id and HashKV at revision {self.revision}, computed from the files"
         verdict = [f"equal on {join_names(self.equal)}"] if len(self.equal) > 1 else []
@@ -80,7 +80,7 @@ def find_comparison_point(snapshots: Sequence[SnapshotFacts]) -> ComparisonPoint
 def compare_snapshots(
     contents: Sequence[SnapshotDigest], common: ComparisonPoint | None, masters: Sequence[str]
 ) -> ConsistencyResult:
-    """Compare the masters' snapshots. ``masters`` names all masters, including those without a snapshot.
+    """Compare the masters' snapshots. ``masters`` lists all masters, including those without a snapshot.
 
     ``contents`` must be sorted by trust, highest first: if two groups of agreeing masters have the same size, the
     first group counts as correct. ``common`` is the point at which the hashes were computed, if there is one.

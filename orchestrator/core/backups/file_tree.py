@@ -1,4 +1,4 @@
-"""One host's archived files, read as the host will read them."""
+"""A view of one host's archived files that resolves paths as the host would."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ class FileTree:
         return tuple(self._files.values())
 
     def has(self, path: str) -> bool:
-        """Like `in`, but also true of a directory that only the paths below it imply."""
+        """Like `in`, but also true for a directory that has archived files below it and no entry of its own."""
         prefix = f"{self.resolve(path).rstrip('/')}/"
         return any(f"{other}/".startswith(prefix) for other in self._files)
 
@@ -40,7 +40,7 @@ class FileTree:
         return {path: self.text(path) for path in sorted(self._files) if self.content(path) is not None}
 
     def glob(self, pattern: str) -> dict[str, str]:
-        """Return the matching files of one directory, by path. As in a shell, `*` matches no leading dot."""
+        """Return the matching files of one directory, by path. As in a shell, `*` does not match a leading dot."""
         directory, wanted = posixpath.split(pattern)
         found = {}
         for path in sorted(self._files):
@@ -52,7 +52,7 @@ class FileTree:
         return found
 
     def resolve(self, path: str) -> str:
-        """Follow the symbolic links in a path. kubespray, for one, links the directory `pki` to `ssl`."""
+        """Follow the symbolic links in a path. For example, kubespray links the directory `pki` to `ssl`."""
         path = posixpath.normpath(path)
         for _ in range(_MAX_LINKS):
             link = next((link for link in self._links if f"{path}/".startswith(f"{link.path}/")), None)

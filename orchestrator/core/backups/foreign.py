@@ -1,4 +1,4 @@
-"""What a search of a directory finds. Snapshots of other tools can have any name, and have no metadata."""
+"""The results of a search for backups. Snapshots from other tools can have any name, and lack metadata."""
 
 from __future__ import annotations
 
@@ -41,9 +41,9 @@ class SnapshotLikelihood(Enum):
     """Whether a skipped file or directory may hold a snapshot."""
 
     UNREADABLE = auto()
-    """It may, but naming it as the snapshot does not help."""
+    """It may contain a snapshot, but cannot be read even if the operator specifies it."""
     UNDECIDED = auto()
-    """Reading the whole file will show it."""
+    """Unknown until the whole file is read."""
     NONE = auto()
 
 
@@ -58,7 +58,7 @@ class Skipped:
 
 @dataclass(frozen=True, slots=True)
 class Survey:
-    """All that a search has seen, with the newest files first. Names are relative to the searched directory."""
+    """The results of a search, with the newest files first. Names are relative to the searched directory."""
 
     backups: tuple[StoredBackup, ...]
     skipped: tuple[Skipped, ...] = ()
@@ -82,7 +82,7 @@ class Survey:
         return snapshots or [skip.name for skip in self.skipped if skip.prospect is SnapshotLikelihood.UNDECIDED]
 
     def unused(self, used: Iterable[str] = ()) -> list[Skipped]:
-        """Return everything but these files, each with the reason why it is not a choice."""
+        """Return everything but these files, each with the reason why it was skipped."""
         excluded = set(used)
         backups = [Skipped(backup.file, _describe(backup), SnapshotLikelihood.UNDECIDED) for backup in self.backups]
         return [skip for skip in (*backups, *self.skipped) if skip.name not in excluded]
@@ -99,7 +99,7 @@ def promising(skipped: Iterable[Skipped]) -> list[Skipped]:
 
 
 def describe_skipped(skipped: Iterable[Skipped]) -> list[str]:
-    """Return a few lines, one for each reason. What may hold a snapshot comes first."""
+    """Return a few lines, one for each reason. Paths that may contain a snapshot come first."""
     names: dict[str, list[str]] = {}
     for skip in sorted(skipped, key=lambda skip: skip.prospect is SnapshotLikelihood.NONE):
         names.setdefault(skip.reason, []).append(skip.name)
@@ -135,7 +135,7 @@ def skip_directory(path: str, siblings: Iterable[ListedFile]) -> Skipped | None:
 
 
 def newest_first(files: Iterable[ListedFile]) -> list[ListedFile]:
-    """Sort by modification time. Copying changes that time, so the dates in their paths order the dated files."""
+    """Sort by modification time. Files with a date in their path sort by that date, which survives copying."""
     by_time = sorted(files, key=lambda file: (file.modified_s, file.name), reverse=True)
     dates = {file: max(_DATE.findall(file.name), default=()) for file in by_time}
     by_date = iter(sorted(by_time, key=lambda file: dates[file], reverse=True))
@@ -143,7 +143,7 @@ def newest_first(files: Iterable[ListedFile]) -> list[ListedFile]:
 
 
 def newest_of_each_series(paths: Sequence[str]) -> list[str]:
-    """Return the first of the paths that differ only in a date. Each series may be of another cluster."""
+    """Return the first of the paths that differ only in a date. Each series may be from a different cluster."""
     newest: dict[str, str] = {}
     for path in paths:
         series = _OTHER_TIME.sub("", _DATE.sub("", path)) if "/" in path else ""
@@ -152,5 +152,5 @@ def newest_of_each_series(paths: Sequence[str]) -> list[str]:
 
 
 def has_own_backups(backups: Iterable[StoredBackup]) -> bool:
-    """Return whether this program stored any of these. One with our kind of name but no metadata is incomplete."""
+    """Return whether the orchestrator stored any of these, including incomplete backups that lack metadata."""
     return any(backup.metadata or backup.taken_at_s for backup in backups)

@@ -84,7 +84,7 @@ def describe_verdict(verification: Verification) -> str:
     if verification.is_whole:
         return "intact"
     if verification.is_sound:
-        return "sound: every page is valid, but the file has no sha256"
+        return "intact: every page is valid, but the file has no sha256"
     return "NOT intact: do not restore it"
 
 

@@ -11,9 +11,9 @@ from orchestrator.errors import UsageError
 OBJECT_STORE_SCHEMES = ("s3", "gs", "az")
 CREDENTIALS_HINTS = {
     "sftp": "use an SSH key, or set ORCHESTRATOR_SSH_PASSWORD_FILE to a directory with a file named after the host",
-    "s3": "the credentials belong in AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_REGION",
-    "gs": "the credentials belong in the file that GOOGLE_SERVICE_ACCOUNT names",
-    "az": "the credentials belong in AZURE_STORAGE_ACCOUNT_NAME and AZURE_STORAGE_ACCOUNT_KEY",
+    "s3": "set the credentials in AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_REGION",
+    "gs": "set GOOGLE_SERVICE_ACCOUNT to the path of a credentials file",
+    "az": "set the credentials in AZURE_STORAGE_ACCOUNT_NAME and AZURE_STORAGE_ACCOUNT_KEY",
 }
 _LOGIN = re.compile(r"([^@:/\s]+@)?(\[[0-9A-Fa-f:.]+\]|[^@:/\s\[\]-][^@:/\s\[\]]*)(:[0-9]{1,5})?")
 _ON_HOST = re.compile(r"(?P<host>[A-Za-z0-9][A-Za-z0-9._-]*):(?P<path>/.*)")
@@ -123,7 +123,7 @@ def parse_location(text: str) -> Location:
     if ":" in user or (at and scheme != "sftp"):  # the error does not quote the address, which may hold a secret
         raise UsageError(f"the {scheme}:// address must not contain a password: {CREDENTIALS_HINTS[scheme]}")
     if scheme == "sftp" and not _LOGIN.fullmatch(authority):
-        raise UsageError(f"invalid SFTP address {text} (expected sftp://USER@HOST:PORT/FOLDER)")
+        raise UsageError(f"invalid SFTP address {text} (expected sftp://USER@HOST:PORT/DIRECTORY)")
     if not authority:
         raise UsageError(f"{text} has no bucket")
     if scheme == "sftp":
@@ -142,7 +142,7 @@ def parse_destination(text: str) -> Destination:
     """Parse a destination for backups. Raises UsageError."""
     location = parse_location(text)
     if isinstance(location, HostLocation):
-        raise UsageError(f"{text}: a backup cannot be stored on a master; name a directory, sftp:// or s3://")
+        raise UsageError(f"{text}: a backup cannot be stored on a master; specify a directory, sftp:// or s3://")
     return location
 
 

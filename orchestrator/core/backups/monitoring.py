@@ -67,7 +67,7 @@ def nagios_result(
 
 
 def _describe_wal(master_statuses: Sequence[BackupStatus]) -> str:
-    """Name the longest window that reaches a live WAL, and the archives' problems. Empty if no master archives."""
+    """Describe the longest window that reaches a live WAL, and any archive problems. Empty without WAL archiving."""
     archives = {status.host: status.wal for status in master_statuses if status.wal}
     windows = [window for wal in archives.values() for window in wal.windows]
     live = [window for window in windows if window.is_live]
@@ -75,7 +75,7 @@ def _describe_wal(master_statuses: Sequence[BackupStatus]) -> str:
     if longest := min(live, key=lambda window: window.from_s, default=None):
         texts.append(f"recoverable from {format_utc(longest.from_s)} to {format_utc(longest.until_s)}")
     elif archives:
-        texts.append("the live WAL continues no backup")
+        texts.append("the live WAL does not continue any backup")
     texts += [f"WAL gap on {host}" for host, wal in archives.items() if wal.gaps]
     texts += [f"WAL archiver failing on {host}" for host, wal in archives.items() if wal.failure]
     return "".join(f"; {text}" for text in texts)
@@ -150,7 +150,7 @@ def _wal_metrics(master_statuses: Sequence[BackupStatus]) -> Iterator[_Metric]:
 def _upload_metrics(master_statuses: Sequence[BackupStatus]) -> Iterator[_Metric]:
     uploads = {status.host: status.upload for status in master_statuses if status.upload}
     good_at = {host: upload.good_at_s or 0 for host, upload in uploads.items()}
-    yield "upload_last_success_timestamp_seconds", "Time at which every file had last been uploaded, or 0.", good_at
+    yield "upload_last_success_timestamp_seconds", "Time of the last complete upload, or 0.", good_at
     failed = {host: int(bool(upload.failure)) for host, upload in uploads.items()}
     yield "upload_failed", "Whether the uploader has failed, is stopped or is overdue.", failed
 

@@ -1,4 +1,4 @@
-"""Which of the paths that kubelet and the static pods name belong in a secrets archive.
+"""Decide which of the paths that kubelet and the static pods refer to belong in a secrets archive.
 
 The patterns are those of a shell's `case`, in which `*` also matches a slash. The scripts that save files get them too.
 """
@@ -35,13 +35,13 @@ SYSTEM_PATTERNS = (
     *(f"{tree}/*" for tree in _SYSTEM_TREES),
     *(f"/etc/{name}" for name in _SYSTEM_NAMES),
 )
-"""What a machine has of its own."""
+"""Paths that are specific to one machine."""
 
 OUTPUT_PATTERNS = (
     *("*/log", "*/log/*", "*/logs", "*/logs/*", "*.log", "*.log.*"),
     *("*/tmp", "*.sock", "*.socket", "*.pid", "*.lock", "*.db", "*/member", "*/member/*"),
 )
-"""What programs write: logs, sockets and databases."""
+"""Runtime data: logs, sockets and databases."""
 
 NEVER_SAVED = " ".join((*SYSTEM_PATTERNS, *OUTPUT_PATTERNS))
 """The value `never` of `lib/data/further_files.sh`."""
@@ -50,7 +50,7 @@ CONFIGURATION_PATTERNS = (
     *("*/etc/*", "*/conf", "*/config", "*/conf.d", "*/pki", "*/certs", "*/ssl", "*/tls"),
     *("*.conf", "*.cfg", "*.yaml", "*.yml", "*.json", "*.toml", "*.ini", "*.sh", "*.pem", "*.crt", "*.key"),
 )
-"""What is configuration by its name alone."""
+"""Paths whose name alone identifies them as configuration."""
 
 FILE_KEYS = (
     *("certificate-authority", "client-certificate", "client-key", "tokenFile"),  # a kubeconfig

@@ -14,7 +14,7 @@ class RebuildStatus(Frozen):
     """Whether the uploaded files could rebuild the masters. The destination itself is not read.
 
     Attributes:
-        missing: What is missing or unknown, in words.
+        missing: Descriptions of what is missing or unknown.
         secrets: The status of each host that saves its files.
         failing: The hosts among them on which saving or uploading has failed, is stopped or is overdue.
         same_addresses_only: Why new machines need the old names and addresses. It is empty if they do not, or if a
@@ -38,7 +38,7 @@ class RebuildStatus(Frozen):
 
 
 def evaluate_rebuild(schedules: Mapping[str, MasterSchedule], unreachable: Mapping[str, str]) -> RebuildStatus:
-    """``schedules`` and ``unreachable`` together have every host of the control plane."""
+    """``schedules`` and ``unreachable`` together cover every host of the control plane."""
     secrets = {host: schedule.secrets for host, schedule in schedules.items() if schedule.secrets}
     reasons = dict.fromkeys(unreachable, "no response")
     for host, schedule in schedules.items():
@@ -61,7 +61,7 @@ def _lack(schedule: MasterSchedule) -> str | None:
     if not schedule.secrets.archive:
         return "no secrets archive yet"
     if schedule.secrets.lacks is None:
-        return "the schedule does not save what static pods mount (repeat `backup schedule`)"
+        return "the schedule does not save the files that static pods mount (rerun `backup schedule`)"
     if schedule.secrets.lacks:
         return f"not in the secrets archive: {'; '.join(truncate_list(schedule.secrets.lacks))}"
     if schedule.upload and not schedule.secrets.is_uploaded:

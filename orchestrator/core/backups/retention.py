@@ -20,7 +20,7 @@ _DAY_S = 24 * 60 * 60
 def has_replaced(
     new: BackupMetadata | ScheduledBackupMetadata | None, old: BackupMetadata | ScheduledBackupMetadata | None
 ) -> bool:
-    """Return whether the newer backup is of another cluster, or of an etcd that has lost the older one's data.
+    """Return whether the newer backup is from another cluster, or from an etcd that has lost the older one's data.
 
     An emptied etcd has no UID to compare until an API server recreates kube-system. But neither has a cluster that
     encrypts its namespaces, so the number of keys decides. A scheduled backup does not record that number.
@@ -36,14 +36,14 @@ def has_replaced(
 
 
 def replaced_backup(backups: Iterable[StoredBackup], new: BackupMetadata) -> StoredBackup | None:
-    """Return the newest good backup of a cluster that the one in ``new`` has replaced, if there is one."""
+    """Return the newest good backup of a cluster that was replaced by the cluster in ``new``, if any."""
     good = (backup for backup in backups if backup.good)
     replaced = (backup for backup in good if has_replaced(new, backup.metadata))
     return max(replaced, key=lambda backup: backup.taken_at_s, default=None)
 
 
 def _count_successors(backup: StoredBackup, newer_backups: Iterable[StoredBackup]) -> int:
-    """Count the newer backups that can stand in for this one. Those of an etcd that was empty for a while cannot."""
+    """Count the newer backups that supersede this one. Backups of a temporarily empty etcd do not count."""
     return sum(not has_replaced(newer.metadata, backup.metadata) for newer in newer_backups)
 
 

@@ -1,4 +1,4 @@
-"""Rank the members by how up to date their WAL is, and prepare a temporary etcd to open the data of one."""
+"""Rank the members by how up to date their WAL is, and prepare a temporary etcd to open a member's data."""
 
 from __future__ import annotations
 

@@ -74,9 +74,9 @@ class MasterSchedule:
         good_s: When the last good backup was taken. ``size_bytes``, ``took_s`` and ``name`` describe that backup.
         last_s: When the newest backup job ran.
         last: How that job ended: `good`, `failed REASON` or `skipped REASON`.
-        verification: The status of the verifications, or None if the master verifies no backups.
-        wal: The status of the WAL archive, or None if the master archives no WAL.
-        upload: The status of the uploads, or None if the master uploads nothing.
+        verification: The status of the verifications, or None if the master does not verify backups.
+        wal: The status of the WAL archive, or None if the master does not archive its WAL.
+        upload: The status of the uploads, or None if uploads are not configured.
         secrets: The status of its secrets archives, or None if it does not save its files.
         saved_paths: The files in its newest secrets archive.
     """
@@ -170,7 +170,7 @@ def _last_attempt(host: str, record: str, failed_units: Iterable[str], prefix: s
 
 
 def _read_verification(since: list[str], good: list[str], last: str, now_s: int) -> VerificationStatus | None:
-    """Build the verification status, or return None if this master verifies no backups.
+    """Build the verification status, or return None if this master does not verify backups.
 
     ``since`` holds two fields: the interval between verifications, and the time at which the schedule was written.
     ``good`` holds the fields that the last successful verification recorded.
@@ -201,9 +201,9 @@ class BackupStatus(Frozen):
         took_s: How long it took to make that backup.
         name: The name of that backup.
         last: How the newest backup job ended: `good`, `failed REASON` or `skipped REASON`.
-        verification: The status of the verifications, or null if the master verifies no backups.
-        wal: The status of the WAL archive, or null if the master archives no WAL.
-        upload: The status of the uploads, or null if the master uploads nothing.
+        verification: The status of the verifications, or null if the master does not verify backups.
+        wal: The status of the WAL archive, or null if the master does not archive its WAL.
+        upload: The status of the uploads, or null if uploads are not configured.
     """
 
     host: str
@@ -289,7 +289,7 @@ def status_lines(
 
 
 def _describe_verification(verification: VerificationStatus | None) -> str:
-    """Say when a master last verified a backup, and name any problem. The text is empty if it verifies no backups."""
+    """Describe a master's last verification and any problem. Empty if the master does not verify backups."""
     if verification is None:
         return ""
     when = (

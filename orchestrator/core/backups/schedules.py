@@ -49,7 +49,7 @@ class ScheduleSettings:
 
     Attributes:
         period_s: The time between two backups on one master.
-        master_count: How many masters take backups, or None for two, or the only one.
+        master_count: How many masters take backups, or None for the default of at most two.
         keep: How many backups to keep, or None for no limit.
         keep_days: For how many days to keep backups, or None for no limit.
         on_failure: The systemd unit to start if a backup fails. It may be empty.
@@ -87,7 +87,7 @@ class ScheduleSettings:
 
 
 def timer_period(text: str, *, weekly: bool = False) -> int:
-    """Return the seconds of a period at which a timer can repeat evenly. Raises UsageError for any other."""
+    """Parse a period into seconds. Raises UsageError unless a timer can repeat evenly at that period."""
     seconds = parse_period(text)
     possible = [period_s for period_s in range(60, DAY_S + 1, 60) if not DAY_S % period_s]
     if seconds in possible or (weekly and seconds == WEEK_S):

@@ -23,7 +23,7 @@ class SecretsStatus(Frozen):
         is_uploaded: Whether the upload command has succeeded for that archive.
         failure: Why changes are not being saved, or an empty string if the job works.
         lacks: The files that a rebuild would need and that archive lacks, each with the reason. It is None if the job
-            does not look for them: an older release has installed it.
+            does not look for them, because an older release installed it.
     """
 
     archive: str

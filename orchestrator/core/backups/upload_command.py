@@ -16,7 +16,7 @@ _CREDENTIAL_NAME = (
     r"|(secret|access|account|api|application|storage|customer|encryption|sse-c|b2|swift|azureblob|\bst)[_-]?key)"
 )
 _LITERAL = r"(?!\$|`|(file|env|fd):)[^\s\"']"
-"""The start of a value that is written out, rather than read on the master."""
+"""The start of a literal value, as opposed to one that is read on the master."""
 _SECRET_OPTION = re.compile(rf"--?(?!no-|ask-)[\w-]*{_CREDENTIAL_NAME}", re.IGNORECASE)
 _SECRET_IN_WORD = re.compile(
     rf"""://[^/\s:@]*:{_LITERAL}[^\s@/]*@
@@ -35,7 +35,7 @@ _SECRET_ARGUMENTS = {
     "zip": r"-P ?",
     "7z": r"-p",
 }
-"""What precedes a secret, for the programs whose option's name does not show it."""
+"""The option that precedes a secret, for programs where the option's name does not reveal that."""
 _SSHPASS = re.compile(rf"\bsshpass (-v )?-p ?{_LITERAL}")
 _SEPARATORS = frozenset(("|", "||", "&&", ";", "&"))
 _SHELLS = frozenset(("sh", "ash", "dash", "bash", "ksh", "zsh", "su", "runuser", "flock"))
@@ -56,7 +56,7 @@ def find_hidden_failure(command: str) -> str | None:
     """Say how a part of the command could fail unnoticed, although it runs with `-e` and `-o pipefail`."""
     words = _split(command)
     if "&" in words or "<(" in words or ">(" in words:
-        return "a command in the background could fail unnoticed; do without `&`, `<(…)` and `>(…)`"
+        return "a command in the background could fail unnoticed; do not use `&`, `<(…)` and `>(…)`"
     if _discards_and_list(words):
         return "in `A && B; C`, a failure of A goes unnoticed; write `A; B; C`, which stops at the first failure"
     for simple in _simple_commands(words):
@@ -77,7 +77,7 @@ def _has_secret_argument(words: Sequence[str]) -> bool:
 
 
 def _discards_and_list(words: Sequence[str]) -> bool:
-    """`sh -e` goes on after a failure to the left of `&&`."""
+    """`sh -e` continues after a failure to the left of `&&`."""
     last_separator: str | None = None
     for word, following in pairwise(words):
         ends_and_list = last_separator == "&&" and word == ";"
@@ -106,5 +106,5 @@ def _split(command: str) -> list[str]:
     lexer.commenters = ""
     try:
         return list(lexer)
-    except ValueError:  # the master's own shell judges the syntax
+    except ValueError:  # the master's own shell validates the syntax
         return command.split()

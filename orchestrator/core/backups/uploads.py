@@ -29,7 +29,7 @@ def validate_upload_command(text: str, *, with_wal: bool) -> str:
     if not variables:
         raise UsageError(f"--upload: the command uses neither $FILE nor $NAME; write it {_EXAMPLE}")
     if with_wal and "NAME" not in variables:
-        raise UsageError(f"--upload: only $NAME keeps the directories of the WAL apart; use it {_EXAMPLE}")
+        raise UsageError(f"--upload: the command needs $NAME to keep the WAL directories separate; write it {_EXAMPLE}")
     return text
 
 
@@ -43,7 +43,7 @@ class UploadStatus(Frozen):
     """The status of the uploads from one master.
 
     Attributes:
-        good_at_s: When the uploader last had uploaded every file, in seconds since 1970, or null if it never has.
+        good_at_s: When the uploader last finished uploading all files, in seconds since 1970, or null if it never has.
         pending_files: How many files its newest run has not uploaded yet.
         last: How its newest run ended: `good`, `failed REASON` or `skipped REASON`.
         failure: Why files are not being uploaded, or an empty string if the uploader works.
@@ -65,7 +65,7 @@ class UploadStatus(Frozen):
 
 
 def read_upload_status(facts: Mapping[str, str]) -> UploadStatus | None:
-    """Read the facts of ``templates/host/observe/timer.sh``. Return None if the master uploads nothing."""
+    """Read the facts of ``templates/host/observe/timer.sh``. Return None if uploads are not configured."""
     if "uploader" not in facts:
         return None
     values = dict(line.partition(" ")[::2] for line in facts["uploader"].splitlines())

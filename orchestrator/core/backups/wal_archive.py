@@ -1,7 +1,7 @@
 """The WAL archive of `backup schedule --wal`: how far it reaches past each backup, and the state of the archiver.
 
 A history is one member's WAL between two restores or rejoins. The archive stores a history as one series of consecutive
-segments, or as several if segments were lost (``templates/units/series.sh``). A backup's metadata names its base: the
+segments, or as several if segments were lost (``templates/units/series.sh``). A backup's metadata records its base: the
 segment that was open before the snapshot began.
 
 This module uses only file names and modification times. Damage inside a segment is found only by a replay.
@@ -66,7 +66,7 @@ class WalCoverage(Frozen):
     """How far the WAL reaches past one backup.
 
     Attributes:
-        window: The period that can be recovered, or null if the backup's first segment is not there.
+        window: The period that can be recovered, or null if the backup's first segment is missing.
         gap: The gap that ends the period, or null if the WAL is unbroken up to the end of the archive.
     """
 
@@ -132,7 +132,7 @@ def parse_archive(lines: Sequence[str]) -> WalArchive:
                 history.written_s[number] = int(match["time"])
             if line.startswith("live"):
                 history.open_segment = max(history.open_segment or 0, number)
-                history.has_lost_end = False  # a rollback has brought this history back
+                history.has_lost_end = False  # a rollback has restored this history
             size_bytes += int(match.groupdict().get("size", 0))
     return WalArchive(histories, size_bytes)
 
@@ -187,7 +187,7 @@ class WalStatus(Frozen):
     def summary(self) -> str:
         texts = [describe_window(window) for window in self.windows]
         if not any(window.is_live for window in self.windows):
-            texts.append("the live WAL continues no backup of this master yet")
+            texts.append("the live WAL does not continue any backup of this master yet")
         return "; ".join((*texts, f"{format_size(self.size_bytes)} archived"))
 
 
@@ -226,7 +226,7 @@ def _read_section(cluster: str, lines: list[str]) -> WalStatus:
 
 
 def _base_coverage(archive: WalArchive, cluster: str, words: list[str]) -> WalCoverage | None:
-    """Return the coverage for a line of `recorded_bases`, or None if the line names no backup of this cluster."""
+    """Return the coverage for a line of `recorded_bases`, or None if the line is not for a backup of this cluster."""
     try:
         backup, series, segment = words
         taken_at = datetime.strptime(f"{backup.removeprefix(f'{cluster}-')}+0000", "%Y%m%dt%H%M%Sz%z")

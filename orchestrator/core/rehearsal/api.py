@@ -127,7 +127,7 @@ def refuse_encrypted(contents: Contents) -> None:
         keys = ", ".join(
             sorted({f"{encryption.provider} {encryption.key}".strip() for encryption in contents.encryption})
         )
-        raise UsageError(f"objects are encrypted with {keys}: name the masters' configuration with --encryption-config")
+        raise UsageError(f"objects are encrypted with {keys}: pass the masters' configuration with --encryption-config")
 
 
 def resources_to_list(contents: Contents) -> tuple[str, ...]:
@@ -210,7 +210,7 @@ def _faults(expected: Mapping[str, int], by_resource: Mapping[str, ResourceListi
         if not resource or resource in _DELETED_BY_SERVER or (listing and listing.fault):
             continue
         if listing is None:
-            yield f"{name}: no API serves it, and the file has {pluralize(number, 'object')}"
+            yield f"{name}: the API server does not serve this resource, but the file has {pluralize(number, 'object')}"
         elif listing.objects < number:
             verb = agree(listing.objects, "is", "are")
             yield f"{name}: {listing.objects:,} of {pluralize(number, 'object')} {verb} listed"

@@ -1,4 +1,4 @@
-"""What a rehearsal finds out about rebuilding the masters from a backup and its secrets archive."""
+"""A rehearsal's check of whether a backup and its secrets archive can rebuild the masters."""
 
 from __future__ import annotations
 
@@ -11,12 +11,12 @@ from orchestrator.frozen import Frozen
 
 
 class RebuildTrial(Frozen):
-    """The checks of `restore --with-secrets` that need no new machine.
+    """The checks of `restore --with-secrets` that do not need a new machine.
 
     Attributes:
         archive: The location of the secrets archive. It is empty if none could be opened.
         hosts: The hosts whose files the archive has.
-        is_possible: Whether no check blocks. It is null if the archive was not checked.
+        is_possible: Whether the checks passed without a blocker. It is null if the archive was not checked.
         same_addresses_only: Why new machines need the old names and addresses. It is empty if they do not.
     """
 

@@ -18,7 +18,7 @@ _BASE_TIMEOUT_S, _BYTES_PER_S = 60.0, 10 << 20
 
 
 def restore_timeout_s(size_bytes: int) -> float:
-    """Return how long etcd may take to restore a snapshot of this size. The same limit applies to etcd's start."""
+    """Return how long etcd may take to restore a snapshot of this size. The same timeout applies to its start."""
     return _BASE_TIMEOUT_S + size_bytes / _BYTES_PER_S
 
 

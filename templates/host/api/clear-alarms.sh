@@ -24,5 +24,5 @@ while [ "$tries_left" -gt 0 ]; do
     tries_left=$((tries_left - 1))
     sleep 1
 done
-echo "the member at $client_url still has an alarm: run \`etcdctl alarm disarm\`; it said: $response"
+echo "the member at $client_url still has an alarm: run \`etcdctl alarm disarm\`; response: $response"
 exit 1

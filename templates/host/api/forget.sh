@@ -22,7 +22,7 @@ forget() { # NODES...
     [ -n "$names" ] || return 0
     # The Nodes go first: they still seem to be ready, and would get new pods.
     delete --namespace kube-node-lease nodes,csinodes,leases -- $names || return 1
-    for name in $names; do # No kubelet will confirm that these pods have ended.
+    for name in $names; do # No kubelet will confirm that these pods have terminated.
         delete pods --namespace= --all-namespaces --force --field-selector "spec.nodeName=$name" || return 1
     done
     [ -n "$hostnames" ] || return 0

@@ -2,13 +2,13 @@
 # then `end`. Changes nothing.
 # values: seconds [steps] [node] [kubeconfig] [private] pods...
 #   steps     the directory of the run's steps, which shows whether the run has restarted this host's kubelet
-#   private   a directory that holds kubelet's key while the API server is asked
+#   private   a directory that holds kubelet's key while the API server is queried
 #   pods      each is UID, or UID=WORD,WORD with the words that name its volumes' staging mounts. `newer` stands for all
 #             pods that the API server does not bind to this host.
 {% include "host/lib/kubernetes/pods.sh" %}
 {% include "host/lib/kubernetes/gone_pods.sh" %}
 {% include "host/lib/kubernetes/as_kubelet.sh" %}
-find_newer() { # Sets `newer` and `has_answer`, if the API server can be asked.
+find_newer() { # Sets `newer` and `has_answer`, if the API server can be queried.
     present=$(present_pods) # This comes first, or a pod that is bound in between would look newer.
     bound=$(bound_uids "$private") || return 0
     newer=$(echo "$present" | except_pods "$bound")
@@ -33,7 +33,7 @@ while :; do
     *' newer '*)
         if [ "$now" -ge "$next_question" ]; then
             find_newer
-            next_question=$((now + 500)) # Thousands of workers may be asking.
+            next_question=$((now + 500)) # Thousands of workers may be polling.
         fi
         if are_newer_gone; then gone="$gone newer"; fi
         ;;

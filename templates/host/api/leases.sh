@@ -43,9 +43,9 @@ release() ( # NAME KUBECONFIG: fails if another kubeconfig might do better.
     if [ -z "$holder" ]; then
         echo "$1: its Lease is free"
     elif ! is_among_holders "$holder"; then
-        echo "$1: its Lease stays, because the holder is on another host"
+        echo "$1: its Lease was not released, because the holder is on another host"
     elif ! is_unchanged; then
-        echo "$1: its Lease stays, because the holder may be a new process"
+        echo "$1: its Lease was not released, because the holder may be a new process"
     else
         case $(clear_holder "$1") in
         200) echo "$1: its Lease is released" ;;
@@ -60,12 +60,12 @@ release_with_either() { # NAME OWN_KUBECONFIG
 
 for marker in "$STATE/$RUN/steps/$late"*; do
     if [ -e "$marker" ]; then
-        echo "the Leases stay, because a late master may still run its old controllers"
+        echo "the Leases were not released, because a late master may still run its old controllers"
         exit 0
     fi
 done
 if ! await_ready "$seconds" "$@"; then
-    echo "the Leases stay, because the API server is not ready after $seconds s"
+    echo "the Leases were not released, because the API server is not ready after $seconds s"
     exit 0
 fi
 find_api "$port" "$@"

@@ -1,6 +1,6 @@
-# Releases PODS through this host's API server, and prints the UID and the answer for each. Without PODS, it prints the
+# Releases PODS through this host's API server, and prints the UID and response for each. Without PODS, it prints the
 # UIDs of the pods that are parked, and `unready` if the API server says so. The last line is `end`, unless the API server
-# cannot be asked.
+# cannot be queried.
 # values: port addresses private kubeconfig [scheduler_kubeconfig] scheduler pods...
 #   addresses   where the API server listens on this host, separated by spaces
 #   private     a directory that holds the client's key while this script runs
@@ -19,7 +19,7 @@ list_parked() (
     if [ "$ready" != ok ] && ! needs_login; then echo unready; fi
 )
 send() { # METHOD PATH BODY: prints the HTTP status, and then the API server's message.
-    # Each admission webhook may hang for 30 s before it is ignored. The API server itself gives up within 60 s.
+    # Each admission webhook may hang for 30 s before it is ignored. The API server itself times out within 60 s.
     response=$(api_request "$2" --max-time 65 --request "$1" --header 'Content-Type: application/json' \
         --data "$3" --write-out '\n%{http_code}')
     status=$(echo "$response" | tail -n 1)
@@ -38,7 +38,7 @@ EOF
     fi
     echo "$uid $answer"
 }
-release_all() ( # KUBECONFIG POD...: at the same time, because each application is away until its pod is released.
+release_all() ( # KUBECONFIG POD...: in parallel, because each application is down until its pod is released.
     kubeconfig=$1
     shift
     log_in "$private" || exit 1

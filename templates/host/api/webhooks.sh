@@ -1,5 +1,5 @@
 # Keeps the WEBHOOKS open for the pods of this machine's network, until it reaches all their URLS. A webhook may be dead
-# for its own reasons, so this fails only if one cannot be put back. The check after the run reports a dead webhook.
+# for its own reasons, so this fails only if one cannot be restored. The check after the run reports a dead webhook.
 # values: kubeconfig server seconds settle_s node [daemon_sets] webhooks opening identity urls...
 #   settle_s      how long to go on waiting once NODE and its pods are ready
 #   daemon_sets   not empty if the network needs the pod of a DaemonSet
@@ -32,7 +32,7 @@ await_network() { # URL...
         if ! is_node_up; then down_s=$(date +%s); fi
         now_s=$(date +%s)
         if [ $((now_s - down_s)) -ge "$settle_s" ] || [ $((now_s - started_s)) -ge "$seconds" ]; then
-            echo "this machine does not reach every webhook, and they are enforced again"
+            echo "this machine cannot reach every webhook, but the webhooks are enforced again"
             return 0
         fi
         sleep 1

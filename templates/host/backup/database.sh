@@ -7,7 +7,7 @@
 enter_work_directory "$STATE/$RUN/salvage"
 mkdir -p member/snap || exit 1
 # Every commit rewrites one of the first two pages, which have at most 64 KiB each. Until then, bbolt writes only to
-# free pages. So a copy that was made between two commits is consistent, even if etcd serves.
+# free pages. So a copy that was made between two commits is consistent, even if etcd is running.
 first_pages() { head -c 131072 "$database" | sha256sum; }
 tries=30
 while :; do
@@ -16,7 +16,7 @@ while :; do
     if [ "$(first_pages)" = "$pages_before" ]; then break; fi
     tries=$((tries - 1))
     if [ "$tries" -eq 0 ]; then
-        echo "$database changed while it was copied: an etcd writes to it"
+        echo "$database changed while it was copied: etcd is writing to it"
         exit 1
     fi
 done

@@ -32,16 +32,18 @@ fi
 wal_files "${wal:-$member/wal}" | while IFS= read -r file; do
     cp --reflink=auto "${wal:-$member/wal}/$file" "member/wal/$file" || exit 1
 done || exit 1
-[ "$before" = "$(list_old "$member" "$wal")" ] || { echo "$member changed while it was copied: an etcd writes to it"; exit 1; }
+[ "$before" = "$(list_old "$member" "$wal")" ] ||
+    { echo "$member changed while it was copied: etcd is writing to it"; exit 1; }
 
 # etcd would apply the WAL to any database, even to another cluster's or to an empty one.
 if [ -z "$empty" ] && ! grep -qsF "$owner" member/snap/db; then
-    echo "$member/snap/db is missing, damaged or of another cluster: it does not name the WAL's member $owner"
+    echo "$member/snap/db is missing, damaged or from another cluster: it does not list the WAL's member $owner"
     exit 1
 fi
 
 last=member/wal/$log
-[ "$(sha256sum <"$last")" = "$sha256  -" ] || { echo "$log has changed since it was read: an etcd writes to it"; exit 1; }
+[ "$(sha256sum <"$last")" = "$sha256  -" ] ||
+    { echo "$log has changed since it was read: etcd is writing to it"; exit 1; }
 truncate -s "$offset" "$last" || exit 1
 if [ -n "$record" ]; then
     echo "$record" | base64 -d >>"$last" || exit 1

@@ -1,7 +1,7 @@
-# Claims this host for the run, by creating the file STATE/claim. At most one run can have the claim at a time.
+# Locks this host for the run, by creating the file STATE/claim. At most one run can hold the lock at a time.
 # values: laptop [undone]
-#   laptop   the name of the operator's machine, which others see in the claim
-#   undone   the id of the run that this run undoes; its claim is taken over, and it is kept from continuing
+#   laptop   the name of the operator's machine, which others see in the lock file
+#   undone   the id of the run that this run undoes; its lock is taken over, and it is kept from continuing
 {% include "host/lib/run/forget.sh" %}
 {% include "host/lib/run/holder.sh" %}
 claim=$STATE/claim mine=$STATE/$RUN/claim
@@ -24,7 +24,7 @@ fence_undone_run() {
 }
 
 replace_claim=no
-if [ -e "$claim" ]; then # Test this only once: another laptop could create the claim between two tests.
+if [ -e "$claim" ]; then # Test this only once: another laptop could create the lock between two tests.
     grep -q -e "\"run\":\"$RUN\"" -e "\"run\":\"${undone:-$RUN}\"" "$claim" || exit_as_taken
     replace_claim=yes # It belongs to a previous attempt, or to the undone run.
 fi

@@ -3,6 +3,6 @@
 {% include "host/lib/data/put_files.sh" %}
 code=0
 for path; do
-    is_same "$from$path" "$(destination "$path")" || { echo "$path is not as in the archive"; code=1; }
+    is_same "$from$path" "$(destination "$path")" || { echo "$path does not match the archive"; code=1; }
 done
 exit $code

@@ -5,6 +5,6 @@
 {% include "host/lib/run/exit_if_lifted.sh" %}
 [ -d "$member" ] || { echo "$member does not exist"; exit 1; }
 if [ "$(list_restored "$member" "$wal" 2>/dev/null)" != "$(cat "$state/$run/staged")" ]; then
-    echo "$member is not what this run has restored"
+    echo "$member is not the data that this run restored"
     exit 1
 fi

@@ -7,7 +7,7 @@ before=$state/$run/result.before
 last_log_line() {
     # shellcheck disable=SC2012 # pod names contain no spaces
     log=$(ls -t /var/log/pods/kube-system_k8s-etcd-*/etcd/*.log 2>/dev/null | head -n 1)
-    # A CRI runtime writes lines TIME STREAM TAG TEXT to this file. With Docker it is a link, so ask Docker instead.
+    # A CRI runtime writes lines TIME STREAM TAG TEXT to this file. With Docker it is a link, so query Docker instead.
     if [ -n "$log" ] && [ ! -L "$log" ]; then
         if [ "$log" -nt "$before" ]; then tail -n 1 "$log" | cut -d ' ' -f 4-; fi
         return
@@ -22,14 +22,14 @@ not_yet() { # REASON: prints the reason and the pod's last log line, and exits t
     exit 1
 }
 if [ -e "$data/command" ]; then
-    not_yet "$data/command still exists: the pod has not read it, or is carrying it out"
+    not_yet "$data/command still exists: the pod has not read it, or is still executing it"
 fi
 result_stamp=$(stat -c '%i %s %y' "$data/command-result" 2>/dev/null)
 if [ -z "$result_stamp" ] || [ "$result_stamp" = "$(cat "$before")" ]; then
-    not_yet "the pod has left no new $data/command-result"
+    not_yet "the pod has not written a new $data/command-result"
 fi
 result=$(head -c 400 "$data/command-result" | tr '\n' ' ')
 if echo "$result" | grep -qiE 'fail|error'; then
-    echo "the pod says: $result"
+    echo "the pod reports: $result"
     exit 1
 fi

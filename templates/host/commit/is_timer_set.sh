@@ -6,11 +6,11 @@ while [ "$#" -gt 0 ]; do
     if [ -z "$sha256" ]; then
         [ ! -e "$path" ] || { echo "$path exists"; exit 1; }
     elif [ ! -e "$path" ] || [ "$(sha256sum <"$path")" != "$sha256  -" ]; then
-        echo "$path is not as planned"
+        echo "$path does not match the plan"
         exit 1
     else
         case $path in
-        *.timer) systemctl is-active --quiet "${path##*/}" || { echo "${path##*/} does not run"; exit 1; } ;;
+        *.timer) systemctl is-active --quiet "${path##*/}" || { echo "${path##*/} is inactive"; exit 1; } ;;
         esac
     fi
     shift 2

@@ -10,6 +10,6 @@ fi
 inode_and_birth=$(stat -c '%i %W' "$member/snap/db" 2>/dev/null) || exit 0
 # The file `staged` lists the inode, birth time, size and path of each restored file.
 if grep -qs "^$inode_and_birth .* \./snap/db\$" "$state/$undone/staged"; then
-    echo "$member is what run $undone has restored"
+    echo "$member is the data that run $undone restored"
     exit 1
 fi

@@ -59,12 +59,12 @@ members_of_others() { # Prints a line of JSON for each member, as listed by the 
     done
     return 1
 }
-members=$(members_of_others) || { echo "none of the others lists the members"; exit 1; }
+members=$(members_of_others) || { echo "cannot get the member list from any other member"; exit 1; }
 cluster=$(echo "$members" | format_members)
 cluster=${cluster%,} # without the trailing comma
 case ,$cluster, in # With a comma at both ends, one pattern matches an entry at any position.
 *",$name=$peer_url,"*) ;;
-*) echo "the others do not list $name at $peer_url: $cluster"; exit 1 ;;
+*) echo "the other members do not list $name at $peer_url: $cluster"; exit 1 ;;
 esac
 
 set -- --name "$name" --data-dir "$data" --initial-cluster "$cluster" --initial-cluster-state existing \
@@ -104,7 +104,7 @@ until [ "$reached" -ge "$revision" ]; do
     sleep 1
     if ! kill -0 "$joining_pid" 2>/dev/null; then
         stop_etcd
-        echo "etcd ended before it had joined: its log is above"
+        echo "etcd exited before it had joined: its log is above"
         exit 1
     fi
     response=$(hashkv 0)

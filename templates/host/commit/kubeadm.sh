@@ -10,8 +10,8 @@
 systemctl enable -- "$kubelet" || exit 1 # kubeadm only starts it, and the member must survive a reboot.
 # The run has made both checks. They would reject what an interrupted attempt has left.
 if ! past_webhooks kubeadm_join --skip-phases preflight,check-etcd; then
-    complaint=$(fatal_log_line etcd "$STATE/$RUN/steps/$STEP") # kubeadm itself reports only a timeout
-    if [ -n "$complaint" ]; then printf '\n%s\n' "etcd exits (\`unlock\` gives the join up): $complaint"; fi
+    fatal_line=$(fatal_log_line etcd "$STATE/$RUN/steps/$STEP") # kubeadm itself reports only a timeout
+    if [ -n "$fatal_line" ]; then printf '\n%s\n' "etcd exits (\`unlock\` abandons the join): $fatal_line"; fi
     exit 1
 fi
 echo "done" >"$STATE/$RUN/joined.part" && publish "$STATE/$RUN/joined"

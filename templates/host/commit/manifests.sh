@@ -15,7 +15,7 @@ for file; do
         ln "$aside/$file" "$kept/$file" || exit 1
         sync "$kept" "${kept%/*}" || exit 1
     fi
-    cp -P -p "$prefix$file" "$part" || exit 1 # A symbolic link returns as a link.
+    cp -P -p "$prefix$file" "$part" || exit 1 # A symbolic link is restored as a link.
     sync "$part" || exit 1
     mv -f "$part" "$aside/$file" || exit 1
     sync "$aside" || exit 1

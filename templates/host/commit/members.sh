@@ -45,7 +45,7 @@ while :; do
     [ -n "$members" ] || { echo "the member at $client_url does not list its members"; exit 1; }
     old_id=$(old_member_ids)
     case $old_id in
-    *[!0-9]*) refuse "$name and $peer_url are two members: only one is to be replaced" ;; # more than one line
+    *[!0-9]*) refuse "$name and $peer_url are two members: only one can be replaced" ;; # more than one line
     esac
     if [ -n "$old_id" ]; then
         response=$(remove_member "$old_id")
@@ -55,7 +55,7 @@ while :; do
         response=$(add_member)
     fi
     tries_left=$((tries_left - 1))
-    [ "$tries_left" -gt 0 ] || { echo "the others do not add it: $response"; exit 1; }
+    [ "$tries_left" -gt 0 ] || { echo "cannot add the member: $response"; exit 1; }
     sleep 1
 done
 echo "$members"

@@ -16,7 +16,7 @@ fi
 if [ -e "$staged/member" ]; then
     if [ -e "$member" ]; then refuse "$member already exists"; fi
     if [ -n "$wal" ] && [ "$(list_restored "$staged/member" "$wal")" != "$(cat "$list")" ]; then
-        refuse "$staged and the log in $wal are not what was restored"
+        refuse "$staged and the WAL in $wal do not match the restored data"
     fi
     rename "$staged/member" "$member" || exit 1
     sync "${member%/*}" "$staged" || exit 1

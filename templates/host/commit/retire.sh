@@ -9,9 +9,9 @@ for _ in 1 2 3 4 5 6 7 8 9 10; do
     ids=$(members_json | member_ids)
     [ -n "$ids" ] || { echo "the member at $client_url does not list its members"; exit 1; }
     echo "$ids" | grep -qx "$id" || exit 0
-    if is_answering "$peer_url"; then refuse "the member at $peer_url is alive"; fi
+    if is_answering "$peer_url"; then refuse "the member at $peer_url is still running"; fi
     response=$(remove_member "$id")
     case $response in *rror*) sleep 1 ;; esac
 done
-echo "the others do not remove it: $response"
+echo "cannot remove the member: $response"
 exit 1

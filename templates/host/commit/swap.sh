@@ -4,7 +4,7 @@
 #   undone         the id of the run that is rolled back
 #   kept           where that run set the old data aside; KEPT_WAL has the old WAL
 #   aside          where the current data goes; ASIDE_WAL gets the current WAL
-#   RUN/returned   device, inode, birth time, size and path of every file that was put back, or `none`
+#   RUN/returned   device, inode, birth time, size and path of every file that was restored, or `none`
 {% include "host/lib/run/act.sh" %}
 {% include "host/lib/data/cancel_scheduled_restore.sh" %}
 {% include "host/lib/data/intact.sh" %}
@@ -29,14 +29,14 @@ swap_wal() {
     move_wal "$kept_wal" "$wal" || exit
     rmdir "$kept_wal" 2>/dev/null
     if [ "$had_data" = yes ] && ! is_intact "$kept_list" "$kept" "$wal"; then # The WAL's disk may be unmounted.
-        refuse "$kept and the log in $wal are not what was set aside"
+        refuse "$kept and the WAL in $wal do not match the data that was set aside"
     fi
 }
 
-# If there was old data but KEPT is gone, an interrupted attempt has already put it back.
+# If there was old data but KEPT is gone, an interrupted attempt has already restored it.
 if [ "$had_data" = no ] || [ -d "$kept" ]; then
     set_current_data_aside
-    # The WAL goes back before the data, because etcd cannot start on a WAL alone.
+    # The WAL is restored before the data, because etcd cannot start on a WAL alone.
     if [ -n "$wal" ]; then swap_wal; fi
 fi
 if [ -e "$data/restore.db" ]; then cancel_scheduled_restore || exit 1; fi

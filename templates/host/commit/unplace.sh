@@ -22,13 +22,13 @@ if [ -e "$member" ] && is_restored_data "$member"; then
     rename "$member" "$staged/member" || exit 1
     sync "${member%/*}" "$staged" || exit 1
 fi
-if [ -n "$wal" ]; then # The WAL goes back before the data, because etcd cannot start on a WAL alone.
+if [ -n "$wal" ]; then # The WAL is restored before the data, because etcd cannot start on a WAL alone.
     move_wal "$wal" "$staged_wal" is_restored_wal "$STATE/$undone/staged" || exit
     move_wal "$kept_wal" "$wal" || exit
     rmdir "$kept_wal" 2>/dev/null
     # After a reboot the WAL's disk may be unmounted, and without its WAL the old member would start as a different one.
     if [ -e "$kept" ] && [ -e "$list" ] && ! is_intact "$list" "$kept" "$wal"; then
-        refuse "$kept and the log in $wal are not what was set aside"
+        refuse "$kept and the WAL in $wal do not match the data that was set aside"
     fi
 fi
 for aside in "$kept" "$kept.empty"; do # KEPT.empty is an old member directory that had no files.

@@ -1,5 +1,5 @@
 # Records the pods that were made after the plan. No API server is left to make more, and etcd is about to stop. Never
-# fails: without an answer, the run stops the newer pods on every worker.
+# fails: without a response, the run stops the newer pods on every worker.
 # values: client_url client_address client_ca client_cert client_key peer_cert peer_key request
 #   request   the body of etcd's range request
 {% include "host/lib/etcd/query_client.sh" %}

@@ -34,7 +34,8 @@ if is_watcher; then
     watch_hold
     exit
 fi
-# The run does not wait for a silent worker. If this step arrives after the worker's release, nothing would end its hold.
+# The run does not wait for an unreachable worker. If this step arrives after the worker's release, nothing
+# would end its hold.
 for started in "$STATE/$RUN"/steps/api.kubelet/*/started "$STATE/$RUN"/steps/workers.restart/*/started; do
     if [ -e "$started" ]; then exit 0; fi
 done

@@ -25,7 +25,7 @@ has_data() {
 if [ ! -e "$kept" ]; then
     if ! has_data; then
         if [ -n "$wal" ] && [ -n "$(wal_files "$wal")" ]; then
-            refuse "there is a log in $wal, but no data in $member"
+            refuse "there is a WAL in $wal, but no data in $member"
         fi
         if [ -d "$member" ]; then rename "$member" "$kept.empty" || exit 1; fi
         echo none >"$list.part" && publish "$list"

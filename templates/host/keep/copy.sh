@@ -45,7 +45,7 @@ if [ ! -e "$member" ]; then # Otherwise an interrupted attempt has already made 
         rm -rf "$kept.part"
         if [ -e "$member" ]; then refuse "$member has appeared meanwhile; etcd's data is in $kept"; fi
         rename "$kept" "$member"
-        echo "the current data cannot be copied; it is back in its place"
+        echo "the current data cannot be copied; it was moved back to its original path"
         exit 1
     fi
 fi
@@ -61,5 +61,5 @@ case $(stat -c %W "$member") in
     sync "${kept%/*}" || exit 1
     ;;
 esac
-stat_files '%d %i %W %s %n' "$member" >"$list.part" || exit 1 # An incomplete list proves nothing.
+stat_files '%d %i %W %s %n' "$member" >"$list.part" || exit 1 # An incomplete list cannot be trusted.
 sync "$list.sums" && publish "$list" && rm -f "$list.inode"

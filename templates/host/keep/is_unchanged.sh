@@ -2,4 +2,4 @@
 # values: state run kept [kept_wal]
 {% include "host/lib/data/intact.sh" %}
 [ -d "$kept" ] || { echo "$kept is gone"; exit 1; }
-is_intact "$state/$run/kept" "$kept" "$kept_wal" || { echo "$kept is no longer what was kept"; exit 1; }
+is_intact "$state/$run/kept" "$kept" "$kept_wal" || { echo "$kept has changed since it was set aside"; exit 1; }

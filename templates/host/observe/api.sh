@@ -37,7 +37,7 @@ if [ -z "$problem" ]; then
     list_nodes
     if is_tls_error $?; then # TLS also fails if the server exits during the handshake, so try again.
         list_nodes
-        if is_tls_error $?; then problem="$kubeconfig does not fit the API server's certificate"; fi
+        if is_tls_error $?; then problem="$kubeconfig does not match the API server's certificate"; fi
     fi
     case $(tail -n 1 "$folder/nodes") in 401 | 403) problem="the user of $kubeconfig may not list nodes" ;; esac
     if [ "$(tail -n 1 "$folder/nodes")" = 403 ]; then printf %s "$problem" | fact forbidden; fi

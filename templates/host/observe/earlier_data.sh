@@ -3,7 +3,7 @@
 # values: data member prefix [uid] [revision] [cluster_ca] [own_url]
 # values: client_url client_address client_ca client_cert client_key peer_cert peer_key
 #   uid        the UID of the member's kube-system namespace; a database that has it is only a copy
-#   revision   the revision from which to search the history backwards, if the member serves
+#   revision   the revision from which to search the history backwards, if the member is healthy
 #   cluster_ca the file with the CA of the API server's clients
 #   own_url    the member's peer URL, unless it is etcd's default
 {% include "host/lib/facts/facts.sh" %}
@@ -23,7 +23,7 @@ unmounted_disks() { # Prints the configured mount points at or above MEMBER on w
 contains() { grep -qzaF -e "$2" "$1"; } # FILE TEXT: -z keeps a long run of empty pages from being one line in memory.
 
 # whose DATABASE: prints `ours`, `other` or `unknown`. Kubernetes keeps its CA in ConfigMaps. A database that shows no
-# certificate at all is judged by its list of members.
+# certificate at all is identified by its list of members.
 whose() {
     # The last whole line of a certificate is part of its signature.
     signature=$(grep -E '^[A-Za-z0-9+/]{64}$' "$cluster_ca" 2>/dev/null | tail -n 1)
@@ -39,7 +39,7 @@ whose() {
 }
 
 # other_databases: prints the time of the last write, the owner and the directory of each unused database.
-# While the member serves, what a run has set aside does not count: it was replaced on purpose.
+# While the member is healthy, what a run has set aside does not count: it was replaced on purpose.
 # Any user can write to /tmp, so a database counts only if root or the owner of etcd's data owns it.
 other_databases() {
     owner=$(stat -c %u "$data" 2>/dev/null)
@@ -67,7 +67,7 @@ count_at() { # REVISION: prints the number of keys. Fails if the revision is com
     esac
 }
 # last_drop: prints `REVISION BEFORE AFTER` for a revision at which the number of keys fell sharply, if there is one.
-# It goes back in growing steps until there were far more keys, or until the history ends, and then bisects.
+# It searches backwards in growing steps until there were far more keys, or until the history ends, and then bisects.
 last_drop() {
     newer=$revision step=1
     after=$(count_at "$newer") || return 0

@@ -1,4 +1,4 @@
-# Reports where the cluster's ENDPOINT leads from this host, and whether an API server answers there or at one of the
+# Reports where the cluster's ENDPOINT leads from this host, and whether an API server responds there or at one of the
 # URLS. Sends no credentials, and changes nothing.
 # values: endpoint [kubeconfig] urls...
 #   kubeconfig   on a worker, kubelet's own, whose server counts instead of ENDPOINT

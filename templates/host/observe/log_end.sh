@@ -3,6 +3,6 @@
 {% include "host/lib/facts/maybe_gzip.sh" %}
 last=
 for file in "$wal"/*.wal; do last=$file; done # The names sort by age.
-[ -s "$last" ] || { echo "there is no log in $wal"; exit 1; }
+[ -s "$last" ] || { echo "there is no WAL in $wal"; exit 1; }
 echo "${last##*/}"
 maybe_gzip "$last"

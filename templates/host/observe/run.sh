@@ -1,5 +1,5 @@
-# Reports which run has claimed the host, and the state of each step of the run with the id RUN. Without RUN,
-# reports the steps of the run that has the claim. Changes nothing.
+# Reports which run has locked the host, and the state of each step of the run with the id RUN. Without RUN,
+# reports the steps of the run that holds the lock. Changes nothing.
 # values: state [run]
 {% include "host/lib/run/forget.sh" %}
 {% include "host.sh" %}
@@ -8,7 +8,7 @@
 run_facts "$state"
 if [ -z "$run" ] && [ -e "$state/claim" ]; then
     run=$(cat "$state/claim")
-    run=${run#*\"run\":\"} # the claim's JSON from the run's id on
+    run=${run#*\"run\":\"} # the lock's JSON from the run's id on
     run=${run%%\"*} # only the id
 fi
 if [ -z "$run" ] || [ ! -d "$state/$run" ]; then exit 0; fi

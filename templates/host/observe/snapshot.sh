@@ -6,7 +6,7 @@ folder=$(mktemp -d /var/tmp/orchestrator.XXXXXX) || exit 1 # /tmp is often held 
 trap 'rm -rf -- "$folder"' EXIT
 trap 'exit 1' HUP INT TERM PIPE
 if ! try_etcdctls snapshot save "$folder/db" >/dev/null 2>&1; then
-    echo "neither the gateway nor an etcdctl gets one from $client_url" >&2
+    echo "neither the gateway nor etcdctl could get a snapshot from $client_url" >&2
     exit 1
 fi
 cat "$folder/db"

@@ -26,9 +26,9 @@ case $file in /*) ;; *) file=$home/$file ;; esac # A relative path starts at the
 if [ -z "$settings" ]; then
     echo "closed its sshd's settings cannot be read"
 elif [ "$(setting pubkeyauthentication)" != yes ] || [ "$(setting authorizedkeysfile)" = none ]; then
-    echo "closed its sshd takes no keys from files"
+    echo "closed its sshd does not read authorized keys from files"
 elif "$sshd" -V 2>&1 | grep -qE 'OpenSSH_([1-6]\.|7\.[0-6])'; then # The temporary key needs `expiry-time` (sshd(8)).
-    echo "closed its sshd is older than 7.7, and lets no key expire"
+    echo "closed its sshd is older than 7.7, and does not support key expiry"
 elif [ "$(setting forcecommand)" != none ]; then
     echo "closed its sshd has a ForceCommand"
 else

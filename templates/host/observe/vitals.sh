@@ -6,7 +6,7 @@
 #   wal      the directory of the WAL, if the member responds
 #   port     the API server's port, if it is to be tested
 #   peers    lines of `URL ADDRESS [expected]`; an expected peer is known to listen
-#   prefix   the prefix of the API server's keys, if the member serves
+#   prefix   the prefix of the API server's keys, if the member is healthy
 #   lease_prefix  the same prefix, on the one host that reads the API servers' leases
 #   member   etcd's directory, if an etcdctl is to be found
 {% include "host/lib/facts/facts.sh" %}

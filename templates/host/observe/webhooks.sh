@@ -1,4 +1,4 @@
-# Reports which of the webhooks' URLS answer this host, and whether it has kubectl. Changes nothing.
+# Reports which of the webhooks' URLS respond to this host, and whether it has kubectl. Changes nothing.
 # values: urls...
 {% include "host/lib/facts/facts.sh" %}
 {% include "host/lib/kubernetes/answers_tls.sh" %}

@@ -28,7 +28,10 @@ done
 [ ! -e "$STATE/claim" ] || { echo "this host is $(describe_holder "$STATE/claim")"; exit 1; }
 find_server "$folder" "$member"
 case $version in
-3.[0-3].* | 3.4.[0-3]) echo "etcd $version cannot rehearse: name the directory of 3.4.4 or newer with --etcd"; exit 1 ;;
+3.[0-3].* | 3.4.[0-3])
+    echo "etcd $version is too old to rehearse: pass the directory of 3.4.4 or newer with --etcd"
+    exit 1
+    ;;
 esac
 began=$(uptime_s) peer=unix://peer:0
 single_member="--name rehearsal --data-dir data --initial-cluster rehearsal=$peer --initial-advertise-peer-urls $peer"
@@ -49,7 +52,7 @@ if [ -n "$resources" ]; then
         echo "$served $(uptime_s) $(cat api.version)"
         for resource in $resources; do count_objects "$resource"; done
     } >"../steps/rehearse.serve/$ATTEMPT/listed"
-    [ "$(api_request /livez/etcd)" = ok ] || { echo "kube-apiserver or etcd has ended early: out of memory, or of time"; exit 1; }
+    [ "$(api_request /livez/etcd)" = ok ] || { echo "kube-apiserver or etcd exited early: out of memory, or timed out"; exit 1; }
 fi
 echo "$began $restored $served $version"
 echo "$response"

@@ -11,9 +11,9 @@ if [ ! -e "$kept" ]; then # An interrupted attempt has already removed the data.
     rm -rf ${kept_wal:+"$kept_wal"}
     exit
 fi
-[ -d "$member" ] || refuse "$member is gone, and $kept is what is left of it"
+[ -d "$member" ] || refuse "$member is gone, and $kept is the only remaining copy"
 is_intact "$STATE/$undone/kept" "$kept" "$kept_wal" ||
-    refuse "$kept has changed since it was set aside: check it, then remove it by hand"
+    refuse "$kept has changed since it was set aside: check it, then remove it manually"
 # Rename first: half-deleted data would look changed to the next attempt.
 mv "$kept" "$kept.part" || exit 1
 sync "${kept%/*}" || exit 1

@@ -4,7 +4,7 @@ pull() { # IMAGE
     case $runtime in
     crio | cri-o) crictl -r unix:///run/crio/crio.sock pull "$1" ;;
     containerd)
-        if command -v crictl >/dev/null; then # Unlike ctr, it uses the mirrors and logins that kubelet would.
+        if command -v crictl >/dev/null; then # Unlike ctr, it uses the mirrors and credentials that kubelet would.
             crictl -r unix:///run/containerd/containerd.sock pull "$1"
         else
             ctr --namespace k8s.io images pull "$1" >/dev/null

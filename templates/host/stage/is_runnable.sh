@@ -3,5 +3,5 @@
 #   owner     `UID:GID MODE LABEL` of the member directory; only UID:GID is used
 #   runs_as   `UID:GID` of etcd's service
 {% include "host/lib/etcd/as_etcd.sh" %}
-[ -x "$program" ] || { echo "$program is not a program"; exit 1; }
+[ -x "$program" ] || { echo "$program is not executable"; exit 1; }
 as_etcd "$program" "${owner%% *}" "$runs_as" "$peer_key"

@@ -3,7 +3,7 @@
 # values: tool snapshot [urgent] [flag] [bump] staged [staged_wal] name cluster token peer_url owner
 # values: [client_url] [client_address] client_ca client_cert client_key peer_cert peer_key
 #   tool         etcdutl or etcdctl
-#   urgent       not empty to run at normal priority: nothing serves, and crashing services would starve the restore
+#   urgent       not empty to run at normal priority: etcd is down, and crashing services would starve the restore
 #   flag         an extra flag for the tool, such as --skip-hash-check
 #   cluster      the new cluster's --initial-cluster; TOKEN is its --initial-cluster-token
 #   bump         how much to raise the revision, if at all; all lower revisions are marked as compacted
@@ -55,12 +55,12 @@ give_up() {
     echo "$1"
     exit 1
 }
-trap 'give_up "stopped from outside"' TERM
+trap 'give_up "terminated by SIGTERM"' TERM
 missed=0
 while [ -n "$leader" ] && kill -0 "$tool_pid" 2>/dev/null; do
     sleep 1
     if [ "$(current_leader)" = "$leader" ]; then missed=0; else missed=$((missed + 1)); fi
-    [ "$missed" -lt 3 ] || give_up "stopped: the live etcd has lost its leader meanwhile, and needs the machine for itself"
+    [ "$missed" -lt 3 ] || give_up "stopped: the live etcd has lost its leader, and needs this machine's resources"
 done
 wait "$tool_pid" || give_up "etcd's tool could not restore the snapshot"
 
@@ -70,20 +70,20 @@ if [ -n "$wal" ] && lacks_wal_option; then
 fi
 if [ -n "$wal" ]; then restored_wal=$wal.part; else restored_wal=$member/wal; fi
 for file in "$member/snap/db" "$restored_wal"/*.wal; do
-    [ -s "$file" ] || give_up "the tool has left no $file"
+    [ -s "$file" ] || give_up "the tool did not create $file"
 done
 set -f # No globbing: the SELinux label is `?` if there is none.
 set -- $owner
 set +f
 user=$1 mode=$2 label=${3:-?}
-chown -R "$user" "$member" ${wal:+"$wal.part"} || give_up "cannot give the folder to $user"
-chmod "$mode" "$member" ${wal:+"$wal.part"} || give_up "cannot give the folder to $user"
+chown -R "$user" "$member" ${wal:+"$wal.part"} || give_up "cannot change the directory's owner to $user"
+chmod "$mode" "$member" ${wal:+"$wal.part"} || give_up "cannot change the directory's mode to $mode"
 if [ "$label" != '?' ]; then
-    chcon -R "$label" "$member" ${wal:+"$wal.part"} || give_up "cannot label the folder $label"
+    chcon -R "$label" "$member" ${wal:+"$wal.part"} || give_up "cannot set the directory's SELinux label to $label"
 fi
 sync_program=sync # find cannot call the shell function that avoids uutils' sync.
 if command -v gnusync >/dev/null; then sync_program=gnusync; fi
-find "$staged.part" ${wal:+"$wal.part"} -exec "$sync_program" {} + || give_up "what was restored cannot be written to the disk"
+find "$staged.part" ${wal:+"$wal.part"} -exec "$sync_program" {} + || give_up "the restored data cannot be written to the disk"
 for directory in "$staged" ${wal:+"$wal"}; do
     mv "$directory.part" "$directory" || exit 1
     sync "${directory%/*}" || exit 1

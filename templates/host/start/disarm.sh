@@ -2,7 +2,7 @@
 # newer writes.
 # values: data kept peer_url peer_address peer_ca peer_cert peer_key
 #   kept   where the old data was set aside
-# The file is renamed only while the member serves. A host that has rebooted since its data was verified may be
+# The file is renamed only while the member responds. A host that has rebooted since its data was verified may be
 # restoring again, and the rename would leave it with half of the data.
 {% include "host/lib/run/act.sh" %}
 {% include "host/lib/etcd/query_peer.sh" %}

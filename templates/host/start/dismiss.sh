@@ -7,9 +7,9 @@ for _ in 1 2 3 4 5; do
     listed=$(echo "$members" | grep -F "\"$peer_url\"") || exit 0
     case $listed in
     *'"isLearner":true'*) response=$(remove_member "$(echo "$listed" | member_ids)") ;;
-    *) refuse "the member at $peer_url votes" ;;
+    *) refuse "the member at $peer_url is a voting member" ;;
     esac
     sleep 1
 done
-echo "the others do not remove it: $response"
+echo "cannot remove the member: $response"
 exit 1

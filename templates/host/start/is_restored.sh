@@ -24,7 +24,7 @@ printf %s "$response" | fact hashkv
 case $response in
 '' | *'"hash":'*) ;; # No response, or a hash. Do not hash twice: it costs the member a second or more per GB.
 *)
-    # etcd refuses REVISION if it is compacted, even if it is still the newest, as on a quiet cluster. So ask for
+    # etcd refuses REVISION if it is compacted, even if it is still the newest, as on a quiet cluster. So request
     # revision 0, which means the newest.
     latest=$(hashkv 0)
     hashkv_round "$latest"

@@ -26,7 +26,7 @@ save_first_snapshot() {
     fi
     rm -f "$first.part"
 }
-record_first_hash() { # Gives up when the revision has been compacted, or after ten minutes.
+record_first_hash() { # Stops when the revision has been compacted, or after ten minutes.
     tries_left=570
     while [ "$tries_left" -gt 0 ]; do
         response=$(hashkv "$revision" | tail -n 1)
@@ -36,7 +36,7 @@ record_first_hash() { # Gives up when the revision has been compacted, or after 
         fi
         case $response in
         *'"hash":'*) save_response; return ;;
-        *compacted*) # etcd reports this even if the compacted revision is still the newest, so ask for the newest (0).
+        *compacted*) # etcd reports this even if the compacted revision is still the newest, so request the newest (0).
             response=$(hashkv 0 | tail -n 1)
             case $response in
             *"\"revision\":$revision"[,\}]*) save_response; return ;; # The newest revision is exactly REVISION.

@@ -1,4 +1,4 @@
-# Empties a machine whose join, the run with the id UNDONE, was given up. Renames the PATHS that kubeadm has written.
+# Empties a machine whose join, the run with the id UNDONE, was abandoned. Renames the PATHS that kubeadm has written.
 # values: undone kubelet member paths...
 {% include "host/lib/services/processes.sh" %}
 # A kubelet that has never reached an API server does not stop a pod when its manifest disappears.

@@ -1,4 +1,4 @@
-# Exits 0 if the pods of this worker are ready, 1 if some are not, and 2 if the API server cannot be asked.
+# Exits 0 if the pods of this worker are ready, 1 if some are not, and 2 if the API server cannot be queried.
 # values: private node kubeconfig since [only] [kubelet]
 #   kubelet   its unit, if api.relist has restarted it
 #   only      a file with UIDs. If it exists, the other pods are not waited for.
@@ -8,8 +8,8 @@
 {% include "host/lib/kubernetes/as_kubelet.sh" %}
 {% include "host/lib/kubernetes/kubelet_exits.sh" %}
 if kubelet_exits "$kubelet" "$private/steps/api.relist"; then exit 1; fi
-[ -n "$kubeconfig$(running_pods)" ] || exit 0 # This kubelet has neither a login nor pods.
-bound=$(list_bound_pods "$private") || { echo "kubelet's login cannot list its pods"; exit 2; }
+[ -n "$kubeconfig$(running_pods)" ] || exit 0 # This kubelet has neither credentials nor pods.
+bound=$(list_bound_pods "$private") || { echo "kubelet's credentials cannot list its pods"; exit 2; }
 # A pod keeps its old status until kubelet reports. A fresh status names containers that run on this host.
 running=$(containers_of_pods | cut -d ' ' -f 4 | tr '\n' ' ')
 uids=all

@@ -39,7 +39,7 @@ else
     if [ -e "${restarts%/steps/*}/kubelet.fresh" ]; then began=0; fi # It restarted earlier, or needs no restart.
     pid=$(systemctl show --property=MainPID -- "$kubelet")
     if ! since=$(start_ticks "${pid#*=}") || ! is_after_step "$since"; then # `pid` is MainPID=NUMBER.
-        echo "$kubelet is not back yet"
+        echo "$kubelet has not restarted yet"
         exit 1
     fi
 fi

@@ -88,7 +88,7 @@ def test_every_object_is_listed(folder: Path, tmp_path: Path) -> None:
 def test_encrypted_objects_need_the_masters_configuration(folder: Path, tmp_path: Path) -> None:
     ended = rehearse(folder, tmp_path / "home")
     assert ended.returncode == 64
-    assert "encrypted with aescbc key1: name the masters' configuration with --encryption-config" in ended.stderr
+    assert "encrypted with aescbc key1: pass the masters' configuration with --encryption-config" in ended.stderr
 
 
 def test_nothing_is_left_if_the_command_is_killed(folder: Path, tmp_path: Path) -> None:

@@ -163,7 +163,7 @@ def test_only_the_new_masters_writes_pass_and_only_while_its_step_runs(plane, ho
         ready = json.dumps({"status": {"conditions": [{"type": "Ready", "status": "True"}]}})
         for name in ("node/new-1", "pod/plugin"):
             plane.kubectl("patch", name, *kubelet, "--subresource=status", "--patch", ready)
-        assert "does not reach every webhook" in running.result(CHANGE_S).stdout
+        assert "cannot reach every webhook" in running.result(CHANGE_S).stdout
     assert webhooks(plane) == before
 
 

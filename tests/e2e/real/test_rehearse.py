@@ -23,4 +23,4 @@ def test_binary_merely_named_kube_apiserver_is_not_run(scene, laptop):
         ended = laptop.run("rehearse", scene.backup, "-i", real.inventory, *options)
     finally:
         real.machines.exec(host, ["systemctl", "stop", "impostor"])
-    assert (ended.code, "no API server of this host runs as root" in ended.error) == (3, True), ended
+    assert (ended.code, "no API server on this host runs as root" in ended.error) == (3, True), ended

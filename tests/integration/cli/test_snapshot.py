@@ -116,7 +116,7 @@ def test_encrypted_file_needs_identity(path: Path, tmp_path: Path) -> None:
     compress_and_encrypt(file, make_codec_options("", [recipient]))
     refused = orchestrator("verify", file)
     assert refused.code == 64
-    assert f"error: {file} is encrypted: name the file with your secret key, with --identity FILE" in refused.err
+    assert f"error: {file} is encrypted: pass your secret key with --identity FILE" in refused.err
     assert document("verify", file, "--identity", key)["is_whole"]
 
 

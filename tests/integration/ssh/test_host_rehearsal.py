@@ -90,7 +90,7 @@ def test_rehearsal_on_host_matches_snapshot(site: Site, snapshot: Path) -> None:
 def test_snapshot_is_not_sent_to_host_without_etcd(site: Site, snapshot: Path) -> None:
     result = site.run(snapshot)
     assert result.returncode == 3, result.stderr
-    assert "cannot rehearse on worker-1: there is no etcd with its restore tool here" in result.stderr
+    assert "cannot rehearse on worker-1: cannot find etcd and its restore tool on this host" in result.stderr
     assert site.leftovers == set()
 
 

@@ -234,7 +234,7 @@ def test_only_readiness_is_queried_without_kubeconfig(host: FakeHost, server: Se
 
 def test_kubeconfig_of_another_cluster_is_not_used(host: FakeHost, server: Server) -> None:
     path = kubeconfig(host, server.pki, ca="stranger")
-    assert query_api(host, server, path).unasked == f"{path} does not fit the API server's certificate"
+    assert query_api(host, server, path).unasked == f"{path} does not match the API server's certificate"
 
 
 def test_kubeconfig_with_two_users_is_not_used(host: FakeHost, server: Server) -> None:
@@ -263,7 +263,7 @@ def test_token_is_used_but_never_passed_as_argument(host: FakeHost, server: Serv
 @pytest.mark.parametrize(
     ("lines", "reason"),
     [
-        (("exec:", "  command: aws"), "gets its login from a program (exec), which is not run"),
+        (("exec:", "  command: aws"), "gets its credentials from a program (exec), which is not run"),
         (("username: a", "password: b"), "has neither a client certificate nor a token"),
         (
             (f"token: {TOKEN}", "insecure-skip-tls-verify: true"),

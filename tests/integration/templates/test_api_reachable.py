@@ -59,10 +59,10 @@ def ask(pods: Pods, kubeconfig: object) -> Answer:
         ("200/401", CERTIFICATE, 0, ""),
         ("404/401", CERTIFICATE, 0, ""),
         ("500/200", CERTIFICATE, 1, "is not ready (HTTP 500)"),
-        ("401/200", CERTIFICATE, 1, "rejects kubelet's login"),
+        ("401/200", CERTIFICATE, 1, "rejects kubelet's credentials"),
         ("401/200", PROGRAM, 0, ""),
         ("200/500", PROGRAM, 1, "is not ready"),
-        ("200/401", PROGRAM, 2, "needs a login"),
+        ("200/401", PROGRAM, 2, "needs credentials"),
     ],
 )
 def test_server_must_be_ready_and_accept_kubelet(

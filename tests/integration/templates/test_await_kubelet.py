@@ -39,7 +39,7 @@ def test_pod_is_stopped_past_the_limit_without_a_second_signal(pods: Pods) -> No
     pods.run(1, "web", until_signal(f"echo >>{signals}"), **SHORT_GRACE)
     pods.host.program("journalctl", f"echo 'StopContainer for {1:064x} with timeout 30'")
     log = pods.restart(patience_s=1, newer="00000001")
-    assert log.splitlines()[0].startswith("kubelet has not ended these newer pods within 2 s")
+    assert log.splitlines()[0].startswith("kubelet did not terminate these newer pods within 2 s")
     assert pods.alive == [False]
     assert not signals.exists()
     assert pods.unit_changes == ["stop", "restart"]
@@ -79,4 +79,4 @@ def test_plugin_restarts_while_other_pods_wait_for_it(pods: Pods) -> None:
     pods.directory(2).mkdir(parents=True)
     os.utime(pods.directory(2), (AFTER_RUN, AFTER_RUN))
     log = pods.restart(patience_s=10, newer="00000001")
-    assert log.splitlines() == [f"restarting pod {UID.format(2)}, a plugin that the restore has brought back"]
+    assert log.splitlines() == [f"restarting pod {UID.format(2)}, a plugin that the restore recreated"]

@@ -72,7 +72,7 @@ def test_nothing_is_scheduled_while_etcd_runs(host: FakeHost) -> None:
     host.hold()
     with locked_database(host.member):
         result = schedule(host)
-    assert (result.returncode, result.stdout) == (3, f"refused: an etcd runs on {host.member}\n")
+    assert (result.returncode, result.stdout) == (3, f"refused: etcd is running on {host.member}\n")
     assert host.calls == []
 
 
@@ -113,7 +113,7 @@ def test_damaged_safety_snapshot_is_discarded(host: FakeHost) -> None:
         result = take_safety_snapshot(host, damaged)
         assert (result.returncode, result.stdout) == (
             1,
-            "the safety snapshot is damaged: its sha256 trailer does not fit\n",
+            "the safety snapshot is damaged: its sha256 trailer does not match\n",
         )
         assert not (host.folder / "safety.db").exists()
     assert take_safety_snapshot(host, INTACT).returncode == 0  # a later attempt can succeed

@@ -72,7 +72,7 @@ def test_old_data_returns_only_after_etcd_has_stopped(host: FakeHost, volume: Vo
     old = tree(host.member)
     volume.restore()
     with locked_database(host.member):
-        volume.assert_refused(script, f"an etcd runs on {host.member}")
+        volume.assert_refused(script, f"etcd is running on {host.member}")
     assert volume.act(script).returncode == 0
     assert tree(host.member) == old
 

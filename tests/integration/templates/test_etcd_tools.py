@@ -123,7 +123,7 @@ def test_binary_writable_by_others_never_runs(host: FakeHost, tmp_path: Path, un
     copy = host.folder / "etcdutl"
     result = host.act("stage/tool.sh", place="host", path=program, version="9.9.9", copy=copy)
     assert result.returncode == 1
-    assert "others can change it" in result.stdout
+    assert "other users can change it" in result.stdout
     assert not copy.exists()
     assert not ran.exists()
 

@@ -241,7 +241,7 @@ def test_ready_api_server_needs_its_controllers(client_host: FakeHost, server: S
         client_host.look("api/is_ready.sh", **api, controller_units="kube-controller-manager.service").returncode == 0
     )
     result = client_host.look("api/is_ready.sh", **api, controller_units="a.service kube-scheduler.service")
-    assert (result.returncode, result.stdout) == (1, "kube-scheduler.service does not run\n")
+    assert (result.returncode, result.stdout) == (1, "kube-scheduler.service is not running\n")
 
 
 def test_api_server_is_ready_on_any_address(client_host: FakeHost, server: Server) -> None:

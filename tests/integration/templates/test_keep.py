@@ -110,7 +110,10 @@ def test_old_data_is_put_back_if_copy_fails(host: FakeHost) -> None:
     before = tree(host.member)
     host.program("cp", '/bin/cp "$@"; exit 1')  # as if the disk is full
     result = keep(host)
-    assert (result.returncode, result.stdout) == (1, "the current data cannot be copied; it is back in its place\n")
+    assert (result.returncode, result.stdout) == (
+        1,
+        "the current data cannot be copied; it was moved back to its original path\n",
+    )
     assert tree(host.member) == before
     assert sorted(host.root.glob("data.kr-*")) == []
     assert not is_kept(host)
@@ -150,7 +153,7 @@ def test_nothing_is_copied_while_etcd_runs(host: FakeHost) -> None:
     host.hold()
     with locked_database(host.member):
         result = keep(host)
-    assert (result.returncode, result.stdout) == (3, f"refused: an etcd runs on {host.member}\n")
+    assert (result.returncode, result.stdout) == (3, f"refused: etcd is running on {host.member}\n")
     assert not kept(host).exists()
     assert keep(host).returncode == 0
 

@@ -133,7 +133,7 @@ def test_old_etcd_confirms_a_replay(host: FakeHost, member: Member, old: Tools, 
     replayed = tmp_path / "replayed.db"
     options = ("--wal", host.member / "wal", "--at", "113", "--etcd", old.etcd, "--to", replayed)
     result = orchestrator("replay", backup, *options)
-    assert "has replayed to the same HashKV" in " ".join(result.out.split()), result
+    assert "replayed to the same HashKV" in " ".join(result.out.split()), result
     assert open_snapshot(replayed).facts.live_keys == expected.live_keys
 
 
@@ -173,4 +173,4 @@ def test_scheduled_backup_is_described_and_verified(host: FakeHost, member: Memb
 def test_rehearsal_refuses_by_name(member: Member, old: Tools, tmp_path: Path) -> None:
     backup = snapshots.save(member, tmp_path / "backup.db", old)
     result = run_forked(("rehearse", backup, "--etcd", old.etcd.parent))
-    assert "cannot rehearse" in result.err, result
+    assert "too old to rehearse" in result.err, result

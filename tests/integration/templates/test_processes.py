@@ -98,7 +98,10 @@ def stop_processes(host: FakeHost, **values: object) -> ScriptResult:
 def test_process_without_listening_socket_is_alive(isolated: FakeHost, start: Start, words: tuple[str, ...]) -> None:
     process = start(*words)
     name = f"kube-{words[-1].removeprefix('kube-')}"
-    assert (is_quiet(isolated).returncode, is_quiet(isolated).stdout) == (1, f"{name} (pid {process.pid}) is alive\n")
+    assert (is_quiet(isolated).returncode, is_quiet(isolated).stdout) == (
+        1,
+        f"{name} (pid {process.pid}) is still running\n",
+    )
     process.terminate()
     process.wait(20)
     assert (is_quiet(isolated).returncode, is_quiet(isolated).stdout) == (0, "")
@@ -148,7 +151,7 @@ def test_hanging_process_gets_second_signal(isolated: FakeHost, start: Start) ->
     started_at = time.monotonic()
     result = stop_processes(isolated)
     assert (result.returncode, process.wait(20)) == (0, 0)
-    assert result.stdout == f"kube-apiserver (pid {process.pid}) did not end within 1 s: SIGTERM\n"
+    assert result.stdout == f"kube-apiserver (pid {process.pid}) did not exit within 1 s: SIGTERM\n"
     assert time.monotonic() - started_at > 0.5
 
 
@@ -166,7 +169,7 @@ def test_api_server_that_has_closed_its_port_gets_second_signal_sooner(
         result = isolated.act("stop/processes.sh", seconds=seconds, port=port)
         other.kill()
     assert (result.returncode, process.wait(20)) == (0, 0)
-    reason = "did not end within 2 s" if listens else "has closed its port, but did not end"
+    reason = "did not exit within 2 s" if listens else "has closed its port, but did not exit"
     assert result.stdout == f"kube-apiserver (pid {process.pid}) {reason}: SIGTERM\n"
 
 
@@ -182,8 +185,8 @@ def test_process_that_ignores_signals_is_killed(isolated: FakeHost, start: Start
     assert [process.wait(20) for process in processes] == [-signal.SIGKILL] * 2
     assert result.returncode == 0
     for process, name in zip(processes, ("kube-apiserver", "kube-scheduler"), strict=True):
-        assert f"{name} (pid {process.pid}) did not end within 1 s: SIGTERM\n" in result.stdout
-        assert f"{name} (pid {process.pid}) did not end within 2 s: SIGKILL\n" in result.stdout
+        assert f"{name} (pid {process.pid}) did not exit within 1 s: SIGTERM\n" in result.stdout
+        assert f"{name} (pid {process.pid}) did not exit within 2 s: SIGKILL\n" in result.stdout
 
 
 @pytest.mark.parametrize("kubelet", ["active", "inactive"])
@@ -193,7 +196,7 @@ def test_script_sends_first_signal_if_kubelet_is_down(isolated: FakeHost, start:
     result = stop_processes(isolated, ender="kubelet.service")
     assert (result.returncode, process.wait(20)) == (0, 0)
     reason = (
-        "did not end within 1 s" if kubelet == "active" else "will not be stopped by kubelet.service, which is down"
+        "did not exit within 1 s" if kubelet == "active" else "will not be stopped by kubelet.service, which is down"
     )
     assert result.stdout == f"kube-apiserver (pid {process.pid}) {reason}: SIGTERM\n"
 
@@ -206,7 +209,7 @@ def test_etcd_is_identified_by_its_open_database(isolated: FakeHost, start: Star
     other.write_bytes(b"")
     ours, theirs = start("etcd", trap=f"exec 7<>{link}"), start("etcd-events", trap=f"exec 7<>{other}")
     result = isolated.look("down/is_down.sh", member=isolated.member, sockets=NOWHERE)
-    assert (result.returncode, result.stdout) == (1, f"an etcd is alive on {isolated.member}\n")
+    assert (result.returncode, result.stdout) == (1, f"etcd is still running on {isolated.member}\n")
     isolated.program("systemctl", "exit 3")
     result = isolated.act("down/processes.sh", member=isolated.member, seconds=1, ender="kubelet.service")
     assert (result.returncode, ours.wait(20), theirs.poll()) == (0, -signal.SIGTERM, None)
@@ -228,6 +231,6 @@ def test_containerd_is_asked_by_component_only_if_one_runs(
     shell = (*nsenter, *own_run, *host.shell)
     result = is_quiet(replace(host, shell=shell))
     if state == "RUNNING":
-        assert (result.returncode, result.stdout) == (1, f"kube-scheduler (pid {process.pid}) is alive\n")
+        assert (result.returncode, result.stdout) == (1, f"kube-scheduler (pid {process.pid}) is still running\n")
     else:
         assert (result.returncode, len(host.calls)) == (0, 2)

@@ -62,14 +62,17 @@ def test_binaries_for_another_platform_are_refused(host: FakeHost) -> None:
     (host.folder / "etcd").write_bytes(b"\xcf\xfa\xed\xfe a program for a Mac")
     ready = prepare(host, *names)
     assert ready.returncode == 1
-    assert ready.stdout.startswith("the programs in --etcd do not run here: take those for Linux ")
+    assert ready.stdout.startswith("the binaries in --etcd do not run here: use binaries built for Linux ")
 
 
 @ONE_SHELL
 def test_binaries_of_earlier_rehearsal_are_not_used(host: FakeHost) -> None:
     upload_binaries(host)
     ready = prepare(host)
-    assert (ready.returncode, ready.stdout.partition(":")[0]) == (1, "there is no etcd with its restore tool here")
+    assert (ready.returncode, ready.stdout.partition(":")[0]) == (
+        1,
+        "cannot find etcd and its restore tool on this host",
+    )
     assert {path.name for path in host.folder.iterdir()} == {"run"}
 
 

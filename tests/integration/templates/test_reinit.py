@@ -39,7 +39,7 @@ def test_reinit_is_done_when_new_result_exists(host: FakeHost) -> None:
     result_file(host).write_text("reinitialize: done\n")
     assert request_reinit(host) == 0
     command_file(host).unlink()
-    assert is_reinitialized(host) == (1, f"the pod has left no new {result_file(host)}\n")
+    assert is_reinitialized(host) == (1, f"the pod has not written a new {result_file(host)}\n")
     result_file(host).write_text("reinitialize: done\n")
     assert is_reinitialized(host) == (0, "")
 
@@ -50,20 +50,20 @@ def test_deleted_old_result_is_no_success(host: FakeHost) -> None:
     assert request_reinit(host) == 0
     command_file(host).unlink()
     result_file(host).unlink()
-    assert is_reinitialized(host) == (1, f"the pod has left no new {result_file(host)}\n")
+    assert is_reinitialized(host) == (1, f"the pod has not written a new {result_file(host)}\n")
     result_file(host).write_text("FAILED\n")
-    assert is_reinitialized(host) == (1, "the pod says: FAILED \n")
+    assert is_reinitialized(host) == (1, "the pod reports: FAILED \n")
 
 
 def test_pod_failure_is_reported(host: FakeHost) -> None:
     assert request_reinit(host) == 0
     command_file(host).unlink()
     result_file(host).write_text("reinitialize: failed, no quorum\n")
-    assert is_reinitialized(host) == (1, "the pod says: reinitialize: failed, no quorum \n")
+    assert is_reinitialized(host) == (1, "the pod reports: reinitialize: failed, no quorum \n")
     assert request_reinit(host) == 0, "a later attempt asks again"
     assert "still exists" in is_reinitialized(host)[1]
     command_file(host).unlink()
-    assert "no new" in is_reinitialized(host)[1], "the old failure must not be reported again"
+    assert "not written a new" in is_reinitialized(host)[1], "the old failure must not be reported again"
 
 
 def test_foreign_command_is_preserved(host: FakeHost) -> None:
@@ -77,7 +77,10 @@ def test_foreign_command_is_preserved(host: FakeHost) -> None:
 def test_pod_log_is_reported_while_waiting(host: FakeHost) -> None:
     host.program("docker", 'case $1 in ps) echo 4711 ;; logs) echo "leaving the cluster" ;; esac')
     assert request_reinit(host) == 0
-    assert is_reinitialized(host)[1].endswith("or is carrying it out; its log: leaving the cluster\n")
+    assert is_reinitialized(host)[1].endswith("or is still executing it; its log: leaving the cluster\n")
     command_file(host).unlink()
-    assert is_reinitialized(host)[1] == f"the pod has left no new {result_file(host)}; its log: leaving the cluster\n"
+    assert (
+        is_reinitialized(host)[1]
+        == f"the pod has not written a new {result_file(host)}; its log: leaving the cluster\n"
+    )
     assert "ps --all --quiet --filter name=k8s_etcd_k8s-etcd-" in host.calls[0]

@@ -261,7 +261,7 @@ def test_leftovers_of_join_are_removed_and_old_data_stays(host: FakeHost) -> Non
         killer.start()
         result = cluster.join(2**40)
         killer.join()
-    assert (result.returncode, "etcd ended before it had joined" in result.stdout) == (1, True), result.stdout
+    assert (result.returncode, "etcd exited before it had joined" in result.stdout) == (1, True), result.stdout
     assert list(staged_wal.glob("*.wal"))
     leftovers[1].mkdir()  # kills at other moments leave the other paths
     for path in (socket, *leftovers[3:]):
@@ -302,17 +302,17 @@ def test_failed_joins_change_nothing_and_a_removed_member_is_added(host: FakeHos
         assert cluster.join(1).returncode == 3, "its service may start"
         host.hold()
         result = cluster.join(1, others="http://127.0.0.1:1=127.0.0.1")
-        assert (result.returncode, result.stdout) == (1, "none of the others lists the members\n")
+        assert (result.returncode, result.stdout) == (1, "cannot get the member list from any other member\n")
 
         cluster.lost = Member(lost.name, lost.client_port, 1)
         result = cluster.join(1)
         assert result.returncode == 1
-        assert "the others do not list lost at http://127.0.0.1:1" in result.stdout
+        assert "the other members do not list lost at http://127.0.0.1:1" in result.stdout
         assert not host.member.exists()
 
         cluster.lost, cluster.tools = lost, Tools(etcd=Path("/bin/false"))
         result = cluster.join(1)
-        assert (result.returncode, "etcd ended before it had joined" in result.stdout) == (1, True)
+        assert (result.returncode, "etcd exited before it had joined" in result.stdout) == (1, True)
         assert not (host.folder / "joined").exists()
 
         snapshots.call(cluster.contact, "cluster/member/remove", {"ID": cluster.member_ids()[lost.peer_url]})

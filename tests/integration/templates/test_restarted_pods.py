@@ -74,7 +74,7 @@ def test_container_that_ignores_sigterm_is_killed_at_the_limit(pods: Pods) -> No
     pods.mark_started("start.lift", start_ticks(stubborn) + 1)
     log = pods.host.act("workers/pods.sh", limit_s=1).stdout
     name = f"pod {UID.format(1)}"
-    assert log.splitlines() == [f"{name} did not end within 1 s: SIGKILL"]
+    assert log.splitlines() == [f"{name} did not exit within 1 s: SIGKILL"]
     pods.started[0].wait(10)
 
 

@@ -46,7 +46,7 @@ def test_gateway_sends_complete_snapshot(host: FakeHost, tmp_path: Path) -> None
 def test_unreachable_member_leaves_no_snapshot(host: FakeHost) -> None:
     result = take_safety_snapshot(host, "http://127.0.0.1:1")
     assert result.returncode == 1
-    assert "sends no snapshot" in result.stdout
+    assert "did not send a snapshot" in result.stdout
     assert not (host.folder / "safety.db").exists()
 
 

@@ -190,7 +190,7 @@ def test_timers_are_installed_observed_and_removed(host: FakeHost) -> None:
         timers = [path.name for path in wanted if path.suffix == ".timer"]
         assert host.facts("observe/timer.sh", files=paths)["active"].split() == timers
     (units / "backup.timer.on").unlink()
-    assert "backup.timer does not run" in host.look("commit/is_timer_set.sh", files=sums).stdout
+    assert "backup.timer is inactive" in host.look("commit/is_timer_set.sh", files=sums).stdout
 
 
 def test_status_is_read_from_backup_directory(host: FakeHost, snapshot: Path) -> None:

@@ -136,7 +136,7 @@ def test_changed_kept_data_is_detected(host: FakeHost, undo: FakeHost) -> None:
     path = keep_and_restore(host)
     (path / "wal/0.wal").write_bytes(b"changed")
     result = undo.look("keep/is_unchanged.sh", state=host.state, run=host.run, kept=path)
-    assert (result.returncode, result.stdout) == (1, f"{path} is no longer what was kept\n")
+    assert (result.returncode, result.stdout) == (1, f"{path} has changed since it was set aside\n")
 
 
 # --- Abort ----------------------------------------------------------------------------------------------

@@ -264,7 +264,7 @@ def test_service_restart_is_detected_by_kubelet_start_time(host: FakeHost) -> No
     host.program("systemctl", f"echo MainPID={os.getpid()}")
     mark_started(host, BOOT, kubelet + 1)
     result = is_restarted(host, "services")
-    assert (result.returncode, result.stdout) == (1, "kubelet.service is not back yet\n")
+    assert (result.returncode, result.stdout) == (1, "kubelet.service has not restarted yet\n")
     for boot, ticks in ((BOOT, kubelet - 1), ("another-boot", kubelet + 1)):
         mark_started(host, boot, ticks)
         result = is_restarted(host, "services")

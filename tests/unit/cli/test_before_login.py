@@ -23,7 +23,7 @@ masters: {hosts: {master-1: {address: 127.0.0.1, port: 1}}}
     [
         (["plan", "--snapshot", "here.db", "--strategy", "foo"], "'foo' is not one of aided, manual"),
         (["plan", "--snapshot", "gone.db"], "cannot read the snapshot gone.db: no such file"),
-        (["plan", "--snapshot", "."], ". is a directory: name a file in it"),
+        (["plan", "--snapshot", "."], ". is a directory: specify a file in it"),
         (["restore", "--snapshot", "here.db", "--limit-rate", "abc"], "invalid rate 'abc'"),
         (["restore", "--snapshot", "here.db", "--confirm", "Prod-1"], "the cluster is prod-1, not 'Prod-1'"),
         (["restart-workers", "--restart", "foo"], "'foo' is not one of reboot, pods, services"),

@@ -56,7 +56,7 @@ class BackupDocument(_TakenDocument):
         compared: The comparison of all masters' snapshots, or null without `--all-masters`.
         secrets: The archive of the masters' configuration, certificates and keys, or null without `--with-secrets`.
         replaced: The newest earlier backup whose cluster this one has replaced; empty if there is none.
-        write_only: Whether the store has forbidden reading the backup back, so that the stored copy is not verified.
+        write_only: Whether the store denied read access to the backup, so the stored copy is not verified.
         keeps_versions: Whether the store only hides the removed backups.
         restore_blockers: What would prevent restoring this backup.
     """
@@ -89,7 +89,7 @@ class SalvageDocument(_TakenDocument):
     Attributes:
         may_be_missing: A description of the writes that the snapshot may lack. It is empty if `lost.entries` is 0.
         base: The data that the snapshot was made from.
-        unused: For each other database or backup that was tried, why it was not taken.
+        unused: For each other database or backup that was tried, why it was not used.
         replay: How the WAL was replayed onto the base, unless etcd has opened the member's data or no WAL was used.
         candidates: The masters that have data, best first.
         silent: The unreachable masters, each with the reason. They may have newer writes.

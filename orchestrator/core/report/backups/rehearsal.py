@@ -65,7 +65,10 @@ def rehearsal_lines(rehearsal: Rehearsal) -> Iterator[tuple[str, str]]:
     """Yield labelled lines with the verdict first, followed by the measurements."""
     snapshot, served = rehearsal.snapshot, rehearsal.served_hash
     if rehearsal.is_good and rehearsal.fails_rebuild:
-        yield "result", "etcd restored the file and serves exactly its content, but it cannot rebuild the masters"
+        yield (
+            "result",
+            "etcd restored the file and serves exactly its content, but the backup cannot rebuild the masters",
+        )
     elif rehearsal.is_good:
         yield "result", "good: etcd restored the file and serves exactly its content"
     elif rehearsal.is_served:
@@ -84,7 +87,7 @@ def rehearsal_lines(rehearsal: Rehearsal) -> Iterator[tuple[str, str]]:
         aided = format_duration(rehearsal.outage_s("aided"))
         yield (
             "downtime",
-            f"control plane outage of about {manual} in a real restore ({aided} if aided), on masters this fast",
+            f"control plane outage of about {manual} in a real restore ({aided} if aided), on equally fast masters",
         )
     if rehearsal.api:
         yield from _api_lines(rehearsal.api)
@@ -120,7 +123,9 @@ def rehearsal_error(address: str, rehearsal: Rehearsal) -> RefusedError | None:
         reason = "etcd does not serve the snapshot's data; take another backup"
         return RefusedError(f"{address} failed the rehearsal: {reason}")
     if rehearsal.fails_rebuild:
-        return RefusedError(f"{address} can be restored on masters that have their files, but cannot rebuild them")
+        return RefusedError(
+            f"{address} can be restored on masters that still have their files, but cannot rebuild them"
+        )
     return None
 
 
@@ -130,7 +135,7 @@ def _api_lines(api: ApiRehearsal) -> Iterator[tuple[str, str]]:
     for fault in truncate_list(api.faults):
         yield "fault", fault
     if api.unread:
-        yield "not listed", f"{join_names(api.unread)}: only a webhook of the cluster can convert them"
+        yield "not listed", f"{join_names(api.unread)}: they need a conversion webhook that runs in the cluster"
 
 
 def rehearsal_json(path: str, rehearsal: Rehearsal) -> RehearsalDocument:

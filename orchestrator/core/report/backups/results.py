@@ -55,9 +55,9 @@ class BackupResult(Summary):
         comparison: The result of comparing the masters' snapshots, if a snapshot was taken on every master.
         secrets: The archive of the masters' configuration, certificates and keys, if it was requested.
         replaced: The file of the newest earlier backup whose cluster this one has replaced; empty if there is none.
-        is_write_only: Whether the store has forbidden reading the backup back.
+        is_write_only: Whether the store denied read access to the backup.
         keeps_versions: Whether the store only hides the removed backups.
-        retention_error: Why expired backups are left. The new backup is stored nevertheless.
+        retention_error: Why expired backups were not deleted. The new backup is stored nevertheless.
         restore_blockers: What would prevent restoring this backup.
         is_in_sudo_log: Whether sudo on the master has logged the download.
     """
@@ -88,7 +88,7 @@ class BackupResult(Summary):
                 text, None if self.comparison.is_split else suggest_command("check", compare_data=True)
             )
         if self.secrets and self.secrets.failed:
-            text = f"{self.secrets.path} lacks {', '.join(self.secrets.failed)}"
+            text = f"{self.secrets.path} lacks the files of {', '.join(self.secrets.failed)}"
             return UnverifiedError(text, suggest_command("check"))
         return self.retention_error
 
@@ -97,7 +97,7 @@ class BackupResult(Summary):
         snapshot = metadata.snapshot
         destination_check = "; size and sha256 checked at the destination" if "://" in path else ""
         if self.is_write_only:
-            destination_check = "; not read back, because the credentials may only write"
+            destination_check = "; not read back, because the credentials are write-only"
         size = format_size(snapshot.size_bytes)
         if metadata.packed:
             size += f", stored as {format_size(metadata.packed.size_bytes)}"
@@ -117,11 +117,13 @@ class BackupResult(Summary):
             lines.append(
                 ("no quorum", f"this is the data of {metadata.host} alone; other members may have newer writes")
             )
-        lines += [("not from", reason) for reason in group_reasons(self.failed)]
+        lines += [("skipped", reason) for reason in group_reasons(self.failed)]
         lines += [("compared", self.comparison.description)] if self.comparison else []
         lines += [("removed", name) for name in self.removed]
         if self.removed and self.keeps_versions:
-            lines.append(("versions", "the bucket keeps removed backups until their lock ends and a rule expires them"))
+            lines.append(
+                ("versions", "the bucket keeps removed backups until their lock ends and a lifecycle rule expires them")
+            )
         lines += archive_lines(self.secrets) if self.secrets else ()
         lines += [("warning", text) for text in restore_warnings(self.restore_blockers)]
         return (*lines, *((("warning", self.replacement_warning),) if self.replaced else ()))
@@ -157,7 +159,7 @@ class SalvageResult(Summary, Suggesting):
         failed: For each master that provided no snapshot, the reason.
         unreachable: For each master that could not be queried, the reason.
         replay: How the WAL was replayed onto the base, unless etcd has opened the member's data or no WAL was used.
-        unused: For each other base that was tried, why it was not taken.
+        unused: For each other base that was tried, why it was not used.
     """
 
     path: str
@@ -319,7 +321,7 @@ def archive_lines(archive: StoredArchive) -> tuple[tuple[str, str], ...]:
     """Return labelled lines about the archive of the masters' secrets: its location, and the masters in it."""
     files = pluralize(sum(archive.files.values()), "file")
     lines = [("secrets", f"{archive.path} ({format_size(archive.size_bytes)}), {files} of {', '.join(archive.files)}")]
-    return (*lines, *(("no secrets of", reason) for reason in group_reasons(archive.failed)))
+    return (*lines, *(("secrets missing", reason) for reason in group_reasons(archive.failed)))
 
 
 def backup_rows(

@@ -1,4 +1,4 @@
-"""What `backup schedule` shows before it asks: what will run, when and where, and what changes."""
+"""The preview of `backup schedule`: what will run, when and where, and what changes."""
 
 from __future__ import annotations
 
@@ -88,7 +88,7 @@ def _other_job_lines(cluster: str, settings: ScheduleSettings) -> Iterator[tuple
     if settings.upload:
         yield "copied", f"{_every(ARCHIVE_PERIOD_S)}, each new file, with `{settings.upload}`"
     else:
-        yield "copied", "nowhere (see --upload)"
+        yield "copied", "no (see --upload)"
     if settings.on_failure:
         yield "on failure", f"systemd starts {on_failure_unit(settings.on_failure, cluster)}"
 
@@ -109,7 +109,7 @@ def _describe_retention(settings: ScheduleSettings) -> str:
     kept = "all backups" if settings.keep is None else f"the newest {settings.keep:,} on each master"
     if settings.keep_days is None:
         return kept
-    return f"{kept}, for at most {pluralize(settings.keep_days, 'day')}; the newest backup always stays"
+    return f"{kept}, for at most {pluralize(settings.keep_days, 'day')}; the newest backup is always kept"
 
 
 def _recipients(scripts: str) -> set[str]:

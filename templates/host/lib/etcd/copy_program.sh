@@ -8,7 +8,8 @@ paths_in_image() {
     for name in $names; do echo "/usr/local/bin/$name" "/usr/bin/$name"; done
 }
 copy_trusted() { # BINARY
-    is_trusted "$1" || { echo "$path does not run as root: others can change it; bring one with $option FILE"; exit 1; }
+    is_trusted "$1" ||
+        { echo "refusing to run $path as root: other users can change it; pass a binary with $option FILE"; exit 1; }
     cp "$1" "$copy.part"
 }
 from_docker() { # Uses a container that is never started.
@@ -45,8 +46,9 @@ case $place in
 host) copy_trusted "$path" ;;
 running) pid=$(etcd_pid "$member") && copy_trusted "/proc/$pid/root$path" ;;
 image) from_image ;;
-esac || { echo "$path cannot be copied from this container runtime: bring one with $option FILE"; exit 1; }
+esac || { echo "$path cannot be copied from this container runtime: pass a binary with $option FILE"; exit 1; }
 chmod 700 "$copy.part"
-actual_version=$(tool_version "$copy.part") || { echo "$path does not run here: bring one with $option FILE"; exit 1; }
+actual_version=$(tool_version "$copy.part") ||
+    { echo "$path does not run here: pass a binary with $option FILE"; exit 1; }
 [ "${version:-$actual_version}" = "$actual_version" ] || { echo "$path is now $actual_version, but the plan says $version"; exit 1; }
 sync "$copy.part" && mv "$copy.part" "$copy" && sync "${copy%/*}"

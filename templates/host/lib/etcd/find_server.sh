@@ -5,7 +5,7 @@
 find_server() {
     if [ -e "$1/etcd" ]; then
         if has_server "$1"; then return 0; fi
-        echo "the programs in --etcd do not run here: take those for $(uname -sm)"
+        echo "the binaries in --etcd do not run here: use binaries built for $(uname -sm)"
         exit 1
     fi
     if pid=$(etcd_pid "$2"); then exe=$(readlink "/proc/$pid/exe"); fi
@@ -14,7 +14,7 @@ find_server() {
     for directory in ${exe:+"/proc/$pid/root${exe%/*}"} ${installed:+"${installed%/*}"} /usr/local/bin /opt/bin; do
         if has_server "$directory"; then return 0; fi
     done
-    echo "there is no etcd with its restore tool here: bring one with --etcd FOLDER"
+    echo "cannot find etcd and its restore tool on this host: pass them with --etcd DIRECTORY"
     exit 1
 }
 has_server() { # DIRECTORY: succeeds if it has etcd and a restore tool, which is etcdutl or, up to etcd 3.5, etcdctl.

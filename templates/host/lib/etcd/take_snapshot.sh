@@ -21,14 +21,14 @@ else
         ;;
     esac
     reason=$(save_snapshot "$safety.part" 2>&1 | tail -n 1)
-    [ -s "$safety.part" ] || { echo "the member at $client_url sends no snapshot${reason:+: $reason}"; exit 1; }
+    [ -s "$safety.part" ] || { echo "the member at $client_url did not send a snapshot${reason:+: $reason}"; exit 1; }
 fi
 # etcd ends a snapshot with the sha256 of all that precedes it (etcd 3.5, api/v3rpc/maintenance.go).
 size=$(stat -c %s "$safety.part")
 sum=$(head -c $((size - 32)) "$safety.part" | sha256sum)
 trailer=$(tail -c 32 "$safety.part" | od -An -v -tx1 | tr -d ' \n')
 if [ "${sum%% *}" != "$trailer" ]; then
-    echo "the safety snapshot is damaged: its sha256 trailer does not fit"
+    echo "the safety snapshot is damaged: its sha256 trailer does not match"
     exit 1
 fi
 sync "$safety.part" || exit 1

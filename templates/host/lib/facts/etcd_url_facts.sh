@@ -1,6 +1,6 @@
-# Asks which etcd cluster answers at the addresses that the API server uses, with the API server's own certificate.
+# Checks which etcd cluster responds at the addresses that the API server uses, with the API server's own certificate.
 # Needs facts.sh and fetch.sh.
-etcd_url_facts() { # URLS PREFIX CA CERT KEY: prints a line `URL JSON` for each of the URLs that answers.
+etcd_url_facts() { # URLS PREFIX CA CERT KEY: prints a line `URL JSON` for each of the URLs that responds.
     for etcd_url in $1; do
         ask_etcd_url "$etcd_url" "$2" "$3" "$4" "$5" &
     done | fact etcd_urls

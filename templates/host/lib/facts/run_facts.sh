@@ -1,4 +1,4 @@
-# run_facts STATE: reports which run has reserved the host (claim), which run keeps its units stopped (hold), and the
+# run_facts STATE: reports which run has locked the host (claim), which run keeps its units stopped (hold), and the
 # newest attempt of every run.
 run_facts() {
     [ -d "$1" ] || return 0

@@ -1,7 +1,7 @@
 {% include "host/lib/kubernetes/readyz.sh" %}
 {% include "host/lib/kubernetes/api_client.sh" %}
 # await_api SECONDS ADDRESS...: succeeds if the API server on this host is ready in time, and prints its last response.
-# If /readyz requires a login and this host has no working login, "Unauthorized" counts as ready. The final verification
+# If /readyz requires credentials and this host's do not work, "Unauthorized" counts as ready. The final verification
 # then reports the server as not checked. Polls slowly, because a starting API server needs the CPU.
 await_api() (
     deadline=$(($(date +%s) + $1))
@@ -15,7 +15,7 @@ await_api() (
         response=$(readyz_with_login)
         code=$?
         case $response in
-        *'"Unauthorized"'*) ;; # A rejected login says nothing about readiness.
+        *'"Unauthorized"'*) ;; # Rejected credentials say nothing about readiness.
         # Drop the passing checks, marked [+].
         *) is_tls_error "$code" || ready=$(printf %s "$response" | sed '/^\[+\]/d') ;;
         esac

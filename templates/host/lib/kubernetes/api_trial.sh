@@ -1,5 +1,5 @@
 # Tries whether the API server on this host does its work; see core/diagnosis/observations/api_trial.py. Changes nothing. Needs facts.sh,
-# side_by_side.sh, a login from api_client.sh, and the variables node, kinds, selection, pod_lists and encrypts.
+# side_by_side.sh, credentials from api_client.sh, and the variables node, kinds, selection, pod_lists and encrypts.
 as_table='Accept: application/json;as=Table;g=meta.k8s.io;v=v1'
 leader_leases=/apis/coordination.k8s.io/v1/namespaces/kube-system/leases
 
@@ -48,7 +48,7 @@ list_paths() {
 }
 
 # Reads responses. A cache that is not filled responds with 429: either it has just been started, or it has met an
-# unreadable object. A page from etcd shows which, but proves nothing if more pages follow.
+# unreadable object. A page from etcd shows which, but is inconclusive if more pages follow.
 retry_unfilled() {
     sed -n 's/^429 \([^?]*\)?.*/\1/p' | while read -r list; do
         echo "$list?limit=500&includeObject=None"
@@ -77,7 +77,7 @@ client_error_facts() {
 pod_status_facts() {
     pods=$(printf '%s\n' "$pod_lists" | request_each)
     fact api_pods printf %s "$pods"
-    # Events have no cache, so ask only about a pod that fails a condition, or has been restarted today.
+    # Events have no cache, so query them only for a pod that fails a condition, or has been restarted today.
     printf '%s\n' "$pods" | grep -e '"status":"False"' -e "\"finishedAt\":\"$(date -u +%F)" | cut -d ' ' -f 2 |
         sed 's|/pods?.*%3D|/events?fieldSelector=type%3DWarning,involvedObject.name%3D|' |
         request_each --max-time 3 | fact api_pod_events

@@ -9,7 +9,7 @@ await_controllers() (
         until "$is_running" "$name"; do
             if [ "$(date +%s)" -ge "$deadline" ]; then
                 error=$(fatal_log_line "$name" "$starts")
-                echo "$name does not run${error:+: $error}"
+                echo "$name is not running${error:+: $error}"
                 keeps_exiting "$name" "$starts"
                 code=1
                 break

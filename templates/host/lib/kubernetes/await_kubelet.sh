@@ -1,4 +1,4 @@
-# Lets a running kubelet end its newer pods, which it does better than a script. Needs newer_pods.sh, and the variables
+# Lets kubelet terminate its newer pods, which it does better than a script. Needs newer_pods.sh, and the variables
 # `patience_s` and `newer`.
 {% include "host/lib/kubernetes/gone_pods.sh" %}
 awaited=''
@@ -33,11 +33,11 @@ restart_plugins_if_due() {
     elif [ "$are_plugins_due" = yes ]; then
         are_plugins_due=no
         returned=$(returned_plugins)
-        for pod in $returned; do echo "restarting $(pod_name "$pod"), a plugin that the restore has brought back"; done
+        for pod in $returned; do echo "restarting $(pod_name "$pod"), a plugin that the restore recreated"; done
         stop_pods "$returned" "$returned"
     fi
 }
-await_kubelet() { # Sets `waited_s`. Fails if newer pods remain, or if nothing tells which pods are newer.
+await_kubelet() { # Sets `waited_s`. Fails if newer pods remain, or if it is unknown which pods are newer.
     find_pod_directory
     awaited=$(newer_among "$(present_pods)" "$newer") || return 1
     remaining=$(with_volume_words $awaited)
@@ -55,6 +55,6 @@ await_kubelet() { # Sets `waited_s`. Fails if newer pods remain, or if nothing t
         sleep 1
     done
     names=$(for item in $remaining; do printf ' %s' "$(pod_name "${item%%=*}")"; done)
-    echo "kubelet has not ended these newer pods within $allowed_s s, so they are stopped:$names"
+    echo "kubelet did not terminate these newer pods within $allowed_s s, so they will be stopped:$names"
     return 1
 }

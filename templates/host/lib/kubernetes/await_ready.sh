@@ -1,7 +1,7 @@
 {% include "host/lib/kubernetes/api_ready.sh" %}
 {% include "host/lib/kubernetes/controllers.sh" %}
 api_keeps_exiting() { keeps_exiting kube-apiserver "$STATE/$RUN/steps/api.start"; }
-# await_ready SECONDS ADDRESS...: is like await_api, but also waits for a server that needs a login, and not for one
+# await_ready SECONDS ADDRESS...: is like await_api, but also waits for a server that needs credentials, and not for one
 # that keeps exiting.
 await_ready() (
     deadline=$(($(date +%s) + $1))

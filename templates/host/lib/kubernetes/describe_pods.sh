@@ -57,7 +57,7 @@ join_settings() { # LOGGED_NAME: turns the settings of a pod's containers into t
         $1 == "end" && value["image"] != "" { images = images "," value["container"] "=" value["image"] }
         $1 == "mount" {
             sub(/\/$/, "", $2)
-            # A provisioner names the directory after the volume, which is named after the UID of its claim.
+            # A provisioner names the directory after the volume, which is named after the UID of its PVC.
             if (match($2, /pvc-[0-9a-f-]+/) && RLENGTH >= 40) add_volume(substr($2, RSTART, 40))
             for (i = 1; i <= count; i++) {
                 volume = substr(declared[i], 1, index(declared[i], "=") - 1)

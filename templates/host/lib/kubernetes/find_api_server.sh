@@ -17,6 +17,6 @@ find_api_server() {
         api_server=$process/root$(readlink "$process/exe")
         if is_trusted "$api_server"; then return 0; fi
     done
-    echo "no API server of this host runs as root: bring one with --kube-apiserver FILE"
+    echo "no API server on this host runs as root: pass a binary with --kube-apiserver FILE"
     exit 1
 }

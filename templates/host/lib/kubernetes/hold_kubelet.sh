@@ -1,5 +1,5 @@
 # Keeps kubelet down, or it would start the containers that a run stops. Needs the variable `drop_ins`, systemd's unit
-# directory under /run. So a reboot ends this hold, just as it ends the pods that needed it.
+# directory under /run. So a reboot ends this hold, just as it terminates the pods that needed it.
 kubelet_hold=$STATE/kubelet.hold # lists the held units; starting the first one starts the others
 kubelet_watcher=$STATE/kubelet.watcher # names the attempt whose watcher may end the hold; see watch_hold.sh
 record_kubelet_hold() { echo "$*" >"$kubelet_hold.part" && mv "$kubelet_hold.part" "$kubelet_hold"; } # UNIT...

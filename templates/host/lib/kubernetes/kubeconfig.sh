@@ -27,7 +27,7 @@ why_unusable() { # Prints why the kubeconfig cannot be used to log in, or nothin
     elif [ -n "$(kubeconfig_token)" ]; then
         return 0
     elif [ -n "$(kubeconfig_value exec)" ]; then
-        echo "$kubeconfig gets its login from a program (exec), which is not run"
+        echo "$kubeconfig gets its credentials from a program (exec), which is not run"
     else
         echo "$kubeconfig has neither a client certificate nor a token"
     fi

@@ -3,7 +3,7 @@
 {% include "host/lib/kubernetes/hold_kubelet.sh" %}
 {% include "host/lib/kubernetes/as_kubelet.sh" %}
 # newer_among POD_UIDS [PLANNED]: prints those that the cluster does not bind to this host. If the API server cannot be
-# asked, they are those that down/workloads.sh has recorded, or else those that start with a word of PLANNED. Fails if
+# queried, they are those that down/workloads.sh has recorded, or else those that start with a word of PLANNED. Fails if
 # there is neither.
 newer_among() (
     [ -n "$1" ] || exit 0
@@ -20,7 +20,8 @@ newer_among() (
 )
 newer_pods() ( # [PLANNED]: prints the running pods that are known to be newer.
     if ! newer_among "$(running_pods)" "${1:-}"; then
-        echo "kubelet's login cannot list its pods, so none is stopped; kubelet gives any that the cluster lacks 2 s" >&2
+        echo "kubelet's credentials cannot list its pods, so no pod was stopped;" \
+            "kubelet will terminate pods that are not in the cluster with a 2 s grace period" >&2
     fi
 )
 renew_node_lease() {

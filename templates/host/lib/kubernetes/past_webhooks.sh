@@ -25,7 +25,7 @@ try_closing() {
         if patch_webhook "$configuration" "$webhook" "$closing" >/dev/null; then continue; fi
         if is_deleted "$configuration" "$webhook"; then continue; fi
         is_closed=false
-        echo "the webhook $webhook may still let writes pass unchecked; \`resume\` puts it back, and so does:"
+        echo "the webhook $webhook may still let writes pass unchecked; \`resume\` restores it, and so does:"
         echo "kubectl patch $configuration --patch '$(webhook_patch "$webhook" "$closing")'"
     done <<END
 $webhooks
@@ -35,9 +35,9 @@ END
 close_webhooks() {
     [ -e "$kubeconfig" ] || return 0 # `kubeadm join` has failed early, so nothing was opened.
     last_try_s=$(($(date +%s) + 30))
-    until complaint=$(try_closing 2>&1); do
+    until error_message=$(try_closing 2>&1); do
         if [ "$(date +%s)" -ge "$last_try_s" ]; then
-            printf '%s\n' "$complaint"
+            printf '%s\n' "$error_message"
             return 1
         fi
         sleep 2

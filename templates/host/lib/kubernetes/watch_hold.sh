@@ -1,7 +1,7 @@
 # Ends a hold of kubelet if no laptop does. The watcher is a detached copy of the script that includes this file, so it has
 # the same values. That script must call watch_hold, and nothing else, if is_watcher succeeds. Needs newer_pods.sh.
 watch_poll_s=5
-laptop_first_s=10 # With the polls, this stays well below the 40 s after which a silent Node is declared unready.
+laptop_first_s=10 # With the polls, this stays well below the 40 s after which an unreachable Node is NotReady.
 longest_hold_s=3600
 
 is_watcher() { [ "${0##*/}" = watcher.sh ]; }
@@ -17,19 +17,19 @@ is_our_hold() { [ -e "$kubelet_hold" ] && [ "$(cat "$kubelet_watcher" 2>/dev/nul
 is_api_back() {
     [ -n "$kubeconfig" ] || return 1
     as_kubelet "$STATE/$RUN" "/api/v1/nodes?fieldSelector=metadata.name%3D$node" | grep -q '"items"' && return 0
-    # The login may be one that only kubelet can use. Nothing secret is sent here, so the server need not be verified.
+    # The credentials may work only for kubelet. Nothing secret is sent here, so the server need not be verified.
     server=$(kubeconfig_value server)
     [ "$(curl -q --silent --fail --globoff --noproxy '*' --insecure --max-time 3 "${server%/}/readyz")" = ok ]
 }
 end_hold() { # CAUSE
     if [ "$1" = api ]; then
-        echo "an API server answers, and no run has started kubelet: stopping the newer pods, and starting it"
+        echo "an API server responds, and no run has started kubelet: stopping the newer pods, and starting it"
         renew_node_lease
         stop_pods_on_ready_node "$(newer_pods)"
     else
         # Without an API server, kubelet neither starts nor kills any pod but the static ones. So the stopped pods stay
         # stopped, and the others keep serving: nobody knows yet on which data the cluster will return.
-        echo "no API server has answered for $longest_hold_s s: starting kubelet"
+        echo "no API server has responded for $longest_hold_s s: starting kubelet"
     fi
     release_kubelet
 }

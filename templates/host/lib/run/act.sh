@@ -24,12 +24,12 @@ refuse_unless_held() {
 }
 refuse_if_etcd_runs() { # MEMBER: refuses if its database is locked, as a running etcd does.
     [ -e "$1/snap/db" ] || return 0 # flock would create the file.
-    flock -n "$1/snap/db" true || refuse "an etcd runs on $1"
+    flock -n "$1/snap/db" true || refuse "etcd is running on $1"
 }
 lock_member() { # MEMBER: refuses if an etcd runs on it. An etcd that starts later blocks until this action exits.
     [ -e "$1/snap/db" ] || return 0
-    exec 8<"$1/snap/db" || refuse "an etcd runs on $1"
-    flock -n 8 || refuse "an etcd runs on $1"
+    exec 8<"$1/snap/db" || refuse "etcd is running on $1"
+    flock -n 8 || refuse "etcd is running on $1"
 }
 publish() { # FILE: renames FILE.part to FILE durably, so that FILE is either complete or absent.
     sync "$1.part" && mv "$1.part" "$1" && sync "${1%/*}"

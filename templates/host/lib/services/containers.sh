@@ -1,5 +1,5 @@
 # control_plane_in_containers: prints PID START_TIME NAME for the first process of each running control plane container.
-# It asks the container runtimes, so it finds a component even if the binary has an unusual name. Only such a binary can
+# Queries the container runtimes, so it finds a component even if the binary has an unusual name. Only such a binary can
 # be missed if a runtime hangs. A runtime that is down is not queried, because using its socket would start it. The
 # containerd that Docker starts for itself has a different socket, and is not queried.
 control_plane_in_containers() {

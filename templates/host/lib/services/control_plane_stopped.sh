@@ -6,7 +6,7 @@ check_control_plane_stopped() {
         echo "$listening" | while read -r _ local _; do echo "port $((0x${local##*:})) still listens"; done | sort -u
         code=1
     fi
-    alive=$(control_plane | while read -r pid _ name; do echo "$name (pid $pid) is alive"; done)
+    alive=$(control_plane | while read -r pid _ name; do echo "$name (pid $pid) is still running"; done)
     if [ -n "$alive" ]; then
         echo "$alive"
         code=1

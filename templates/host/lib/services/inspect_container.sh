@@ -20,7 +20,7 @@ inspect_container() (
     for runtime in $runtimes; do
         if [ "$runtime" = containerd ]; then
             info=$(ask_runtime containerd containers info "$1") || continue
-            # containerd reports what kubelet has asked for in base64.
+            # containerd reports kubelet's request in base64.
             echo "$info" | sed -n 's/^ *"value": "\(.*\)".*/\1/p' | while read -r value; do echo "$value" | base64 -d; done
             echo "$info"
         else

@@ -74,7 +74,7 @@ stop_container() ( # START PID POD ID
     case $hurried in *"$pod"*) deadline_s=$hurried_deadline_s ;; esac
     settings=$(container_settings "$id")
     grace_s=$(setting grace)
-    if [ -z "$settings" ]; then grace_s=$limit_s; fi # No runtime has answered, and the pod may need that long.
+    if [ -z "$settings" ]; then grace_s=$limit_s; fi # No runtime responded, and the pod may need that long.
     grace_s=${grace_s:-30} # Kubernetes' default
     read_clock
     if [ "$grace_s" -gt $((deadline_s - now_s)) ]; then grace_s=$((deadline_s - now_s)); fi
@@ -88,7 +88,7 @@ stop_container() ( # START PID POD ID
     read_clock
     if [ "$until_s" -le "$now_s" ]; then until_s=$((now_s + 1)); fi
     if wait_for_exit "$until_s" "$pid" "$start"; then exit 0; fi
-    echo "$name did not end within $grace_s s: SIGKILL"
+    echo "$name did not exit within $grace_s s: SIGKILL"
     kill -s KILL "$pid" 2>/dev/null
     wait_for_exit $((now_s + 5)) "$pid" "$start" || echo "$name still hangs in the kernel"
 )

@@ -40,16 +40,16 @@ escalate() { # Sends the signal that is due, if any.
     waiting)
         if [ "$waited_cs" -ge $((100 * seconds)) ]; then
             save_stage sent_term
-            send_signal TERM "did not end within $seconds s"
+            send_signal TERM "did not exit within $seconds s"
         elif [ "$name" = kube-apiserver ] && [ -n "$closed_at" ] && [ $((now - closed_at)) -ge 100 ]; then
             save_stage sent_term
-            send_signal TERM "has closed its port, but did not end"
+            send_signal TERM "has closed its port, but did not exit"
         fi
         ;;
     sent_term)
         if [ "$waited_cs" -ge $((200 * seconds)) ]; then
             save_stage sent_kill
-            send_signal KILL "did not end within $((2 * seconds)) s"
+            send_signal KILL "did not exit within $((2 * seconds)) s"
         fi
         ;;
     esac
@@ -77,7 +77,7 @@ EOF
         sleep 0.1
     done
     if [ -n "$alive" ]; then
-        echo "$alive" | while read -r pid _ name; do echo "$name (pid $pid) is still alive"; done
+        echo "$alive" | while read -r pid _ name; do echo "$name (pid $pid) is still running"; done
         exit 1
     fi
 }

@@ -120,7 +120,7 @@ async def test_stalled_upload_times_out(s3: S3, tmp_path: Path) -> None:
     ("link", "cause"),
     [
         (Link(max_bytes=0, stalls=True), "the download stalled"),
-        (Link(max_bytes=0), "the connection was cut"),
+        (Link(max_bytes=0), "the connection was interrupted"),
         (Link(status=403), "HTTP 403 Forbidden: Mocked: The reason of the store."),
         (Link(status=503), "HTTP 503 Service Unavailable: Mocked"),
     ],

@@ -53,5 +53,5 @@ def test_lines_name_missing_masters() -> None:
     )
     assert archive_lines(archived) == (
         ("secrets", "/b/x.secrets.tar.age (2.0 KiB), 42 files of master-1, master-3"),
-        ("no secrets of", "master-2: no response"),
+        ("secrets missing", "master-2: no response"),
     )

@@ -35,7 +35,7 @@ def test_accepted_command(command: str, program: str) -> None:
     [
         ("", "neither"),
         ("rclone copyto $FILENAME store:etcd/", "neither"),
-        ('scp "$FILE" vault:', "keeps the directories"),
+        ('scp "$FILE" vault:', "WAL directories separate"),
         ("cp $NAME /mnt\n# format: 9", "one line"),
         ("AWS_SECRET_ACCESS_KEY=hunter2 aws s3 cp $FILE s3://etcd/$NAME", "credentials"),
         ("curl -T $FILE https://me:hunter2@vault/$NAME", "credentials"),

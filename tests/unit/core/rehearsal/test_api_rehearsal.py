@@ -52,7 +52,7 @@ def test_every_object_in_the_snapshot_must_be_listed() -> None:
     assert result.faults == (
         "secrets: unable to transform key",
         "pods: 3 of 4 objects are listed",
-        "batch/jobs: no API serves it, and the file has 1 object",
+        "batch/jobs: the API server does not serve this resource, but the file has 1 object",
     )
     assert result.unread == ("example.com/widgets",)
     assert (result.resources, result.objects, result.ready_s) == (5, 12, 4.0)
@@ -64,7 +64,10 @@ STARTED = "10.5 14.5 Kubernetes v1.34.3\n"
 def test_listings_from_a_host_are_judged_by_the_same_rules() -> None:
     output = STARTED + '/pods 200 4 \n/secrets 500 0 {"message":"no key"}\nbatch/jobs 404 0 not found\n'
     result = read_listings(contents(pods=4, secrets=2, jobs=1), output)
-    assert result.faults == ("secrets: no key", "batch/jobs: no API serves it, and the file has 1 object")
+    assert result.faults == (
+        "secrets: no key",
+        "batch/jobs: the API server does not serve this resource, but the file has 1 object",
+    )
     assert (result.version, result.ready_s, result.objects) == ("v1.34.3", 4.0, 4)
 
 
