@@ -76,7 +76,7 @@ class Coordinator:
         confirm_pause: Asks the operator, if one is present, whether to continue after a pause.
         transfers: Distributes a file from host to host. If it is None, the laptop pushes to each host separately.
         wait_for_leaders: Waits a while for the controllers to lead, and returns whether they do.
-        prove_api: Checks the API servers, except those of the late masters, and returns an error if no worker should
+        verify_api: Checks the API servers, except those of the late masters, and returns an error if no worker should
             restart.
         before_outage: Is called before the first service stops.
         after_api_stop: Is called while only etcd runs, and raises an error if the plan is no longer safe.
@@ -197,7 +197,7 @@ class Coordinator:
             raise error
         records = {host: self._fence.records[host] for host in stopped}
         if missing := missing_markers(self.plan, records, self.late):
-            raise HaltedError(one_per_line("cannot begin", group_reasons(missing)))
+            raise HaltedError(one_per_line("cannot start", group_reasons(missing)))
         await self._upload_plan()
         for host, markers in records.items():
             if any(step_phase(marker.step) is PhaseName.START for marker in markers):
@@ -230,7 +230,7 @@ class Coordinator:
         return self.result
 
     async def _run_workers_phase(self, phase: Phase) -> None:
-        """Prove the API, and then restart the workers. Held kubelets and parked pods are released meanwhile."""
+        """Verify the API, and then restart the workers. Held kubelets and parked pods are released meanwhile."""
         await self._parked.before(phase, self._late_masters.hosts)
         verifying = asyncio.ensure_future(self._verify_api())
         examining = asyncio.ensure_future(self._examine_workers(phase))
@@ -256,13 +256,16 @@ class Coordinator:
         return await self.verify_api(self.result.verified_hash, self._late_masters.hosts) if self.verify_api else None
 
     async def _examine_workers(self, phase: Phase) -> Plan | None:
-        """Plan the restarts of a resumed run again. It has not asked the workers, so that the masters need not wait."""
+        """Plan the restarts of a resumed run again.
+
+        It has not queried the workers, so that the masters need not wait.
+        """
         if not (self._is_resumed and phase.steps):
             return None
         return await self.workers.examine([host.name for host in self.plan.inventory.workers])
 
     async def _upload_plan(self) -> None:
-        """Push the plan to the masters before any master is claimed, so that another laptop can continue the run."""
+        """Push the plan to the masters before any master is locked, so that another laptop can continue the run."""
         masters = [host for host in self.plan.inventory.masters if host.name not in self.late]
         sha256 = await self.plan_source.sha256(self.plan_source.size_bytes)
         paths = [f"{host.paths.state}/{self.plan.run}/plan.json" for host in masters]
@@ -394,7 +397,7 @@ class Coordinator:
         raise error
 
     async def _release_run_locks(self, failed_phase: Phase, hosts: Sequence[str]) -> None:
-        """If the claim phase failed on some masters, release ``hosts``, the masters that this attempt did claim."""
+        """If the claim phase failed on some masters, release ``hosts``, the masters that this attempt did lock."""
         for step in give_back_steps(self.plan, failed_phase, hosts):
             await self.remotes[step.host].run_action(GIVE_BACK, self.attempt, self._actions.command(step))
 

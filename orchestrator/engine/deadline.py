@@ -18,7 +18,7 @@ _TICK_S = 0.5
 
 @dataclass(slots=True)
 class SharedDeadline:
-    """The time limit for a short script that hangs. Every host's reply restarts it, so it fits any number of hosts.
+    """The timeout for a short script that hangs. Every host's reply restarts it, so it fits any number of hosts.
 
     ``is_held_up`` tells whether a host is waiting for the link, sudo or a password. That time does not count.
     """
@@ -29,7 +29,7 @@ class SharedDeadline:
     _replies: int = 0
 
     async def wait(self, host: str, work: Awaitable[_Result]) -> _Result | None:
-        """Return the work's result. Cancel it and return None if the limit passes or the host is unreachable."""
+        """Return the work's result. Cancel it and return None if the timeout expires or the host is unreachable."""
         replies = self._replies
         waited_s = 0.0
 
@@ -53,7 +53,7 @@ class SharedDeadline:
         """Return the reason why ``wait`` has returned None."""
         if self._is_unreachable(host):
             return Output(None, failure=Failure.UNREACHABLE, detail=f"{host}: stopped responding")
-        detail = f"{host}: no answer within {self.limit_s:g} s"
+        detail = f"{host}: no response within {self.limit_s:g} s"
         return Output(None, failure=Failure.TIMEOUT, detail=detail, limit_s=self.limit_s)
 
 

@@ -65,7 +65,7 @@ class HookRunner:
         end_outcome = await self._write_marker(step, step.name, outcome.exit_code)
         if end_outcome.result is ActionResult.DONE:
             return outcome
-        detail = f"it ended with exit status {outcome.exit_code}, but this could not be recorded: {end_outcome.detail}"
+        detail = f"it exited with status {outcome.exit_code}, but this could not be recorded: {end_outcome.detail}"
         return replace(end_outcome, detail=detail)
 
     async def confirm(self, step: Step) -> ActionOutcome:
@@ -89,7 +89,7 @@ class HookRunner:
         """Return a successful outcome only if this attempt is still the newest one on every master.
 
         While this laptop was asleep, another laptop may have taken over. The operator may even have done the hook's
-        work by hand and started the masters. A response that took too long may be outdated, so the query is repeated.
+        work manually and started the masters. A response that took too long may be outdated, so the query is repeated.
         """
         for _ in range(_MAX_TRIES):
             queried_at_s = self.clock.time()

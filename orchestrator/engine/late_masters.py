@@ -161,12 +161,12 @@ class LateMasters:
         problem = f"{join_names(sorted(masters))} {reason}"
         if self._skips_automatically:
             self.hosts |= masters
-            self.reporter.note(f"{problem}: the others continue, and `resume` restores it later")
+            self.reporter.note(f"{problem}: the other masters continue, and `resume` restores it later")
         elif masters != self._advised:
             self._advised = masters
             command = self.render(suggest_resume(self.plan.run, late=sorted(masters | self.hosts)))
             self.reporter.note(
-                f"{problem}. The others can serve without it for now: press Ctrl-C twice, then run {command}"
+                f"{problem}. The other masters can continue without it for now: press Ctrl-C twice, then run {command}"
             )
         return self._skips_automatically
 
@@ -182,7 +182,9 @@ class LateMasters:
                     text = f"{name}: cannot record that {late} is late: {outcome.detail}"
                     raise HaltedError(text, suggest_resume(self.plan.run))
             self._recorded |= {late}
-            self.reporter.note(f"{late} is late until `resume` has restored it; {balancer_advice(self.plan.phases)}")
+            self.reporter.note(
+                f"{late} is late, and is skipped until `resume` has restored it; {balancer_advice(self.plan.phases)}"
+            )
 
     def require_none_late(self) -> None:
         """Raise HaltedError if any master is still late, because the run is then not complete."""
@@ -190,7 +192,7 @@ class LateMasters:
             names = join_names(sorted(self.hosts))
             verb = agree(len(self.hosts), "is", "are")
             them = agree(len(self.hosts), "it", "them")
-            text = f"{names} {verb} not started yet: the others serve without {them}; resume the run when ready"
+            text = f"{names} {verb} not started yet: the others are running without {them}; resume the run when ready"
             # `resume` reads the plan from the masters. The late master's copy may predate a --without option, so the
             # suggested command repeats those options.
             raise HaltedError(text, suggest_resume(self.plan.run, without=absent_hosts(self.plan)))

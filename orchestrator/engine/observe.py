@@ -33,7 +33,7 @@ STOPPED_ROLES = (Role.MASTER, Role.API)
 
 
 _TIMEOUT_FACTOR = 5
-"""After a timeout, the error suggests a time limit that is this many times longer."""
+"""After a timeout, the error suggests a timeout that is this many times longer."""
 _LOGIN_FAILURES = (Failure.LOGIN, Failure.SUDO)
 
 
@@ -54,7 +54,7 @@ class Observation:
 
     @property
     def timed_out(self) -> tuple[str, ...]:
-        """The hosts that could be contacted but did not respond within the time limit."""
+        """The hosts that could be contacted but did not respond within the timeout."""
         return tuple(name for name, output in self.unreachable.items() if output.failure is Failure.TIMEOUT)
 
     def require_reachable(self, inventory: Inventory, remedy: str | None = None) -> None:
@@ -70,7 +70,7 @@ class Observation:
 
 @dataclass(frozen=True, slots=True)
 class KnownFacts:
-    """What each host has already answered to one command, with and without the facts of its etcd member."""
+    """The facts that each host has already reported during this command, with and without its etcd facts."""
 
     whole: dict[str, HostFacts | Output] = field(default_factory=dict)
     without_member: dict[str, HostFacts | Output] = field(default_factory=dict)
@@ -91,8 +91,8 @@ async def observe(
 ) -> Observation:
     """Gather the facts of all hosts concurrently, or only of the hosts named in ``only``.
 
-    ``wait_for`` gives a silent host more time to connect, while the others are examined. A worker that misses the limit
-    of ``deadline`` is given up.
+    ``wait_for`` gives an unresponsive host more time to connect, while the others are examined. A worker that exceeds
+    the timeout of ``deadline`` is marked as unreachable.
     """
     names = connections.hosts if only is None else connections.hosts.intersection(only)
     hosts = [host for host in inventory.hosts if host.name in names and host.role is not Role.SKIPPED]
@@ -145,7 +145,7 @@ async def _mark_new_clusters(
 
 
 def raise_if_unreachable(failures: Mapping[str, Output], remedy: str | None = None) -> None:
-    """Raise one error that names every host in ``failures``. Do nothing if there are no failures.
+    """Raise one error that lists every host in ``failures``. Do nothing if there are no failures.
 
     The error is a LoginError if every host refused the login or sudo, and an UnreachableError otherwise. The default
     ``remedy`` depends on the kind of failure. There is none for a host key failure, whose message includes advice.

@@ -1,7 +1,7 @@
-"""Release each parked pod as soon as its rivals are gone, beside the phases that start the API and restart the workers.
+"""Release each parked pod as soon as its replacement pods have terminated, during the api and workers phases.
 
 Nothing is recorded. The API server knows which pods are parked, and each host knows which pods it runs, so any later
-attempt can go on from there. `core.applications.parking` explains why pods are parked.
+attempt can continue from there. `core.applications.parking` explains why pods are parked.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ from orchestrator.ports import Clock, Remote, Reporter, Workers
 
 @dataclass(slots=True)
 class ParkedApi:
-    """Lists and releases parked pods, through the first API server that answers."""
+    """Lists and releases parked pods, through the first API server that responds."""
 
     plan: Plan
     remotes: Mapping[str, Remote]
@@ -51,11 +51,11 @@ class ParkedApi:
         self._queries = [query for query in planned_queries(self.plan, PARKED_SCRIPT) if query.host in self.remotes]
 
     def avoid(self, late: Collection[str]) -> None:
-        """Stop asking the late masters. An old API server may answer from its cache, in which no pod is parked."""
+        """Stop querying the late masters. An old API server may respond from its cache, in which no pod is parked."""
         self._queries = [query for query in self._queries if query.host not in late]
 
     async def still_parked(self) -> list[ParkedPod] | None:
-        """Return the plan's pods that are parked, or None if no API server answers."""
+        """Return the plan's pods that are parked, or None if no API server responds."""
         lines = await self._ask(())
         if lines is None:
             return None
@@ -67,7 +67,7 @@ class ParkedApi:
         """Return why a pod stays parked, by UID."""
         lines = await self._ask([release_item(pod) for pod in pods])
         reasons = refusals(pods, lines or ())
-        if reasons:  # another API server may have a better login, or reach the webhook
+        if reasons:  # another API server may have credentials with more permissions, or reach the webhook
             self._use_next_host()
         return reasons
 
@@ -128,7 +128,7 @@ class ParkedPods:
             raise error
 
     async def after_failure(self) -> None:
-        """Go on with the releases if the API is back: a master or a worker that has failed must not hold them up."""
+        """Continue the releases if the API is ready: a master or a worker that has failed must not delay them."""
         if self._task is None or self.result.parked_pods:
             return
         if self._serving_since_s is not None:
@@ -136,7 +136,9 @@ class ParkedPods:
         elif self.result.has_only_leftovers:  # a result is printed, and must not report these pods as released
             self._record_parked()
         if names := [pod.name for pod in self._parked.values()]:
-            self.reporter.note(f"warning: these pods stay parked until the run is resumed: {join_names(names)}")
+            self.reporter.note(
+                f"warning: these pods will stay parked (Pending) until the run is resumed: {join_names(names)}"
+            )
 
     def cancel(self) -> None:
         if self._task:
@@ -175,7 +177,7 @@ class ParkedPods:
             await asyncio.wait((task,), timeout=timeouts.PARKED_POLL_S)
 
     def _has_untried_release(self) -> bool:
-        """Slow webhooks may delay each call by half a minute. Every free pod still gets one complete request."""
+        """Slow webhooks may delay each call by half a minute. Every releasable pod still gets one complete request."""
         if self._serving_since_s is None:
             return False
         untried = [pod for pod in self._parked.values() if pod.uid not in self._refusals]
@@ -195,7 +197,10 @@ class ParkedPods:
         return (hosts - asked) | self._silent_hosts
 
     def _replacements(self, pod: ParkedPod) -> list[ReplacementPod]:
-        """Return the rivals that may be left. The operator has confirmed that a left-out master is destroyed."""
+        """Return the replacement pods that may still be running.
+
+        The operator has confirmed that an excluded master is destroyed.
+        """
         not_seen_gone = [replacement for replacement in pod.rivals if replacement not in self._gone]
         return [replacement for replacement in not_seen_gone if replacement.host not in self._destroyed]
 
@@ -211,7 +216,7 @@ class ParkedPods:
         return pods is not None
 
     async def _await_api(self) -> None:
-        """Wait until the API is back. No worker is asked before that."""
+        """Wait until the API is ready. No worker is queried before that."""
         while not await self._refresh():
             await self.clock.sleep(timeouts.PARKED_POLL_S)
         self._serving_since_s = self.clock.monotonic()
@@ -248,7 +253,7 @@ class ParkedPods:
         ]
 
     async def _watch(self, query: Query, replacements: set[ReplacementPod]) -> None:
-        """Ask one host until its rivals are gone. The script waits on the host, so it answers at once when one is."""
+        """Query one host until its replacement pods have terminated. The script returns as soon as one terminates."""
         while replacements:
             lines = await self._ask_for_gone(query, replacements)
             if lines is None:

@@ -1,11 +1,11 @@
-"""Run the steps that stop the workers' pods and release their kubelets, beside the phases of the control plane.
+"""Run the steps that terminate the workers' pods and release their kubelets, during the control plane's phases.
 
 These steps run in the background, so that they prolong the outage only while a pod is really stopping. A worker that
-is dead or falls silent is named, and the run goes on. But if a step fails on a worker that responds, the run halts, so
-that `resume` can repeat the step. `core.plans.pods` explains the steps.
+is or becomes unreachable is reported, and the run continues. But if a step fails on a worker that responds, the run
+halts, so that `resume` can repeat the step. `core.plans.pods` explains the steps.
 
 A worker takes part only if the plan says so, or if one of its pods was replaced after the plan. No other worker is
-asked anything while the API is down.
+queried while the API is down.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ from orchestrator.ports import Clock, HostReadError, Remote, Reporter, Workers
 _Work = Coroutine[Any, Any, str | None]
 """Work on one host, which returns why it has failed, or None."""
 _Tasks = dict[str, asyncio.Task[str | None]]
-_NOT_REACHABLE = "not reachable"
+_NOT_REACHABLE = "unreachable"
 _SILENT = "does not respond"
 
 
@@ -68,7 +68,7 @@ class PodSteps:
 
     async def before(self, phase: Phase) -> None:
         """Start the steps that are due, and wait for those that the phase needs. A resumed run may begin anywhere."""
-        if phase.name is PhaseName.STOP:  # find the dead workers while the cluster still serves
+        if phase.name is PhaseName.STOP:  # find the unreachable workers while the cluster is still up
             self._began_outage = True
             _start(self._settles, due_steps(self.plan, StepName.DOWN_WORKLOADS, {}), self._settle)
             await asyncio.gather(*self._settles.values())
@@ -88,7 +88,7 @@ class PodSteps:
         steps = due_steps(self.plan, StepName.DOWN_WORKLOADS, replaced)
         hosts = [step.host for step in steps if step.host in replaced]
         if hosts:
-            self.reporter.note(f"pods may have been replaced after the plan: stopping them on {join_names(hosts)}")
+            self.reporter.note(f"pods may have been replaced after the plan: terminating them on {join_names(hosts)}")
         steps = [with_chosen_pods(step, replaced.get(step.host, ())) for step in steps]
         _start(self._stops, steps, lambda step: self._stop(step, phase))
         return replaced
@@ -105,14 +105,14 @@ class PodSteps:
             self._may_release.set()
 
     async def after_failure(self) -> None:
-        """Release the kubelets if controllers may be running, because those would evict the pods of a silent Node."""
+        """Release the kubelets if controllers may be running, because they would evict the pods of a NotReady Node."""
         if self._releases:
             await self._finish_releases()
         elif self._stops:
-            self.reporter.note("where a worker's pods had to stop, its kubelet is held until the API is back")
+            self.reporter.note("on workers whose pods were terminated, kubelet stays stopped until the API is ready")
 
     def cancel(self) -> None:
-        """Stop waiting. An action that has begun ends on its own."""
+        """Stop waiting. An action that has started finishes on its own."""
         if self._replaced:
             self._replaced.cancel()
         for tasks in (self._settles, self._stops, self._releases):
@@ -135,7 +135,7 @@ class PodSteps:
     async def _finish_releases(self) -> None:
         self._may_release.set()
         failures = await self._wait(self._releases)
-        if failures and not self._has_recorded_releases:  # a restart may have disproved some since
+        if failures and not self._has_recorded_releases:  # a restart may have resolved some since
             self._has_recorded_releases = True
             self.result.unreleased_hosts = tuple(failures)
             self._warn(failures, HELD_ADVICE)
@@ -149,12 +149,12 @@ class PodSteps:
         if not all(task.done() for task in tasks.values()):
             await asyncio.wait(tasks.values(), timeout=STOPPING_NOTICE_S)
         if busy := [host for host, task in tasks.items() if not task.done()]:
-            self.reporter.note(f"waiting for pods to stop on {join_names(busy)}")
+            self.reporter.note(f"waiting for pods to terminate on {join_names(busy)}")
         reasons = await asyncio.gather(*tasks.values())
         return {host: reason for host, reason in zip(tasks, reasons, strict=True) if reason}
 
     async def run_optional(self, step: Step, phase: Phase) -> str | None:
-        """Run a step whose failure halts nothing, and return why it has failed."""
+        """Run a step whose failure does not halt the run, and return why it has failed."""
         if any(own.host == step.host for own in phase.steps):  # the phase's own steps come first
             await self._may_release.wait()
         return await self._settle(step) or await self._run(step, phase, is_optional=True)
@@ -208,7 +208,7 @@ def _start(tasks: _Tasks, steps: Iterable[Step], work: Callable[[Step], _Work]) 
 async def read_replaced_pods(
     plan: Plan, remotes: Mapping[str, Remote], deadline: SharedDeadline
 ) -> Mapping[str, Sequence[str]]:
-    """Return the UIDs of the pods that were replaced after the plan, by host. If that is unknown, name every host."""
+    """Return the UIDs of the pods that were replaced after the plan, by host. If that is unknown, list every host."""
     if plan.parking is None:
         return {}
     hosts = [plan.inventory.host(step.host) for step in plan.steps_named(StepName.DOWN_REPLACED)]

@@ -23,7 +23,7 @@ class Prober:
 
     Attributes:
         stop: Whether the run has been asked to stop. If so, polling ends.
-        hasher: Computes the hashes that members cannot report. Without it, such members never pass a proof.
+        hasher: Computes the hashes that members cannot report. Without it, such members never pass verification.
         prefetched: For each host, a query that was sent together with a step to save a round trip. The entry holds the
             query, its output and the time at which the output arrived. Such output is used at most once, and only while
             it is recent.
@@ -40,7 +40,7 @@ class Prober:
     node_turn: asyncio.Lock = field(default_factory=asyncio.Lock)
 
     async def run_once(self, probe: Probe) -> ProbeVerdict:
-        """Run all queries of the probe concurrently, and return the judge's verdict."""
+        """Run all queries of the probe concurrently, and return the evaluator's verdict."""
         if probe.judge is Evaluator.NODE:
             return await self._check_node(probe)
         outputs = await asyncio.gather(*(self.run_query(query) for query in probe.looks))
@@ -53,7 +53,7 @@ class Prober:
         return await self._hash_one_by_one(probe) if probe.in_turn and verdict.answer is ProbeAnswer.YES else verdict
 
     async def _check_node(self, probe: Probe) -> ProbeVerdict:
-        """Ask the masters for a Node only once its worker has restarted, and at a rate that no batch size raises."""
+        """Query the masters for a Node only once its worker has restarted, at the same rate for any batch size."""
         on_worker, *on_masters = probe.looks
         worker_output = await self.run_query(on_worker)
         if worker_output.exit_code != 0:
@@ -118,9 +118,10 @@ class Prober:
         Polling stops in five cases:
 
         - The answer has been YES for ``probe.dwell_s`` seconds.
-        - The answer is WRONG, which waiting cannot fix. It becomes WRONG if a member has exited for a lasting reason.
+        - The answer is WRONG, which waiting cannot fix. It becomes WRONG if a member has exited with a persistent
+          error.
         - ``probe.wait_s`` seconds have passed, and the latest answer is not YES.
-        - No host can be asked again, for example because the operator has declined a bastion's prompt.
+        - No host can be queried again, for example because the operator has declined a bastion's prompt.
         - A stop is requested. The verdict can then be a YES that has not lasted long enough.
 
         ``on_poll`` is called with each verdict except the final one. ``since`` is the monotonic time at which an

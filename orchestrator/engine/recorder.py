@@ -1,4 +1,4 @@
-"""Record the timing of the outage, and the members' HashKVs that prove the restore, while a plan is executed."""
+"""Record the timing of the outage, and the members' HashKVs that verify the restore, while a plan is executed."""
 
 from __future__ import annotations
 
@@ -13,7 +13,10 @@ from orchestrator.ports import Clock
 
 
 class ResultRecorder:
-    """Writes an attempt's timings and proof to its result. The coordinator calls the methods as the plan runs."""
+    """Writes an attempt's timings and verified hashes to its result.
+
+    The coordinator calls the methods as the plan runs.
+    """
 
     def __init__(self, result: RunResult, clock: Clock) -> None:
         self._result = result
@@ -43,9 +46,9 @@ class ResultRecorder:
             self._result.paused_s += self._clock.monotonic() - started_at_s
 
     def barrier_passed(self, phase: Phase, verdict: ProbeVerdict, at_s: float) -> None:
-        """Record when etcd went down or came back. The barrier is the check at the end of a phase.
+        """Record when etcd went down or became healthy. The barrier is the check at the end of a phase.
 
-        etcd counts as down after the barrier of STOP, and as up after that of START, which also supplies the proof.
+        etcd counts as down after the barrier of STOP, and as up after that of START, which also supplies the hashes.
         """
         if phase.name is PhaseName.STOP:
             self._result.etcd_down_at_s = at_s
@@ -62,7 +65,7 @@ class ResultRecorder:
             self._result.up_at_s = self._clock.monotonic()
 
     def workers_ended(self, restarted: Collection[str], failed: Sequence[StepResult]) -> None:
-        """Record the failed workers. A restart ends a hold, so a worker that is Ready again is not unreleased."""
+        """Record the failed workers. A restart lifts a hold, so a worker that is Ready again counts as released."""
         result = self._result
         result.failed_workers = tuple(failure.step.host for failure in failed)
         result.restarted_hosts = frozenset(restarted)

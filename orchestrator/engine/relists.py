@@ -56,7 +56,7 @@ class Relists:
             await asyncio.wait((self._dns,), timeout=timeouts.PAUSED_KUBELET_S)
 
     def cancel(self) -> None:
-        """Stop waiting. An action that has begun ends on its own, and a guard starts a paused kubelet."""
+        """Stop waiting. An action that has started finishes on its own, and a guard starts a paused kubelet."""
         for task in filter(None, (self._restarts, self._dns)):
             task.cancel()
 

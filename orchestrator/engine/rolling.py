@@ -1,8 +1,8 @@
 """Restart the workers in batches.
 
 All workers are settled in the background, and a batch takes the first ones that are ready. So a worker that hangs
-delays no other. The workers that the plan or this attempt could not reach come last, and get another chance then.
-A host whose kubelet reaches no API server is left untouched, and counts as failed.
+does not delay the others. The workers that the plan or this attempt could not reach come last, and get another chance
+then. A host whose kubelet cannot reach an API server is left untouched, and counts as failed.
 """
 
 from __future__ import annotations
@@ -35,9 +35,9 @@ class RollingRestart:
 
     Attributes:
         is_continued: Whether an earlier attempt may have restarted workers. Its last batch may still be running, and a
-            worker that does not answer may be one that its restart has broken.
+            worker that does not respond may be one that its restart has broken.
         overrides: The checks that the operator has overridden for this attempt.
-        no_access: The failed hosts that were left untouched, because they may reach no API server.
+        no_access: The failed hosts that were left untouched, because they may be unable to reach an API server.
         failed: The results of the hosts that have failed, or were not reached.
         restarted: The hosts that are restarted and Ready.
     """
@@ -74,7 +74,7 @@ class RollingRestart:
             if later and self._may_go_on:
                 await self._run_batches(await self._planned_again(later))
             else:
-                self.failed += [_missed(step, "not reachable") for step in later if step.host not in self.remotes]
+                self.failed += [_missed(step, "unreachable") for step in later if step.host not in self.remotes]
         finally:
             for settle in self._settles.values():
                 settle.cancel()
@@ -108,13 +108,13 @@ class RollingRestart:
             if batch and self._may_go_on and await self._run_batch(batch):
                 self._batches_s.append(self.clock.monotonic() - began_s)
             self._report_progress()
-        for host, step in waiting.items():  # name the dead ones, so that nobody waits for their Nodes
+        for host, step in waiting.items():  # report the unreachable workers, so that nobody waits for their Nodes
             if self._settles[host].done():
                 self._record_if_missed(step)
 
     async def _settle(self, host: str) -> OrchestratorError | None:
         if host not in self.remotes:
-            return UnreachableError("not reachable")
+            return UnreachableError("unreachable")
         if self.is_continued or self.plan.undoes:  # an older action may hold the host's lock for minutes
             errors = await while_reachable(self.remotes[host], self.fence.settle([host]))
         else:
@@ -140,7 +140,10 @@ class RollingRestart:
         return [step for step in steps if not self._record_if_missed(step)]
 
     def _record_if_missed(self, step: Step) -> bool:
-        """Return whether the host could not be settled. A worker that was dead before any restart stops no batch."""
+        """Return whether the host could not be settled.
+
+        A worker that was down before any restart does not stop the rollout.
+        """
         error = self._settles[step.host].result()
         if error is None:
             return False
@@ -162,7 +165,10 @@ class RollingRestart:
         return any(result.outcome for result in results)
 
     async def _await_api_access(self, batch: Sequence[Step]) -> list[Step]:
-        """Return the steps that may run, and record the others. Each poll asks all hosts, so that no answer is old."""
+        """Return the steps that may run, and record the others.
+
+        Each poll queries all hosts, so that no response is stale.
+        """
         guarded = [step for step in batch if step.requires]
         deadline_s = self.clock.monotonic() + max((step.requires.wait_s for step in batch if step.requires), default=0)
         while True:

@@ -45,7 +45,7 @@ class StepRunner:
     """Runs the steps of one attempt.
 
     Attributes:
-        fence: This attempt's hold on the hosts. It also has the markers that earlier attempts left.
+        fence: This attempt's fencing state. It also has the markers that earlier attempts left.
         result: The result of the run, in which this class records when the outage began.
         log: Writes an event to the journal.
         must_recheck: Whether the hosts may have changed since they were last checked, because the run was resumed or
@@ -98,11 +98,11 @@ class StepRunner:
         return replace(self, actions=replace(self.actions, plan=plan), prober=replace(self.prober, plan=plan))
 
     async def await_pods(self, step: Step) -> str | None:
-        """Wait for the pods of a restarted worker. Return the reason if they do not come back in time."""
+        """Wait for the pods of a restarted worker. Return the reason if they are not ready in time."""
         if step.awaits is None:
             return None
         verdict = await self.prober.run_once(step.awaits)
-        if verdict.answer is ProbeAnswer.NO:  # a host that cannot tell would cost the whole limit for nothing
+        if verdict.answer is ProbeAnswer.NO:  # a host that cannot tell would waste the whole timeout
             self.actions.reporter.step(step.host, step.id, "acting", "wait until its pods are ready")
             verdict = await self.prober.poll(step.awaits, lambda interim: self._report_waiting(step, interim))
             self.actions.reporter.step(step.host, step.id, "done", "")
@@ -130,7 +130,7 @@ class StepRunner:
         return [*results, await self._check_outcome(steps[len(results)], outcomes[len(succeeded)])]
 
     def _submit(self, steps: Sequence[Step]) -> None:
-        """Count all steps as running: the host goes through them even if the laptop hears no more."""
+        """Count all steps as running: the host executes them even if the laptop disconnects."""
         for step in steps:
             self._record_progress(step, ActionState.RUNNING)
         self._start(steps[0])
@@ -184,7 +184,10 @@ class StepRunner:
         return None
 
     def _report_output(self, step: Step, outcome: ActionOutcome) -> None:
-        """Name the pods that were killed. Write a hook's output to the journal, and show its end if the hook failed."""
+        """Report the pods that were killed.
+
+        Write a hook's output to the journal, and show its end if the hook failed.
+        """
         if stops_pods(step) and outcome.result is ActionResult.DONE:
             self._report_stopped_pods(step, outcome.log.strip().splitlines())
         if isinstance(step.act, Hook | LocalHook):
@@ -206,7 +209,7 @@ class StepRunner:
             for line in truncate_list(lines):
                 self.actions.reporter.note(f"{step.host}: {line}")
         elif len(self.steps_with_output) == MAX_LISTED + 1:
-            self.actions.reporter.note("more hosts report on their pods: the run's journal has those lines")
+            self.actions.reporter.note("more hosts reported on their pods: the run's journal has their output")
 
     def _record_progress(self, step: Step, state: ActionState, exit_code: int | None = None) -> None:
         record = ActionRecord(step.name, attempt_number(self.actions.attempt), state, exit_code)

@@ -1,5 +1,5 @@
 #!/bin/sh
-# check NAME: repeats the read-only tests (probes) in checks/NAME until they pass, or until the plan's time limit is
+# check NAME: repeats the read-only tests (probes) in checks/NAME until they pass, or until the plan's timeout is
 # reached. Changes nothing.
 cd "$(dirname "$0")" || exit 1
 . ./functions.sh
@@ -57,7 +57,7 @@ is_restored() { # Succeeds if this member runs on the snapshot. Replaces `output
     if [ -z "$hashes" ]; then
         output="etcd does not respond yet"
     elif [ -z "$kept" ] || [ -z "$files" ]; then
-        output="the lists of its old and new files are not complete"
+        output="the lists of its old and new files are incomplete"
     elif uses_old_files; then
         output="it still runs on the data from before the restore"
     elif [ "$cluster" != - ] && [ "$id" != "$cluster" ]; then

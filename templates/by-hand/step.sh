@@ -20,7 +20,7 @@ run_step() { # STEP: sets `output` to the result.
     case $(action_state "$state/$run/steps/$1/$attempt") in
     waiting* | running*) ;; # `act` starts the step, or waits for it.
     died*)
-        output="it began, and its end is unknown: find out what it did before you continue"
+        output="it started, but its result is unknown: find out what it did before you continue"
         [ "$rerunnable" = yes ] || return 1
         next_attempt || return 1
         ;;

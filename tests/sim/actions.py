@@ -155,7 +155,7 @@ class HostActions:
                 case ActionState.ENDED, int(code):
                     return _outcome(code, self.disk.text(f"{marker}/log"))
                 case ActionState.DIED, _ if not self.lock.locked():
-                    return ActionOutcome(ActionResult.DIED, detail="it began but did not end, and no longer runs")
+                    return ActionOutcome(ActionResult.DIED, detail="it was interrupted, and did not record a result")
                 case ActionState.WAITING, _ if self.newest_attempt(call.run) != call.attempt:
                     return self._fenced_outcome(call)
             if task := self._running.get(marker):
@@ -230,7 +230,7 @@ class HostActions:
             if (actual_sha256 := self.disk.sha256(path)) == sha256:
                 return ActionOutcome(ActionResult.DONE, 0)
             self.disk.remove(path)
-            return ActionOutcome(ActionResult.FAILED, detail=f"the file that arrived has sha256 {actual_sha256}")
+            return ActionOutcome(ActionResult.FAILED, detail=f"the received file has sha256 {actual_sha256}")
         finally:
             lock.release()
 

@@ -126,7 +126,7 @@ def test_a_run_without_the_dead_worker_ends_and_names_the_pod() -> None:
         result = (await resume(world, RUN)).result
         assert result
         assert [entry.reason for entry in result.parked_pods] == [
-            "its newer pod may still run on worker-1, which the run cannot ask"
+            "its replacement pod may still be running on worker-1, which the run cannot query"
         ]
         assert await parked_in_status(world, RUN) == {"db-old"}
 
@@ -138,7 +138,7 @@ def test_a_refused_release_keeps_the_run_open_and_says_why() -> None:
         world.pod_records.refuses_bindings = True
         session = await begin(world)
         assert session.error
-        assert "shop/db-0: the API server refuses to release it: 500 failed calling webhook" in session.error.message
+        assert "shop/db-0: the API server refused to release it: 500 failed calling webhook" in session.error.message
         world.pod_records.parked.clear()  # the operator has run the printed command
         assert (await resume(world, RUN)).is_done
 

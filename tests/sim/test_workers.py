@@ -130,7 +130,7 @@ def test_resumed_plan_of_an_earlier_release_gets_the_check() -> None:
         await restore(world, plan.model_copy(update={"phases": phases}), {starting: Fault(FaultKind.DONE)})
         await asyncio.sleep(120)
         halted = await resume(world, RUN)
-        assert "reaches no ready API server" in str(halted.error)
+        assert "cannot reach a ready API server" in str(halted.error)
         assert restarted(halted) == []
 
     run_in_virtual_time(main())

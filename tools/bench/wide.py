@@ -41,7 +41,7 @@ BATCH = 12
 _HEADER_BYTES = 52
 """IP, TCP and its timestamps. The bastion adds these, so they do not cross the laptop's uplink."""
 _GIVEN_UP_KEYS = ("failed_workers", "unstopped_hosts", "unreleased_hosts")
-_GIVEN_UP_MESSAGE = re.compile(r"no answer(?! yet)|not respond|not reachable|unreachable")
+_GIVEN_UP_MESSAGE = re.compile(r"no (answer|response)(?! yet)|not respond|not reachable|unreachable")
 
 
 @dataclass(frozen=True, slots=True)

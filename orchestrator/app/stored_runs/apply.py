@@ -71,7 +71,7 @@ async def apply(request: ApplyRequest, session: Session) -> CompletedRun:
 
 
 async def refuse_stale_plan(cluster: Cluster, plan: Plan, manifests: ManifestTexts | None = None) -> None:
-    """Check that a saved plan, which puts back ``manifests``, is still valid for the cluster.
+    """Check that a saved plan, which restores ``manifests``, is still valid for the cluster.
 
     Raises NotConfirmedError if the plan was already used, or if it depends on a fact that has changed. Raises
     RefusedError if a check blocks.
@@ -118,7 +118,7 @@ def _describe_changes(cluster: Cluster, plan: Plan, current_facts: tuple[MasterF
         changes.append("the inventory changed")
     for name, key in plan.host_keys.items():
         if name in cluster.remotes and cluster.fingerprint(name) != key:
-            changes.append(f"{name}: another host key")
+            changes.append(f"{name}: the host key changed")
     planned_by_host = {current.host: current for current in plan.facts}
     for current in current_facts:
         planned = planned_by_host.get(current.host)

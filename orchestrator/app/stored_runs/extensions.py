@@ -1,4 +1,4 @@
-"""Find the feature that has made a stored plan."""
+"""Find the feature that created a stored plan."""
 
 from __future__ import annotations
 

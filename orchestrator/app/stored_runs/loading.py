@@ -30,7 +30,7 @@ class LoadedRun:
     """A run that has been loaded in order to resume or undo it.
 
     Attributes:
-        cluster: The cluster, minus the masters that the plan leaves out.
+        cluster: The cluster, minus the masters that the plan excludes.
         is_ours: Whether this laptop has executed exactly this plan before.
     """
 
@@ -41,10 +41,10 @@ class LoadedRun:
 
 
 async def connect_for_run(session: Session, run: str | None) -> Cluster:
-    """Connect, without waiting for the hosts that this laptop has already left out of the run."""
+    """Connect, without waiting for the hosts that this laptop has already excluded from the run."""
     cluster = await session.cluster(needs=())
     needed = set(cluster.connections.silent)
-    # `load_run` raises the same error later, if it remains after the silent hosts have had their full time.
+    # `load_run` raises the same error later, if it remains after the unreachable hosts have timed out.
     with suppress(OrchestratorError):
         if needed and (state := await lookup_run(cluster, run)):
             for name, plan in (await state.read_plans(cluster)).items():
@@ -54,13 +54,13 @@ async def connect_for_run(session: Session, run: str | None) -> Cluster:
 
 
 async def load_run(cluster: Cluster, run: str | None, *, resumes: bool = False) -> LoadedRun:
-    """Load a run and its plan. The masters that the operator or the plan leaves out are removed from the cluster.
+    """Load a run and its plan. The masters that the operator or the plan excludes are removed from the cluster.
 
     ``resumes`` says that the command is `resume`. An error about unreachable masters may then suggest `resume --late`,
     which continues the run and lets those masters catch up later.
 
     Raises OrchestratorError if the masters have different plans, or if a required master is unreachable. It is also
-    raised if the operator leaves out a master that is not really lost.
+    raised if the operator excludes a master that is not really lost.
     """
     state = await require_run(cluster, run)
     plans = await state.read_plans(cluster)
@@ -80,7 +80,7 @@ async def load_run(cluster: Cluster, run: str | None, *, resumes: bool = False) 
     except UnreachableError as error:
         unreachable = {host.name for host in cluster.inventory.hosts_to_stop} - cluster.remotes.keys()
         late = unreachable | cluster.late if allows_late_now(plan, state.records) else ()
-        # The error suggests `check`, which suggests `status`, which suggests this command: a circle.
+        # The error suggests `check`, which suggests `status`, which suggests this command: a loop.
         error.next_step = None
         raise with_late_advice(error, plan, late, is_resumed=resumes) from None
     return LoadedRun(cluster, state, plan, is_ours)
@@ -95,7 +95,7 @@ def executed_plan_hashes(plan: Plan) -> set[str]:
 
 
 def refuse_foreign(cluster: Cluster, plan: Plan) -> None:
-    """Raise HaltedError if a plan from the hosts would run another volumes hook than the operator's inventory names."""
+    """Raise HaltedError if a plan from the hosts would run a volumes hook that is not in the operator's inventory."""
     if foreign := foreign_policy(plan, cluster.inventory):
         raise HaltedError(
             f"the masters' plan of run {plan.run} has parts that are not from this program or from your inventory: "
@@ -104,7 +104,7 @@ def refuse_foreign(cluster: Cluster, plan: Plan) -> None:
 
 
 async def require_masters_lost(cluster: Cluster, names: Collection[str]) -> None:
-    """Raise RefusedError if one of these masters is reachable and has etcd data. Only a lost master may be left out."""
+    """Raise RefusedError if one of these masters is reachable and has etcd data. Only a lost master may be excluded."""
     observation = await cluster.observe(names, afresh=True)
     refuse_blocked(tuple(check_left_out_masters(cluster.inventory, observation.facts_by_host)))
 

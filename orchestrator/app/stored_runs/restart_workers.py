@@ -1,4 +1,4 @@
-"""The `restart-workers` command, which continues the run that awaits its workers, or else plans one of its own."""
+"""The `restart-workers` command, which resumes a run that still has workers to restart, or else plans a new run."""
 
 from __future__ import annotations
 
@@ -73,7 +73,7 @@ def with_restart_policy(cluster: Cluster, policy: str) -> Cluster:
         return cluster
     choices = [restart.value for restart in Restart if restart not in (Restart.IF_NEEDED, Restart.NONE)]
     if policy not in choices:
-        raise UsageError(f"unknown restart {policy} (expected {', '.join(choices)})")
+        raise UsageError(f"unknown restart policy {policy} (expected {', '.join(choices)})")
     return replace(cluster, inventory=cluster.inventory.with_restart(Restart(policy)))
 
 
@@ -99,7 +99,7 @@ async def plan_workers(cluster: Cluster, overrides: frozenset[str] = frozenset()
 
 
 async def _check_api_access(cluster: Cluster, phases: Sequence[Phase]) -> list[Finding]:
-    """Ask every host that would restart. A silent one has its own finding, and is asked before its batch."""
+    """Query every host that would restart. An unreachable host has its own finding, and is queried before its batch."""
 
     async def check(query: Query) -> Finding | None:
         assert isinstance(query.call, Script)
@@ -149,7 +149,7 @@ async def find_run_awaiting_workers(cluster: Cluster, policy: str) -> RunState |
     started_steps = {record.step for records in state.records.values() for record in records}
     start_phase = plan.phase(PhaseName.START)
     if start_phase and not any(step.name in started_steps for step in start_phase.steps):
-        raise LockedError(f"run {plan.run} has not reached its workers yet", suggest_command("resume", plan.run))
+        raise LockedError(f"run {plan.run} has not reached the workers phase yet", suggest_command("resume", plan.run))
     planned = plan.inventory.policies.workers.restart.value
     if plan.kind is PlanKind.WORKERS and policy not in ("", planned):
         message = f"run {plan.run} is unfinished, and restarts the workers with `--restart {planned}`, not {policy}"

@@ -74,12 +74,12 @@ def refuse_unrunnable(loaded: LoadedRun) -> None:
     foreign = () if loaded.is_ours else foreign_parts(plan, cluster.inventory, cluster.scripts)
     if foreign and is_newer(plan.tool_version, __version__):
         raise HaltedError(
-            f"the plan of run {plan.run} is by {printable(plan.made_by)}: {NEWER_RELEASE_MESSAGE}", next_step
+            f"the plan of run {plan.run} was created by {printable(plan.made_by)}: {NEWER_RELEASE_MESSAGE}", next_step
         )
     if foreign:
         raise HaltedError(
             f"the masters' plan of run {plan.run} has parts that are not from this program or from your inventory: "
-            f"{join_names(foreign)}; it names {printable(plan.made_by)}, and this is {release_label()}; "
+            f"{join_names(foreign)}; it was created by {printable(plan.made_by)}, and this is {release_label()}; "
             "resume from the "
             f"laptop that started the run, or with its build and inventory; otherwise {explain_fallback(next_step)}",
             next_step,
@@ -104,7 +104,7 @@ def require_markers(plan: Plan, state: RunState, late: Collection[str]) -> None:
         state_directory = plan.inventory.host(next(iter(losses))).paths.state
         raise HaltedError(
             "; ".join(f"{host}: {loss}" for host, loss in losses.items())
-            + f"; put its {state_directory} back and resume, or give the run up",
+            + f"; restore its {state_directory} and resume, or abandon the run",
             fallback_command(plan, _current_phase(plan, state), avoid=losses),
         )
 

@@ -62,7 +62,10 @@ async def continue_run(session: Session, cluster: Cluster, run: str | None, atte
 
 
 def _add_identity(error: OrchestratorError, plan: Plan, options: RunOptions) -> None:
-    """Name the run's key in a suggested restore. `resume` needs none once the files have reached the hosts."""
+    """Add the run's --identity to a suggested restore.
+
+    `resume` does not need it once the files have reached the hosts.
+    """
     step = error.next_step
     if step is None or step.command != "restore" or options.identity:
         return

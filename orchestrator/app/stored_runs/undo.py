@@ -132,7 +132,7 @@ async def plan_undo(
 ) -> PlannedUndo:
     """Plan an undo, without changing anything. Raises OrchestratorError if the undo is not possible.
 
-    Without ``run``, the target is the run that has claimed the masters. If there is no such run, `rollback` and
+    Without ``run``, the target is the run that has locked the masters. If there is no such run, `rollback` and
     `finish` choose the newest run to which they apply.
     """
     kind = PlanKind(command)
@@ -169,7 +169,8 @@ def _refuse_ambiguous_choice(kind: PlanKind, history: RunHistory, candidate: Pas
     for run, reason in history.unreadable.items():
         if candidate is None or run > candidate.plan.run:
             raise RefusedError(
-                f"cannot tell which run to {kind}: {reason}; to {kind} another run, name it", suggest_command("runs")
+                f"cannot tell which run to {kind}: {reason}; to {kind} another run, pass its id",
+                suggest_command("runs"),
             )
 
 
@@ -204,7 +205,7 @@ async def _plan_undo(
     with loaded.cluster.assuming(manifests):
         facts_by_host = await _observe_hosts(loaded)
     loaded.cluster.inventory = complete_from_plan(loaded.cluster.inventory, undone.inventory, facts_by_host)
-    # Two competing runs may each have claimed some masters, and either run may be unlocked.
+    # Two competing runs may each have locked some masters, and either run may be unlocked.
     if kind is not PlanKind.UNLOCK:
         _refuse_other_run_locks(loaded, facts_by_host)
     past = next((past for past in runs if past.plan.run == undone.run), None)
@@ -221,7 +222,7 @@ async def _plan_undo(
         findings += rollback.check_rollback(undone, past.superseded_by if past else ())
     if kind.reverts_a_run:
         findings += await _check_start(plan, loaded, facts_by_host)
-    # The advice is to run another command first. That cannot start while the restore still claims the masters.
+    # The advice is to run another command first. That cannot start while the restore still has the masters locked.
     if undone.kind is PlanKind.RESTORE and is_released(undone, loaded.state.records):
         findings = [with_put_back_advice(finding, runs) for finding in findings]
     overridden = tuple(dict.fromkeys(finding.name for finding in blockers(findings)))
@@ -267,7 +268,7 @@ def _require_applicable(kind: PlanKind, loaded: LoadedRun) -> None:
     undone = loaded.plan
     if not _applies_to(kind, undone):
         raise RefusedError(
-            f"run {undone.run} is not a restore but a run of {undone.kind}; `status` shows how to continue",
+            f"run {undone.run} is a run of {undone.kind}, not a restore; `status` shows how to continue",
             suggest_command("status", undone.run),
         )
     if state.undone_by and kind is not PlanKind.UNLOCK:
@@ -324,12 +325,12 @@ def _suggest_again(undo: PlannedUndo) -> NextStep:
 
 
 def _refuse_other_run_locks(loaded: LoadedRun, facts_by_host: Mapping[str, HostFacts]) -> None:
-    """Raise LockedError if another run has claimed a master."""
+    """Raise LockedError if another run has locked a master."""
     for name in (host.name for host in loaded.cluster.inventory.masters):
         facts = facts_by_host[name]
         if facts.markers.run_lock and facts.markers.run_lock.run != loaded.plan.run:
             raise LockedError(
-                f"{name} is held by run {facts.markers.run_lock.run} of {facts.markers.run_lock.laptop}",
+                f"{name} is locked by run {facts.markers.run_lock.run} of {facts.markers.run_lock.laptop}",
                 suggest_command("status", facts.markers.run_lock.run),
             )
 
@@ -347,7 +348,7 @@ async def _build_plan(
     plan = loaded.plan
     if plan.kind is PlanKind.PUT_BACK:
         if kind is PlanKind.FINISH and not is_released(plan, state.records):
-            raise RefusedError(f"run {plan.run} is still open", suggest_command("resume", plan.run))
+            raise RefusedError(f"run {plan.run} is unfinished", suggest_command("resume", plan.run))
         return await plan_undo_put_back(cluster, kind, plan, facts_by_host, run)
     if kind is PlanKind.UNLOCK and is_replacement(plan):  # one master may have no data volume yet
         planner: Callable[[UndoTarget], tuple[Phase, ...]] = plan_unlock_replacement
@@ -400,7 +401,7 @@ async def _build_plan(
 async def _fence(undo: PlannedUndo) -> None:
     """Wait until no step of the target run is executing on any reachable host, and keep further steps from starting.
 
-    Silent workers are ignored. The masters lock out the laptop that executes the run, so that laptop stops and
+    Unreachable workers are ignored. The masters lock out the laptop that executes the run, so that laptop stops and
     sends nothing more to the workers either.
     """
     if undo.kind is PlanKind.FINISH:

@@ -32,7 +32,7 @@ class AidedStrategy:
     """The ``Strategy`` that leaves the restore itself to the vendor's agent.
 
     Attributes:
-        bump: The revision bump that ``snapshot`` has. The agent cannot make one.
+        bump: The revision bump that ``snapshot`` already has. The agent cannot bump the revision.
         needs_peer_names: Whether the peers' names must resolve before the snapshot is copied to the masters.
     """
 
@@ -84,7 +84,7 @@ class AidedStrategy:
             ),
             done_if=probe_one(master, self.in_place_query(master)),  # a power cut may have removed restore.db
             rerunnable=True,
-            undo="rename restore.db away",
+            undo="rename restore.db to cancel the restore",
         )
 
     def in_place_query(self, master: Master) -> Script:
@@ -95,7 +95,7 @@ class AidedStrategy:
     def committed_query(self, master: Master) -> Script:
         """Return the query that checks that the restore is scheduled, or that the run has since lifted the hold."""
         values = self._restore_file_values(master) | {"lifts": step_dir(master, master.run, StepName.START_LIFT)}
-        question = "the file is scheduled for the next pod start, or this run has let the host start since"
+        question = "the file is scheduled for the next pod start, or this run has already lifted the hold"
         return query_script("commit/is_scheduled.sh", values, question, timeouts.HASH_S)
 
     def _restore_file_values(self, master: Master) -> dict[str, str]:

@@ -42,7 +42,13 @@ class ApiStartPlanner:
         facts = machine.facts
         stopped_by = self.stopped_by or self.run
         if not isinstance(machine, Master):
-            yield script_step(StepName.API_LIFT, machine, "lift the hold", {"undone": self.stopped_by}, rerunnable=True)
+            yield script_step(
+                StepName.API_LIFT,
+                machine,
+                "lift the hold, so that the services can start",
+                {"undone": self.stopped_by},
+                rerunnable=True,
+            )
         if start_api := self.distro.control.start_api(host, facts, stopped_by):
             yield call_step(StepName.API_START, machine, "start the API server", start_api)
         controllers = self.distro.control.start_controllers(host, facts, stopped_by)
@@ -76,7 +82,7 @@ class ApiStartPlanner:
         return script_step(
             StepName.API_WAIT,
             machine,
-            f"wait until the API server {goal}, for {seconds} s at most",
+            f"wait until the API server {goal}, for up to {seconds} s",
             values,
             timeout_s=seconds + timeouts.SMALL_WRITE_S,
             rerunnable=True,
@@ -94,5 +100,7 @@ class ApiStartPlanner:
             **{key: words for key, words in names.items() if words},
         }
         question = "the API server on this host reports that it is ready"
-        question += ", and controller-manager and scheduler run" if controllers.pods or controllers.units else ""
+        question += (
+            ", and controller-manager and scheduler are running" if controllers.pods or controllers.units else ""
+        )
         return Query(host=machine.name, call=query_script(API_READY_SCRIPT, values, question))

@@ -48,10 +48,10 @@ def mark_quorum_phases(
 
     - All masters are self-contained.
     - The restore bumps etcd's revision (``has_bump``). Without a bump, a client that has read from an old API server
-      would never list its objects again.
+      would never relist.
     - The restore leaves the persistent volumes alone. They are restored while all masters are down, which cannot be
       repeated later for one master.
-    - The manifests stay. Otherwise the facts describe what will run, and not what a late master still runs.
+    - The manifests are not replaced. Otherwise the facts describe what will run, and not what a late master still runs.
     """
     has_volumes = any(phase.steps for phase in phases if phase.name is PhaseName.VOLUMES)
     changes_only_etcd = not has_volumes and not swaps_manifests
@@ -61,7 +61,8 @@ def mark_quorum_phases(
     if inventory.policies.late_master is LateMaster.WAIT:
         return tuple(marked)
     note = (
-        f"from here on, a quorum continues without a late master, and `resume` restores it; {balancer_advice(marked)}"
+        "from here on, a quorum can continue without a late master, and `resume` restores it later; "
+        f"{balancer_advice(marked)}"
     )
     return tuple(phase.model_copy(update={"note": note}) if phase.name is names[0] else phase for phase in marked)
 

@@ -1,11 +1,11 @@
 """The steps that release the leader Leases of the controller-manager and the scheduler.
 
-The data that etcd starts on names the old leaders. A new process waits 15 s for such a Lease to expire, but takes one
-without a holder at once (client-go, tools/leaderelection, tryAcquireOrRenew). Clearing the holder is safe if no process
-still believes that it leads:
+The data that etcd starts on still records the old leaders. A new process waits 15 s for such a Lease to expire, but
+takes one without a holder at once (client-go, tools/leaderelection, tryAcquireOrRenew). Clearing the holder is safe if
+no process still believes that it leads:
 
 - No old process does, if every host has passed the barrier of the stop phase. All hosts count, because the last leader
-  need not be the one that a snapshot names. So nothing is released if a master is left out or late, or if etcd knows
+  need not be the one that a snapshot records. So nothing is released if a master is excluded or late, or if etcd knows
   an API server outside the inventory. A Lease whose holder is on an unknown host stays too.
 - No new process does, if the Lease has not been written since etcd started. The host checks that, and makes its write
   conditional, so the step may run at any later time, and on several hosts at once.
@@ -53,7 +53,7 @@ class LeasePlanner:
         stopped_by: The id of the run that stopped the controllers.
         revision: The revision at which etcd starts. An undo does not know it, and compares the time of the last renewal
             with that of the stop. Only the holder's own host can do so, because both times are from its clock.
-        gone: The lost masters that other machines replace. A check has found that their cluster does not answer.
+        gone: The lost masters that other machines replace. A check has found that their cluster does not respond.
     """
 
     distro: Distro

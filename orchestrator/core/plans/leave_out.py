@@ -1,10 +1,10 @@
 """Removal of lost masters from a plan, so that its run can continue without them.
 
 The run keeps its id. Finished steps stay finished, and the remaining steps run only on the remaining masters. This is
-safe in every phase, because the operator has confirmed that a left-out master will never boot from its old disk. Until
+safe in every phase, because the operator has confirmed that an excluded master will never boot from its old disk. Until
 the start phase, the remaining masters need only hold the same snapshot. From then on, they must also form a quorum.
 
-The run installs systemd drop-ins that keep a master's services down until that master's start step. A left-out master
+The run installs systemd drop-ins that keep a master's services down until that master's start step. An excluded master
 that boots anyway therefore stays down, unless it had passed that step.
 
 If too few masters remain for a quorum, the run can only be undone. A new run then restores the remaining masters.
@@ -26,7 +26,7 @@ from orchestrator.errors import NextStep, RefusedError
 
 
 def leave_out(plan: Plan, names: Collection[str]) -> Plan:
-    """Return the plan without the named masters, or the same plan if they are already left out.
+    """Return the plan without the named masters, or the same plan if they are already excluded.
 
     Raises UsageError if a name is not that of a master.
     """
@@ -60,7 +60,7 @@ def refuse_minority(plan: Plan, fallback: NextStep) -> None:
     members = len(plan.members)
     if 2 * remaining <= members:
         raise RefusedError(
-            f"{remaining} of {members} members would remain, which is not a quorum; give the run up, and restore "
+            f"{remaining} of {members} members would remain, which is not a quorum; abandon the run, and restore "
             "without the lost masters: the manual strategy needs only one master",
             fallback,
         )
@@ -79,20 +79,22 @@ def drop_waits_without_quorum(kind: PlanKind, inventory: Inventory, phases: tupl
 def without_quorum_wait(phase: Phase) -> Phase:
     note = "too few masters are left for a quorum: "
     if phase.name is PhaseName.WORKERS:
-        return phase.model_copy(update={"steps": (), "barrier": None, "note": f"{note}no worker is restarted"})
+        return phase.model_copy(
+            update={"steps": (), "barrier": None, "note": f"{note}the workers will not be restarted"}
+        )
     waits = phase.barrier and (phase.name is PhaseName.API or phase.barrier.judge is Evaluator.EQUAL)
     if not waits:
         return phase
     steps = tuple(step for step in phase.steps if step.name not in (StepName.API_WAIT, StepName.API_PAUSE))
     pod_steps = tuple(step for step in phase.pod_steps if step.name not in RELIST_STEPS)
-    changes = {"steps": steps, "pod_steps": pod_steps, "barrier": None, "note": f"{note}nothing waits for it"}
+    changes = {"steps": steps, "pod_steps": pod_steps, "barrier": None, "note": f"{note}the run will not wait for one"}
     return phase.model_copy(update=changes)
 
 
 def _reduce_phase(phase: Phase, gone: Collection[str], masters: Sequence[str]) -> Phase:
     if phase.name is PhaseName.SAFEGUARD and any(_needs_any(step, gone) for step in phase.steps):
         # The host with the safety snapshot or its copy is lost. Drop all steps; files already written stay.
-        note = "not completed: a master was lost during it"
+        note = "not completed: a master was lost during this phase"
         return phase.model_copy(update={"steps": (), "barrier": None, "note": note})
     steps = [_reduce_step(step, gone, masters) for step in phase.steps]
     changes = {
@@ -111,7 +113,7 @@ def _needs_any(step: Step, hosts: Collection[str]) -> bool:
 
 
 def _reduce_step(step: Step, gone: Collection[str], masters: Sequence[str]) -> Step | None:
-    if step.name == StepName.API_LEASES:  # nothing proves that a lost master's controllers are dead
+    if step.name == StepName.API_LEASES:  # a lost master's controllers may still be running
         return None
     step = with_hook_masters(step, masters)
     if step.host in gone:

@@ -56,7 +56,7 @@ def with_old_manifests(commit: Phase, hosts: Sequence[RunHost], changes: Sequenc
 def with_returned_manifests(
     commit: Phase, hosts: Sequence[RunHost], changes: Sequence[ManifestChange], undone: str, *, is_abort: bool
 ) -> Phase:
-    """Return an undo's commit phase, which also returns the manifests that the run ``undone`` has replaced."""
+    """Return an undo's commit phase, which also restores the manifests that the run ``undone`` has replaced."""
     returning = [change for change in changes if change.has_predecessor]
     if not returning:
         return commit
@@ -67,7 +67,7 @@ def with_returned_manifests(
         else:
             values |= {"aside": manifests_aside(host.host, host.run)}
         commit = _with_swap(commit, host, _changes_on(host, returning), values)
-    return commit.model_copy(update={"title": "put back the data and the manifests from before the run"})
+    return commit.model_copy(update={"title": "restore the data and the manifests from before the run"})
 
 
 def _with_swap(commit: Phase, host: RunHost, changes: Sequence[ManifestChange], values: ScriptValues) -> Phase:
@@ -81,9 +81,9 @@ def _with_swap(commit: Phase, host: RunHost, changes: Sequence[ManifestChange], 
         f"replace {join_names(files)}; keep the replaced files in {host.kept_manifests}",
         {**values, "kept": host.kept_manifests, "files": files},
         rerunnable=True,
-        undo="put them back",
+        undo="restore the replaced files",
     )
-    query = query_script("commit/is_swapped.sh", {**values, "files": files}, "the manifests are those of that data")
+    query = query_script("commit/is_swapped.sh", {**values, "files": files}, "the manifests match the etcd data")
     barrier = commit.barrier.model_copy(update={"looks": (*commit.barrier.looks, Query(host=host.name, call=query))})
     return commit.model_copy(update={"steps": (*commit.steps, step), "barrier": barrier})
 

@@ -4,9 +4,9 @@ The strategy is fully automatic; its name comes from the documentation of the ve
 restored data is called "staged" until it is renamed into place. While the data is swapped, a hold keeps the stopped
 services from starting.
 
-The restore itself is the slow part, and happens while the old etcd still serves. Every run has its own cluster token.
-If an old member starts again, it therefore has a different cluster id, and the restored members reject it (etcd 3.5,
-server/etcdserver/api/rafthttp/http.go).
+The restore itself is the slow part, and happens while the old etcd is still running. Every run has its own cluster
+token. If an old member starts again, it therefore has a different cluster id, and the restored members reject it (etcd
+3.5, server/etcdserver/api/rafthttp/http.go).
 
 Sources: that vendor's page "Manual restoration of a snapshot", and "Disaster recovery" in etcd's documentation.
 """
@@ -82,7 +82,7 @@ class ManualStrategy:
         yield self._tool_step(master)
         title = f"restore it into {master.staged_path}"
         if self._may_be_serving:
-            title += ", at low priority, while etcd still serves"
+            title += ", at low priority, while etcd is still running"
         yield script_step(
             StepName.STAGE_RESTORE,
             master,
@@ -113,7 +113,7 @@ class ManualStrategy:
         return script_step(
             StepName.STAGE_TOOL,
             master,
-            f"take {tool.description}",
+            f"use {tool.description}",
             {
                 "place": tool.place.value,
                 "path": tool.path,
@@ -190,7 +190,7 @@ class ManualStrategy:
         yield script_step(
             StepName.COMMIT_PLACE,
             master,
-            "move the restored data into place, by a rename",
+            "rename the restored data into place",
             {
                 "staged": master.staged_path,
                 "member": master.etcd.member_path,
@@ -211,7 +211,7 @@ class ManualStrategy:
             "wal": master.etcd.wal_dir,
             "lifts": step_dir(master, self.run, StepName.START_LIFT),
         }
-        question = "the restored data is in its place, or this run has let the host start since"
+        question = "the restored data is in place, or this run has already lifted the hold"
         return query_script("commit/is_placed.sh", values, question)
 
     def committed_query(self, master: Master) -> Script:

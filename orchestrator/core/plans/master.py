@@ -46,7 +46,7 @@ class RunHost:
 
     @property
     def staged_manifest_prefix(self) -> str:
-        """The path of a manifest that `--with-settings` has sent, up to the manifest's name."""
+        """The path prefix of the manifests that `--with-settings` has uploaded."""
         return f"{self.run_dir}/manifest."
 
     @property

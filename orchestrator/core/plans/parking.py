@@ -1,4 +1,4 @@
-"""The parts of a plan that keep the workers out of the outage: the queries for parked pods, and the look at etcd."""
+"""The parts of a plan that keep the workers out of the outage: the queries for parked pods and newer pods."""
 
 from __future__ import annotations
 
@@ -31,7 +31,10 @@ def can_park(inventory: Inventory, facts_by_host: Mapping[str, HostFacts], bump_
 
 
 def releasing_hosts(inventory: Inventory, facts_by_host: Mapping[str, HostFacts]) -> list[Host]:
-    """Return the hosts that have an API server, and a login that may bind pods. Without one, no pod is parked."""
+    """Return the hosts that have an API server, and credentials that may bind pods.
+
+    Without such a host, no pod is parked.
+    """
     return [host for host in inventory.hosts_to_stop if _can_release(host, facts_by_host[host.name])]
 
 
@@ -46,7 +49,7 @@ def _can_release(host: Host, facts: HostFacts) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class ParkingPlanner:
-    """Adds those parts to the phases of a restore or a rollback."""
+    """Adds the queries and steps for parked pods to the phases of a restore or a rollback."""
 
     inventory: Inventory
     facts_by_host: Mapping[str, HostFacts]
@@ -78,7 +81,7 @@ class ParkingPlanner:
                 yield Step(
                     id=f"{StepName.DOWN_REPLACED}/{host.name}",
                     host=host.name,
-                    title="record the pods that were made after the plan",
+                    title="record the pods that were created after the plan",
                     act=Script(file=step_script(StepName.DOWN_REPLACED), values=values),
                     rerunnable=True,
                 )

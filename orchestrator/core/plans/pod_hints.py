@@ -13,7 +13,7 @@ from orchestrator.core.model.plan import ALL_HOST_VOLUMES
 from orchestrator.kubernetes.volumes import Volume
 
 UID_DIGITS = 8
-"""How much of each UID a plan stores. On a full host, one in 40 million newer pods is taken for a known one."""
+"""How much of each UID a plan stores. On a full host, one in 40 million newer pods is mistaken for a known one."""
 NO_PODS = "-"
 HINT_NAMES = ("chosen", "host_volumes", "sidecars", "newer", "parked")
 
@@ -24,7 +24,7 @@ def uid_words(uids: Iterable[str]) -> str:
 
 @dataclass(frozen=True)
 class PodHints:
-    """The values for each host. An empty one is left out."""
+    """The values for each host. Empty values are omitted."""
 
     pod_listing: PodListing
 
@@ -37,7 +37,7 @@ class PodHints:
         return {name: value for name, value in values.items() if value}
 
     def for_restart(self, worker: Host) -> dict[str, str]:
-        """Add the newer pods, for the case that kubelet's login cannot ask the API server for them."""
+        """Add the newer pods, in case kubelet's credentials cannot query the API server for them."""
         values = self.for_stop(worker)
         if worker.name in self.pod_listing.by_host and self.pod_listing.known_by_node is not None:
             values["newer"] = uid_words(pod.uid for pod in self.pod_listing.newer_pods(worker)) or NO_PODS
@@ -74,7 +74,9 @@ class PodHints:
         return bool(host_volume_words(self.pod_listing.volumes))
 
     def _host_volumes(self, host: Host) -> str:
-        if self.pod_listing.parking is None:  # nothing else would show a pod that comes to this host after the plan
+        if (
+            self.pod_listing.parking is None
+        ):  # nothing else would show a pod that is scheduled to this host after the plan
             return ALL_HOST_VOLUMES if self._has_host_volumes else ""
         names = {name for pod in self.pod_listing.by_host.get(host.name, ()) for name in pod.volumes}
         return host_volume_words(self._volume_by_name[name] for name in names if name in self._volume_by_name)

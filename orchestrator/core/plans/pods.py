@@ -2,9 +2,9 @@
 
 A pod is newer if the data on which etcd starts does not bind it to its host. Two rules hold on every reachable host:
 
-1. A pod that must not run twice does not start beside the newer pod in its place. Normally it is parked until kubelet
-   has ended the newer pod (see `core.applications.parking`). Otherwise the newer pod stops in the down phase, when no
-   API server is left to create more.
+1. A pod that must not run twice does not start while its newer replacement pod is running. Normally it is parked until
+   kubelet has terminated the newer pod (see `core.applications.parking`). Otherwise the newer pod stops in the down
+   phase, when no API server is left to create more.
 2. No restarted kubelet reaches an API server while its host runs a newer pod. It would kill that pod within two seconds
    (Kubernetes, pkg/kubelet/kubelet_pods.go, HandlePodCleanups).
 
@@ -90,11 +90,11 @@ class PodStopPlanner:
         pod_steps = tuple(map(self._holding_step, self._hosts_with_live_kubelet))
         changes = {"steps": tuple(steps), "pod_steps": pod_steps, "note": self._note()}
         if pods_stopped_in_outage(self.inventory, self.pod_listing):
-            changes["title"] = f"stop etcd, and give newer pods up to {format_duration(self._limit_s)} to stop"
+            changes["title"] = f"stop etcd, and give newer pods up to {format_duration(self._limit_s)} to terminate"
         return phase.model_copy(update=changes)
 
     def _holding_step(self, host: Host) -> Step:
-        title = "stop the newer pods that must not run twice; hold kubelet only if there is one"
+        title = "terminate the newer pods that must not run twice; if there are any, keep kubelet stopped"
         if host.role is Role.WORKER and not _stops_in_outage(host, self.pod_listing):
             title = f"only if a pod was replaced here after the plan: {title}"
         return self._stop_step(host, title, (), kubelet_units(self.distro, host))
@@ -102,11 +102,11 @@ class PodStopPlanner:
     def _master_step(self, host: Host) -> Step:
         if self._stops(host, host.units.runtime):
             return self._stop_step(
-                host, "stop the pods that are newer, or have an identity or a volume", ("newer", "stateful")
+                host, "terminate the pods that are newer, or have a stable identity or a volume", ("newer", "stateful")
             )
         if self._serves_until_api(host):
-            return self._stop_step(host, "stop the newer pods that have an identity or a volume", ())
-        return self._stop_step(host, "stop the newer pods", ("newer",))
+            return self._stop_step(host, "terminate the newer pods that have a stable identity or a volume", ())
+        return self._stop_step(host, "terminate the newer pods", ("newer",))
 
     def _serves_until_api(self, host: Host) -> bool:
         """Return whether a master's stateless pods get a later step. That costs a round trip during the outage."""
@@ -116,7 +116,7 @@ class PodStopPlanner:
     def _stop_step(self, host: Host, title: str, also: tuple[str, ...], units: tuple[str, ...] = ()) -> Step:
         if _stops_for_volumes(self.inventory):
             also += ("volumes",)
-            title += "; also stop every pod with a volume"
+            title += "; also terminate every pod with a volume"
         values: dict[str, str | tuple[str, ...]] = {
             "drop_ins": DROP_INS,
             "known": self._known_words(host),
@@ -131,14 +131,14 @@ class PodStopPlanner:
 
     def _known_words(self, host: Host) -> str:
         known_by_node = self.pod_listing.known_by_node
-        # A snapshot has no entry for a Node without pods. A rollback has none for a host that did not answer.
+        # A snapshot has no entry for a Node without pods. A rollback has none for a host that did not respond.
         if known_by_node is None or (self.undone and host.node not in known_by_node):
             return _UNKNOWN_PODS
         return uid_words(known_by_node.get(host.node, ()))
 
     def _api(self, phase: Phase) -> Phase:
         hosts = filter(self._serves_until_api, self.inventory.hosts_to_stop)
-        title = "stop the other newer pods"
+        title = "terminate the other newer pods"
         steps = [
             pod_step(StepName.API_WORKLOADS, host.name, title, self._hints.for_stop(host), self._limit_s)
             for host in hosts
@@ -147,18 +147,22 @@ class PodStopPlanner:
 
     def _release_step(self, host: Host) -> Step:
         values = {"drop_ins": DROP_INS, **kubelet_login(host, self.facts_by_host), **self._hints.for_stop(host)}
-        title = "if kubelet is held: stop the other newer pods, and start it"
+        title = "if the run has stopped kubelet: terminate the other newer pods, and start kubelet"
         return pod_step(StepName.API_KUBELET, host.name, title, values, self._limit_s)
 
     def _note(self) -> str:
         stopping = pods_stopped_in_outage(self.inventory, self.pod_listing)
         if self.undone:
-            notes = ["pods that started since the restore stop first if they have an identity or a volume"]
-            notes.append("on a host that the restore did not reach, every such pod stops")
+            notes = [
+                "pods that started since the restore will terminate first if they have a stable identity or a volume"
+            ]
+            notes.append("on a host that the restore did not reach, every such pod will terminate")
         elif self.pod_listing.known_by_node is None:
-            notes = ["the snapshot's pods are unreadable, so every pod with an identity or a volume stops"]
+            notes = [
+                "the snapshot's pods are unreadable, so every pod with a stable identity or a volume will terminate"
+            ]
         elif stopping:
-            notes = [f"pods that stop during the control plane outage: {join_names(_names(stopping))}"]
+            notes = [f"pods that will terminate during the control plane outage: {join_names(_names(stopping))}"]
         else:
             notes = []
         cut_short = [pod for pod in stopping if pod.grace_s > self._limit_s]
@@ -166,7 +170,7 @@ class PodStopPlanner:
             notes.append(f"raise `policies.pods.grace_limit_s` if {join_names(_names(cut_short))} may need longer")
         is_needed = any(_stops_in_outage(worker, self.pod_listing) for worker in self.inventory.workers)
         if is_needed and not _touched_workers(self.inventory):
-            notes.append("by your policy no pod stops on a worker, so a pod that has moved may run twice")
+            notes.append("your policy does not terminate pods on workers, so a pod that has moved may run twice")
         return "; ".join(notes)
 
     def _volumes(self, phase: Phase) -> Phase:
@@ -178,7 +182,7 @@ class PodStopPlanner:
         return phase.model_copy(update={"steps": steps, "note": note})
 
     def _describe_writers(self) -> str:
-        """Name the pods that go on writing to their volumes while the operator puts those back."""
+        """List the pods that keep writing to their volumes while the operator restores those volumes."""
         hosts = (*self.inventory.hosts_to_stop, *self.inventory.workers)
         stopped = {pod.uid for pod in pods_stopped_in_outage(self.inventory, self.pod_listing)}
         if self.undone and not _stops_for_volumes(self.inventory):  # only the hosts know which pods are newer
@@ -193,7 +197,7 @@ class PodStopPlanner:
         if writers:
             sentences.append(f"These pods may still write to volumes: {', '.join(truncate_list(sorted(writers)))}.")
         if writers and not _stops_for_volumes(self.inventory):
-            sentences.append("A run that is planned with `policies.pods.stop_for_volumes: true` stops them first.")
+            sentences.append("A run that is planned with `policies.pods.stop_for_volumes: true` terminates them first.")
         silent = [host.name for host in (*hosts, *self.inventory.skipped) if host.name not in self.pod_listing.by_host]
         if silent:
             sentences.append(f"Nothing is known about the pods on {join_names(silent)}.")
@@ -201,7 +205,7 @@ class PodStopPlanner:
 
 
 def pods_stopped_in_outage(inventory: Inventory, pod_listing: PodListing) -> list[HostPod]:
-    """Return the pods for which the control plane would wait, if the run started when the census was taken."""
+    """Return the pods for which the control plane would wait, if the run started when the pods were listed."""
     workers = [worker for worker in _touched_workers(inventory) if _stops_in_outage(worker, pod_listing)]
     chosen = {uid for uids in PodHints(pod_listing).chosen.values() for uid in uids}
     pods = [pod for host in inventory.hosts_to_stop for pod in pod_listing.newer_pods(host)]
@@ -216,7 +220,7 @@ def pods_stopped_in_outage(inventory: Inventory, pod_listing: PodListing) -> lis
 def complete_parking(
     parking: Parking, inventory: Inventory, facts_by_host: Mapping[str, HostFacts], pod_listing: PodListing
 ) -> Parking:
-    """Add the workers on which pods stop for the volumes phase, and what is known of the moment of the census."""
+    """Add the workers on which pods stop for the volumes phase, and what is known about when the pods were listed."""
     stopping = dict(parking.stopping)
     for worker in inventory.workers:
         if _has_writers_to_stop(inventory, pod_listing, worker):
@@ -236,7 +240,7 @@ def complete_parking(
 
 
 def _running_uids(pods: Iterable[HostPod]) -> list[str]:
-    """Leave out the pods that only their logs show. A deleted pod has those for a while, and a restore restarts it."""
+    """Omit pods that are known only from logs. A deleted pod's logs remain for a while, and a restore restarts it."""
     return [pod.uid for pod in pods if pod.containers]
 
 
@@ -275,17 +279,19 @@ def kubelet_units(distro: Distro, host: Host) -> tuple[str, ...]:
 
 
 def kubelet_login(host: Host, facts_by_host: Mapping[str, HostFacts]) -> dict[str, str]:
-    """Return the script values with which a host asks for its own pods. The kubeconfig is empty if it is unknown."""
+    """Return the script values with which a host lists its own pods. The kubeconfig is empty if it is unknown."""
     facts = facts_by_host.get(host.name)
     return {"node": host.node, "kubeconfig": facts.kubelet.kubeconfig if facts else ""}
 
 
 def releases_after(plan: Plan, inventory: Inventory, *, stops_pods: bool) -> list[Step]:
-    """Return the steps that start every kubelet which the run of ``plan`` may have held, whatever today's policy is."""
+    """Return the steps that start every kubelet which the run of ``plan`` may have held, regardless of the policy."""
     names = {step.host for step in plan.steps_named(StepName.API_KUBELET, StepName.WORKERS_RESTART)}
     limit_s = inventory.policies.pods.grace_limit_s if stops_pods else 0
     return [
-        pod_step(StepName.API_KUBELET, host.name, "if kubelet is held, start it", {"drop_ins": DROP_INS}, limit_s)
+        pod_step(
+            StepName.API_KUBELET, host.name, "start kubelet, if the run has stopped it", {"drop_ins": DROP_INS}, limit_s
+        )
         for host in (*inventory.hosts_to_stop, *inventory.workers, *inventory.skipped)
         if host.name in names
     ]
@@ -307,7 +313,7 @@ def pod_step(name: StepName, host: str, title: str, values: ScriptValues, limit_
         file=step_script(name),
         values=given,
         timeout_s=limit_s + timeouts.STOP_PODS_S,
-        leaves_daemon=name in _STARTING_KUBELET or "units" in given,  # a hold has a watcher that ends it
+        leaves_daemon=name in _STARTING_KUBELET or "units" in given,  # a hold has a watcher that lifts it
     )
     return Step(id=f"{name}/{host}", host=host, title=title, act=action, rerunnable=True)
 

@@ -1,7 +1,7 @@
 """The plans of `put-back`, which writes the masters' files from a backup archive, and of its undo and cleanup.
 
-These plans start and stop no service. The files are first staged: no file is installed until every master has its files
-in the run's directory. Files that are replaced are set aside under another name, until `finish` deletes them.
+These plans do not start or stop any service. The files are first staged: no file is installed until every master has
+its files in the run's directory. Files that are replaced are set aside under another name, until `finish` deletes them.
 """
 
 from __future__ import annotations
@@ -98,17 +98,17 @@ def write_step(host: RunHost, change: HostFileSet, detour: ScriptValues) -> Step
         },
         timeout_s=timeouts.COPY_S,
         rerunnable=True,
-        undo="put the replaced files back",
+        undo="restore the replaced files",
     )
 
 
 def in_place_query(host: RunHost, change: HostFileSet, detour: ScriptValues) -> Script:
     values: ScriptValues = {"from": host.unpack_dir, "paths": change.paths, **detour}
-    return query_script("commit/is_in_place.sh", values, "each path is as in the archive: content, owner and mode")
+    return query_script("commit/is_in_place.sh", values, "each path matches the archive: content, owner and mode")
 
 
 def old_files_step(host: RunHost, undone: str, units: tuple[str, ...]) -> Step:
-    title = "put the replaced files back, and delete those from the archive"
+    title = "restore the replaced files, and delete those from the archive"
     values: ScriptValues = {"undone": undone, "units": units}
     return script_step(StepName.COMMIT_OLD_FILES, host, title, values, timeout_s=timeouts.COPY_S, rerunnable=True)
 
@@ -156,7 +156,7 @@ class PutBackUndoPlanner:
         hosts = build_bare_hosts(self.inventory, self.run)
         steps = (old_files_step(host, self.undone, self.units[host.name]) for host in hosts)
         barrier = probe_all(hosts, self._undone_query)
-        title = "put the replaced files back"
+        title = "restore the replaced files"
         return (
             self._claim_phase(hosts, takes_over=True),
             Phase(name=PhaseName.COMMIT, title=title, steps=tuple(steps), barrier=barrier),
@@ -167,21 +167,21 @@ class PutBackUndoPlanner:
         """Return the phases that delete the old files which the `put-back` run set aside."""
         hosts = build_bare_hosts(self.inventory, self.run)
         steps = [delete_old_files_step(host, self.undone) for host in hosts]
-        release = [script_step(StepName.RELEASE_HOST, host, "release the host", rerunnable=True) for host in hosts]
+        release = [script_step(StepName.RELEASE_HOST, host, "unlock the host", rerunnable=True) for host in hosts]
         phase = Phase(name=PhaseName.RELEASE, title=_DELETE_TITLE, steps=(*steps, *release), destructive=True)
         return (self._claim_phase(hosts, takes_over=False), phase)
 
     def _claim_phase(self, hosts: Iterable[RunHost], *, takes_over: bool) -> Phase:
         masters = sorted(_only_masters(hosts), key=lambda host: host.name)
         values = {"laptop": self.laptop, "undone": self.undone if takes_over else ""}
-        steps = (script_step(StepName.CLAIM_TAKE, host, "claim the host", values, rerunnable=True) for host in masters)
+        steps = (script_step(StepName.CLAIM_TAKE, host, "lock the host", values, rerunnable=True) for host in masters)
         barrier = probe_all(masters, run_lock_query)
-        title = f"take over the hosts from run {self.undone}" if takes_over else "claim the hosts"
+        title = f"take over the hosts from run {self.undone}" if takes_over else "lock the hosts"
         return Phase(name=PhaseName.CLAIM, title=title, steps=tuple(steps), order=Order.SEQUENCE, barrier=barrier)
 
     def _undone_query(self, host: RunHost) -> Script:
         values = {"state": host.state, "undone": self.undone}
-        return query_script("commit/is_old_files.sh", values, "every replaced file is back in its place")
+        return query_script("commit/is_old_files.sh", values, "every replaced file is restored")
 
 
 def written_paths(plan: Plan, host: str) -> tuple[str, ...]:
@@ -213,5 +213,5 @@ def _release_phase(
     for host in hosts:
         steps.append(unstage_step(host, staging_run))
         if host.host.role is Role.MASTER:
-            steps.append(script_step(release_name, host, "release the host", rerunnable=True))
-    return Phase(name=PhaseName.RELEASE, title="release the hosts", steps=tuple(steps))
+            steps.append(script_step(release_name, host, "unlock the host", rerunnable=True))
+    return Phase(name=PhaseName.RELEASE, title="unlock the hosts", steps=tuple(steps))

@@ -1,10 +1,10 @@
 """Reconciliation of what the hosts report about runs: which run is still open, and which plan it executes.
 
-A run is open until it has released its claims.
+A run is open until it has released its locks.
 
 What a host reports is untrusted. No single host decides what is executed on another host or on the laptop:
 
-- Only masters are queried. A run copies its plan to every master before it claims the first master, so a run that is
+- Only masters are queried. A run copies its plan to every master before it locks the first master, so a run that is
   unknown to most masters never started.
 - All masters must report the same plan. If a laptop died while it was removing a lost master from the plan, only some
   masters have the reduced plan. So the operator's `--without` option is applied to every copy before the comparison.
@@ -24,12 +24,12 @@ from orchestrator.core.model.plan import Plan
 
 
 def open_runs(run_locks: Mapping[str, str], runs_by_master: Mapping[str, Collection[str]]) -> tuple[str, ...]:
-    """Return the runs that have claimed masters, ignoring runs that are unknown to most masters.
+    """Return the runs that have locked masters, ignoring runs that are unknown to most masters.
 
-    If one run has claimed a majority of the masters, only that run is returned.
+    If one run has locked a majority of the masters, only that run is returned.
 
     Args:
-        claims: For each claimed master, the id of the run that has claimed it.
+        run_locks: For each locked master, the id of the run that has locked it.
         runs_by_master: For each master, the ids of the runs that are recorded there.
     """
     credible = []
@@ -44,10 +44,10 @@ def open_runs(run_locks: Mapping[str, str], runs_by_master: Mapping[str, Collect
 
 
 def median_live_run_lock(run_locks: Collection[RunLock]) -> RunLock | None:
-    """Return the claim with the median heartbeat age, or None if that heartbeat is stale and the run may be taken over.
+    """Return the lock with the median heartbeat age, or None if that heartbeat is stale and the run may be taken over.
 
     The laptop that controls a run sends heartbeats to every master. At least half of the masters have a heartbeat that
-    is as recent as that of the returned claim.
+    is as recent as that of the returned lock.
     """
     by_age = sorted(run_locks, key=lambda run_lock: math.inf if run_lock.silent_s is None else run_lock.silent_s)
     median = by_age[(len(by_age) - 1) // 2] if by_age else None

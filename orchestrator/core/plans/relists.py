@@ -82,7 +82,10 @@ class RelistPlanner:
         yield from steps[count:]
 
     def _covering_nodes(self, services: Sequence[ChangedService]) -> list[str]:
-        """Return few workers that together give each Service an endpoint. One that serves DNS is the last choice."""
+        """Return a small set of workers that together give each Service an endpoint.
+
+        One that serves DNS is the last choice.
+        """
         nodes: list[str] = []
         for service in services:
             candidates = [node for node in service.nodes if node in self._workers]
@@ -118,7 +121,7 @@ class RelistPlanner:
             **kubelet_login(worker, self.facts_by_host),
             **self._hints.for_stop(worker),
         }
-        title = "unless kubelet has relisted: stop the newer pods, and restart it"
+        title = "unless kubelet has relisted: terminate the newer pods, and restart kubelet"
         step = pod_step(StepName.API_RELIST, worker.name, title, values, policy.grace_limit_s)
         restored = f"{worker.paths.state}/{self.run}/restored"
         kubelet = f"{worker.units.kubelet}.service"
@@ -164,7 +167,7 @@ class RelistPlanner:
 
     def _dns_step(self, master: Host) -> Step:
         values = {**_unit(master), **self._hints.for_stop(master)}
-        title = "stop the newer DNS pods, and start kubelet"
+        title = "terminate the newer DNS pods, and start kubelet"
         return pod_step(StepName.API_DNS, master.name, title, values, self._limit_s)
 
     @property

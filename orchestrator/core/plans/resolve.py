@@ -1,4 +1,4 @@
-"""The steps that put the peers' names into a master's hosts file, and take them out again."""
+"""The steps that add the peers' names to a master's hosts file, and remove them."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""How long the rolling restart of the workers takes, and which batch makes a long one shorter."""
+"""How long the rolling restart of the workers takes, and which batch size shortens a long restart."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ _PROBES_PER_BATCH = 2  # one for the Nodes, and one for their pods
 
 
 def poll_interval_s(batch: int) -> float:
-    """Return how often each worker of a batch is checked. Every check asks the masters too."""
+    """Return how often each worker of a batch is checked. Every check queries the masters too."""
     return max(timeouts.WORKER_POLL_S, timeouts.POLL_PER_WORKER_S * batch)
 
 
@@ -56,9 +56,9 @@ def estimate_workers_s(inventory: Inventory, facts_by_host: Mapping[str, HostFac
 
 
 def better_batch(workers: int, batch: int, restart_s: int) -> int | None:
-    """Return the smallest batch that ends a long restart in time, or else the largest that can be recommended.
+    """Return the smallest batch that completes a long restart in time, or else the largest that can be recommended.
 
-    That is a quarter of the workers, the share of its pods that a Deployment gives up in a rollout. Return None if the
+    That is a quarter of the workers, like a Deployment's default maxUnavailable. Return None if the
     restart is not long, or if the batch has that size already.
     """
     larger = range(batch + 1, math.ceil(workers / 4) + 1)

@@ -98,8 +98,8 @@ class RestorePlanner:
 
     Attributes:
         relay: How the masters can forward the snapshot to each other, or None if that was not examined.
-        manifests: The manifests that go back together with the data.
-        original: The snapshot without what its copy adds. A hook may choose volumes by its hash.
+        manifests: The manifests that are reverted together with the data.
+        original: The snapshot before this tool changed its copy. A hook may choose volumes by its hash.
     """
 
     inventory: Inventory
@@ -261,7 +261,7 @@ class RestorePlanner:
         yield script_step(
             StepName.START_LIFT,
             master,
-            "lift the hold",
+            "lift the hold, so that the services can start",
             requires=merge_probes(
                 probe_all(self.masters, self.strategy.committed_query),
                 probe_all(self.machines, self._still_quiet_query),
@@ -271,7 +271,7 @@ class RestorePlanner:
         start = Step(
             id=f"{StepName.START_SERVICES}/{master.name}",
             host=master.name,
-            title="start the member, and prove that it is restored",
+            title="start the member, and verify that it is restored",
             act=self._start_action(master),
             done_if=Probe(
                 looks=(Query(host=master.name, call=self._verification_query(master, client_url="")),),
@@ -337,10 +337,10 @@ class RestorePlanner:
         return make_phase(PhaseName.API, tuple(steps), barrier=api.barrier(self.machines), note=note)
 
     def _steps_before_api(self, master: Master) -> Iterable[Step]:
-        # This step does nothing, but the host records that it ran, which shows that the proof has passed. A resumed run
-        # then skips the proof. It could not repeat the proof: once the API servers compact etcd, no member can report
-        # its hash at the snapshot's revision.
-        verified = "record that every member is proven to be restored"
+        # This step does nothing, but its marker shows that the verification has passed. A resumed run
+        # then skips the verification, which cannot be repeated: once the API servers compact etcd, no member can
+        # report its hash at the snapshot's revision.
+        verified = "record that every member is verified as restored"
         yield call_step(StepName.API_PROVEN, master, verified, Exec(argv=("true",)))
         if self.strategy.snapshot.alarms:
             values = {"member": master.etcd.member_path, **client_values(master.etcd)}
@@ -366,5 +366,5 @@ class RestorePlanner:
         note = ""
         if hosts_keeping_entries:
             hosts = ", ".join(hosts_keeping_entries)
-            note = f"the lines in the hosts file stay on {hosts}: without them, peers may be unreachable"
+            note = f"the lines in the hosts file will stay on {hosts}: without them, peers may be unreachable"
         return make_phase(PhaseName.RELEASE, tuple(steps), order=release_order(self.api_hosts), note=note)

@@ -47,4 +47,4 @@ def safeguard_phase(masters: Sequence[Master], distro: Distro) -> Phase:
 
 
 def _has_copy_query(master: Master) -> Exec:
-    return Exec(argv=("test", "-s", f"{master.run_dir}/safety.db"), question="the safety snapshot is there")
+    return Exec(argv=("test", "-s", f"{master.run_dir}/safety.db"), question="the safety snapshot exists")

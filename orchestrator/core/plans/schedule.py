@@ -41,7 +41,7 @@ class SchedulePlanner:
         return (
             claim_phase(masters, self.laptop),
             Phase(name=PhaseName.COMMIT, title=title, steps=steps),
-            Phase(name=PhaseName.RELEASE, title="release the hosts", steps=release),
+            Phase(name=PhaseName.RELEASE, title="unlock the hosts", steps=release),
         )
 
     def _step(self, master: Machine) -> Step:
@@ -55,11 +55,11 @@ class SchedulePlanner:
             files = tuple(part for path in paths for part in (path, texts.get(path, "")))
             sums = tuple(part for path in paths for part in (path, _sha256(texts.get(path, ""))))
             done = query_script(
-                "commit/is_timer_set.sh", {"files": sums}, "the timers run, and their files are as planned"
+                "commit/is_timer_set.sh", {"files": sums}, "the timers are active, and their files are as planned"
             )
         else:
             name = StepName.COMMIT_END_TIMER
-            title = f"stop {names}, and delete their files; backups stay"
+            title = f"stop {names}, and delete their files; backups are kept"
             files = paths
             done = query_script("commit/is_timer_gone.sh", {"files": files}, "their files are deleted")
         return script_step(

@@ -60,7 +60,7 @@ class ServicePlanner:
         yield script_step(
             StepName.STOP_HOLD,
             machine,
-            "keep the services down, even after a reboot",
+            "hold the services: keep them stopped, even after a reboot",
             {"folder": machine.host.paths.units, "units": self.installed_units(machine)},
             rerunnable=True,
             undo="lift the hold",
@@ -102,7 +102,7 @@ class ServicePlanner:
         Once that step has started, the query passes regardless.
         """
         values = {"sockets": self._socket_pattern(machine), "lifts": start_step_dir}
-        question = "no API server, controller-manager or scheduler is alive, and their ports are closed"
+        question = "no API server, controller-manager or scheduler is running, and their ports are closed"
         return query_script("stop/is_quiet.sh", values, question)
 
     def all_quiet_probe(self, machines: Iterable[Machine]) -> Probe:
@@ -162,7 +162,7 @@ class ServicePlanner:
             "sockets": self._socket_pattern(machine, etcd),
             "units": self.installed_units(machine),
         }
-        question = "nothing of the control plane is alive, and nothing uses etcd's data"
+        question = "no control plane process is running, and nothing uses etcd's data"
         return query_script("down/is_down.sh", {**values, **self._supervised_data(machine)}, question)
 
     def all_down_probe(self, machines: Iterable[Machine]) -> Probe:
@@ -219,7 +219,7 @@ class ServicePlanner:
                     title=f"stop {' and '.join(units)}",
                     act=Exec(argv=(*stop, *units), timeout_s=timeouts.STOP_UNIT_S),
                     done_if=probe_one(
-                        machine, query_script("stop/is_inactive.sh", {"units": units}, "none of the units runs")
+                        machine, query_script("stop/is_inactive.sh", {"units": units}, "none of the units is running")
                     ),
                     rerunnable=True,
                     undo="start them again",
@@ -253,7 +253,7 @@ class ServicePlanner:
             "folder": machine.host.paths.units,
             "units": self.installed_units(machine),
         }
-        return query_script("stop/is_held.sh", values, "every unit is held down")
+        return query_script("stop/is_held.sh", values, "the hold keeps every unit from starting")
 
     def unhold_steps(self, machine: Machine) -> Iterable[Step]:
         values: ScriptValues = {"folder": machine.host.paths.units, "units": self.installed_units(machine)}
@@ -295,7 +295,7 @@ def start_member_steps(start: Step, master: Master, return_manifest: Script | No
     if return_manifest is None:
         yield start.model_copy(update={"in_turn": True})
         return
-    yield start.model_copy(update={"title": "start kubelet, while etcd's manifest is away", "done_if": None})
+    yield start.model_copy(update={"title": "start kubelet, without etcd's manifest", "done_if": None})
     name = StepName.API_ADMIT if start.name == StepName.API_SERVICES else StepName.START_ADMIT
     title = f"move etcd's manifest back: {start.title}"
     step = call_step(name, master, title, return_manifest)
@@ -323,8 +323,8 @@ def leader_wait_step(master: Master) -> Step:
 def release_order(api_hosts: Sequence[Machine]) -> Order:
     """Return the order of the steps in the release phase.
 
-    A run counts as unfinished as long as a master has the run's claim, the file that reserves the master. API hosts,
-    which have no etcd member, have no claim. If there are API hosts, the steps therefore run in sequence, and the
+    A run counts as unfinished as long as a master has the run's lock. API hosts,
+    which have no etcd member, have no lock. If there are API hosts, the steps therefore run in sequence, and the
     masters are released last.
     """
     return Order.SEQUENCE if api_hosts else Order.PARALLEL

@@ -23,9 +23,9 @@ Target = TypeVar("Target", bound=RunHost)
 
 
 def claim_phase(masters: Iterable[RunHost], laptop: str) -> Phase:
-    """Return the phase that claims the masters.
+    """Return the phase that locks the masters.
 
-    Every laptop claims the masters in the same order, so if two laptops race, one of them fails at the first host.
+    Every laptop locks the masters in the same order, so if two laptops race, one of them fails at the first host.
     """
     ordered = sorted(masters, key=lambda master: master.name)
 
@@ -33,9 +33,9 @@ def claim_phase(masters: Iterable[RunHost], laptop: str) -> Phase:
         script_step(
             StepName.CLAIM_TAKE,
             master,
-            "claim the host",
+            "lock the host",
             {"laptop": laptop},
-            done_if=probe_one(master, run_lock_query(master)),  # a claim may have been released since
+            done_if=probe_one(master, run_lock_query(master)),  # a lock may have been released since
             rerunnable=True,
         )
         for master in ordered
@@ -45,17 +45,17 @@ def claim_phase(masters: Iterable[RunHost], laptop: str) -> Phase:
 
 def run_lock_query(master: RunHost) -> Script:
     values = {"state": master.state, "run": master.run}
-    return query_script("claim/is_ours.sh", values, "this run holds the host")
+    return query_script("claim/is_ours.sh", values, "this run has locked the host")
 
 
 def release_step(master: RunHost) -> Step:
-    return script_step(StepName.RELEASE_CLAIM, master, "release the host", rerunnable=True)
+    return script_step(StepName.RELEASE_CLAIM, master, "unlock the host", rerunnable=True)
 
 
 def set_aside_query(master: Master) -> Script:
     """Return the query that checks that the run has set this master's old data aside."""
     values = {"state": master.state, "run": master.run, "kept": master.kept_path}
-    return query_script("keep/is_set_aside.sh", values, "the data is set aside in full, or there was none")
+    return query_script("keep/is_set_aside.sh", values, "the data is completely moved aside, or there was none")
 
 
 def push_step(

@@ -51,7 +51,7 @@ class Strategy(Protocol):
         ...
 
     def stage_steps(self, master: Master) -> Iterable[Step]:
-        """Return the steps that prepare the restore while the old etcd still serves."""
+        """Return the steps that prepare the restore while the old etcd is still running."""
         ...
 
     def staged_query(self, master: Master) -> Script:

@@ -35,9 +35,9 @@ UPLINK_BYTES_PER_S = 3 * 50_000_000 // 8
 OVERHEAD_S = 20
 """The time for the checks before the outage, and for the verification after it."""
 CLEAN_UP_S = 5
-"""The time to claim the masters, delete files there and release them."""
+"""The time to lock the masters, delete files there and release them."""
 USUAL_RELIST_S = 60
-"""How long after the API's return a kubelet begins to end its newer pods."""
+"""How long after the API is ready a kubelet begins to terminate its newer pods."""
 
 
 def binding_facts(inventory: Inventory, facts_by_host: Mapping[str, HostFacts]) -> tuple[MasterFacts, ...]:
@@ -89,7 +89,7 @@ def restored_members(
 
 
 def left_out_warnings(inventory: Inventory, strategy: StrategyName, members: Sized = ()) -> tuple[str, ...]:
-    """Return the warnings that masters which are left out of the restore must never boot from their old disks.
+    """Return the warnings that masters which are excluded from the restore must never boot from their old disks.
 
     ``members`` are the members of the restored cluster. ``leave_out`` replaces these warnings in stored plans, so a
     released wording that changes belongs in `frozen_text.LEFT_OUT_WARNINGS`.
@@ -99,7 +99,7 @@ def left_out_warnings(inventory: Inventory, strategy: StrategyName, members: Siz
     if gone and strategy == "manual":
         return (_redundancy_warning(remaining, len(members)), _old_members_warning(gone, remaining))
     return tuple(
-        f"{name} is left out: never start it on its old disk. The restored cluster may have the old one's "
+        f"{name} is excluded: never start it on its old disk. The restored cluster may have the old one's "
         "id, and an old member that joins it would corrupt the others"
         for name in gone
     )
@@ -109,25 +109,27 @@ def _redundancy_warning(remaining: int, listed_members: int) -> str:
     """Describe how many members the restored cluster has, and how many of them may fail until others join."""
     spare = remaining - listed_members // 2 - 1
     consequence = (
-        f"it survives the loss of {pluralize(spare, 'member')}" if spare > 0 else "if one more fails, etcd stops"
+        f"it will tolerate the loss of {pluralize(spare, 'member')}"
+        if spare > 0
+        else "if one more fails, etcd will lose quorum"
     )
     of_total = f" of {listed_members}" if listed_members > remaining else ""
     size = pluralize(remaining, "member")
-    return f"redundancy: until others join, the restored cluster has {size}{of_total}; {consequence}"
+    return f"redundancy: until others join, the restored cluster will have {size}{of_total}; {consequence}"
 
 
 def _old_members_warning(gone: Sequence[str], remaining: int) -> str:
-    """Describe what would happen if the left-out masters started again.
+    """Describe what would happen if the excluded masters started again.
 
     The restored members would reject them, because their cluster id differs. But a majority of the old members could
     form a quorum by themselves.
     """
     names = join_names(gone)
     on_old_disks = "it on its old disk" if len(gone) == 1 else "them on their old disks"
-    text = f"{names} {'is' if len(gone) == 1 else 'are'} left out: never start {on_old_disks}"
+    text = f"{names} {'is' if len(gone) == 1 else 'are'} excluded: never start {on_old_disks}"
     if len(gone) > remaining:
-        return f"{text}. Together they are a quorum of the old cluster, and would serve outdated data beside this one"
-    return f"{text}. The restored cluster refuses old members, but their API servers would show outdated data"
+        return f"{text}. Together they are a quorum of the old cluster, and would serve stale data (split brain)"
+    return f"{text}. The restored cluster rejects old members, but their API servers would serve stale data"
 
 
 def describe_data_loss(
@@ -177,8 +179,8 @@ def describe_tenant_loss(tenants: Mapping[str, int]) -> tuple[str, ...]:
     ``tenants`` has the number of keys under each top-level prefix.
     """
     return tuple(
-        f"what others wrote to this etcd since: {printable(prefix)} ({pluralize(keys, 'key')}); after the restore, "
-        + _RESTART_ADVICE.get(prefix, "restart what uses it")
+        f"what other clients wrote to this etcd since the snapshot: {printable(prefix)} ({pluralize(keys, 'key')}); "
+        "after the restore, " + _RESTART_ADVICE.get(prefix, "restart the clients that use it")
         for prefix, keys in tenants.items()
     )
 

@@ -3,7 +3,7 @@
 A restore already copes with stopped or blocked services, moved manifests and missing data. So only three things are
 added:
 
-- The new run takes over the claims. This blocks the earlier run permanently.
+- The new run takes over the locks. This blocks the earlier run permanently.
 - It cancels any restore that the earlier run has scheduled for the next start of etcd's pod.
 - It removes the earlier run's entries from the hosts files.
 
@@ -33,7 +33,7 @@ def with_take_over(
     changed = []
     for phase in phases:
         if phase.name is PhaseName.CLAIM:
-            title = f"take over every master from run {run}, so that it can do nothing more"
+            title = f"take over every master from run {run}, so that that run cannot continue"
             changes = {"title": title, "steps": tuple(_run_lock_from(step, run) for step in phase.steps)}
         else:
             changes = {"steps": (*first_steps.get(phase.name, ()), *phase.steps)}

@@ -1,4 +1,4 @@
-"""Decide whether the masters' plan and markers may be believed, before a run is resumed or undone."""
+"""Decide whether the masters' plan and markers can be trusted, before a run is resumed or undone."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ _ALLOWED_COMMANDS = frozenset(("systemctl", "test", "true"))
 def agreed_plan(plans_by_host: Mapping[str, Plan | None], without: Collection[str]) -> Plan:
     """Return the plan that all masters report, after removing the masters named in ``without``.
 
-    ``plans_by_host`` has None for a master whose plan is unreadable. A master that is left out of the agreed plan may
+    ``plans_by_host`` has None for a master whose plan is unreadable. A master that is excluded from the agreed plan may
     report an older plan, because that master has missed the rest of the run. Raises HaltedError if the masters
     disagree.
     """
@@ -50,7 +50,7 @@ def _is_same(one: Plan | None, other: Plan | None) -> bool:
 def _comparable(plan: Plan) -> Plan:
     """Return the plan without the format and the sentences that ``leave_out`` writes.
 
-    They depend on the release, and on the order in which masters were left out.
+    They depend on the release, and on the order in which masters were excluded.
     """
     phases = []
     for phase in plan.phases:
@@ -63,7 +63,7 @@ def _describe_variants(plans_by_host: Mapping[str, Plan | None]) -> list[str]:
     """Describe which masters have which plan, including the `--without` option that could reconcile the plans."""
     hosts: dict[str, list[str]] = {}
     for host, plan in plans_by_host.items():
-        label = plan.sha256[:12] if plan else "one that is unreadable"
+        label = plan.sha256[:12] if plan else "an unreadable plan"
         if plan and plan.inventory.left_out:
             label += f" (--without {join_names([master.name for master in plan.inventory.left_out])})"
         hosts.setdefault(label, []).append(host)

@@ -63,9 +63,9 @@ def volumes_phase(
         note = f"{hook_note(steps)}. An abort or a rollback will {undo}"
         return make_phase(PhaseName.VOLUMES, steps, requires=held, note=note)
     if policy is not Volumes.PAUSE:
-        return make_phase(PhaseName.VOLUMES, (), note="policy `none`: persistent volumes are not changed")
-    question = "Put the persistent volumes back now. All masters are down and stay down. Done?"
-    pause = pause_step(masters[0].name, "wait until the persistent volumes are put back", question)
+        return make_phase(PhaseName.VOLUMES, (), note="policy `none`: persistent volumes will not be changed")
+    question = "Restore the persistent volumes now. All masters are down and will stay down. Done?"
+    pause = pause_step(masters[0].name, "wait until the persistent volumes are restored", question)
     return make_phase(PhaseName.VOLUMES, (pause,), requires=held)
 
 

@@ -1,14 +1,15 @@
-"""The workers phase, which restarts the workers in batches. A batch waits for the last one's Nodes and pods.
+"""The workers phase, which restarts the workers in batches. A batch waits for the previous batch's Nodes and pods.
 
 No host restarts unless its kubelet reaches a ready API server (see `core.runs.api_access`).
 
-A restore takes etcd's revision back, unless it bumps the revision past the old one. Without a bump, every client that
+A restore lowers etcd's revision, unless it bumps the revision past the old one. Without a bump, every client that
 watches the cluster must restart, not only the kubelets. Such a client remembers a newer revision than the cluster has,
 gets no error, and misses changes (see `core.checks.bump`). So this phase also restarts those containers on the masters
 that kept running through the restore. kubelet stays up meanwhile, so no Node becomes NotReady and no pod is evicted.
 
-After a bump, a worker's restart waits until kubelet has ended its newer pods. Any other pod that the restart would kill
-stops first, with its grace period. All that happens in one action, so a laptop that dies cannot leave kubelet down.
+After a bump, a worker's restart waits until kubelet has terminated its newer pods. Any other pod that the restart would
+kill stops first, with its grace period. All that happens in one action, so a laptop that dies cannot leave kubelet
+down.
 
 If the operator corrects the inventory and then resumes a run, this module replans the phase. The new plan is valid only
 for that `resume` command, and the plan that is stored on the hosts does not change. The steps keep their names, under
@@ -52,7 +53,7 @@ class WorkerRestartPlanner:
 
     Attributes:
         with_masters: Whether to also restart the masters' containers that kept running through the restore.
-        watches_are_stale: Whether the cluster's revision has gone back, so that existing watches miss changes.
+        watches_are_stale: Whether the cluster's revision has decreased, so that existing watches miss changes.
         is_bumped: Whether the kubelets will see the restored data by themselves.
         hints: What each host must know of its pods (see `core.plans.pod_hints`).
     """
@@ -76,7 +77,7 @@ class WorkerRestartPlanner:
         workers = self._in_order()
         note = ""
         if policy.restart is Restart.NONE:
-            note = "the policy leaves the workers alone: their watches are stale until you restart them"
+            note = "your policy does not restart the workers: their watches will be stale until you restart them"
         elif not workers:
             note = "every worker is skipped" if self.inventory.skipped else "no workers in the inventory"
         steps = () if note else tuple(self._restart_step(worker) for worker in workers)
@@ -104,7 +105,7 @@ class WorkerRestartPlanner:
             if worker.node in awaited_nodes and not has_to_wait:
                 return 0  # the restart ends a pause of up to a minute, in which kubelet would not start a released pod
             if worker.name in with_replacements:
-                return 1  # if kubelet fails to end a rival, the restart does
+                return 1  # if kubelet fails to terminate a replacement pod, the restart does
             return 3 if has_to_wait else 2
 
         return sorted(self.inventory.workers, key=turn)
@@ -124,7 +125,7 @@ class WorkerRestartPlanner:
             yield Step(
                 id=f"{StepName.WORKERS_PODS}/{host.name}",
                 host=host.name,
-                title="stop the containers that have outlived the restore; kubelet starts them again",
+                title="stop the containers that predate the restore; kubelet will restart them",
                 act=Script(
                     file="workers/pods.sh",
                     values={"limit_s": str(self._grace_s), **self._sidecars(host)},
@@ -185,7 +186,7 @@ class WorkerRestartPlanner:
     def _node_queries(self, worker: Host) -> Iterator[Query]:
         """Yield the queries that check whether the worker's Node is Ready.
 
-        A plan has these queries for each worker, so it does not ask every master. It asks a majority, which every
+        A plan has these queries for each worker, so it does not query every master. It queries a majority, which every
         quorum overlaps, and at least four, so that two may be down before one decides alone.
         """
         masters = [host for host in self.inventory.masters if host.name in self.facts_by_host]
@@ -226,16 +227,16 @@ class WorkerRestartPlanner:
         if mode is Restart.REBOOT:
             values.update(self._sidecars(worker))
             script = Script(file="workers/reboot.sh", values=values, timeout_s=timeout_s, leaves_daemon=True)
-            return "reboot, without a drain, once its pods have stopped", Reboot(script=script)
+            return "reboot, without a drain, once its pods have terminated", Reboot(script=script)
         values.update(kubelet_login(worker, self.facts_by_host), pods="", units=managed_units(self.distro, worker))
         values.update(self.hints.get(worker.name, {}))
         title = "restart services"
         if self.is_bumped:
-            title = "wait until kubelet has ended its newer pods, and restart services"
+            title = "wait until kubelet has terminated the newer pods, and restart services"
             values["patience_s"] = str(timeouts.RELIST_S)
             timeout_s += timeouts.RELIST_S + self._grace_s
         if self.is_bumped and mode is Restart.IF_NEEDED:
-            title = "wait for kubelet to catch up, and restart it only if it does not"
+            title = "wait for kubelet to resync, and restart it only if it does not"
             values["if_needed"] = "yes"
         if mode is Restart.PODS:
             title += ", then every container of its pods"
@@ -304,7 +305,7 @@ def plan_worker_restart(
 ) -> tuple[Phase, ...]:
     """Return the phases of a standalone rolling restart.
 
-    The run reserves the masters, so that no other run changes the cluster meanwhile. The restart policy `pods` also
+    The run locks the masters, so that no other run changes the cluster meanwhile. The restart policy `pods` also
     applies to the masters, where a hanging runtime may have left old containers.
     """
     masters = build_masters(inventory, facts_by_host, run)

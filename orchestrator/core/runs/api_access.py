@@ -1,7 +1,7 @@
 """Whether a host's kubelet reaches a ready API server, and what follows if it does not.
 
-Running pods need no control plane. But a kubelet that has restarted knows no pods until an API server lists them, so
-whatever stops on such a host stays down. A restart step therefore `requires` this check.
+Running pods do not need the control plane. But a kubelet that has restarted does not know its pods until an API server
+lists them, so whatever stops on such a host stays down. A restart step therefore `requires` this check.
 """
 
 from __future__ import annotations
@@ -33,12 +33,12 @@ class NoAccess:
 
 
 def evaluate_access(output: Output) -> NoAccess | None:
-    """Judge the output of `workers/is_api_reachable.sh`, on a host that has responded."""
+    """Evaluate the output of `workers/is_api_reachable.sh`, on a host that has responded."""
     if output.exit_code == 0:
         return None
     detail = join_lines(output.text) or "the check has failed"
     if output.exit_code == 1:
-        return NoAccess(Check.WORKER_API, f"kubelet reaches no ready API server: {detail}")
+        return NoAccess(Check.WORKER_API, f"kubelet cannot reach a ready API server: {detail}")
     return NoAccess(Check.WORKER_API_UNKNOWN, f"cannot tell whether kubelet reaches an API server: {detail}")
 
 
@@ -50,7 +50,7 @@ def access_finding(host: str, fault: NoAccess) -> Finding:
 
 
 def is_overridden(plan: Plan, overrides: Collection[str], host: str, fault: NoAccess) -> bool:
-    """Return whether the operator accepts the fault: for this attempt, or with the plan that named it on this host."""
+    """Return whether the operator accepts the fault: for this attempt, or in the plan that reported it on this host."""
     if fault.check in overrides:
         return True
     return any(finding.name == fault.check and finding.host == host for finding in plan.findings)
@@ -66,18 +66,18 @@ def no_access_error(
     workers = {host.name for host in plan.inventory.workers}
     cut_off = [host for host in faults if host in workers]
     if not any(fault.is_certain for fault in faults.values()):
-        advice = f"remove the cause and `resume`, or run `restart-workers --override {Check.WORKER_API_UNKNOWN}`"
+        advice = f"fix the cause and `resume`, or run `restart-workers --override {Check.WORKER_API_UNKNOWN}`"
         if is_resumed:
             override = [Check.WORKER_API_UNKNOWN]
             next_step = suggest_command("restart-workers", override=override, without=absent_hosts(plan))
     elif do_others_reach_api and cut_off:
         flags = " ".join(f"--without {host}" for host in cut_off[:MAX_LISTED])
-        advice = f"other hosts reach the API: repair the connection and `resume`, or add {flags}"
+        advice = f"other hosts can reach the API: repair the connection and `resume`, or add {flags}"
         if is_resumed:
             next_step = suggest_resume(plan.run, without=[*absent_hosts(plan), *cut_off])
-    elif plan.kind is PlanKind.WORKERS:  # the run's claims would refuse a `restore` or a `join`
-        advice = "`resume` continues once the API is back; to repair the control plane, `unlock` frees the masters"
+    elif plan.kind is PlanKind.WORKERS:  # the run's locks would block a `restore` or a `join`
+        advice = "`resume` continues once the API is ready; to repair the control plane, `unlock` releases the masters"
         next_step = suggest_command("unlock", plan.run, without=absent_hosts(plan))
     else:
-        advice = "`resume` checks the masters again; if they serve, make that address lead to them"
+        advice = "`resume` checks the masters again; if they are healthy, make that address route to them"
     return HaltedError(with_advice(text, advice), next_step)

@@ -7,7 +7,7 @@ from orchestrator.core.model.plan import Plan
 from orchestrator.errors import Change, Exactly
 
 _UNDO_OVERRIDES = frozenset((Check.OLD_QUORUM, Check.SUPERSEDED))
-"""These mean nothing to a restore."""
+"""These do not apply to a restore."""
 
 
 def restore_overrides(plan: Plan) -> set[str]:
@@ -39,7 +39,7 @@ def restore_choices(plan: Plan) -> dict[str, Change]:
     if plan.replay:
         choices["at"] = str(plan.replay.revision)
         choices["wal"] = Exactly(plan.replay.wal_directories)
-    # The distribution's agent may wait for the masters that an undo has left out. The manual strategy does not.
+    # The distribution's agent may wait for the masters that an undo has excluded. The manual strategy does not.
     if plan.strategy == "manual" or (plan.is_undo and plan.inventory.left_out):
         choices["strategy"] = "manual"
     if plan.tool:
@@ -61,5 +61,5 @@ def with_overrides_of(restore: Plan, undo: Plan) -> Plan:
 
 
 def absent_hosts(plan: Plan) -> list[str]:
-    """Return the hosts that `--without` has left out of the plan."""
+    """Return the hosts that `--without` has excluded from the plan."""
     return [host.name for host in (*plan.inventory.left_out, *plan.inventory.skipped)]

@@ -1,7 +1,7 @@
 """Late masters, which a run skips for the time being because they are unreachable, fail or are too slow.
 
 `core.plans.late` decides in which phases it is safe to skip a master. A late master's services are held, so that a
-reboot starts nothing there. The other masters get a marker with the late master's name, and stay reserved for the run.
+reboot starts nothing there. The other masters get a marker with the late master's name, and stay locked for the run.
 A later attempt runs the phases that the late master has missed, and then starts that master.
 """
 
@@ -23,7 +23,7 @@ RELEASE_STEPS = (StepName.RELEASE_CLAIM, StepName.RELEASE_HOST)
 
 def balancer_advice(phases: Sequence[Phase]) -> str:
     if any(phase.by_quorum and phase.name is PhaseName.STOP for phase in phases):
-        return "until then, take it out of your load balancer: its API server may still show outdated data"
+        return "until then, take it out of your load balancer: its API server may still serve stale data"
     return "until then, take it out of any load balancer that does not check /readyz"
 
 
@@ -143,7 +143,7 @@ def with_late_advice(
     if not late or not may_continue_without(plan, late) or not isinstance(error, HaltedError | UnreachableError):
         return error
     options = " ".join(f"--late {host}" for host in sorted(late))
-    advice = f"with `resume {options}` the others serve without it for now"
+    advice = f"with `resume {options}` the other masters continue without it for now"
     next_step = suggest_resume(plan.run, late=sorted(late)) if is_resumed else error.next_step
     return type(error)(with_advice(error.message, advice), next_step)
 
@@ -152,16 +152,14 @@ def late_refusal_reason(plan: Plan, records: RecordsByHost, late: Collection[str
     """Return the reason why the run cannot continue without these masters, or an empty string if it can."""
     first = first_quorum_phase(plan)
     if first == len(plan.phases):
-        return "only a restore by the manual strategy can, because its cluster refuses old members"
+        return "only a restore with the manual strategy can skip a master, because its cluster rejects old members"
     if not may_continue_without(plan, late):
         return f"the other masters are not a quorum of the {len(plan.members)} members"
     if allows_late_now(plan, records):
         return ""
     if plan.phases[first].name is PhaseName.START:
         return "in this cluster its old control plane could reach the restored data, so it must be stopped first"
-    return (
-        "the run has not seen every master held, so a reboot could start the old etcd there; it has stopped nothing yet"
-    )
+    return "the hold is not confirmed on every master, so a reboot could start the old etcd; nothing is stopped yet"
 
 
 def without_late(phase: Phase, late: Collection[str]) -> Phase:

@@ -151,7 +151,7 @@ def parse_outcomes(text: str) -> tuple[ActionOutcome, ...]:
                 outcomes.append(_exit_outcome(int(code), log))
             case ["died", "-"]:
                 outcomes.append(
-                    ActionOutcome(ActionResult.DIED, None, log, "it began but did not end, and no longer runs")
+                    ActionOutcome(ActionResult.DIED, None, log, "it was interrupted, and did not record a result")
                 )
             case ["fenced", newer]:
                 outcomes.append(ActionOutcome(ActionResult.FENCED, detail=fenced_message(newer)))
@@ -160,7 +160,7 @@ def parse_outcomes(text: str) -> tuple[ActionOutcome, ...]:
             case ["refused"]:
                 outcomes.append(ActionOutcome(ActionResult.FAILED, detail="the host could not start it"))
     if not outcomes:
-        raise InvalidValueError("the host's response has no state of the step")
+        raise InvalidValueError("the host's response does not include the step's state")
     return tuple(outcomes)
 
 
@@ -176,12 +176,12 @@ def parse_upload_state(text: str) -> PartialUpload | ActionOutcome:
             case ["whole"]:
                 return ActionOutcome(ActionResult.DONE, 0)
             case ["wrong", sha256]:
-                return ActionOutcome(ActionResult.FAILED, detail=f"the file that arrived has sha256 {sha256}")
+                return ActionOutcome(ActionResult.FAILED, detail=f"the received file has sha256 {sha256}")
             case ["fenced", newer]:
                 return ActionOutcome(ActionResult.FENCED, detail=fenced_message(newer))
             case ["busy"]:
                 return ActionOutcome(ActionResult.FAILED, detail="another step held the host's lock for too long")
-    raise InvalidValueError("the host's response has no state of the push")
+    raise InvalidValueError("the host's response does not include the upload's state")
 
 
 def fenced_message(newer: str) -> str:
@@ -225,7 +225,7 @@ def all_records(records: RecordsByHost) -> list[ActionRecord]:
 
 
 def begun(records: Iterable[ActionRecord]) -> list[ActionRecord]:
-    """Leave out the steps that still wait for the host's lock. They have changed nothing."""
+    """Omit the steps that still wait for the host's lock. They have changed nothing."""
     return [record for record in records if record.state is not ActionState.WAITING]
 
 

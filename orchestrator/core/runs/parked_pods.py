@@ -1,4 +1,4 @@
-"""The queries that find and release parked pods, and what their answers mean."""
+"""The queries that find and release parked pods, and what their responses mean."""
 
 from __future__ import annotations
 
@@ -62,7 +62,7 @@ def replacement_item(replacement: ReplacementPod) -> str:
 
 
 def complete_lines(output: Output) -> list[str] | None:
-    """Return the lines of either script's answer, or None if the host or its API server has not answered."""
+    """Return the lines of either script's response, or None if the host or its API server has not responded."""
     lines = output.text.splitlines()
     if output.failure or lines[-1:] != ["end"]:
         return None
@@ -74,17 +74,17 @@ def refusals(pods: Sequence[ParkedPod], lines: Iterable[str]) -> dict[str, str]:
     answers: dict[str, str] = {}
     for line in lines:
         uid, _, answer = line.partition(" ")
-        if not answers.get(uid, "").startswith("2"):  # a second login finds that pod released
+        if not answers.get(uid, "").startswith("2"):  # a retry with other credentials finds that pod released
             answers[uid] = answer.strip()
     reasons = {}
     for pod in pods:
         answer = answers.get(pod.uid, "")
         if not answer or answer.startswith("000"):
-            reasons[pod.uid] = "no API server has answered the request to release it"
+            reasons[pod.uid] = "no API server responded to the request to release it"
         elif answer.startswith("504"):
             reasons[pod.uid] = f"its release timed out; check the admission webhooks for pods/binding: {answer}"
         elif not answer.startswith("2"):
-            reasons[pod.uid] = f"the API server refuses to release it: {answer}"
+            reasons[pod.uid] = f"the API server refused to release it: {answer}"
     return reasons
 
 
@@ -92,9 +92,9 @@ def describe_wait(replacements: Iterable[ReplacementPod], silent_hosts: Collecti
     hosts = sorted({replacement.host for replacement in replacements})
     silent = [host for host in hosts if host in silent_hosts]
     if silent:
-        return f"its newer pod may still run on {join_names(silent)}, which the run cannot ask"
+        return f"its replacement pod may still be running on {join_names(silent)}, which the run cannot query"
     if hosts:
-        return f"its newer pod may still run, or have its volume mounted, on {join_names(hosts)}"
+        return f"its replacement pod may still be running, or have its volume mounted, on {join_names(hosts)}"
     return "the run has not released it yet"
 
 
@@ -105,5 +105,5 @@ def parked_error(plan: Plan, parked: Iterable[StillParked]) -> HaltedError | Non
     if not waiting:
         return None
     lines = truncate_list([f"{entry.pod.name}: {entry.reason}" for entry in waiting])
-    advice = "`resume` tries again; to skip a worker that is gone for good, add --without WORKER"
+    advice = "`resume` retries; to skip a worker that is lost for good, add --without WORKER"
     return HaltedError(with_advice(one_per_line("pods are still parked", lines), advice), suggest_resume(plan.run))

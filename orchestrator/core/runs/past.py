@@ -112,7 +112,7 @@ def runs_finished_with(run: PastRun, runs: Sequence[PastRun], *, include_earlier
 
 
 def describe_kept_runs(runs: Sequence[PastRun], finished: Collection[str]) -> tuple[str, ...]:
-    """Name the runs whose data a `finish` leaves. A replaced restore has the only copy of the history before it."""
+    """List the runs whose data a `finish` leaves. A replaced restore has the only copy of the history before it."""
     with_data = [run.plan.run for run in runs if "finish" in run.commands]
     kept = [name for name in with_data if name not in finished]
     if not kept:

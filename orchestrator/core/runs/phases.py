@@ -4,19 +4,19 @@ Terms
 
 - A run is one execution of a plan. An attempt is one invocation of this tool that starts or resumes the run.
 - The laptop is the machine on which this tool runs. The journal is its log of a run's events.
-- A master is a host with an etcd member. A master is left out if the operator has declared it lost with `--without`.
+- A master is a host with an etcd member. A master is excluded if the operator has declared it lost with `--without`.
 - Facts are what queries have observed on a host. A check turns facts into findings: notes, warnings and blockers. A
   blocker prevents a plan.
 - A plan is a sequence of phases, and a phase has steps. A step is one action on one host. An action changes something:
   it is a command, a file copy, a reboot, a hook or a pause. A hook is a command from the operator's inventory.
-- A query is a read-only command on one host. A probe is a condition, which a judge decides from the output of queries.
-  A barrier is the probe that ends a phase.
+- A query is a read-only command on one host. A probe is a condition, which an evaluator decides from the output of
+  queries. A barrier is the probe that ends a phase.
 - Markers are the files in which a host records a step's start and result. Records are markers that have been read.
-- A claim is the file that reserves a master for one run.
+- A run lock is the file that reserves a master for one run. The claim phase takes it.
 - A hold is a systemd drop-in and a file that together keep stopped services from starting.
 - The strategy says who restores the data: the distribution's agent (aided), or this tool with etcd's own (manual).
 - The point of no return is the start phase, in which etcd starts on the restored data.
-- The proof verifies, by etcd's hash of all keys (HashKV), that every member has the snapshot's data.
+- Verification checks, by etcd's hash of all keys (HashKV), that every member has the snapshot's data.
 
 Settling, fencing and late masters are defined in points 4 and 5.
 
@@ -29,9 +29,9 @@ Theory of operation
    recorded no result and has stopped running. A probe then determines its effect. The action runs again only in a later
    attempt, and only if its step is marked as rerunnable. Consecutive actions on one host are sent in one SSH call if
    they need no probe in between. That call stops at the first failure, and also carries the next query to the host.
-4. Every attempt first takes each host's lock, which makes it wait for older actions to finish (settling). It then
-   writes a higher attempt number there (fencing). Before an action changes anything, it takes the lock and compares
-   its own attempt number with the number on the host.
+4. Every attempt first takes each host's action lock, which makes it wait for older actions to finish (settling). It
+   then writes a higher attempt number there (fencing). Before an action changes anything, it takes the lock and
+   compares its own attempt number with the number on the host.
 5. A phase ends with a barrier, which opens when a probe shows that every master is done. One failed master keeps the
    barrier closed. All responses must come from the same five seconds, so a master that finished earlier is queried
    again. In some phases, a quorum can continue without a late master, which is a master that is unreachable, fails or
@@ -62,7 +62,7 @@ from orchestrator.core.model.plan import Phase, Plan, Step
 from orchestrator.core.model.step_name import PhaseName, StepName
 
 GIVE_BACK: str = StepName.CLAIM_GIVE_BACK
-"""The step name under which claims are released after a failed claim phase. The normal name, `release.claim`, would
+"""The step name under which locks are released after a failed claim phase. The normal name, `release.claim`, would
 leave a marker of the release phase. That marker would tell the next attempt that the run is complete."""
 
 
@@ -78,19 +78,19 @@ class PhaseRule:
 
 
 PHASES: dict[PhaseName, PhaseRule] = {
-    PhaseName.CLAIM: PhaseRule("claim every master for this run"),
+    PhaseName.CLAIM: PhaseRule("lock every master for this run"),
     PhaseName.SAFEGUARD: PhaseRule("take a safety snapshot, if the cluster has a quorum"),
     PhaseName.STAGE: PhaseRule("copy the snapshot to every master"),
     PhaseName.RESOLVE: PhaseRule("make the peers' names resolve on every master"),
     PhaseName.STOP: PhaseRule("stop the API servers and controllers, and keep them down"),
-    PhaseName.DOWN: PhaseRule("stop etcd, and prove that the whole control plane is down"),
+    PhaseName.DOWN: PhaseRule("stop etcd, and verify that the whole control plane is down"),
     PhaseName.KEEP: PhaseRule("move the current data aside"),
     PhaseName.COMMIT: PhaseRule("make etcd start from the snapshot"),
     PhaseName.VOLUMES: PhaseRule("persistent volumes"),
-    PhaseName.START: PhaseRule("start all masters, and prove that each is restored", destructive=True),
+    PhaseName.START: PhaseRule("start all masters, and verify that each is restored", destructive=True),
     PhaseName.API: PhaseRule("start the API servers, then the controllers", destructive=True),
     PhaseName.WORKERS: PhaseRule("restart the workers", destructive=True),
-    PhaseName.RELEASE: PhaseRule("release the hosts", destructive=True),
+    PhaseName.RELEASE: PhaseRule("unlock the hosts", destructive=True),
 }
 """The defaults for each phase of a restore, in the usual order of the phases."""
 
@@ -114,7 +114,7 @@ def waits_for_operator(phase: Phase) -> bool:
 
 
 def give_back_steps(plan: Plan, failed: Phase, hosts: Sequence[str]) -> list[Step]:
-    """Return the steps that release these hosts if ``failed`` is the claim phase. Other failures keep the claims."""
+    """Return the steps that release these hosts if ``failed`` is the claim phase. Other failures keep the locks."""
     if failed.name is not PhaseName.CLAIM:
         return []
     releases = [step for step in plan.steps_in(PhaseName.RELEASE) if step.name == StepName.RELEASE_CLAIM]

@@ -9,8 +9,8 @@ from orchestrator.core.model.call import Script
 from orchestrator.core.model.plan import Phase, Plan, Step
 from orchestrator.core.model.step_name import PhaseName, StepName
 
-UNSTOPPED_WARNING = "its pods were not stopped: they may run twice, and write to their volumes"
-HELD_ADVICE = "if its kubelet is still held once an API server serves, `restart-workers` starts it"
+UNSTOPPED_WARNING = "its pods were not terminated: they may run twice, and write to their volumes"
+HELD_ADVICE = "if its kubelet is still stopped once an API server is ready, `restart-workers` starts it"
 
 
 def pod_steps(plan: Plan, name: StepName) -> list[Step]:

@@ -37,7 +37,7 @@ from orchestrator.errors import (
 )
 
 LOCKED_BY_ANOTHER = 11
-"""The exit status of templates/host/claim/take.sh if another run has already reserved the host."""
+"""The exit status of templates/host/claim/take.sh if another run has already locked the host."""
 
 
 class PriorResult(StrEnum):
@@ -93,7 +93,7 @@ def rerun_refusal(step: Step, past: PriorResult) -> str:
     if past in (PriorResult.NEVER, PriorResult.DONE) or step.rerunnable or isinstance(step.act, Push):
         return ""
     if isinstance(step.act, Hook | LocalHook):
-        reason = "it began in an earlier attempt and its result is unknown: check what it has done"
+        reason = "it started in an earlier attempt and its result is unknown: check what it has done"
         return reason if past is PriorResult.DIED else ""
     return f"it {past} in an earlier attempt, and running it again is not safe: check the host, then roll back"
 
@@ -280,17 +280,17 @@ def _halted_error(
 def worker_failure_error(failures: Sequence[StepResult], plan: Plan, *, is_resumed: bool) -> HaltedError:
     """Return the error for hosts that failed in the workers phase.
 
-    If a worker is still unreachable in a resumed run, the suggested command skips that worker. If the worker comes back
+    If a worker is still unreachable in a resumed run, the suggested command skips that worker. If the worker recovers
     later, the operator can restart it with `restart-workers`.
     """
     text = one_per_line(PhaseName.WORKERS, truncate_list([str(result) for result in failures]))
     workers = {host.name for host in plan.inventory.workers}
     failed = [result for result in failures if result.step.host in workers]
     if any(result.answer is ProbeAnswer.WRONG for result in failed):
-        text = with_advice(text, "once you have corrected kubelet's error, `resume` continues with that worker")
+        text = with_advice(text, "once you have fixed kubelet's error, `resume` continues with that worker")
     if maybe_gone := [result for result in failed if result.answer is not ProbeAnswer.WRONG]:
         flags = " ".join(f"--without {result.step.host}" for result in maybe_gone[:MAX_LISTED])
-        text = with_advice(text, f"`resume` tries again; to skip a worker that is gone for good, add {flags}")
+        text = with_advice(text, f"`resume` retries; to skip a worker that is lost for good, add {flags}")
     skipped = [host.name for host in plan.inventory.skipped]
     if is_resumed:
         skipped += [result.step.host for result in failed if result.answer is ProbeAnswer.UNKNOWN]
@@ -304,5 +304,5 @@ def suggest_resume(run: str, **options: Change) -> NextStep:
 def _unverified_error(text: str, run: str, *, has_exited: bool) -> UnverifiedError:
     """Return the error for members that have started but could not be verified to have the expected data."""
     if not has_exited:
-        text = with_advice(text, "`resume` checks again; `status` shows the other ways")
+        text = with_advice(text, "`resume` checks again; `status` shows the alternatives")
     return UnverifiedError(text, suggest_resume(run))

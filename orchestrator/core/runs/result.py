@@ -26,7 +26,7 @@ class StepResult:
         unreachable: The hosts that did not respond. A step's probes may also query hosts other than the step's own.
         slow: The hosts in ``unreachable`` that accepted a connection but did not respond in time.
         is_repeat: Whether the action had already run before the run was resumed.
-        has_exited: Whether the member that the step started has exited for a lasting reason.
+        has_exited: Whether the member that the step started has exited with a persistent error.
     """
 
     step: Step
@@ -97,7 +97,8 @@ class RunResult:
         unstopped_hosts: The hosts on which the newer pods could not be stopped before the API servers started.
         unreleased_hosts: The hosts on which kubelet could not be started, in case it was held.
         are_restarts_withheld: Whether no worker was restarted, because the API servers failed their check.
-        has_late_master: Whether the attempt has gone on without a master, which the proof therefore does not cover.
+        has_late_master: Whether the attempt has continued without a master, which the verification therefore does not
+            cover.
         next_step: The command to suggest if workers are not restarted, or pods are still parked.
         down: The components that are still down, by host.
         stopped_at_s: When the run began to stop the first service.

@@ -58,7 +58,7 @@ def is_released(plan: Plan, records: RecordsByHost) -> bool:
     """Return whether the run is complete, which means that it has released every master that has its markers.
 
     A master that was replaced after the run has no markers. An unreachable master is ignored. If such a master still
-    has the run's claim, the run counts as unfinished again once the master responds.
+    has the run's lock, the run counts as unfinished again once the master responds.
     """
     successes = []
     for step in plan.steps_in(PhaseName.RELEASE):
@@ -151,9 +151,9 @@ def _host_state(steps: Sequence[Step], records_by_host: RecordsByHost) -> tuple[
             case PriorResult.DIED if any(record.state is ActionState.RUNNING for record in tries):
                 return ProgressState.RUNNING, f"running: {step.title}"
             case PriorResult.DIED:
-                return ProgressState.DOUBT, f"began but did not end: {step.title}"
+                return ProgressState.DOUBT, f"interrupted: {step.title}"
             case PriorResult.NEVER:
-                return ProgressState.LEFT, f"still to do: {step.title}" if index else ""
+                return ProgressState.LEFT, f"pending: {step.title}" if index else ""
     return ProgressState.DONE, ""
 
 
@@ -162,7 +162,7 @@ def missing_markers(plan: Plan, records: RecordsByHost, excluded: Collection[str
 
     A phase starts only after the barrier of the previous phase, so the markers of all earlier phases must exist. If a
     marker is missing, the host was reinstalled or reset, or its state directory was removed. Alternatively, another
-    host has forged the markers of a later phase, so the message names the hosts that are furthest ahead.
+    host has forged the markers of a later phase, so the message lists the hosts that are furthest ahead.
 
     There are three exceptions. The ``excluded`` masters are not checked. A late master needs no markers for the phase
     in which it fell behind, or for later phases. A master that was replaced after the restore was verified needs no
@@ -187,6 +187,6 @@ def missing_markers(plan: Plan, records: RecordsByHost, excluded: Collection[str
             if evaluate_past(step, records.get(step.host, ())) is not PriorResult.DONE:
                 problem = f"phase {phase.name} was done, but its marker is missing"
                 messages[step.host] = (
-                    f"{problem}: the host was reinstalled or reset, or the markers of {furthest} are made up"
+                    f"{problem}: the host was reinstalled or reset, or the markers of {furthest} are forged"
                 )
     return messages

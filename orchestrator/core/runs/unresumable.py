@@ -1,6 +1,6 @@
 """Detection of runs that `resume` cannot complete, and the command to suggest instead.
 
-That command is the run's "way out": an abort, a rollback, an unlock or a new restore.
+That command is the run's fallback: an abort, a rollback, an unlock or a new restore.
 """
 
 from __future__ import annotations
@@ -21,10 +21,10 @@ from orchestrator.core.text import with_advice
 from orchestrator.errors import NextStep, OrchestratorError, suggest_command
 
 _MEANINGS = {
-    "abort": "`abort` gives the run up, and starts the masters on the data from before it",
-    "rollback": "`rollback` puts back the data from before the restore",
+    "abort": "`abort` cancels the run, and starts the masters on their previous data",
+    "rollback": "`rollback` reverts to the data from before the restore",
     "restore": "a new restore can take over from this run",
-    "unlock": "`unlock` gives the run up, and frees the masters",
+    "unlock": "`unlock` cancels the run, and releases the masters",
 }
 KEEP_RUNNING = "the workers' applications keep running as long as nobody restarts their pods, kubelets or machines"
 
@@ -77,9 +77,9 @@ def take_over_command(plan: Plan, phase: PhaseName, avoid: Collection[str] = ())
 
 
 def with_fallback(error: OrchestratorError, plan: Plan, phase: PhaseName) -> OrchestratorError:
-    """Return the error with the way out as its suggested command, for a failure that `resume` cannot fix."""
+    """Return the error with the fallback as its suggested command, for a failure that `resume` cannot fix."""
     command = fallback_command(plan, phase)
-    advice = f"if you cannot remove the cause and `resume`, {explain_fallback(command)}"
+    advice = f"if you cannot fix the cause and `resume`, {explain_fallback(command)}"
     if plan.kind.reverts_a_run and phase in (PhaseName.START, PhaseName.API):
         advice += f"; until then, {KEEP_RUNNING}"
     return type(error)(with_advice(error.message, advice), command)
@@ -88,11 +88,11 @@ def with_fallback(error: OrchestratorError, plan: Plan, phase: PhaseName) -> Orc
 def with_way_past_steps(
     error: OrchestratorError, plan: Plan, phase: Phase, failed: Sequence[StepResult], late: Collection[str]
 ) -> OrchestratorError:
-    """Return the error with its way out. If only a minority of members cannot start, the others can serve first."""
+    """Return the error with its fallback. If only a minority of members cannot start, the others can serve first."""
     hosts = sorted({*late, *(result.step.host for result in failed)})
     have_exited = all(result.has_exited for result in failed)
     if phase.by_quorum and have_exited and may_continue_without(plan, hosts):
-        advice = "with --late the other masters serve now; remove the cause later, and `resume` again"
+        advice = "with --late the other masters continue now; fix the cause later, and `resume` again"
         return type(error)(with_advice(error.message, advice), suggest_resume(plan.run, late=hosts))
     return with_fallback(error, plan, phase.name)
 
@@ -148,7 +148,7 @@ def _is_dead_end(plan: Plan, phase: PhaseName, failed: Collection[str], *, is_wr
     # The start phase has already waited for ten minutes. An undo gets no second try: it has no snapshot to start from.
     if phase is PhaseName.START:
         return (is_repeat or plan.is_undo) and 2 * len(failed) >= len(plan.masters)
-    if phase is PhaseName.API:  # as long as one API server is ready, the cluster serves
+    if phase is PhaseName.API:  # as long as one API server is ready, the cluster is available
         api = plan.phase(phase)
         queries = api.barrier.looks if api and api.barrier else ()
         return is_repeat and all(query.host in failed for query in queries)

@@ -1,4 +1,4 @@
-"""What a run knows about its workers, and how far their restart has come."""
+"""What a run knows about its workers, and the progress of their restart."""
 
 from __future__ import annotations
 
@@ -14,14 +14,14 @@ _RECENT_BATCHES = 20
 
 
 def unknown_workers(plan: Plan) -> frozenset[str]:
-    """Return the workers that did not answer when the plan was made. A plan has the host key of every other host."""
+    """Return the workers that did not respond when the plan was made. A plan has the host key of every other host."""
     if not plan.host_keys:
         return frozenset()
     return frozenset(host.name for host in plan.inventory.workers if host.name not in plan.host_keys)
 
 
 def may_have_restarted_workers(plan: Plan, records: RecordsByHost) -> bool:
-    """Return whether the phase before that of the workers has started. The masters have no record of the restarts."""
+    """Return whether the phase before the workers phase has started. The masters have no record of the restarts."""
     names = [phase.name for phase in plan.phases]
     return any(records.values()) and PhaseName.WORKERS in names[: next_phase(plan, records) + 2]
 

@@ -19,7 +19,7 @@ from orchestrator.core.transfer.chains import LAPTOP, first_chains
 from orchestrator.frozen import Frozen
 
 _PUBLIC_KEY = re.compile(r"ssh-ed25519 [A-Za-z0-9+/]{68}")
-NO_SSHD_REPORT = "the host reported nothing about its sshd"
+NO_SSHD_REPORT = "the host did not report its sshd settings"
 """The default reason why a host cannot receive from other masters. It applies if the host's output gives no reason."""
 SENDER_EXECUTABLES = frozenset(("ssh", "ssh-keygen", "ssh-keyscan"))
 """The executables that a master needs in order to send to another master."""
@@ -231,7 +231,7 @@ def describe_relay(relay: Relay, masters: Sequence[str], sender: str = LAPTOP) -
     notes = []
     if forwarded:
         notes.append(
-            f"forwarded while it arrives, {compression}, with keys made for this transfer: {'; '.join(forwarded)}"
+            f"forwarded as it arrives, {compression}, with keys generated for this transfer: {'; '.join(forwarded)}"
         )
     if direct_hosts:
         hosts_by_reason: dict[str, list[str]] = {}

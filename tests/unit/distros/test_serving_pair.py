@@ -47,5 +47,5 @@ def test_kubelet_keeps_a_pair_that_fits_and_names_no_other(where, names, state, 
     tree = FileTree(adapt_files(archived, move)[0]["a"])
     assert read_kubelet(tree).serving_pair == (PAIR if is_kept else ("", ""))
     assert [path in tree for path in PAIR] == [is_kept, is_kept]
-    expected = "on a, kubelet keeps" if is_kept else "on a, kubelet makes its own"
+    expected = "on a, kubelet will keep" if is_kept else "on a, kubelet will generate its own"
     assert expected in " ".join(MovePlanner(lost, move).describe())

@@ -1,7 +1,7 @@
 """The plan of a `join` in which kubeadm sets up an empty machine.
 
-The token's secret is made on a healthy master, the sponsor, and reaches the machine in one file with the shared keys.
-So the plan contains neither, and the keys never enter etcd, as they would with `kubeadm --upload-certs`.
+The token's secret is generated on a healthy master, the sponsor, and reaches the machine in one file with the shared
+keys. So the plan contains neither, and the keys never enter etcd, as they would with `kubeadm --upload-certs`.
 
 A resumed run repeats `kubeadm join` on top of what the last attempt has left. It never resets the machine: its member
 may already vote, and in a cluster of two the quorum depends on it.
@@ -66,14 +66,14 @@ class ReplacementPlanner:
         if self.passing:
             waits.append(self.passing.wait_step(self._joining, self._new_login, self.new.node))
             sweeps.append(self.passing.sweep_step(self._sponsor, self._kubectl, [self._joining.name]))
-        title = "prove that its API server and controllers run"
+        title = "verify that its API server and controllers are running"
         return (
             claim_phase(masters, self.laptop),
             safeguard_phase(self.peers, self.distro),
             make_phase(PhaseName.STAGE, tuple(self._stage_steps()), title="prepare the machine", order=Order.SEQUENCE),
             Phase(
                 name=PhaseName.COMMIT,
-                title=f"let kubeadm join the machine as {self.new.node} at {self.new.address}",
+                title=f"join the machine with kubeadm, as {self.new.node} at {self.new.address}",
                 steps=(*self._retire_steps(), *self._join_steps()),
                 order=Order.SEQUENCE,
                 destructive=True,
@@ -81,7 +81,7 @@ class ReplacementPlanner:
             make_phase(
                 PhaseName.START,
                 (revoke, *self._label_steps()),
-                title="revoke the token, and prove that all members agree",
+                title="revoke the token, and verify that all members agree",
                 barrier=agreement,
             ),
             make_phase(PhaseName.API, tuple(waits), title=title, barrier=readiness),
@@ -157,7 +157,9 @@ class ReplacementPlanner:
         joining = self._joining
         path = f"{joining.run_dir}/credentials.settings"
         sha256 = hashlib.sha256(self.settings).hexdigest()
-        is_received = query_script("stage/is_received.sh", {"path": path, "sha256": sha256}, "it has the settings")
+        is_received = query_script(
+            "stage/is_received.sh", {"path": path, "sha256": sha256}, "the machine has received the settings"
+        )
         return Step(
             id=f"{StepName.STAGE_CARRY}/{joining.name}",
             host=joining.name,

@@ -52,7 +52,7 @@ def _join_configuration(new: Replacement, run: str, *, ignores_objections: bool)
         "name": new.node,
         "criSocket": runtime_socket(new.facts, new.sponsor, new.cluster.minor),
         "imagePullPolicy": "Never" if new.has_images else "IfNotPresent",
-        # Until 1.27, kubeadm takes `all` only on its command line, and no version takes it beside other names.
+        # Until 1.27, kubeadm accepts `all` only on its command line, and no version accepts it with other names.
         "ignorePreflightErrors": [] if ignores_objections else accepted,
     }
     if new.marks:

@@ -47,7 +47,7 @@ class JoinPlanner:
             safeguard_phase(tuple(master for master in self._masters if master.name != self.host), self.distro),
         )
         if self.distro.etcd.aided and agent_can_join(Membership(self.inventory, self.facts_by_host), self.host):
-            title = "prove that all members agree"
+            title = "verify that all members agree"
             start = Phase(name=PhaseName.START, title=title, barrier=self._equal_data_probe, destructive=True)
             return (*before, self._agent_phase(), start, self._release_phase())
         rejoin = RejoinPlanner(
@@ -90,7 +90,7 @@ class JoinPlanner:
             done_if=probe_one(master, is_replaced, wait_s=timeouts.VERIFICATION_WAIT_S),
             rerunnable=True,
         )
-        phase_title = "remove the member, and let it rejoin the others"
+        phase_title = "remove the member, and rejoin it to the cluster"
         return Phase(name=PhaseName.COMMIT, title=phase_title, steps=(step,), destructive=True)
 
     @property
@@ -103,4 +103,4 @@ class JoinPlanner:
 
     def _release_phase(self, *first_steps: Step) -> Phase:
         steps = (*first_steps, *(release_step(master) for master in self._masters))
-        return Phase(name=PhaseName.RELEASE, title="release the hosts", steps=steps)
+        return Phase(name=PhaseName.RELEASE, title="unlock the hosts", steps=steps)

@@ -72,7 +72,7 @@ class RejoinPlanner:
             script_step(
                 StepName.START_LIFT,
                 failed,
-                "lift the hold",
+                "lift the hold, so that the services can start",
                 requires=self._marker_probe(failed, "joined"),
                 rerunnable=True,
             )
@@ -92,7 +92,7 @@ class RejoinPlanner:
         return make_phase(
             PhaseName.START,
             tuple(steps),
-            title="start the member, and prove that all members agree",
+            title="start the member, and verify that all members agree",
             order=Order.SEQUENCE,
             barrier=barrier,
         )
@@ -107,7 +107,7 @@ class RejoinPlanner:
         values = {"peer_url": self.failed.etcd.peer_url, "member": peer.etcd.member_path, **client_values(peer.etcd)}
         values["peer_address"] = peer_address(self.failed.host, self.failed.facts)
         values["peer_ca"] = peer.etcd.peer_tls.ca
-        title = "let the new member vote, once it has the others' data"
+        title = "promote the learner to a voting member once it has caught up"
         return script_step(
             StepName.START_PROMOTE, peer, title, values, timeout_s=timeouts.VERIFICATION_WAIT_S, rerunnable=True
         )
@@ -129,7 +129,7 @@ class RejoinPlanner:
 
     @property
     def _peer_names(self) -> dict[str, str]:
-        """The names that perhaps only the agent's pod resolves. The temporary etcd runs outside that pod."""
+        """The names that may resolve only inside the agent's pod. The temporary etcd runs outside that pod."""
         if not self.distro.etcd.aided:
             return {}
         masters = (self.failed, *self.others)
@@ -151,7 +151,9 @@ class RejoinPlanner:
         step = script_step(
             StepName.STAGE_ETCD,
             self.failed,
-            "check that it runs here" if self.etcd_binary else f"copy the etcd binary from the image {etcd.image}",
+            "check that the binary runs here"
+            if self.etcd_binary
+            else f"copy the etcd binary from the image {etcd.image}",
             etcd_binary_values(
                 etcd, self.failed.facts.kubelet.runtime, self.failed.etcd_binary, is_supplied=bool(self.etcd_binary)
             ),
@@ -177,7 +179,7 @@ class RejoinPlanner:
 
     def _down(self) -> Phase:
         steps = tuple(self.services.down_steps(self.failed))
-        title = "stop that master's etcd, and prove that nothing of its control plane is alive"
+        title = "stop that master's etcd, and verify that its control plane is down"
         # The next phases change the membership of a running cluster, so this barrier also checks that etcd stays down.
         return make_phase(PhaseName.DOWN, steps, title=title, barrier=self.services.still_down_probe((self.failed,)))
 
@@ -204,7 +206,7 @@ class RejoinPlanner:
         rejoin = script_step(
             StepName.COMMIT_MEMBERS,
             peer,
-            f"remove the member {failed.etcd.member} from the others, and add it as a new one",
+            f"remove the member {failed.etcd.member} from the cluster, and add it as a new member",
             {
                 "name": failed.etcd.member,
                 "peer_url": failed.etcd.peer_url,
@@ -219,7 +221,7 @@ class RejoinPlanner:
         join = script_step(
             StepName.COMMIT_JOIN,
             failed,
-            "let it join and copy the others' data, with a temporary etcd outside the services",
+            "join the cluster and replicate its data, using a temporary etcd process",
             self._join_values(),
             timeout_s=timeouts.COPY_S,
             done_if=self._marker_probe(failed, "joined"),
@@ -227,7 +229,7 @@ class RejoinPlanner:
         )
         return Phase(
             name=PhaseName.COMMIT,
-            title="remove the member, and let it rejoin the others",
+            title="remove the member, and rejoin it to the cluster",
             steps=(rejoin, join),
             order=Order.SEQUENCE,
             requires=self._held_probe,

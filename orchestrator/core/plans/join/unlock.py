@@ -28,7 +28,7 @@ def plan_unlock_replacement(target: UndoTarget) -> tuple[Phase, ...]:
     run = target.plan.run
     hosts = {host.name: RunHost(host, target.run) for host in target.inventory.masters if host.name in target.run_locks}
     if not hosts:
-        raise RefusedError(f"run {run} holds no master", suggest_command("status", run))
+        raise RefusedError(f"run {run} has not locked any master", suggest_command("status", run))
     title = "revoke the token, or let it expire if the API server is down"
     revoke = (
         script_step(StepName.START_REVOKE, hosts[name], title, {**call.values, "may_expire": "yes"}, rerunnable=True)
@@ -38,10 +38,10 @@ def plan_unlock_replacement(target: UndoTarget) -> tuple[Phase, ...]:
     cleanup = (delete_credentials_step(host, target.plan.undoes or run) for host in hosts.values())
     return (
         undo_claim_phase(target, tuple(hosts.values())),
-        undo_phase(PhaseName.START, "take the join back", (*revoke, *_emptying_steps(target)), order=Order.SEQUENCE),
+        undo_phase(PhaseName.START, "undo the join", (*revoke, *_emptying_steps(target)), order=Order.SEQUENCE),
         undo_phase(
             PhaseName.RELEASE,
-            "release the hosts",
+            "unlock the hosts",
             (*_webhook_steps(target, hosts), *cleanup, *map(undo_release_step, hosts.values())),
         ),
     )
@@ -73,7 +73,7 @@ def _emptying_steps(target: UndoTarget) -> Iterator[Step]:
         yield script_step(
             StepName.START_DISMISS,
             RunHost(target.inventory.host(peer.host), target.run),
-            "remove the new member, which has no vote",
+            "remove the new member, which is still a learner",
             {"peer_url": planned.peer_url, "member": etcd.member_path, **client_values(etcd)},
             rerunnable=True,
         )

@@ -1,4 +1,4 @@
-"""Let a new master's own writes pass the admission webhooks that it cannot call yet.
+"""Let a new master's own writes bypass the admission webhooks that it cannot call yet.
 
 An API server calls a webhook at its Service's address, which works only once kube-proxy and the network plugin run on
 that machine. Those need a Node and pods, whose writes the same webhook may refuse.
@@ -56,7 +56,7 @@ _NAMESPACED_RESOURCES = {
     "coordination.k8s.io": ("leases",),
 }
 _API_ADDRESSES = {"": ("endpoints",), "discovery.k8s.io": ("endpointslices",)}
-"""Where the API servers enter themselves, in the namespace `default`. The network plugin finds them there."""
+"""Where the API servers register themselves, in the namespace `default`. The network plugin finds them there."""
 _MIRROR_POD_LABELS = {"tier": "control-plane", "component": "kube-apiserver"}
 
 
@@ -78,7 +78,7 @@ class Obstacle:
 
 @dataclass(frozen=True, slots=True)
 class NodeNetwork:
-    """The workloads on the hosts' own network. kube-proxy and every network plugin are among them."""
+    """The workloads that use hostNetwork. kube-proxy and every network plugin are among them."""
 
     users: tuple[str, ...] = ()
     namespaces: tuple[str, ...] = ("kube-system",)
@@ -172,7 +172,7 @@ def _selects(selector: Object, labels: Mapping[str, str]) -> bool:
 
 
 def _url(client: Object, objects: Sequence[Object]) -> str | None:
-    """Leave the path out, which may hold a token."""
+    """Omit the path, which may contain a token."""
     target = client.get("service")
     if not target:
         return https_url(url_host(client["url"]), url_port(client["url"]))
@@ -186,7 +186,7 @@ def _url(client: Object, objects: Sequence[Object]) -> str | None:
 
 @dataclass(frozen=True, slots=True)
 class WebhookPass:
-    """The way past the webhooks.
+    """A temporary exemption from the admission webhooks.
 
     Attributes:
         joining: The Node of a master that joins. The other masters can call the webhooks, and serve every client but
@@ -204,7 +204,7 @@ class WebhookPass:
         return tuple(sorted({each.url for each in outside if each.url}))
 
     def without(self, reached: Collection[str]) -> WebhookPass:
-        """Leave out the webhooks with these URLs. They need no kube-proxy, and go on checking every write."""
+        """Exclude the webhooks with these URLs. They do not need kube-proxy, and keep checking every write."""
 
         def is_reached(obstacle: Obstacle) -> bool:
             return not obstacle.has_service and obstacle.url in reached
@@ -217,17 +217,17 @@ class WebhookPass:
         return printable(", ".join(dict.fromkeys(obstacle.name for obstacle in self.obstacles)))
 
     def announce(self) -> Finding:
-        what = f"these webhooks fail closed, and a new master cannot call them before its network runs: {self.names}"
+        what = f"these webhooks fail closed, and a new master cannot call them before its network is up: {self.names}"
         if self.joining:
-            means = "the run exempts the writes of its kubelet"
+            means = "the run will exempt the writes of its kubelet"
         elif self.has_conditions:
-            means = "the run exempts its own writes, and those of kubelets, the control plane and the network's pods"
+            means = "the run will exempt its own writes, and those of kubelets, the control plane and the network pods"
         else:
-            means = "the run sets their failurePolicy to Ignore, so that ALL writes which they match go unchecked"
-        return warn(Check.WEBHOOKS, "", what, f"until then {means}; afterwards it leaves them as they were")
+            means = "the run will set their failurePolicy to Ignore, so that ALL matching writes go unchecked"
+        return warn(Check.WEBHOOKS, "", what, f"until then {means}; afterwards it will revert the webhooks")
 
     def around(self, step: Step, **login: str) -> Step:
-        """Return the step with the pass. Its script must use `past_webhooks`."""
+        """Return the step with the exemption. Its script must use `past_webhooks`."""
         assert isinstance(step.act, Script)
         act = step.act.model_copy(update={"values": {**step.act.values, **login, **self._values(step.host)}})
         return step.model_copy(update={"act": act})
@@ -243,18 +243,18 @@ class WebhookPass:
             "daemon_sets": "yes" if self.network.has_daemon_sets else "",
             "urls": tuple(dict.fromkeys(filter(None, urls))),
         }
-        title = "let its network's pods pass the webhooks, until it can call those"
+        title = "exempt its network pods from the webhooks until it can reach the webhooks"
         return script_step(StepName.API_WEBHOOKS, host, title, values, timeout_s=timeouts.READY_WAIT_S, rerunnable=True)
 
     def sweep_step(self, host: RunHost, login: Mapping[str, str], hosts: Collection[str]) -> Step:
-        """Return the step that tidies up after any of the ``hosts`` that has died in the middle of a step."""
+        """Return the step that cleans up after any of the ``hosts`` that crashed in the middle of a step."""
         values = {**login, "webhooks": self._closings(hosts)}
-        title = "make sure that the webhooks are as they were"
+        title = "revert any remaining changes to the webhooks"
         name = StepName.RELEASE_WEBHOOKS
         return script_step(name, host, title, values, timeout_s=timeouts.READY_WAIT_S, rerunnable=True)
 
     def _values(self, host: str) -> dict[str, str]:
-        # Without a route to the Service, every call would otherwise take its whole timeout, and the clients give up.
+        # Without a route to the Service, every call would otherwise hang until the clients time out.
         opening: Object = {"failurePolicy": "Ignore", "timeoutSeconds": 1}
         if self.has_conditions:
             opening = {"matchConditions": [{"name": _condition_name(host), "expression": self._expression}]}

@@ -1,6 +1,6 @@
 """The steps that make other machines the masters of a kubeadm cluster.
 
-These objects name the old masters (kubeadm 1.34, app/phases and app/util/config/cluster.go):
+These objects refer to the old masters (kubeadm 1.34, app/phases and app/util/config/cluster.go):
 
 - Their Nodes, with the Leases and pods. `kubeadm join` finds etcd by the annotations of the mirror pods.
 - The Leases that identify their API servers.
@@ -39,8 +39,8 @@ from orchestrator.core.text import join_names, printable
 _CERTIFICATE_SETTINGS = ("clusterName", "encryptionAlgorithm", "certificateValidityPeriod")
 """The rest of kubeadm's configuration has flags, which may hold secrets, and subnets that are valid only with those."""
 _SERVING_PAIRS = {
-    ServingPair.KEPT: "kubelet keeps the certificate that tlsCertFile names",
-    ServingPair.OWN: "kubelet makes its own certificate: its tlsCertFile has expired, or is for another machine",
+    ServingPair.KEPT: "kubelet will keep the certificate in tlsCertFile",
+    ServingPair.OWN: "kubelet will generate its own certificate: its tlsCertFile has expired or is for another machine",
 }
 
 
@@ -50,7 +50,7 @@ class MovePlanner:
     move: Move
 
     def steps(self, hosts: Sequence[RunHost]) -> Iterator[Step]:
-        """Every master changes the objects, so that the run needs no particular one."""
+        """Every master changes the objects, so that the run does not depend on any single master."""
         successors = {successor.host: successor for successor in self.move.successors}
         for host in hosts:
             successor = successors[host.name]
@@ -69,29 +69,34 @@ class MovePlanner:
         move = self.move
         for each in move.successors:
             if each.renames:
-                yield f"{each.host} becomes the Node {each.node} at {each.address}, with the settings of {each.model}"
+                yield f"{each.host} will become Node {each.node} at {each.address}, with the settings of {each.model}"
         for each in move.successors:
             has_own_id = any(flag.startswith("--provider-id=") for flag in each.kubelet_flags)
             if each.is_new_instance and not (each.renames or has_own_id):
                 yield (
-                    f"{each.host} counts as a new cloud instance, and loses the old providerID; if no cloud controller "
-                    "sets one, add --provider-id to KUBELET_EXTRA_ARGS there, and plan again"
+                    f"{each.host} counts as a new cloud instance, and will lose the old providerID; "
+                    "if no cloud controller sets one, add --provider-id to KUBELET_EXTRA_ARGS there, and plan again"
                 )
         issued = [successor.host for successor in move.successors if successor.is_issued]
         if issued:
-            yield f"kubeadm issues new certificates for {join_names(issued)}, from the old authorities"
+            yield f"kubeadm will issue new certificates for {join_names(issued)}, from the old CAs"
         for pair, sentence in _SERVING_PAIRS.items():
             hosts = [successor.host for successor in move.successors if successor.serving_pair is pair]
             if hosts:
                 yield f"on {join_names(hosts)}, {sentence}"
         if move.gone_nodes:
-            yield printable(f"these old Nodes are deleted, with their pods and Leases: {', '.join(move.gone_nodes)}")
+            yield printable(
+                f"these old Nodes will be deleted, with their pods and Leases: {', '.join(move.gone_nodes)}"
+            )
         if move.heirs:
-            yield "the new names and addresses replace the old ones in kubeadm-config, cluster-info and kube-proxy"
+            yield "the new names and addresses will replace the old ones in kubeadm-config, cluster-info and kube-proxy"
         if move.endpoint != self.lost.endpoint:
-            yield f"kubeadm-config, cluster-info and kube-proxy get the endpoint {move.endpoint}; kube-proxy restarts"
+            yield (
+                f"kubeadm-config, cluster-info and kube-proxy will get the endpoint {move.endpoint}; "
+                "kube-proxy will restart"
+            )
         if labels := self._lost_marks():
-            yield printable(f"no new Node gets these labels and taints of the old ones: {', '.join(labels)}")
+            yield printable(f"the new Nodes will not get these labels and taints of the old ones: {', '.join(labels)}")
 
     def _has_new_node(self, successor: Successor) -> bool:
         return successor.node in self.move.gone_nodes or successor.node not in self.lost.nodes
@@ -113,7 +118,7 @@ class MovePlanner:
             "kubelet_certificate": KUBELET_CERTIFICATE,
             "paths": self.lost.masters[successor.model].issued_paths,
         }
-        title = "let kubeadm issue its certificates and kubeconfigs, in the run's directory"
+        title = "generate its certificates and kubeconfigs with kubeadm, in the run's directory"
         name = StepName.STAGE_CERTIFICATES
         return script_step(name, host, title, values, timeout_s=timeouts.KUBEADM_S, rerunnable=True)
 
@@ -132,7 +137,7 @@ class MovePlanner:
         shared = {
             "apiVersion": version,
             "kind": "ClusterConfiguration",
-            "kubernetesVersion": f"v1.{self.lost.minor}.0",  # without one, kubeadm asks the internet
+            "kubernetesVersion": f"v1.{self.lost.minor}.0",  # without one, kubeadm queries the internet
             "controlPlaneEndpoint": endpoint,
             "certificatesDir": model.pki,
             "apiServer": {"certSANs": [url_host(self.lost.endpoint), *self._alt_names(successor, "apiserver")]},
@@ -150,7 +155,7 @@ class MovePlanner:
         return {"serviceSubnet": services, "dnsDomain": domain}
 
     def _alt_names(self, successor: Successor, certificate: str) -> list[str]:
-        """Take the names from the old certificate, which also has those that kubeadm-config was never told."""
+        """Take the names from the old certificate, which also has those that are missing from kubeadm-config."""
         model = self.lost.masters[successor.model]
         renames = self.move.heirs | successor.renames
         return sorted({renames.get(name, name) for name in model.alt_names.get(f"{model.pki}/{certificate}.crt", ())})
@@ -158,12 +163,12 @@ class MovePlanner:
     def _kubeconfigs_step(self, host: RunHost) -> Step:
         heirs = tuple(f"{old}={new}" for old, new in self.move.url_heirs.items())
         values: ScriptValues = {"folder": "/etc/kubernetes", "heirs": heirs}
-        title = "replace the lost masters as the server in its kubeconfigs"
-        undo = "put the replaced files back"
+        title = "replace the lost masters' addresses in its kubeconfigs"
+        undo = "restore the replaced files"
         return script_step(StepName.COMMIT_KUBECONFIGS, host, title, values, rerunnable=True, undo=undo)
 
     def _forget_step(self, host: RunHost, successor: Successor) -> Step:
-        # A Node whose name lives on is left to its own host, so that nobody deletes the new Node by mistake.
+        # A Node whose name is reused is deleted by its own host, so that nobody deletes the new Node by mistake.
         others = {each.node for each in self.move.successors} - {successor.node}
         nodes = tuple(f"{name}={uid}" for name, uid in self.move.gone_nodes.items() if name not in others)
         title = "delete the old masters' Nodes, pods and Leases"

@@ -32,7 +32,7 @@ class ControlPlaneFiles:
     """The files with which each host can run the control plane.
 
     Attributes:
-        issued: The paths that ``steps`` add to each host's staged files. The checks take them for valid.
+        issued: The paths that ``steps`` add to each host's staged files. The checks assume that they are valid.
         steps: Returns further steps for these hosts. Each belongs to the phase that its name starts with.
         move: How the files were made from the archive's, if they are not the same.
     """
@@ -50,7 +50,7 @@ class RebuildPlanner:
 
     Attributes:
         restore: The planner of the restore, with the facts that the hosts will have.
-        present: The facts that they have today.
+        present: The hosts' current facts.
         changes: The files to write on each host that is rebuilt.
         needs: What those files need in order to run.
     """
@@ -121,7 +121,7 @@ class RebuildPlanner:
             case PhaseName.COMMIT:
                 yield write_step(machine, change, self._detour(machine))
                 values = {"units": self._units_to_enable(machine)}
-                title = "make the services start at boot"
+                title = "enable the services at boot"
                 yield script_step(StepName.COMMIT_ENABLE, machine, title, values, rerunnable=True, undo="disable them")
             case PhaseName.API if self._has_unmanaged_kubelet(machine):
                 unit = service_name(machine.host.units.kubelet)

@@ -24,12 +24,12 @@ _KUBEADM_MARKS = NodeMarks({_ROLE: ""}, (Taint(_ROLE, "", "NoSchedule"),))
 def choose_successors(lost: LostCluster, machines: Sequence[NewMachine], inventory: Inventory) -> Move:
     models = _choose_models(lost, machines)
     successors = tuple(_successor(lost, machine, models[machine.host.name]) for machine in machines)
-    # A master that is left out keeps its Node until `join` replaces it.
+    # A master that is excluded keeps its Node until `join` replaces it.
     staying = set()
     for host in (*inventory.left_out, *inventory.workers):
         staying.add(lost.masters[host.name].node if host.name in lost.masters else host.node)
     for machine, successor in zip(machines, successors, strict=True):
-        # On another machine a Node of the same name is made anew, because its providerID cannot change.
+        # On another machine a Node of the same name is recreated, because its providerID cannot change.
         has_address = lost.addresses.get(successor.node) in machine.facts.machine.own_addresses
         is_in_place = has_address or not successor.renames
         if is_in_place and not successor.is_new_instance:
@@ -61,7 +61,7 @@ def changes_nothing(move: Move) -> bool:
 
 
 def marks_of(lost: LostCluster, node: str, address: str) -> NodeMarks:
-    """Return the marks of the old Node with that name or address, or else those that all masters shared."""
+    """Return the labels and taints of the old Node with that name or address, or else those that all masters shared."""
     predecessors = [name for name, old in lost.nodes.items() if old.address == address]
     if node in lost.nodes:
         predecessors = [node]

@@ -1,6 +1,6 @@
 """What `--with-secrets` changes in the plans that undo or finish a restore.
 
-A rebuilt host could not start its control plane before the run. An undo therefore takes the files away again, and
+A rebuilt host could not start its control plane before the run. An undo therefore removes the files again, and
 starts nothing there.
 """
 
@@ -81,7 +81,7 @@ def _starts_any(step: Step, hosts: Collection[str]) -> bool:
 
 def _without_starting_them(target: UndoTarget, phase: Phase) -> Phase:
     if phase.name is PhaseName.COMMIT:
-        return phase.model_copy(update={"title": "take the archive's files away, and put back any earlier data"})
+        return phase.model_copy(update={"title": "remove the archive's files, and restore any earlier data"})
     if phase.name not in _STARTING_PHASES:
         return phase
     rebuilt = target.plan.rebuilt_hosts
@@ -99,7 +99,7 @@ def _without_starting_them(target: UndoTarget, phase: Phase) -> Phase:
 
 def _kubeconfig_steps(kind: PlanKind, target: UndoTarget, phase: PhaseName, machine: Machine) -> Iterator[Step]:
     if phase is PhaseName.COMMIT:
-        # If the run has ended before it stopped kubelet, it has changed no kubeconfig either.
+        # If the run has ended before it stopped kubelet, it has not changed any kubeconfig either.
         yield old_files_step(machine, target.plan.run, units=())
     elif phase is PhaseName.RELEASE and kind is PlanKind.FINISH:
         yield delete_old_files_step(machine, target.plan.run)
@@ -111,7 +111,7 @@ def _steps(kind: PlanKind, target: UndoTarget, phase: PhaseName, machine: Machin
         if manifests := target.plan.rebuilt_hosts[machine.name].manifests:
             moved_by = undone if kind is PlanKind.ABORT else target.run
             script = move_manifests_script("commit/pods.sh", machine.host, moved_by, *manifests)
-            yield call_step(StepName.COMMIT_PODS, machine, "move the manifests back, while kubelet is held", script)
+            yield call_step(StepName.COMMIT_PODS, machine, "move the manifests back, while kubelet is stopped", script)
         title = "disable the services that the run has enabled"
         yield script_step(StepName.COMMIT_DISABLE, machine, title, {"undone": undone}, rerunnable=True)
         yield old_files_step(machine, undone, control_plane_units(target.distro, machine.host))

@@ -1,4 +1,4 @@
-"""The plans that give a run up before its point of no return.
+"""The plans that abandon a run before its point of no return.
 
 An abort undoes what the run has changed. An unlock releases the hosts of a run that has not stopped anything.
 """
@@ -66,7 +66,7 @@ def _with_releases(target: UndoTarget, phases: tuple[Phase, ...]) -> tuple[Phase
 def _revert_phase(target: UndoTarget) -> Phase:
     phase = undo_phase(
         PhaseName.COMMIT,
-        "put back the data from before the restore, and let etcd start on nothing else",
+        "revert to the data from before the restore, and make sure that etcd starts on it",
         (step for master in target.masters for step in _revert_steps(target, master)),
         requires=probe_all(target.masters, target.unstarted_query),
         barrier=probe_all(target.masters, target.untouched_query),
@@ -124,12 +124,14 @@ def plan_unlock(target: UndoTarget) -> tuple[Phase, ...]:
     target.refuse_if_it_took_over()
     has_stopped_services = target.has_phase_started(PhaseName.STOP) or target.holds or target.down
     if has_stopped_services and target.plan.kind is not PlanKind.JOIN:
-        raise target.refused("has begun to stop services: resume it, or see `status` for the other ways", "resume")
+        raise target.refused("has begun to stop services: resume it, or see `status` for alternatives", "resume")
     claimed = tuple(master for master in target.masters if master.name in target.run_locks)
     if not claimed:
-        raise RefusedError(f"run {target.plan.run} holds no master", suggest_command("status", target.plan.run))
+        raise RefusedError(
+            f"run {target.plan.run} has not locked any master", suggest_command("status", target.plan.run)
+        )
     steps = tuple(step for master in claimed for step in (*_cleanup_steps(target, master), undo_release_step(master)))
-    phases = (undo_claim_phase(target, claimed), undo_phase(PhaseName.RELEASE, "release the hosts", steps))
+    phases = (undo_claim_phase(target, claimed), undo_phase(PhaseName.RELEASE, "unlock the hosts", steps))
     # A worker's restart that was killed may have left its kubelet held.
     return _with_releases(target, phases) if target.has_phase_started(PhaseName.WORKERS) else phases
 

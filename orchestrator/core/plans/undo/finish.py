@@ -37,7 +37,7 @@ def plan_finish(target: UndoTarget) -> tuple[Phase, ...]:
     masters = target.masters
     # One released master is enough: a master that was replaced after the run has no record of the run at all.
     if target.run_locks or not any(leftovers.released for leftovers in target.leftovers.values()):
-        raise target.refused("is still open", "resume")
+        raise target.refused("is unfinished", "resume")
     # A `join` run can be cleaned up even if other masters have not joined yet.
     if target.plan.kind is not PlanKind.JOIN:
         _require_all_rejoined(target)
@@ -47,7 +47,7 @@ def plan_finish(target: UndoTarget) -> tuple[Phase, ...]:
         for leftovers in by_host.values()
     ):
         raise NothingLeftError(f"run {target.plan.run} has nothing left to delete", suggest_command("runs"))
-    # The run would wait in vain, and its claims would refuse the restore that the cluster needs.
+    # The run would wait in vain, and its locks would block the restore that the cluster needs.
     if not any(master.facts.member.has_quorum for master in masters):
         raise RefusedError(
             f"etcd has no quorum, so what run {target.plan.run} has set aside may still be needed",
@@ -58,21 +58,21 @@ def plan_finish(target: UndoTarget) -> tuple[Phase, ...]:
         undo_claim_phase(target, masters, takes_over=False),
         undo_phase(
             PhaseName.START,
-            "prove again that all members agree",
+            "verify again that all members agree",
             barrier=target.agreement_probe(masters, on_old_data=False),
         ),
-        undo_phase(PhaseName.RELEASE, "delete what the run left, and release the hosts", steps, destructive=True),
+        undo_phase(PhaseName.RELEASE, "delete the run's leftover files, and unlock the hosts", steps, destructive=True),
     )
 
 
 def _require_all_rejoined(target: UndoTarget) -> None:
-    """Raise RefusedError unless every master that was left out of the run has rejoined the restored cluster."""
+    """Raise RefusedError unless every master that was excluded from the run has rejoined the restored cluster."""
     cluster_ids = {master.facts.member.live.cluster_id for master in target.masters if master.facts.member.live}
     for host in target.inventory.left_out:
         live = target.facts_by_host[host.name].member.live if host.name in target.facts_by_host else None
         if live is None or not live.has_quorum or {live.cluster_id} != cluster_ids:
             raise RefusedError(
-                f"{host.name} was left out, and has not rejoined the restored cluster; let it join, then finish",
+                f"{host.name} was excluded, and has not rejoined the restored cluster; join it first, then finish",
                 suggest_command("join", host.name),
             )
 

@@ -27,7 +27,7 @@ def with_planned_paths(facts_by_host: Mapping[str, HostFacts], plan: Plan) -> di
         if etcd.seeks_member:  # the directory cannot be found while the data is set aside
             etcd = replace(etcd, member_path=planned.member_path)
         volume = facts.volume
-        if planned.data != etcd.data:  # releases up to 0.3.0 took `paths.data` for the root, even in a subdirectory
+        if planned.data != etcd.data:  # releases up to 0.3.0 treated `paths.data` as the root, even in a subdirectory
             _refuse_scheduled_restore(facts, etcd.data)
             etcd = replace(etcd, data=planned.data)
             volume = replace(volume, keeps_beside=not _kept_path(plan, planned.host).startswith(f"{planned.data}/"))

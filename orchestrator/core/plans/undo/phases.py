@@ -1,6 +1,6 @@
 """The phases and steps that the plans for abort, rollback, finish and unlock share.
 
-An undo is a run of its own, and takes over the claims of its target, the run that it undoes. This ends the target run
+An undo is a run of its own, and takes over the locks of its target, the run that it undoes. This ends the target run
 permanently: its delayed actions are rejected, and it cannot be resumed. The parts that an undo has in common with a
 restore (stopping services, starting API servers, restarting workers) come from the restore's planner, under the undo's
 run id.
@@ -28,12 +28,12 @@ from orchestrator.core.plans.volumes import HookContext, hook_note, hook_steps, 
 from orchestrator.core.runs.late import late_marker
 from orchestrator.errors import RefusedError
 
-PUT_BACK_TITLE = "put back the data from before the restore, if it was set aside"
+PUT_BACK_TITLE = "revert to the data from before the restore, if it was set aside"
 """The title of the step that returns a master's old data to its place, whichever way the restore was done."""
 
 
 def refuse_left_out_with_data(target: UndoTarget) -> None:
-    """Raise RefusedError if a master that was left out of the run is reachable and has etcd data.
+    """Raise RefusedError if a master that was excluded from the run is reachable and has etcd data.
 
     That master may have restored data, or a restore that is scheduled for its next start. If it joined members that
     have the old data and the same cluster id, it would corrupt the cluster.
@@ -42,7 +42,7 @@ def refuse_left_out_with_data(target: UndoTarget) -> None:
         facts = target.facts_by_host.get(host.name)
         if facts and (facts.member.live or facts.volume.members_on_disk):
             raise RefusedError(
-                f"{host.name} was left out, but has etcd data again: it would corrupt the data of the others; "
+                f"{host.name} was excluded, but has etcd data again: it would corrupt the other members' data; "
                 "power it off, and remove its disk before it starts again"
             )
 
@@ -51,19 +51,19 @@ def refuse_left_out_with_data(target: UndoTarget) -> None:
 
 
 def undo_claim_phase(target: UndoTarget, masters: Sequence[RunHost], *, takes_over: bool = True) -> Phase:
-    """Return the phase that claims the masters, in the same order on every operator's machine.
+    """Return the phase that locks the masters, in the same order on every operator's machine.
 
-    With ``takes_over``, the new claims replace those of the target run.
+    With ``takes_over``, the new locks replace those of the target run.
     """
     ordered = sorted(masters, key=lambda master: master.name)
-    title = f"take over the hosts from run {target.plan.run}, so that it can do nothing more"
+    title = f"take over the hosts from run {target.plan.run}, so that that run cannot continue"
     values = {"laptop": target.laptop, "undone": target.plan.run if takes_over else ""}
     steps = tuple(
-        script_step(StepName.CLAIM_TAKE, master, "claim the host", values, rerunnable=True) for master in ordered
+        script_step(StepName.CLAIM_TAKE, master, "lock the host", values, rerunnable=True) for master in ordered
     )
     return undo_phase(
         PhaseName.CLAIM,
-        title if takes_over else "claim the hosts",
+        title if takes_over else "lock the hosts",
         steps,
         order=Order.SEQUENCE,
         barrier=probe_all(ordered, run_lock_query),
@@ -78,7 +78,7 @@ def undo_volumes_phase(target: UndoTarget, kind: PlanKind, held: Probe | None = 
     """
     policy = target.plan.inventory.policies.volumes
     hooked = [master for master in target.masters if target.has_step_started(StepName.VOLUMES_HOOK, master.name)]
-    title = "put the persistent volumes back to their state before the run"
+    title = "revert the persistent volumes to their state before the run"
     snapshot = target.plan.original_snapshot
     hook = policy if hooked and isinstance(policy, VolumesHook) else None
     if hook and hook.undo and snapshot:
@@ -87,7 +87,7 @@ def undo_volumes_phase(target: UndoTarget, kind: PlanKind, held: Probe | None = 
         return (undo_phase(PhaseName.VOLUMES, title, steps, requires=held, note=hook_note(steps)),)
     if not hooked and not target.volumes_confirmed:
         return ()
-    question = "That run restored the persistent volumes. Return them to their state before the run. Done?"
+    question = "That run restored the persistent volumes. Revert them to their state before the run. Done?"
     pause = pause_step(
         target.masters[0].name, "wait until the persistent volumes are in their state before the run", question
     )
@@ -119,10 +119,10 @@ def undo_api_phase(target: UndoTarget, masters: Sequence[Master]) -> tuple[Phase
 
 
 def _are_old_controllers_dead(target: UndoTarget) -> bool:
-    """Return whether every controller is proven to have stopped by the time that the undo starts etcd."""
+    """Return whether every controller is verified to have stopped by the time that the undo starts etcd."""
     if not stops_every_controller(target.inventory, target.plan.snapshot, target.facts_by_host):
         return False
-    # A stopped etcd cannot name its clients, but the run's plan remembers them.
+    # A stopped etcd cannot list its clients, but the run's plan records them.
     if any(finding.name in FOREIGN_SERVER_CHECKS for finding in target.plan.findings):
         return False
     if target.has_phase_started(PhaseName.START):  # a rollback has its own stop phase, and waits for every master
@@ -157,7 +157,7 @@ def start_steps(
     yield script_step(
         StepName(f"{phase}.lift"),
         master,
-        "lift the hold",
+        "lift the hold, so that the services can start",
         {"undone": held_by},
         requires=probe_one(master, ready(master)),
         rerunnable=True,
@@ -197,7 +197,7 @@ def undo_release_phase(
         if held:
             steps += target.services.unhold_steps(master)
         steps += [*removals(master), undo_release_step(master)]
-    return undo_phase(PhaseName.RELEASE, "release the hosts", steps, order=release_order(target.api_hosts))
+    return undo_phase(PhaseName.RELEASE, "unlock the hosts", steps, order=release_order(target.api_hosts))
 
 
 def revert_renames_step(target: UndoTarget, master: Master) -> Step:
@@ -227,9 +227,9 @@ def undo_release_step(master: RunHost) -> Step:
     """Return the step with which an undo releases a host.
 
     The step's name differs from that of a restore's release step. That step also runs if the claim phase fails, but an
-    undo that fails while claiming must keep its claims.
+    undo that fails while locking must keep its locks.
     """
-    return script_step(StepName.RELEASE_HOST, master, "release the host", rerunnable=True)
+    return script_step(StepName.RELEASE_HOST, master, "unlock the host", rerunnable=True)
 
 
 def undo_phase(

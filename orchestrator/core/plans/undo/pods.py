@@ -1,4 +1,4 @@
-"""Which pods a rollback must stop. It parks none, because it starts etcd on the old data exactly as that was.
+"""Which pods a rollback must stop. It does not park any, because it starts etcd on the unmodified old data.
 
 But if the old data came from an earlier restore, it may have parked pods. The rollback releases those.
 """
@@ -28,7 +28,7 @@ def rollback_pod_listing(
     *,
     has_replaced_pods: bool,
 ) -> PodListing:
-    """Return today's pods, and those that the old data knows: the pods that the plan of the restore found.
+    """Return the live pods, and those in the old data: the pods that the plan of the restore found.
 
     If pods were replaced after that plan, the old data may lack a pod that the plan found, and that the restore has
     started again. Then no pod that must not run twice counts as known.
@@ -66,7 +66,8 @@ def _with_awaited_hosts(
 ) -> tuple[ParkedPod, ...]:
     """Make each pod wait for the hosts that may run its replacement: a pod that stops in the same namespace.
 
-    Each host finds its newer pods itself. A UID would not do, because a pod that stops out of doubt may start again.
+    Each host finds its newer pods itself. A UID is not enough, because a pod that is terminated as a precaution may
+    start again.
     """
     hosts = (*inventory.hosts_to_stop, *inventory.workers, *inventory.skipped)
     unobserved = {host.name for host in hosts}.difference(pods_by_host)

@@ -1,4 +1,4 @@
-"""The plan of a rollback, which puts every master's old data back after a restore has passed its point of no return.
+"""The plan of a rollback, which reverts every master to its old data after a restore has passed its point of no return.
 
 "The run" is the restore that is rolled back. It has kept the old data under another name.
 """
@@ -39,7 +39,7 @@ from orchestrator.errors import RefusedError
 
 
 def plan_rollback(target: UndoTarget) -> tuple[Phase, ...]:
-    """Return the phases of a rollback, which stop all masters, put the old data back and start them again.
+    """Return the phases of a rollback, which stop all masters, revert to the old data and start them again.
 
     Raises RefusedError if the run has not reached its point of no return, or if the old data is missing.
     """
@@ -80,20 +80,20 @@ def check_rollback(plan: Plan, superseded_by: Sequence[str]) -> Iterator[Finding
     """
     if plan.rebuilds_quorum and not plan.had_quorum:
         problem = f"run {plan.run} has rebuilt the masters: a rollback leaves no control plane until you restore again"
-        remedy = "to go back to another snapshot, restore that instead; to empty the masters: --override old-quorum"
+        remedy = "to revert to another snapshot, restore that instead; to empty the masters: --override old-quorum"
         yield block(Check.OLD_QUORUM, "", problem, remedy, can_override=True)
     elif not plan.had_quorum:
         problem = (
-            f"the cluster had no quorum before run {plan.run}: the data from that time will probably not serve, "
+            f"the cluster had no quorum before run {plan.run}: the data from that time is probably unusable, "
             "and etcd would stay down"
         )
-        remedy = "restore another snapshot instead; if that data is good: --override old-quorum"
+        remedy = "restore another snapshot instead; if that data is intact: --override old-quorum"
         yield block(Check.OLD_QUORUM, "", problem, remedy, can_override=True)
     if superseded_by:
         problem = (
             f"later restores have superseded run {plan.run}: {join_names(superseded_by)}; their data would be replaced"
         )
-        remedy = f"roll back run {superseded_by[-1]} first; to go back in one step: --override superseded"
+        remedy = f"roll back run {superseded_by[-1]} first; to revert in one step: --override superseded"
         yield block(Check.SUPERSEDED, "", problem, remedy, can_override=True)
 
 
@@ -105,7 +105,7 @@ def _require_old_quorum(target: UndoTarget) -> None:
     """
     target.require_old_data(is_set_aside=True)
     if all(master.name in target.plan.rebuilt_hosts for master in target.masters_without_data):
-        # The rollback takes their files away again, so no rebuilt master can start an empty cluster.
+        # The rollback removes their files again, so no rebuilt master can start an empty cluster.
         return
     if target.masters_without_data and not target.inventory.is_majority(len(target.masters_with_data)):
         empty = [master.name for master in target.masters_without_data]
@@ -120,7 +120,7 @@ def _verify_old_data_phase(target: UndoTarget, *, held: Probe | None) -> Phase:
         (master for master in target.masters_with_data if not target.is_behind(master)), target.unchanged_query
     )
     return undo_phase(
-        PhaseName.KEEP, "prove that the data from before the restore is unchanged", requires=held, barrier=barrier
+        PhaseName.KEEP, "verify that the data from before the restore is unchanged", requires=held, barrier=barrier
     )
 
 
@@ -131,7 +131,7 @@ def _swap_phase(target: UndoTarget, *, held: Probe | None) -> Phase:
     )
     phase = undo_phase(
         PhaseName.COMMIT,
-        "set the restored data aside, and put back the data from before the restore",
+        "set the restored data aside, and revert to the data from before the restore",
         steps,
         requires=held,
         barrier=barrier,
@@ -142,7 +142,7 @@ def _swap_phase(target: UndoTarget, *, held: Probe | None) -> Phase:
 def _swap_step(target: UndoTarget, master: Master) -> Step:
     kept = target.in_target_run(master).kept_path
     had_data = target.leftovers[master.name].kept == "whole"
-    description = f"put {kept} back" if had_data else "leave the volume empty, as before"
+    description = f"revert to {kept}" if had_data else "leave the volume empty, as before"
     return script_step(
         StepName.COMMIT_SWAP,
         master,
@@ -181,7 +181,7 @@ def _start_phase(target: UndoTarget) -> Phase:
     """
     masters = target.masters_with_data
     steps = (step for master in masters for step in start_steps(target, master, target.rolled_back_query))
-    title = "start the masters on the data from before the restore, and prove that they agree"
+    title = "start the masters on the data from before the restore, and verify that they agree"
     return undo_phase(
         PhaseName.START, title, steps, order=target.order, barrier=target.agreement_probe(masters, on_old_data=True)
     )

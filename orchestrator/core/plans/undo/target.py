@@ -42,7 +42,7 @@ class RunLeftovers:
         kept: The state of the old data that the run set aside: `whole` if it is complete, `none` if the master had no
             data, or empty if no such data is found.
         paths: The paths that `finish` deletes, each with its size in bytes.
-        released: Whether the run has given up its reservation of this master, which is its last step there.
+        released: Whether the run has unlocked this master, which is its last step there.
         is_missing: Whether the old data is neither in its original location nor set aside. Its disk may be unmounted.
     """
 
@@ -134,7 +134,7 @@ class UndoTarget:
                 raise RefusedError(
                     f"{master.name}: the data from before run {self.plan.run} is missing from "
                     f"{self.in_target_run(master).kept_path}; "
-                    "mount its disk, put it back there, or restore a snapshot"
+                    "mount its disk, move the data back there, or restore a snapshot"
                 )
             if not is_set_aside and self.leftovers[master.name].is_missing:
                 raise RefusedError(
@@ -170,7 +170,7 @@ class UndoTarget:
         return self.plan.had_quorum and not self.rollback_has_no_quorum
 
     def needs_restore_after(self, kind: PlanKind) -> bool:
-        """Return whether only a new restore brings the cluster back after this abort or rollback."""
+        """Return whether only a new restore can recover the cluster after this abort or rollback."""
         if kind is PlanKind.ROLLBACK:
             return self.plan.rebuilds_quorum
         has_stopped = self.has_phase_started(PhaseName.STOP)
@@ -220,16 +220,16 @@ class UndoTarget:
     def unstarted_query(self, master: Master) -> Script:
         """Return the query that checks that the target run has started nothing on the master."""
         values = {"run": self.plan.run, "starts": step_dir(master, self.plan.run, "start.")}
-        return query_script("commit/is_unstarted.sh", values, "that run has started nothing")
+        return query_script("commit/is_unstarted.sh", values, "that run has not started any service")
 
     def untouched_query(self, master: Master) -> Script:
         """Return the query that checks that the old data is in place, and that no restore is done or scheduled."""
         kept = self.in_target_run(master).kept_path
         values = {"state": master.state, "undone": self.plan.run, "member": master.etcd.member_path, "kept": kept}
         if self.plan.strategy == "manual":
-            question = "the data from before the restore is in its place, and none of the restored data is"
+            question = "the data from before the restore is in place, and none of the restored data is"
             return query_script("commit/is_unplaced.sh", values, question)
-        question = "the data from before the restore is in its place, and nothing is scheduled for the next start"
+        question = "the data from before the restore is in place, and nothing is scheduled for the next start"
         return query_script("commit/is_untouched.sh", values | {"data": master.etcd.data}, question)
 
     def unchanged_query(self, master: Master) -> Script:
@@ -241,7 +241,7 @@ class UndoTarget:
         return query_script("keep/is_unchanged.sh", values, question, timeouts.HASH_S)
 
     def rolled_back_query(self, master: Master) -> Script:
-        """Return the query that checks that the rollback has put the old data back."""
+        """Return the query that checks that the rollback has reverted to the old data."""
         if self.is_behind(master):
             return self.untouched_query(master)
         run_values = {"state": master.state, "run": self.run}
@@ -249,14 +249,14 @@ class UndoTarget:
         return query_script(
             "commit/is_returned.sh",
             values,
-            "the data from before the restore is back in its place, and nothing is scheduled",
+            "the data from before the restore is back in place, and nothing is scheduled",
         )
 
     def running_query(self, master: Master) -> Script:
         """Return the query that checks that all of the master's installed services are running."""
         units = (unit for unit in managed_units(self.distro, master.host) if unit.endswith(".service"))
         present = tuple(unit for unit in units if master.facts.machine.units.get(unit, "not-found") != "not-found")
-        return query_script("start/is_running.sh", {"units": present}, "every unit runs")
+        return query_script("start/is_running.sh", {"units": present}, "every unit is running")
 
     def agreement_probe(self, masters: Sequence[Master], *, on_old_data: bool) -> Probe:
         """Return the check that the members have equal data and a quorum.
@@ -272,7 +272,7 @@ def describe_undo_loss(kind: PlanKind, target: UndoTarget) -> tuple[str, ...]:
     run = target.plan.run
     restored = target.plan.restored
     if kind is PlanKind.FINISH and target.plan.kind is PlanKind.JOIN:
-        return ("the data of the failed member; the member that replaced it is proven first",)
+        return ("the data of the failed member; the member that replaced it will be verified first",)
     if kind is PlanKind.FINISH:
         earlier_runs = []
         for name, by_host in target.other_leftovers.items():
@@ -285,11 +285,11 @@ def describe_undo_loss(kind: PlanKind, target: UndoTarget) -> tuple[str, ...]:
         return (f"the data from before run {run}: that run can then no longer be rolled back", *others)
     may_have_stopped_pods = target.plan.estimate.pods_s and target.has_phase_started(PhaseName.DOWN)
     if kind is PlanKind.ABORT and may_have_stopped_pods and not target.plan.had_quorum:
-        return (f"the newer pods that run {run} has stopped: kubelet cannot start them without an API server",)
+        return (f"the newer pods that run {run} has terminated: kubelet cannot start them without an API server",)
     if kind is not PlanKind.ROLLBACK or restored is None:
         return ()
     newest = max((facts.member.revision for facts in target.facts_by_host.values()), default=0)
-    # A master that the restore left out still counts the revisions of the old history.
+    # A master that the restore excluded still counts the revisions of the old history.
     own = [facts.member.revision for name, facts in target.facts_by_host.items() if name in target.plan.masters]
     written = max(own, default=0) - restored.revision
     since = f": {pluralize(written, 'revision')}" if written > 0 else ""
@@ -302,8 +302,8 @@ def describe_undo_loss(kind: PlanKind, target: UndoTarget) -> tuple[str, ...]:
     if empty and not target.rollback_has_no_quorum:
         texts.append(
             f"{empty} had no data before the restore, and "
-            f"{agree(len(target.masters_without_data), 'gets', 'each gets')} an empty "
-            "volume: it is started once the others have a quorum, but rejoins only with `orchestrator join`"
+            f"{agree(len(target.masters_without_data), 'will get', 'will each get')} an empty "
+            "volume: it will start once the others have a quorum, but rejoins only with `orchestrator join`"
         )
     # The old cluster would accept its old members again. The aided strategy has the same risk, so use its warnings.
     return (*texts, *left_out_warnings(target.inventory, "aided"))
@@ -311,24 +311,24 @@ def describe_undo_loss(kind: PlanKind, target: UndoTarget) -> tuple[str, ...]:
 
 def _describe_effect_on_pods(target: UndoTarget, newest: int) -> str:
     if target.rollback_has_no_quorum:
-        return f"the control plane, until you restore again; this run restarts no worker, and {KEEP_RUNNING}"
+        return f"the control plane, until you restore again; this run will not restart any worker, and {KEEP_RUNNING}"
     warning = _revision_warning(target, newest)
     if target.may_stop_pods:
         return warning
-    return f"{warning}; no worker's pod stops before an API server is ready, so a pod that has moved may run twice"
+    return f"{warning}; workers' pods will run until an API server is ready, so a pod that has moved may run twice"
 
 
 def _revision_warning(target: UndoTarget, newest: int) -> str:
-    """Return the warning that revisions go back.
+    """Return the warning that the revision decreases.
 
-    A rollback puts etcd's files back unchanged. Only a new restore could increase (bump) their revision.
+    A rollback restores etcd's files unchanged. Only a new restore could increase (bump) their revision.
     """
-    back = f"revisions go back, from {newest} to those from before the restore"
+    back = f"etcd's revision will decrease from {newest} to its value before the restore"
     if target.inventory.policies.workers.restart is Restart.NONE:
-        restarts = "this run restarts every container on the masters, and by your policy none on the workers"
+        restarts = "this run will restart every container on the masters, but your policy skips the workers"
     else:
-        restarts = "this run restarts every container on masters and workers"
-    return f"{back}: {restarts}; restart whatever else watches the cluster, or it misses changes"
+        restarts = "this run will restart every container on masters and workers"
+    return f"{back}: {restarts}; restart any other client that watches the cluster, or it will miss changes"
 
 
 def estimate_undo(kind: PlanKind, target: UndoTarget) -> Estimate:

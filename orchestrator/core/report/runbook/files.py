@@ -1,6 +1,6 @@
 """Generate the files with which a host runs a plan's steps without the orchestrator.
 
-A runbook is a page of commands with which an operator executes a plan by hand. Its last code block is one shell
+A runbook is a page of commands with which an operator executes a plan manually. Its last code block is one shell
 function that writes these files. The files use the plan's own scripts and values, and each step records its start and
 result on the host as it does under the orchestrator. Therefore `status`, `resume`, `abort` and `rollback` also work on
 hosts where an operator typed the steps.
@@ -64,7 +64,7 @@ def install_script(plan: Plan, templates: Mapping[str, str]) -> str:
     """Return a shell script that writes a host's files. The script takes the host's name as its first argument."""
     lines = [BEGIN_MARKER, "prepare() {", "case $1 in"]
     lines += [f"{host}) state={shlex.quote(_state_directory(plan, host))} ;;" for host in runbook_hosts(plan)]
-    lines += ['*) echo "name one of these hosts: ' + " ".join(runbook_hosts(plan)) + '" && return 1 ;;', "esac"]
+    lines += ['*) echo "specify one of these hosts: ' + " ".join(runbook_hosts(plan)) + '" && return 1 ;;', "esac"]
     lines += [f"run={plan.run} plan={plan.stored_sha256}", "umask 077", f"folder=$state/$run/{RUNBOOK_DIRECTORY}"]
     texts = {name: templates[template] for name, template in _TOOLS.items()}
     functions = COMPLETE_PATH + "\n".join(templates[name] for name in FUNCTION_TEMPLATES)

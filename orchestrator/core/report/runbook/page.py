@@ -1,6 +1,6 @@
 """Render a plan as a runbook: a page of commands that an operator types, phase by phase and host by host.
 
-The commands are short, such as `./step NAME` and `./check NAME`. The module `runbook_files` generates the scripts
+The commands are short, such as `./step NAME` and `./check NAME`. The module `files` generates the scripts
 behind them.
 """
 
@@ -142,7 +142,7 @@ _ORDER_INSTRUCTIONS = {
     Order.SEQUENCE: "One host after the other, in this order.",
     Order.STAGGERED: "One host right after the other: do not wait for etcd.",
     Order.ROLLING: "{batch} at a time. Continue when `kubectl get nodes` shows the restarted nodes as `Ready`, "
-    "and their pods are ready too. A host that reaches no API server says NO, and must not restart.",
+    "and their pods are ready too. A host that cannot reach an API server prints NO, and must not restart.",
 }
 
 
@@ -191,7 +191,7 @@ def _phase_blocks(plan: Plan, phase: Phase, copies: Mapping[str, str]) -> Iterat
                 _check_block(last.name, [host]) for host, (*_, last) in steps_by_host.items() if needs_check(last)
             )
     for step in phase.pod_steps:
-        yield CommandBlock((step.host,), (f"./step {step.name}",), f"{step.name}: done", "Skip a host that is dead.")
+        yield CommandBlock((step.host,), (f"./step {step.name}",), f"{step.name}: done", "Skip any host that is down.")
     if phase.barrier:
         instruction = "All must show the same cluster id." if phase.barrier.judge is Evaluator.AGREE else ""
         yield _check_block(phase.name, [query.host for query in phase.barrier.looks], instruction)

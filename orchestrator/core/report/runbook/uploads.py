@@ -21,7 +21,7 @@ def copy_name(push: Push) -> str:
 
 
 def is_read_from_host(plan: Plan, push: Push) -> bool:
-    """Return whether the file is on one of the plan's hosts. The runbook has no login to one that is left out."""
+    """Return whether the file is on one of the plan's hosts. The runbook cannot log in to a host that is excluded."""
     return any(host.name == push.source_host for host in plan.inventory.hosts)
 
 

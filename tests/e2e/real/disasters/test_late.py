@@ -32,8 +32,8 @@ def _restore_with_late_master(scene: Scene, laptop: Laptop) -> bool:
     others_start = real.layout.name == "kubeadm"
     assert (ended.code, f"{late} is not started yet" in ended.error) == (10, others_start), ended
     if others_start:
-        assert "may still show outdated data" in ended.err
-        assert f"on every master but {late}" in laptop.run("status", "-i", real.inventory).out
+        assert "may still serve stale data" in ended.err
+        assert f"on every master except {late}" in laptop.run("status", "-i", real.inventory).out
         assert [scene.texts(host.name) for host in real.hosts.masters[:-1]] == [scene.known] * 2
         _assert_only_stale_reads(scene, late, api_pid)
     return others_start

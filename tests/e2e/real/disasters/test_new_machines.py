@@ -83,7 +83,7 @@ def rebuild_elsewhere(scene: Scene, laptop: Laptop, source: tuple[str | Path, ..
     old = scene.real
     scene = replace(scene, real=boot_new_machines(old, NEW_MASTERS))
     rebuild = ("restore", *scene.confirmed, *source, "--with-secrets")
-    assert_refused(laptop, rebuild, f"still answers at https://cp.lab:{balancer.PORT}")
+    assert_refused(laptop, rebuild, f"still responds at https://cp.lab:{balancer.PORT}")
     each(old.hosts.masters, lambda host: destroy(old, host))
     assert_refused(laptop, rebuild, "make cp.lab resolve to")
     point_endpoint(scene.real.machines, WORKER, NEW_MASTERS[0].name)
@@ -120,7 +120,7 @@ def rebuild_one_master(scene: Scene, laptop: Laptop, source: tuple[str | Path, .
     scene = replace(scene, real=with_masters(scene.real, NEW_MASTERS[:1]))
     ended = laptop.run("restore", *scene.confirmed, *source, "--with-secrets")
     assert ended.code == 0, ended
-    assert "kubeadm issues new certificates for alder" in " ".join((ended.err + ended.out).split())
+    assert "kubeadm will issue new certificates for alder" in " ".join((ended.err + ended.out).split())
     assert scene.real.objects("nodes").keys() == {"/alder", f"/{WORKER}"}
     return scene
 

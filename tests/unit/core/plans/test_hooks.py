@@ -272,7 +272,7 @@ def test_hook_start_marker_starts_its_phase() -> None:
     phase_state = phase_states(restore, records)[last_started_phase(restore, [begun(1)])]
     assert (phase_state.state, phase_state.reasons) == (
         ProgressState.DOUBT,
-        {"master-1": "began but did not end: run /opt/put-back 'all of it'"},
+        {"master-1": "interrupted: run /opt/put-back 'all of it'"},
     )
 
 

@@ -121,7 +121,7 @@ def test_all_masters_must_stop_before_volumes_are_restored() -> None:
 def test_plan_warns_that_late_api_server_may_serve_old_data() -> None:
     assert "load balancer" not in first_phase_by_quorum(masters(LOCAL_ETCD)).note
     note = first_phase_by_quorum(masters(LOCAL_ETCD), with_late_master(builders.inventory())).note
-    assert "take it out of your load balancer: its API server may still show outdated data" in note
+    assert "take it out of your load balancer: its API server may still serve stale data" in note
 
 
 @pytest.mark.parametrize(("is_mounted", "old_data"), [(True, "none"), (False, "")])

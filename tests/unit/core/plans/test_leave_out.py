@@ -107,9 +107,9 @@ def test_leaving_out_all_masters_is_blocked() -> None:
 @pytest.mark.parametrize(
     ("members", "lost", "expected"),
     [
-        (3, 2, "has 1 member; if one more fails, etcd stops"),
-        (5, 1, "has 4 members; it survives the loss of 1 member"),
-        (7, 2, "has 5 members; it survives the loss of 2 members"),
+        (3, 2, "will have 1 member; if one more fails, etcd will lose quorum"),
+        (5, 1, "will have 4 members; it will tolerate the loss of 1 member"),
+        (7, 2, "will have 5 members; it will tolerate the loss of 2 members"),
     ],
 )
 def test_plan_states_restored_cluster_size(members: int, lost: int, expected: str) -> None:
@@ -129,7 +129,8 @@ def test_run_cannot_continue_without_quorum() -> None:
         leave_out(full_plan, ["master-2"])
         .lost[-2]
         .startswith(
-            "redundancy: until others join, the restored cluster has 2 members of 3; if one more fails, etcd stops"
+            "redundancy: until others join, the restored cluster will have 2 members of 3; "
+            "if one more fails, etcd will lose quorum"
         )
     )
 
@@ -186,7 +187,7 @@ def test_safety_snapshot_does_not_wait_for_lost_master(lost: str) -> None:
     assert safeguard is not None
     assert lost not in hosts_in(restore)
     if not safeguard.steps:
-        assert (safeguard.barrier, safeguard.note) == (None, "not completed: a master was lost during it")
+        assert (safeguard.barrier, safeguard.note) == (None, "not completed: a master was lost during this phase")
 
 
 def test_pause_step_moves_to_another_master() -> None:
@@ -205,9 +206,9 @@ def test_pause_step_moves_to_another_master() -> None:
 def test_report_warns_against_starting_left_out_master(restore: Plan) -> None:
     result = RunResult(verified_hash=VerifiedHash("cdf818194e3a8c32", 48213, 2893040912))
     lines = dict(CompletedRun(restore, result, 60.0, render=render_after()).lines())
-    assert lines["members"].startswith("master-1 (etcd0), master-3 (etcd2), without master-2")
-    assert "never start it on its old disk" in lines["left out"]
-    assert lines["left out"].endswith("with an empty one: `join master-2`")
+    assert lines["members"].startswith("master-1 (etcd0), master-3 (etcd2), excluding master-2")
+    assert "never start it on its old disk" in lines["excluded"]
+    assert lines["excluded"].endswith("with an empty disk, run `join master-2`")
     assert lines["next"] == "orchestrator join -i prod-1.yml master-2"
     if restore.lost != plan().lost:
         assert LOST in restore.lost[-1]

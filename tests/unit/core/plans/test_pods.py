@@ -58,7 +58,7 @@ def test_plan_names_the_pods_and_the_limit() -> None:
 
 def test_unreadable_pods_all_count_as_newer() -> None:
     plan = builders.plan(pods=replace(POD_LISTING, known_by_node=None))
-    assert "every pod with an identity or a volume stops" in phase_of(plan, PhaseName.DOWN).note
+    assert "every pod with a stable identity or a volume will terminate" in phase_of(plan, PhaseName.DOWN).note
 
 
 def test_masters_stop_their_pods_before_docker_kills_them() -> None:

@@ -415,7 +415,7 @@ def test_each_step_runs_script_named_after_it() -> None:
 def test_tenant_loss_names_what_to_restart() -> None:
     calico, other = describe_tenant_loss({"/calico": 1203, "/mine": 1})
     assert "/calico (1,203 keys); after the restore, restart calico-node" in calico
-    assert other.endswith("/mine (1 key); after the restore, restart what uses it")
+    assert other.endswith("/mine (1 key); after the restore, restart the clients that use it")
 
 
 @pytest.mark.parametrize("quorum", [True, False])

@@ -228,7 +228,7 @@ def test_rollback_restarts_all_containers_because_it_cannot_bump(policy: Restart
     assert isinstance(probe.looks[0].call, Script)
     assert probe.looks[0].call.values["how"] == how
     assert any(
-        "from before the restore: this run restarts every container" in text
+        "before the restore: this run will restart every container" in text
         for text in describe_undo_loss(PlanKind.ROLLBACK, target)
     )
 
@@ -289,7 +289,7 @@ def test_finish_repeats_proof_and_lists_paths_with_sizes() -> None:
     assert titles == [
         f"delete /var/lib/orchestrator/{RUN}/snapshot.db (400.0 MiB)",
         f"delete {KEPT} (520.0 MiB)",
-        "release the host",
+        "unlock the host",
     ]
     unkept = step_values(phases[-1], "release.unkeep")["master-1"]
     assert unkept == {"member": f"{DATA}/member", "kept": KEPT, "undone": RUN, "kept_wal": ""}
@@ -312,7 +312,7 @@ def test_separate_wal_is_deleted_with_old_data_or_by_its_own_step(kept: str, rem
 
 
 def test_finish_of_open_run_is_refused() -> None:
-    with pytest.raises(RefusedError, match="is still open") as refused:
+    with pytest.raises(RefusedError, match="is unfinished") as refused:
         finish.plan_finish(undo_target("workers.restart", paths=PATHS))
     assert refused.value.next_step == suggest_command("resume", RUN)
 
@@ -391,7 +391,7 @@ def test_unlock_is_refused_while_services_are_held() -> None:
 
 
 def test_unlock_is_refused_without_claims() -> None:
-    with pytest.raises(RefusedError, match="holds no master"):
+    with pytest.raises(RefusedError, match="has not locked any master"):
         abort.plan_unlock(undo_target("claim.take"))
 
 
@@ -450,7 +450,7 @@ def test_rollback_needs_quorum_of_old_data_among_remaining_masters() -> None:
     target = without(undo_target(*STARTED), "master-2", members_on_disk=())
     assert "master-2" not in {step.host for phase in rollback.plan_rollback(target) for step in phase.steps}
     assert describe_undo_loss(PlanKind.ROLLBACK, target)[-1].startswith(
-        "master-2 is left out: never start it on its old disk"
+        "master-2 is excluded: never start it on its old disk"
     )
     with pytest.raises(RefusedError, match="master-1, master-2 had no data before the restore: the other masters"):
         rollback.plan_rollback(
@@ -489,7 +489,7 @@ def test_undo_is_refused_if_left_out_master_has_data_again(
     assert plan_undo(without(undo_target(*steps), "master-2", members_on_disk=(), live=None))
     live = LiveMember("3.5.1", "beef", {}, 1, has_quorum=True)
     for changes in ({"live": live}, {"live": None, "members_on_disk": (f"{DATA}/member",)}):
-        with pytest.raises(RefusedError, match="master-2 was left out, but has etcd data again"):
+        with pytest.raises(RefusedError, match="master-2 was excluded, but has etcd data again"):
             plan_undo(without(undo_target(*steps), "master-2", **changes))
 
 
@@ -497,7 +497,7 @@ def test_finish_is_refused_until_left_out_master_rejoins() -> None:
     target = undo_target(*STARTED, quorum=True, released=True, paths=((KEPT, 1),))
     assert finish.plan_finish(without(target, "master-2"))
     for live in (None, LiveMember("3.5.1", "beef", {}, 1, has_quorum=True)):
-        with pytest.raises(RefusedError, match="master-2 was left out, and has not rejoined the restored cluster"):
+        with pytest.raises(RefusedError, match="master-2 was excluded, and has not rejoined the restored cluster"):
             finish.plan_finish(without(target, "master-2", live=live))
 
 
@@ -532,7 +532,7 @@ def test_members_agree_at_round_revision() -> None:
     }
     verdict = evaluate_equal(outputs, {"cluster_id": "cdf8"})
     assert verdict.answer is ProbeAnswer.YES
-    assert verdict.verification and verdict.verification.as_texts() == {
+    assert verdict.verified_hash and verdict.verified_hash.as_texts() == {
         "cluster_id": "cdf8",
         "revision": "2000",
         "hash_kv": "42",
@@ -557,7 +557,7 @@ def test_members_agree_at_round_revision() -> None:
         (
             agreement_output(hash_kv(2000), files=OTHER, returned=FILE),
             ProbeAnswer.WRONG,
-            "it does not run on the files that",
+            "etcd is not using the rolled-back data",
         ),
     ],
 )

@@ -32,28 +32,32 @@ def test_outage_ends_when_the_controllers_lead_and_the_older_key_keeps_its_meani
     result = good_result()
     result.leading_at_s = result.up_at_s + 1
     completed = CompletedRun(builders.plan(), result, 251.0, render=render_after())
-    assert "59s, until the controllers lead" in dict(completed.lines())["downtime"]
+    assert "59s, until the controllers elected their leaders" in dict(completed.lines())["downtime"]
     assert round(completed.document().full_outage_s) == 59
     assert round(completed.document().outage_s) == 58
 
 
-def test_result_has_at_most_nine_lines(printed: Printed) -> None:
+def test_result_has_at_most_seven_lines(printed: Printed) -> None:
     """Uses the longest case: leftover hosts file entries, a pause and failed workers."""
     plan = builders.plan(views=builders.masters(resolving=False))
     result = good_result(failed_workers=("worker-2",), paused_s=30.0)
     text = printed(print_result, CompletedRun(plan, result, 251.0, render=render_after()), width=200)
-    assert len(text.splitlines()) == 9
-    assert "hosts file  this run's lines stay on master-1, master-2, master-3" in text
-    assert "28s, until the API servers are ready and the controllers run (11s " in text
+    assert len(text.splitlines()) == 7
+    assert "hosts file  this run's entries remain on master-1, master-2, master-3" in text
+    assert "28s, until the API servers were ready and the controllers were running (11s " in text
     assert "30s for the persistent volumes not counted" in text
-    assert "failed: worker-2; the watches of hosts that are not restarted are stale" in text
+    assert "failed: worker-2; workers have stale watches until they are restarted" in text
     assert f"next: orchestrator resume -i prod-1.yml {plan.run}\n" in text
 
 
 def test_result_of_resumed_run_marks_unknown_values(printed: Printed) -> None:
-    text = printed(print_result, CompletedRun(builders.plan(), RunResult(), 20.0, render=render_after()), width=120)
+    text = printed(
+        print_result,
+        CompletedRun(builders.plan(), RunResult(), 20.0, render=render_after(), is_verbose=True),
+        width=200,
+    )
     assert "the control plane outage is over, but not measured" in text
-    assert "as an earlier attempt proved" in text
+    assert "verified by an earlier attempt" in text
     assert "cluster id" not in text
 
 
@@ -67,7 +71,7 @@ def test_total_time_covers_all_attempts() -> None:
 
 def test_result_without_worker_restart(printed: Printed) -> None:
     plan = builders.plan(builders.inventory(restart=Restart.NONE))
-    assert "leaves the workers alone" in printed(
+    assert "does not restart the workers" in printed(
         print_result, CompletedRun(plan, good_result(), 20.0, render=render_after()), width=200
     )
 
@@ -123,9 +127,9 @@ def test_status_of_active_run_does_not_suggest_resume(printed: Printed) -> None:
     hosts = run_in_stop_phase()
     run_locks = {"master-1": run_lock(4), "master-2": run_lock(9)}
     text = status_text(printed, hosts, run_locks)
-    assert "master-1, master-2: held by attempt" in text
+    assert "master-1, master-2: locked by attempt" in text
     assert "last heartbeat 4s ago" in text
-    assert "master-3: not held" in text
+    assert "master-3: not locked" in text
     assert "orchestrator resume" not in text
     assert text.startswith("RUNNING in phase 5/13 (stop the API servers ")
     assert f") on {builders.LAPTOP}, before the point of no return; " in " ".join(text.split())
@@ -189,13 +193,13 @@ def test_status_json() -> None:
         ["master-3"],
         [],
     )
-    assert stop["reasons"]["master-3"] == "began but did not end: stop kublr.service"
+    assert stop["reasons"]["master-3"] == "interrupted: stop kublr.service"
     assert document["holders"]["master-1"]["silent_s"] == 75
     assert document["history"][2] == {"kind": "torn", "line": 31}
 
 
 def test_unreachable_masters_are_listed() -> None:
     assert holder_lines(["master-1", "master-2"], {}, ["master-2", "worker-1"]) == (
-        "master-1: not held",
+        "master-1: not locked",
         "master-2: no response",
     )

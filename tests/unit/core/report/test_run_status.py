@@ -43,13 +43,13 @@ def summary_in(phase: PhaseName, outage: Outage | None = DOWN) -> StatusSummary:
     [
         (
             "claim",
-            f"STOPPED after phase 1/13 (claim every master for this run), "
+            f"STOPPED after phase 1/13 (lock every master for this run), "
             f"{BEFORE}; nothing was stopped; etcd's data is unchanged",
             ("resume", "abort"),
         ),
         (
             "down",
-            f"STOPPED in phase 6/13 (stop etcd, and prove that the whole control plane is down), "
+            f"STOPPED in phase 6/13 (stop etcd, and verify that the whole control plane is down), "
             f"{BEFORE}; etcd is down on 3 masters for 4m10s; etcd's data is unchanged",
             ("resume", "abort"),
         ),
@@ -61,15 +61,15 @@ def summary_in(phase: PhaseName, outage: Outage | None = DOWN) -> StatusSummary:
         ),
         (
             "start",
-            f"STOPPED in phase 10/13 (start all masters, and prove that each is restored), "
-            f"{PAST}; etcd is starting on 3 masters, and not checked yet; "
+            f"STOPPED in phase 10/13 (start all masters, and verify that each is restored), "
+            f"{PAST}; etcd is starting on 3 masters, and is not verified yet; "
             "control plane outage for 4m10s; the data from before the restore is kept",
             ("resume", "rollback"),
         ),
         (
             "workers",
             f"STOPPED after phase 12/13 (reboot the workers, without a drain), "
-            f"{PAST}; etcd runs again on every master; the data from before the restore is kept",
+            f"{PAST}; etcd is running again on every master; the data from before the restore is kept",
             ("resume", "rollback"),
         ),
     ],

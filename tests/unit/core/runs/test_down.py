@@ -79,7 +79,7 @@ def test_way_out_never_returns_to_data_without_quorum(quorum, phase, command):
 def test_late_refusal_gives_specific_reason():
     early = plan(views=FACTS, strategy="manual", bump=Bump(amount=10**9, revision=10**9 + 48213, hash_kv=1))
     held = done_until(early, "stop.hold")
-    assert "has not seen every master held" in late_refusal_reason(early, held, ["master-3"])
+    assert "hold is not confirmed on every master" in late_refusal_reason(early, held, ["master-3"])
     assert late_refusal_reason(early, done_until(early, "stop.processes"), ["master-3"]) == ""
     assert "not a quorum" in late_refusal_reason(early, held, ["master-2", "master-3"])
     assert "must be stopped first" in late_refusal_reason(plan(views=FACTS, strategy="manual"), held, ["master-3"])

@@ -80,7 +80,7 @@ FENCED = ActionOutcome(ActionResult.FENCED, detail="attempt 3-e5f6 has taken ove
         ("ended 124\n", (ActionOutcome(ActionResult.FAILED, 124, "", "it timed out"),)),
         (
             "died -\n half\n \n",
-            (ActionOutcome(ActionResult.DIED, None, "half\n", "it began but did not end, and no longer runs"),),
+            (ActionOutcome(ActionResult.DIED, None, "half\n", "it was interrupted, and did not record a result"),),
         ),
         ("fenced 3-e5f6\n", (FENCED,)),
         ("refused\n", (ActionOutcome(ActionResult.FAILED, detail="the host could not start it"),)),
@@ -111,14 +111,14 @@ def test_malformed_outcome_raises(output: str) -> None:
     [
         ("have 1048576 abcd\n", PartialUpload(1048576, "abcd")),
         ("whole\n", ActionOutcome(ActionResult.DONE, 0)),
-        ("wrong abcd\n", ActionOutcome(ActionResult.FAILED, detail="the file that arrived has sha256 abcd")),
+        ("wrong abcd\n", ActionOutcome(ActionResult.FAILED, detail="the received file has sha256 abcd")),
         ("fenced 3-e5f6\n", ActionOutcome(ActionResult.FENCED, detail="attempt 3-e5f6 has taken over this host")),
         ("busy\n", ActionOutcome(ActionResult.FAILED, detail="another step held the host's lock for too long")),
     ],
 )
 def test_upload_state_is_parsed(output: str, expected: PartialUpload | ActionOutcome) -> None:
     assert parse_upload_state(output) == expected
-    with pytest.raises(ValueError, match="push"):
+    with pytest.raises(ValueError, match="upload"):
         parse_upload_state("")
 
 

@@ -183,7 +183,7 @@ def test_step_failures_map_to_error_and_exit_code(
             f"phase {phase}", [f"{failure.step.host}: {failure.step.title}: {failure.reason}" for failure in failures]
         )
     )
-    assert ("`status` shows the other ways" in actual.message) is (code == 20)
+    assert ("`status` shows the alternatives" in actual.message) is (code == 20)
     assert actual.next_step == (suggest_command("status") if code == 11 else suggest_command("resume", "r1"))
 
 
@@ -200,7 +200,7 @@ def test_failed_barrier_maps_to_exit_code(phase: PhaseName, answer: ProbeAnswer,
     error = barrier_error(phase, ProbeVerdict(answer, {"master-2": "no quorum"}), "r1")
     assert (error.exit_code, error.next_step) == (code, suggest_command("resume", "r1"))
     assert error.message.startswith(f"phase {phase}: master-2: no quorum")
-    assert ("`status` shows the other ways" in error.message) is (code == 20)
+    assert ("`status` shows the alternatives" in error.message) is (code == 20)
 
 
 # --- Where a run resumes --------------------------------------------------------------------------------
@@ -243,7 +243,7 @@ def test_run_is_open_until_last_step_is_done() -> None:
     assert not summarize_status(PLAN, done, {}).is_open
     done["master-2"] = done["master-2"][:-1]
     assert summarize_status(PLAN, done, {}).choices[0].step == suggest_command("resume", PLAN.run)
-    assert phase_states(PLAN, done)[-1].reasons == {"master-2": "still to do: release the host"}
+    assert phase_states(PLAN, done)[-1].reasons == {"master-2": "pending: unlock the host"}
 
 
 def test_undone_run_cannot_be_resumed() -> None:
