@@ -20,7 +20,7 @@ KUBLR = Distro(
     default_units=MappingProxyType({"kubelet": "kublr-kubelet", "runtime": "docker"}),
     restart_ends_pods=True,
     other_machines_instructions=(
-        "Kublr's agent makes its own machines: let Kublr create the masters from the cluster's specification first, "
+        "Kublr's agent sets up its own machines: let Kublr create the masters from the cluster's specification first, "
         "with the workers cut off from them, then restore without --with-secrets, but with "
         "--override other-cluster --override quorum-healthy"
     ),
@@ -41,6 +41,6 @@ SYSTEMD = Distro(
     new_master_instructions=(
         "install etcd there first, with its unit, its certificates and an `initial-cluster` that lists it"
     ),
-    settings_instructions="the units run installed programs: install the snapshot's versions and flags first",
+    settings_instructions="the units run installed binaries: install the snapshot's versions and flags first",
 )
 DISTROS = {"kublr": KUBLR, "kubeadm": KUBEADM, "systemd": SYSTEMD}

@@ -81,7 +81,7 @@ class KublrControlPlane:
 
 
 def _read_seeders(host_facts: HostFacts, facts: Mapping[str, str]) -> dict[str, str]:
-    """Return the seeders that can start. The agent's own unit may mention a seeder, but is none."""
+    """Return the seeders that can start. The agent's own unit may mention a seeder, but is not one."""
     return {
         unit: state
         for unit, state in parse_units(facts.get("seeders", "")).items()

@@ -91,5 +91,5 @@ def _check_missing_manifests(host: Host, facts: HostFacts) -> Iterator[Finding]:
             Check.STATIC_POD_MISSING,
             host.name,
             f"{host.paths.manifests} has no manifest for {' or '.join(absent)}, so a restore cannot start it",
-            "if somebody has moved a manifest away, put it back before the restore",
+            "if somebody has moved a manifest away, move it back before the restore",
         )

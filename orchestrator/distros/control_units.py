@@ -28,7 +28,7 @@ class SystemdControlPlane:
     """The ``ControlPlaneSetup`` for components that run as systemd units."""
 
     allows_separate_api_hosts = True  # API servers may run on hosts without etcd
-    controller_ports: tuple[int, ...] = ()  # none to wait for: stopping a unit ends its process
+    controller_ports: tuple[int, ...] = ()  # none to wait for: stopping a unit terminates its process
 
     def fact_script_inputs(self, host: Host) -> ScriptValues:
         return {"api_unit": service_name(host.units.api_server)}

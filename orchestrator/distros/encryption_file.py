@@ -1,4 +1,4 @@
-"""Read an encryption configuration that is not on its host yet. A host summarizes its own, to keep its keys."""
+"""Read an encryption configuration that is not on its host yet. A host summarizes its own, so its keys stay there."""
 
 from __future__ import annotations
 

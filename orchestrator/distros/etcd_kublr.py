@@ -48,7 +48,7 @@ class KublrEtcd:
         agent_data_path = _etcd_storage_path(facts.get("kublr_validate", ""))
         config = host_facts.member.config
         if agent_data_path and f"{host.paths.data}/".startswith(f"{agent_data_path}/"):
-            config = replace(config, data=agent_data_path)  # the inventory and the agent outvote the manifest
+            config = replace(config, data=agent_data_path)  # the inventory and the agent override the manifest
         member = replace(host_facts.member, config=config, other_source="`kublr validate`", other_data=agent_data_path)
         return replace(host_facts, member=member)
 

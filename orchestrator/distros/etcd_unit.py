@@ -118,7 +118,9 @@ def _member_config(host: Host, service: UnitService, facts: Mapping[str, str], u
 
     data_dir = data_directory(settings, service.folder)
     if container and not host.paths.data and not container_path_on_host(data_dir, container.volumes):
-        raise SettingsError(f"{unit}: etcd's --data-dir={data_dir} is in no volume of its container; set `paths.data`")
+        raise SettingsError(
+            f"{unit}: etcd's --data-dir={data_dir} is not in a volume of its container; set `paths.data`"
+        )
     data = host.paths.data or to_host_path(data_dir)
     etcd = build_etcd_config(
         _DEFAULTS | settings,
@@ -150,7 +152,7 @@ def _container(service: UnitService, facts: Mapping[str, str], unit: str) -> Doc
     if "host" not in container.option_values("--net", "--network"):
         raise SettingsError(f"{unit} runs etcd in a container without the host's network")
     if unread := [path for path in container.option_values("--env-file") if path not in service.files]:
-        raise SettingsError(f"{unit}: `docker run` has --env-file {unread[0]}, which is no EnvironmentFile of the unit")
+        raise SettingsError(f"{unit}: `docker run` has --env-file {unread[0]}, which is not the unit's EnvironmentFile")
     return container
 
 
@@ -162,7 +164,7 @@ def _settings(
     With a configuration file, etcd ignores all other settings (etcd 3.5, server/etcdmain/config.go).
     """
     if not service.argv:
-        raise SettingsError(f"cannot ask systemd what {unit} starts: D-Bus and busctl are required")
+        raise SettingsError(f"cannot query systemd for what {unit} starts: D-Bus and busctl are required")
     argv = service.argv
     if container:
         argv = tuple(word for argument in container.argv for word in (argv[1:] if argument == "$@" else (argument,)))

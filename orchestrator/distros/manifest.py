@@ -33,7 +33,7 @@ class _DataLocation:
     Attributes:
         root: The root of the data volume, where an agent looks for `restore.db` and `command`.
         data_dir: etcd's data directory, which holds `member`.
-        is_guess: Whether ``data_dir`` gives way to the only directory in the volume that holds a member.
+        is_guess: Whether ``data_dir`` is overridden by the only directory in the volume that holds a member.
     """
 
     root: str
@@ -134,7 +134,7 @@ def _configured_location(
     data_dir = data_directory(settings, container.working_directory)
     host_dir = container.mounted_host_path(data_dir)
     if not host_dir:
-        raise ManifestError(f"{path}: etcd's --data-dir={data_dir} is in no volume with a `hostPath`; set `paths.data`")
+        raise ManifestError(f"{path}: etcd's --data-dir={data_dir} is not in a `hostPath` volume; set `paths.data`")
     host_dir = posixpath.normpath(host_dir)
     return _DataLocation(root or host_dir, host_dir, is_guess="data-dir" not in settings)
 

@@ -44,7 +44,7 @@ def describe_etcd_setup(distribution: str, facts: HostFacts) -> str:
     """Describe what starts etcd on this master, or return an empty string if the distribution already implies it."""
     if distribution != "kubeadm":
         return ""
-    return "a static pod" if manifest_names(facts.pods, ControlPlaneComponent.ETCD) else "a unit of systemd"
+    return "a static pod" if manifest_names(facts.pods, ControlPlaneComponent.ETCD) else "a systemd unit"
 
 
 def _has_unit(facts: HostFacts, unit: str) -> bool:
@@ -54,9 +54,9 @@ def _has_unit(facts: HostFacts, unit: str) -> bool:
 def _no_member_message(facts: HostFacts) -> str:
     elsewhere = ", ".join(sorted({url_host(url) for url in facts.api.etcd_servers}))
     if elsewhere:
-        return f"{facts.host} has no etcd member: its API server uses the etcd on {elsewhere}; name one of these hosts"
+        return f"{facts.host} has no etcd member: its API server uses the etcd on {elsewhere}; use one of these hosts"
     reason = "; ".join(fault.what for fault in facts.faults) or "no etcd was found"
-    return f"{facts.host} is not a master: {reason}; name a host with an etcd member"
+    return f"{facts.host} is not a master: {reason}; use a host with an etcd member"
 
 
 DEFAULT_DISTRIBUTION = "kubeadm"
@@ -83,11 +83,11 @@ def guess_from_ansible(inventory: AnsibleInventory) -> tuple[str, str]:
         return "systemd", "the file looks like kubeasz's"
     if inventory.groups.keys() & {"kube_control_plane", "kube-master", "k8s_cluster", "k8s-cluster"}:
         return DEFAULT_DISTRIBUTION, "the file looks like kubespray's"
-    return DEFAULT_DISTRIBUTION, "the file does not name one"
+    return DEFAULT_DISTRIBUTION, "the file does not indicate one"
 
 
 def guess_from_labels(labels: Iterable[str]) -> tuple[str, str]:
     """Return the likely distribution and the reason for the guess, from the names of the Nodes' labels."""
     if any(label.startswith("kublr.io/") for label in labels):
         return "kublr", "the Nodes have Kublr's labels"
-    return DEFAULT_DISTRIBUTION, "the Nodes do not name one"
+    return DEFAULT_DISTRIBUTION, "the Nodes do not indicate one"

@@ -157,7 +157,7 @@ def _quoted_parent_directory(host: Host) -> str:
 
 
 def _check_port_conflicts(host: Host, pods: Sequence[StaticPod]) -> Iterator[Finding]:
-    """Block if another pod uses a control plane port, because a restore would wait in vain for that port to close."""
+    """Block if another pod uses a control plane port, because a restore would wait forever for that port to close."""
     taken = {2379, 2380, 10257, 10259}.union(*(pod.ports for pod in pods if pod.component))
     for pod in pods:
         if pod.component is None and (shared := sorted(pod.ports & taken)):
@@ -166,7 +166,7 @@ def _check_port_conflicts(host: Host, pods: Sequence[StaticPod]) -> Iterator[Fin
                 Check.STATIC_POD_PORT,
                 host.name,
                 f"{pod.path} runs {pod.namespace}/{pod.name} on port {ports}, which the control plane uses too",
-                f"the run does not stop it; move it away during the restore: mv -n {shlex.quote(pod.path)} "
+                f"the run will not stop it; move it away during the restore: mv -n {shlex.quote(pod.path)} "
                 f"{_quoted_parent_directory(host)}",
                 can_override=True,
             )
@@ -203,7 +203,7 @@ def _ignored_finding(host: Host, error: str) -> Finding:
 def choose_etcd(host: Host, pods: Sequence[StaticPod]) -> tuple[list[StaticPod], list[Finding]]:
     """Return the pods, and the findings about which of them is the cluster's etcd.
 
-    A second etcd often stores Kubernetes Events. It is returned as a pod that is no control-plane component, so a
+    A second etcd often stores Kubernetes Events. It is returned as a pod that is not a control-plane component, so a
     restore leaves it alone.
     """
     etcds = [pod for pod in pods if pod.component is ControlPlaneComponent.ETCD]
@@ -216,7 +216,7 @@ def choose_etcd(host: Host, pods: Sequence[StaticPod]) -> tuple[list[StaticPod],
         files = " and ".join(f"{pod.path} (data in {pod.data or 'an unknown directory'})" for pod in candidates)
         remedy = "set `paths.data` for this host to the data directory of the right one, or move a stale file away"
         findings.append(
-            block(Check.ETCD_AMBIGUOUS, host.name, f"cannot tell which is the cluster's etcd: {files}", remedy)
+            block(Check.ETCD_AMBIGUOUS, host.name, f"cannot determine which is the cluster's etcd: {files}", remedy)
         )
     return [replace(pod, component=None) if pod in others else pod for pod in pods], findings
 

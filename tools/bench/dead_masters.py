@@ -12,7 +12,7 @@ from harness.real.cluster import RealCluster
 
 _DROP_ALL = "iptables -I INPUT ! -i lo -j DROP"
 _SSH_RULE = "INPUT -p tcp --dport 22 -j ACCEPT"
-_WAITING_NOTES = ("connecting to", "making sure that there is no answer")
+_WAITING_NOTES = ("connecting to", "verifying that there is no response")
 """What `restore` prints before it waits for silent hosts."""
 
 

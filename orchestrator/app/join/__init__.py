@@ -1,1 +1,1 @@
-"""`join`, which replaces one master while the others serve."""
+"""`join`, which replaces one master while the others keep running."""

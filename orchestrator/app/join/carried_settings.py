@@ -36,12 +36,12 @@ class NewMasterRun(RunExtension):
 async def _open_carried_settings(
     cluster: Cluster, plan: Plan, new_master: NewMasterSettings, push: Push
 ) -> BytesSource:
-    """Make the machine's settings from the sponsor's. Raises HaltedError unless they are the planned ones."""
+    """Derive the machine's settings from the sponsor's. Raises HaltedError if they differ from the plan."""
     names = [name for name in plan.masters if name != new_master.host]
     observation = await cluster.observe(names, with_members=False)
     files = carry_settings(new_master, {name: observation.facts_by_host[name] for name in names}).files
     if hashlib.sha256(files).hexdigest() != push.sha256:
-        text = f"the settings of {new_master.sponsor} have changed since the plan: give this run up, and `join` again"
+        text = f"the settings of {new_master.sponsor} have changed since the plan: abandon this run, and `join` again"
         raise HaltedError(text, suggest_command("unlock"))
     return BytesSource(files)
 

@@ -64,7 +64,7 @@ class JoinRequest:
 
 
 async def join(request: JoinRequest, session: Session) -> CompletedRun | PlanPreview:
-    session.inventory.master(request.host)  # refuses another name before the first login
+    session.inventory.master(request.host)  # rejects an unknown name before the first login
     cluster = await session.cluster()
     plan = await plan_replacement(cluster, request.host, request.gone, request.overrides)
     plan = plan or await plan_join(cluster, request.host, request.overrides, request.etcd)
@@ -123,12 +123,12 @@ async def plan_join(cluster: Cluster, host: str, overrides: frozenset[str], etcd
         relay=await discover_relay_links(cluster, facts_by_host),
         overrides=tuple(sorted(overrides)),
         findings=findings,
-        lost=(f"the data of the member on {host}, if it has any: it gets the others' data",),
+        lost=(f"any etcd data on {host}: it will be replaced with the other members' data",),
     )
 
 
 async def _refuse_or_advise(cluster: Cluster, findings: tuple[Finding, ...]) -> tuple[Finding, ...]:
-    """Raise RefusedError for a blocker. The diagnosis says what helps instead, or whether less than a join would."""
+    """Raise RefusedError for a blocker. The diagnosis suggests an alternative, or a smaller repair than a join."""
     if not needs_diagnosis(findings):
         refusals.refuse_blocked(findings)
         return findings
@@ -163,7 +163,7 @@ async def _read_membership(cluster: Cluster) -> Membership:
 async def _restrict_to_participants(cluster: Cluster, membership: Membership, host: str) -> Cluster:
     """Return the cluster with only the joining master and the masters that form the quorum.
 
-    The remaining masters are left out, because they may be lost or may join later.
+    The remaining masters are excluded, because they may be lost or may join later.
     """
     peers = tuple(healthy_peers(membership, host))
     if not peers:
@@ -191,7 +191,7 @@ def _require_etcd_config(cluster: Cluster, facts: HostFacts, others: tuple[str, 
     """Raise RefusedError if the host has no etcd configuration, which the distribution's installer must create."""
     if facts.member.config is None and not facts.pods:
         remedy = cluster.distro.new_master_instructions.format(new=facts.host, other=others[0])
-        raise RefusedError(f"{facts.host} has no configuration of etcd: {remedy}")
+        raise RefusedError(f"{facts.host} has no etcd configuration: {remedy}")
 
 
 async def report_agent_result(cluster: Cluster, plan: Plan, host: str) -> None:

@@ -99,7 +99,7 @@ async def plan_replacement(
 
 
 async def _observe(cluster: Cluster, masters: Collection[str], host: str) -> Observation:
-    """Gather the masters' facts. Do without a silent master only if etcd has no member that could be on it."""
+    """Gather the masters' facts. Ignore an unreachable master only if it cannot host an etcd member."""
     observation = await cluster.observe(masters, all_must_answer=False, optional=set(masters) - {host})
     membership = Membership(cluster.inventory, observation.facts_by_host)
     peers = [peer.member for peer in healthy_peers(membership, host).values()]
@@ -138,14 +138,14 @@ async def _examine(
 
 
 async def _pass_webhooks(cluster: Cluster, new: Replacement) -> tuple[WebhookPass | None, tuple[Finding, ...]]:
-    # An older kubeadm points kubelet at the cluster's endpoint, where the other masters answer.
+    # An older kubeadm points kubelet at the cluster's endpoint, where the other masters respond.
     if new.cluster.minor < FIRST_MINOR_WITH_CONDITIONS:
         return None, ()
     login = kubectl_values(cluster.inventory.host(new.sponsor.host), new.sponsor)
     output = await cluster.query(new.sponsor.host, Script(file="observe/live_webhooks.sh", values=login))
     passing = read_live_pass(parse_facts(output.text), new.node) if output.exit_code == 0 else None
     if passing is None:
-        what = "whether a webhook keeps the new master out: the webhooks cannot be listed"
+        what = "whether a webhook will block the new master: the webhooks cannot be listed"
         return None, (unchecked(Check.WEBHOOKS, "", what, "if the run halts, set its failurePolicy to Ignore"),)
     return await confirm_pass(cluster, passing, [new.host.name])
 
@@ -208,7 +208,7 @@ async def _query_machine(
 
 
 async def _has_images(cluster: Cluster, host: str, sponsor: HostFacts) -> bool:
-    """Ask the machine for the images of the sponsor's control plane."""
+    """Return whether the machine has the images of the sponsor's control plane."""
     pods = tuple(pod for pod in sponsor.pods if pod.component)
     values: ScriptValues = {"needs": format_requirements(pods), "runtime": sponsor.kubelet.runtime, "shared": ()}
     facts = await query_facts(cluster, host, Script(file="observe/needs.sh", values=values))

@@ -1,4 +1,4 @@
-"""Ask new masters which webhooks they can call already. This changes nothing."""
+"""Check which webhooks the new masters can already reach. This changes nothing."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from orchestrator.core.plans.join.webhook_pass import WebhookPass
 async def confirm_pass(
     cluster: Cluster, passing: WebhookPass, hosts: Sequence[str]
 ) -> tuple[WebhookPass | None, tuple[Finding, ...]]:
-    """Return the pass that the run needs and can use, and what the plan says about it."""
+    """Return the webhook bypass that the run needs and can use, and what the plan says about it."""
     if not passing.obstacles:
         return None, ()
     script = Script(file="observe/webhooks.sh", values={"urls": passing.outside_urls})
@@ -27,6 +27,6 @@ async def confirm_pass(
         return None, ()
     lacking = [host for host, facts in answers.items() if not facts.get("kubectl", "").strip()]
     if lacking:
-        remedy = "the run can get past them only with kubectl, which was not found there: install it, and plan again"
+        remedy = "the run needs kubectl to bypass them, but it was not found there: install it, and plan again"
         return None, (on_hosts(passing.announce().model_copy(update={"remedy": remedy}), lacking),)
     return passing, (passing.announce(),)

@@ -157,7 +157,7 @@ def _require_stopped(cluster: Cluster, names: Iterable[str], facts_by_host: Mapp
     all_units = " ".join(dict.fromkeys(unit for active in running.values() for unit in active))
     raise RefusedError(
         f"{', '.join(running)}: a running unit could start etcd without its data; run there: systemctl stop "
-        f"{all_units}; if the data is lost too, `restore --with-secrets` does it all",
+        f"{all_units}; if the data is lost too, `restore --with-secrets` restores both",
         suggest_external(" && ".join(cluster.render(stop) for stop in stops if stop)),
     )
 
@@ -198,7 +198,7 @@ async def _require_unfinished(cluster: Cluster, host: Host, run: str) -> None:
 async def check_replaced_files(
     cluster: Cluster, facts_by_host: Mapping[str, HostFacts], paths: Mapping[str, Collection[str]], read: ReadFile
 ) -> tuple[Finding, ...]:
-    """``facts_by_host`` has today's facts, and ``paths`` the files that change on each host."""
+    """``facts_by_host`` has the current facts, and ``paths`` the files that change on each host."""
     names = [host.name for host in cluster.inventory.hosts_to_stop]
     manifests = {host: await _read_manifests(cluster, host, paths[host], read) for host in paths}
     with cluster.assuming({host: texts for host, texts in manifests.items() if texts}):

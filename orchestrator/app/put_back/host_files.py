@@ -63,7 +63,7 @@ class ComparedHost:
 def require_own_archive(cluster: Cluster, archive: Archive) -> None:
     name = cluster.inventory.cluster
     if archive.about.cluster != name:
-        raise RefusedError(f"{archive.address} is of cluster {archive.about.cluster}, not of {name}")
+        raise RefusedError(f"{archive.address} belongs to cluster {archive.about.cluster}, not to {name}")
 
 
 async def compare_hosts(

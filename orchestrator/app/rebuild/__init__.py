@@ -1,1 +1,1 @@
-"""`restore --with-secrets`, and the checks of a rebuild that `check` and `rehearse` make."""
+"""`restore --with-secrets`, and the checks of a rebuild that `check` and `rehearse` run."""

@@ -1,4 +1,4 @@
-"""Make every check of a rebuild that needs no new machine, for `rehearse`. No master has a say in it."""
+"""Run the rebuild checks that do not need a new machine, for `rehearse`. The live masters do not affect them."""
 
 from __future__ import annotations
 
@@ -59,7 +59,7 @@ async def try_archive(source: ReadableSnapshot, identity: Path | None, session: 
 
 
 async def _cluster_with_archive(source: ReadableSnapshot, session: Session) -> Cluster | None:
-    """Return None if nothing tells whose backup this is. Archives are named after their cluster."""
+    """Return None if the backup's cluster is unknown. Archives are named after their cluster."""
     if isinstance(parse_location(source.address), HostLocation):
         return await session.cluster()
     if session.has_inventory:
@@ -99,7 +99,7 @@ async def _check(source: ReadableSnapshot, archive: Archive, cluster: Cluster) -
     obstacle = _find_obstacle(lost)
     hosts = [host for host in cluster.inventory.hosts_to_stop if host.name in archive.files]
     if not hosts:
-        raise RefusedError(f"{archive.address} has the files of none of the inventory's masters")
+        raise RefusedError(f"{archive.address} does not contain files for any master in the inventory")
     archived = {host.name: _archived_host(host, archive, lost, cluster) for host in hosts}
     facts_by_host = {name: _facts_with_files(each, cluster) for name, each in archived.items()}
 

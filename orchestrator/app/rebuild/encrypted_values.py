@@ -1,4 +1,4 @@
-"""Prove that keys open a snapshot's encrypted objects. A key's name alone proves nothing, because names get reused."""
+"""Verify that keys decrypt a snapshot's objects. Comparing key names is not enough, because names get reused."""
 
 from __future__ import annotations
 
@@ -29,9 +29,9 @@ class EncryptedValues:
             self._pairs[user_key] = pair
 
     def check_keys(self, host: str, configuration: bytes, path: str) -> Iterator[Finding]:
-        """Check the encryption configuration that ``host`` gets at ``path``. Raises UsageError if it is none."""
+        """Check the encryption configuration that ``host`` gets at ``path``. Raises UsageError if it is invalid."""
         if self._has_kms:
-            what = "whether the KMS provider decrypts the snapshot's objects: it alone has the key"
+            what = "whether the KMS provider decrypts the snapshot's objects: only the provider has the key"
             yield unchecked(Check.ENCRYPTION_KEY, host, what, "make sure that its plugin runs on this machine")
         if configuration not in self._closed_by_configuration:
             self._closed_by_configuration[configuration] = list(self._find_closed(configuration, path))
@@ -39,7 +39,7 @@ class EncryptedValues:
             example = printable(min(closed).decode(errors="replace"))
             count = pluralize(len(closed), "object")
             what = f"the keys in the archive's {path} do not decrypt {count} of the snapshot, such as {example}"
-            remedy = "restore a backup whose archive has the keys of its time"
+            remedy = "restore a backup whose archive has the keys that were in use when it was taken"
             yield block(Check.ENCRYPTION_KEY, host, what, remedy, can_override=True)
 
     def _find_closed(self, configuration: bytes, path: str) -> Iterator[bytes]:

@@ -70,7 +70,7 @@ async def plan_move(
     machines = [NewMachine(host, present[host.name]) for host in inventory.masters]
     move = choose_successors(lost, machines, inventory)
     if not changes_nothing(move):
-        cluster.reporter.note("the archive does not fit these machines as it is: checking what kubeadm needs")
+        cluster.reporter.note("the archive must be adapted to these machines: checking what kubeadm needs")
     elif not any(master.balancer.interfaces for master in lost.masters.values()):
         return ControlPlaneFiles(archive.files, findings=await _check_endpoint(cluster, lost, move, machines))
     findings, machines = await asyncio.gather(
@@ -104,7 +104,7 @@ async def plan_move(
 async def check_provider_ids(
     cluster: Cluster, scan: SnapshotScan, present: Mapping[str, HostFacts]
 ) -> tuple[Finding, ...]:
-    """Warn of the dead instances' ids in a rebuild for which `plan_move` has no plan."""
+    """Warn about stale providerIDs in a rebuild for which `plan_move` has no plan."""
     lost = {
         host.node: host.name for host in cluster.inventory.hosts_to_stop if has_lost_files(host, present[host.name])
     }
@@ -120,7 +120,7 @@ async def check_provider_ids(
 async def examine_lost_cluster(
     cluster: Cluster, archive: Archive, scan: SnapshotScan
 ) -> tuple[LostCluster | None, list[StoredObject]]:
-    """Return the cluster if kubeadm can move it, and the snapshot's objects that may name its masters."""
+    """Return the cluster if kubeadm can move it, and the snapshot's objects that may refer to its masters."""
     masters = {master.host: master for master in _read_masters(archive, cluster.clock.time())}
     if not masters or cluster.inventory.api_hosts or cluster.distro.etcd.aided:
         return None, []
@@ -150,7 +150,7 @@ def _read_masters(archive: Archive, now_s: float) -> Iterator[LostMaster]:
 
 def _check_balancers(lost: LostCluster, move: Move, files: ArchivedFiles, archive: Archive) -> Iterator[Finding]:
     for successor in move.successors:
-        # A survivor keeps its own files, which the archive shows as they were.
+        # A surviving master keeps its own files, which the archive shows as they were.
         own = files.get(successor.host) or archive.files.get(successor.host, ())
         places = find_lost_addresses(own, lost.masters[successor.model].balancer, move)
         yield from check_balancer(successor, move, places)
@@ -223,14 +223,14 @@ async def _check_endpoint(
     old_urls = tuple(https_url(name, port) for name in move.heirs if is_address(name))
     views = await _look_for_cluster(cluster, move.endpoint, old_urls)
     still_there = tuple(check_old_cluster_gone(machines, list(filter(None, views.values()))))
-    # While the old cluster answers, advice to move its endpoint would be wrong.
+    # While the old cluster responds, advice to move its endpoint would be wrong.
     if any(not finding.can_override for finding in still_there):
         return still_there
     return (*still_there, *check_endpoint(lost, move, machines, views))
 
 
 async def refuse_returned_cluster(cluster: Cluster, move: Move, present: Mapping[str, HostFacts]) -> None:
-    """Raise RefusedError if the old cluster has come back at its endpoint since a plan was saved."""
+    """Raise RefusedError if the old cluster is running at its endpoint again, after a plan was saved."""
     machines = [NewMachine(host, present[host.name]) for host in cluster.inventory.masters]
     views = await _look_for_cluster(cluster, move.endpoint, ())
     refuse_blocked(tuple(check_old_cluster_gone(machines, list(filter(None, views.values())))))

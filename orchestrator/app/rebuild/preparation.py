@@ -54,7 +54,7 @@ from orchestrator.errors import RefusedError, suggest_command
 
 @dataclass(frozen=True, slots=True)
 class HostsToRebuild:
-    """The hosts to rebuild. ``present`` has their facts of today, and ``assumed`` turns them into the future's."""
+    """The hosts to rebuild. ``present`` has their current facts, and ``assumed`` adds the archived files."""
 
     archive: Archive
     outfit: ControlPlaneFiles
@@ -131,7 +131,7 @@ async def _look_at_endpoint(cluster: Cluster, host: str, url: str) -> EndpointVi
 
 
 async def planned_files(cluster: Cluster, plan: Plan, identity: Path | None) -> Mapping[str, ArchivedHost]:
-    """Return the files that a saved plan assumes. Raises NotConfirmedError if it would write other files today."""
+    """Return the files that a saved plan assumes. Raises NotConfirmedError if those files have changed since."""
     if plan.rebuild is None:
         return {}
     archive = await open_archive(plan.rebuild.archive, identity, cluster)
@@ -161,7 +161,7 @@ async def _refuse_unfit_machines(cluster: Cluster, prepared: HostsToRebuild, ove
 
 
 def adopt_archive(cluster: Cluster, archive: Archive) -> None:
-    """Let the archive's encryption keys stand in for those that the masters have lost."""
+    """Use the archive's encryption keys in place of those that the masters have lost."""
     require_own_archive(cluster, archive)
     contents = (file.content for file in chain(*archive.files.values()) if has_encryption_keys(file))
     cluster.archived_keys = tuple(dict.fromkeys(contents))
@@ -171,7 +171,7 @@ async def _observe(cluster: Cluster) -> dict[str, HostFacts]:
     cluster.require_masters_connected()
     declared = cluster.inventory
     observation = await cluster.observe([host.name for host in declared.hosts_to_stop])
-    # Observing an empty machine fills the inventory with guesses. The archive's files know better.
+    # Observing an empty machine fills the inventory with guesses. The archive's files are more reliable.
     cluster.inventory = declared
     return observation.facts_by_host
 
@@ -203,14 +203,14 @@ async def _prepare(
         tree = FileTree(each.files)
         read = partial(read_certificate, tree, now_s=cluster.clock.time())
         changes[name] = each.change(issued)
-        # With the override, an image that is gone for good does not keep the control plane down.
+        # With the override, an image that is no longer available does not keep the control plane down.
         images = () if Check.MISSING_IMAGE in overrides else machines.get(name, BareMachine()).missing_images
         assumed[name] = ArchivedHost(each.host, tree, read, issued, cluster.distro.etcd.aided, images)
     return HostsToRebuild(archive, outfit, present, changes, assumed, encrypted, needs, machines)
 
 
 async def examine_machine(cluster: Cluster, present: HostFacts, needs: HostNeeds) -> BareMachine:
-    """Return the machine's answer. Raises RefusedError if it gives none."""
+    """Return the machine's facts. Raises RefusedError if the query fails."""
     cgroups = needs.kubelet.cgroup_paths if needs.kubelet else ()
     values: dict[str, str | tuple[str, ...]] = {
         "hung": " ".join(present.machine.hung_runtimes),

@@ -26,7 +26,7 @@ class RebuildRequest(PlanRequest):
     def __post_init__(self) -> None:
         if isinstance(self.snapshot, SalvageRequest):
             raise UsageError("--with-secrets does not work with --salvage: run `put-back` first, then salvage")
-        # The page's files are not encrypted, and the cluster's keys must not lie among them.
+        # The runbook's files are not encrypted, and the cluster's keys must not be stored with them.
         if self.is_for_runbook:
             raise UsageError("--runbook does not work with --with-secrets: run `put-back` first, and plan without it")
 

@@ -1,4 +1,4 @@
-"""What a rebuild adds to its run: the hosts' files, and a proof that every static pod runs."""
+"""What a rebuild adds to its run: the hosts' files, and a verification that every static pod runs."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ class RebuildRun(BundleRun):
         return planned_outfit(self.plan, archive).files
 
     async def explain_halt(self) -> list[str]:
-        # A step that waits in vain for a Node cannot tell that the balancer before the API servers is down.
+        # A step that times out waiting for a Node cannot tell that the API servers' load balancer is down.
         return group_reasons(await self._find_stopped_pods(0))
 
     async def verify(self, completed: CompletedRun) -> CompletedRun:
@@ -72,4 +72,4 @@ async def _ask(cluster: Cluster, host: str, pods: Mapping[str, int], wait_s: int
         return f"its static pods were not checked: {output.reason}"
     logs = dict(line.partition(" ")[::2] for line in output.text.splitlines())
     stopped = [name for name in pods if name in logs]
-    return "; ".join(f"the static pod {name} does not run ({logs[name][:300] or _NO_LOG})" for name in stopped)
+    return "; ".join(f"the static pod {name} is not running ({logs[name][:300] or _NO_LOG})" for name in stopped)

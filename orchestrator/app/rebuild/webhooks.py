@@ -1,4 +1,4 @@
-"""Find the snapshot's webhooks that would keep a rebuilt master out, and plan the way past them. Changes nothing."""
+"""Find the snapshot's webhooks that would block a rebuilt master, and plan how to bypass them. Changes nothing."""
 
 from __future__ import annotations
 
@@ -37,8 +37,8 @@ _WRITING_STEPS = (StepName.API_FORGET, StepName.API_REGISTER, StepName.API_ADDRE
 async def pass_webhooks(
     cluster: Cluster, scan: SnapshotScan, outfit: ControlPlaneFiles, rebuilt: Collection[str]
 ) -> ControlPlaneFiles:
-    """Return the outfit with the findings and steps for the webhooks."""
-    # A host without kubelet gets no pods, so its way to the Services does not depend on the API.
+    """Return the control plane's files with the findings and steps for the webhooks."""
+    # A host without kubelet gets no pods, so its route to the Services does not depend on the API.
     nodes = [name for name in rebuilt if _has_kubelet(outfit.files[name])]
     if not nodes:
         return outfit
@@ -51,12 +51,12 @@ async def pass_webhooks(
 
 
 async def propose_pass(cluster: Cluster, scan: SnapshotScan, files: ArchivedFiles) -> tuple[WebhookPass, list[Finding]]:
-    """Return the pass for machines that reach no webhook, and the findings about those that it does not cover."""
+    """Return the bypass for machines that cannot reach webhooks, and findings for the webhooks it does not cover."""
     stored = await read_objects(cluster, scan, _CONFIGURATIONS)
     objects = list(decode_objects(stored))
     findings = await _check_conversions(cluster, scan)
     if len(objects) < len(stored):
-        what = "whether a webhook keeps the new masters out: not every configuration in the snapshot can be read"
+        what = "whether a webhook will block the new masters: some of the snapshot's webhooks are unreadable"
         findings.append(unchecked(Check.WEBHOOKS, "", what, "if the run halts, set its failurePolicy to Ignore"))
     if objects:
         further = await read_objects(cluster, scan, ("namespaces", "daemonsets", "deployments", "services"))
@@ -70,7 +70,7 @@ def _has_kubelet(files: Sequence[HostFile]) -> bool:
 
 
 def _may_matter(stored: StoredObject, configurations: Sequence[StoredObject]) -> bool:
-    """Spare the decoding of the many Services that no webhook names."""
+    """Avoid decoding the many Services that no webhook refers to."""
     if stored.key.resource != "services":
         return True
     return any(stored.key.name.encode() in each.value for each in configurations)
@@ -86,7 +86,7 @@ async def _check_conversions(cluster: Cluster, scan: SnapshotScan) -> list[Findi
 
 
 def _has_conditions(files: ArchivedFiles, scan: SnapshotScan) -> bool:
-    """If the version is unknown, assume the way that opens less."""
+    """If the version is unknown, assume the more restrictive bypass."""
     manifests = b"\n".join(file.content for file in chain(*files.values()) if "apiserver" in file.path)
     if b"AdmissionWebhookMatchConditions=false" in manifests:
         return False

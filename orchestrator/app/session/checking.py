@@ -113,10 +113,10 @@ async def _is_of_this_cluster(
 
 
 async def verify_presumed_lost(cluster: Cluster, plan: Plan) -> None:
-    """Finish the check of the left-out masters that were silent during planning. Raises RefusedError or LockedError."""
+    """Recheck the excluded masters that were unreachable during planning. Raises RefusedError or LockedError."""
     if not cluster.presumed_lost:
         return
-    cluster.reporter.note(f"making sure that there is no answer from {join_names(sorted(cluster.presumed_lost))}")
+    cluster.reporter.note(f"verifying that there is no response from {join_names(sorted(cluster.presumed_lost))}")
     observation = await cluster.observe(cluster.presumed_lost)
     refuse_locked(observation, plan.undoes)
     findings = [

@@ -29,7 +29,7 @@ from orchestrator.engine.stop import StopState
 from orchestrator.errors import RefusedError, Render, render_nothing
 from orchestrator.ports import Connections, FileDistributor, Remote, Reporter
 
-_LATE_HOST_OUTPUT = Output(None, failure=Failure.UNREACHABLE, detail="not asked, because of --late")
+_LATE_HOST_OUTPUT = Output(None, failure=Failure.UNREACHABLE, detail="not queried, because of --late")
 
 
 @dataclass(slots=True)
@@ -48,12 +48,12 @@ class Cluster:
         stream: Yields the output of a query on a host, up to a size in bytes.
         late: The masters that `resume --late` skips temporarily. They are not contacted, and catch up afterwards.
         log_in: Opens connections to further hosts, given whether the command needs them.
-        presumed_lost: The left-out masters for which the checks did not wait. A run does, before its first change.
-            Unlike the connections, this is not shared with a copy, which may leave out other masters.
+        presumed_lost: The excluded masters for which the checks did not wait. A run does, before its first change.
+            Unlike the connections, this is not shared with a copy, which may exclude other masters.
         started_s: When the command started, on the monotonic clock.
         archived_keys: The encryption configurations in the archive that this command has opened.
-        was_unclaimed: Whether the latest call of ``observe`` showed all control plane hosts to be free: no run had
-            reserved any of them or was keeping their services stopped.
+        was_unlocked: Whether the latest call of ``observe`` showed all control plane hosts to be free: no run had
+            locked any of them or was keeping their services stopped.
     """
 
     inventory: Inventory
@@ -86,15 +86,15 @@ class Cluster:
         return self.connections.remotes
 
     async def connect(self, hosts: Iterable[str], *, are_needed: bool = True) -> None:
-        """Connect to those of the hosts that are untried or silent. Wait only briefly unless they ``are_needed``."""
+        """Connect to the hosts that are untried or unresponsive. Wait only briefly unless they ``are_needed``."""
         await self._log_in([host for host in hosts if not self.connections.is_decided(host)], are_needed)
 
     async def connect_again(self, workers: Iterable[str]) -> None:
-        """Give the workers that are not connected another chance."""
+        """Retry the workers that are not connected."""
         await self._log_in([host for host in workers if host not in self.remotes], are_needed=True)
 
     async def _log_in(self, hosts: Sequence[str], are_needed: bool) -> None:
-        """Log in to all hosts at once. The workers' limit begins when the others, and so their bastions, are done."""
+        """Log in to all hosts at once. The workers' timeout starts after the other logins, and their bastions'."""
         if self.log_in is None:
             return
         workers = filter(self._is_worker, hosts)
@@ -124,7 +124,7 @@ class Cluster:
         return failure
 
     async def wait_for_silent(self, hosts: Iterable[str] | None = None) -> None:
-        """Give the silent ones among the hosts their full time. The default is every host that is not left out."""
+        """Wait the full timeout for hosts that have not responded. The default is all hosts that are not excluded."""
         if hosts is None:
             hosts = (host.name for host in (*self.inventory.hosts_to_stop, *self.inventory.workers))
         await self.connect(host for host in hosts if host in self.connections.silent)
@@ -145,7 +145,7 @@ class Cluster:
         return await self.connections.query(host, replace(self.command(script), file_bytes=file_bytes))
 
     async def query_briefly(self, host: str, script: Script) -> Output:
-        """Like ``query``, for a script that every host is asked. A worker that misses the limit is not asked again."""
+        """Like ``query``, for a script that runs on every host. A worker that times out is not queried again."""
         if not self._is_worker(host):
             return await self.query(host, script)
         return await self.deadline.wait(host, self.query(host, script)) or self._give_up(host)
@@ -161,9 +161,9 @@ class Cluster:
     ) -> Observation:
         """Gather facts from the given hosts, or from all hosts, and fill the inventory's gaps from those facts.
 
-        A command asks each host once, unless it needs the facts ``afresh`` because a run may have changed them. Without
-        ``with_members``, the facts may lack etcd's status and its data, which take most of the time. A silent host
-        gets its full time unless it is ``optional``.
+        A command queries each host once, unless it needs facts ``afresh`` because a run may have changed them. Without
+        ``with_members``, the facts may lack etcd's status and its data, which take most of the time. A slow host
+        gets the full timeout unless it is ``optional``.
 
         Raises UnreachableError or LoginError if a master is unreachable and ``all_must_answer`` is true.
         """
@@ -214,7 +214,7 @@ class Cluster:
             self._known = known
 
     async def observe_until_quorum(self, hosts: Collection[str]) -> Observation:
-        """Gather facts, and do without a silent minority if a member has a quorum: it has every committed write."""
+        """Gather facts, and ignore an unreachable minority if a member has a quorum: it has every committed write."""
         observation = await self.observe(hosts, all_must_answer=False, optional=hosts)
         has_quorum = any(facts.member.has_quorum for facts in observation.facts_by_host.values())
         # A member that has started a new cluster of its own has a quorum too.
@@ -225,11 +225,11 @@ class Cluster:
         return await self.observe(hosts, all_must_answer=False)
 
     def leave_out(self, names: Collection[str]) -> Cluster:
-        """Return a cluster that shares these connections but leaves out the named masters and workers."""
+        """Return a cluster that shares these connections but excludes the named masters and workers."""
         return replace(self, inventory=self.inventory.leave_out(names))
 
     def skip_workers(self, workers: Iterable[Host]) -> Cluster:
-        """Leave out workers as ``leave_out`` does, but ignore any host that is not a worker in this inventory.
+        """Exclude workers as ``leave_out`` does, but ignore any host that is not a worker in this inventory.
 
         The workers may come from the inventory of an older plan.
         """
@@ -246,7 +246,7 @@ class Cluster:
 
 def _note_unanswered(reporter: Reporter, hosts: Sequence[str]) -> None:
     if hosts and not is_asking():
-        reporter.note(f"no answer yet from {join_names(hosts)}")
+        reporter.note(f"no response yet from {join_names(hosts)}")
 
 
 @asynccontextmanager
@@ -260,7 +260,7 @@ async def open_cluster(
     inventory_path: str = "",
     render: Render = render_nothing,
 ) -> AsyncIterator[Cluster]:
-    """Connect to all masters and workers concurrently, and yield the cluster. Silent hosts are waited for briefly.
+    """Connect to all masters and workers concurrently, and yield the cluster. Wait only briefly for slow hosts.
 
     With ``workers_later``, the workers are not contacted until ``Cluster.connect_workers`` is called. ``late`` names
     the masters that `resume --late` skips. They are not contacted, because waiting for them would prolong the outage.

@@ -45,7 +45,7 @@ async def confirm_plan(
 
 
 async def confirm_destroyed(session: Session, left_out: Sequence[Host]) -> None:
-    """Require the confirmation for left-out masters alone, in a command that needs no other."""
+    """Require the confirmation for excluded masters alone, in a command that needs no other."""
     name = session.inventory.cluster
     if hosts := _undestroyed(session, left_out):
         with session.reporter.suspended():
@@ -53,7 +53,7 @@ async def confirm_destroyed(session: Session, left_out: Sequence[Host]) -> None:
 
 
 def is_confirmed(session: Session, left_out: Sequence[Host]) -> bool:
-    """Return whether the options leave nothing to ask."""
+    """Return whether the options make a prompt unnecessary."""
     return bool(session.confirm) and not _undestroyed(session, left_out)
 
 
@@ -64,7 +64,7 @@ def _undestroyed(session: Session, left_out: Sequence[Host]) -> list[str]:
 async def confirm_name(
     name: str, confirm: str | None, saving: NextStep | None = None, undestroyed: Sequence[str] = ()
 ) -> None:
-    """Ask once for all that the options have not confirmed. Without a terminal, name every missing option."""
+    """Prompt once for all that the options have not confirmed. Without a terminal, list every missing option."""
     refuse_wrong_name(name, confirm)
     if confirm and not undestroyed:
         return
@@ -73,8 +73,8 @@ async def confirm_name(
     warning = ""
     if undestroyed:
         warning = (
-            "A left-out master that starts on its old disk can corrupt the cluster.\n"
-            f"Go on only if that can never happen to {', '.join(undestroyed)}.\n"
+            "An excluded master that starts on its old disk can corrupt the cluster.\n"
+            f"Continue only if that can never happen to {', '.join(undestroyed)}.\n"
         )
     try:
         refuse_wrong_name(name, await ask(f"{warning}Type the cluster's name to confirm ({name}): "))
@@ -85,10 +85,10 @@ async def confirm_name(
 def _missing_options(
     name: str, confirm: str | None, saving: NextStep | None, undestroyed: Sequence[str]
 ) -> NotConfirmedError:
-    reasons = [] if confirm else ["no terminal to ask on"]
+    reasons = [] if confirm else ["no terminal for a prompt"]
     retry = suggest_retry() if confirm else suggest_retry(confirm=name)
     if undestroyed:
-        clause = agree(len(undestroyed), "is left out, but its old disk", "are left out, but their old disks")
+        clause = agree(len(undestroyed), "is excluded, but its old disk", "are excluded, but their old disks")
         reasons.append(f"{', '.join(undestroyed)} {clause} may still exist")
         retry = retry.with_options(destroyed=undestroyed)
     if saving and not confirm:

@@ -85,7 +85,7 @@ class KeySource:
 
     @property
     def known(self) -> EncryptionKeys:
-        """The keys so far, without asking a master."""
+        """The keys loaded so far, without querying a master."""
         return self._keys or NO_KEYS
 
     @property
@@ -93,7 +93,7 @@ class KeySource:
         return self._keys is None and self._session.has_inventory
 
     async def fetch(self) -> EncryptionKeys:
-        """Return the keys. If the masters cannot be asked, the empty result records the reason."""
+        """Return the keys. If the masters cannot be queried, the empty result records the reason."""
         if self.can_ask_masters:
             try:
                 self._keys = await collect_master_keys(await self._session.cluster())

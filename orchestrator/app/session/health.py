@@ -28,7 +28,7 @@ from orchestrator.kubernetes.registry import parse_key
 async def compare_members(
     cluster: Cluster, members: Mapping[str, HostFacts], *, even_if_large: bool
 ) -> tuple[Finding, ...]:
-    """Compare the data of the serving members. No finding means that they agree."""
+    """Compare the data of the healthy members. No finding means that they agree."""
     if len(members) < 2:
         return ()
     if skipped := skipped_comparison_finding(members, is_requested=even_if_large):

@@ -1,4 +1,4 @@
-"""Ask the hosts for their pods. This changes nothing."""
+"""Query the hosts for their pods. This changes nothing."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from orchestrator.kubernetes.volumes import Volume
 async def read_host_pods(
     cluster: Cluster, volumes: Iterable[Volume] = (), without: Iterable[str] = ()
 ) -> dict[str, tuple[HostPod, ...]]:
-    """Return the pods of each host that answers. A host needs ``volumes`` to recognize those of the type hostPath."""
+    """Return the pods of each host that responds. A host needs ``volumes`` to recognize those of type hostPath."""
     query = Script(file="observe/host_pods.sh", values={"host_volumes": host_volume_words(volumes)}, timeout_s=QUERY_S)
     parser = PodParser()
 
@@ -31,6 +31,6 @@ async def read_host_pods(
 
 
 async def read_container_ids(cluster: Cluster, host: str) -> frozenset[str] | None:
-    """Return the ids of the containers that run on a connected host, or None if it does not answer."""
+    """Return the ids of the containers that run on a connected host, or None if it does not respond."""
     output = await cluster.query_briefly(host, Script(file="observe/containers.sh", timeout_s=QUERY_S))
     return None if output.failure else parse_container_ids(output.text)

@@ -1,4 +1,4 @@
-"""Do work that only informs the operator. It reads broken hosts, and must not take the command down with it."""
+"""Run work that only informs the operator. It reads broken hosts, and must not make the command fail."""
 
 from __future__ import annotations
 
@@ -70,7 +70,7 @@ class OptionalWorkExecutor(ThreadPoolExecutor):
 
 @contextmanager
 def _watchdog(limit_s: float) -> Iterator[None]:
-    """Raise TimeoutError in an endless computation. asyncio can end only work that awaits something."""
+    """Raise TimeoutError in an endless computation. asyncio can cancel only work that awaits something."""
     if threading.current_thread() is not threading.main_thread():  # only that thread gets signals
         yield
         return

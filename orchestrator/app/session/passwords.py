@@ -82,7 +82,7 @@ class LoginPrompts:
         return True
 
     async def answer(self, endpoint: Endpoint, question: str) -> str:
-        remedy = "run the command where it can ask"
+        remedy = "run the command where it can prompt you"
         if not endpoint.is_in_cluster:
             remedy += _OR_SESSION
         _require_terminal(endpoint, "a second factor", remedy)
@@ -155,7 +155,7 @@ def _require_terminal(endpoint: Endpoint, wanted: str, remedy: str) -> None:
     if endpoint.settings.batch_mode:
         raise LoginError(f"it asks for {wanted}, but BatchMode in your ssh_config forbids a prompt; {remedy}")
     if not sys.stdin.isatty():
-        raise LoginError(f"it asks for {wanted}, but there is no terminal to ask on; {remedy}")
+        raise LoginError(f"it asks for {wanted}, but there is no terminal for a prompt; {remedy}")
 
 
 def _attributed_lines(endpoint: Endpoint, text: str) -> list[str]:

@@ -13,14 +13,14 @@ from orchestrator.errors import Change, LockedError, NextStep, RefusedError, sug
 
 
 def refuse_locked(observation: Observation, taken_over: str = "") -> None:
-    """Raise LockedError if a host is claimed (reserved) by an unfinished run, such as a restore.
+    """Raise LockedError if a host is locked by an unfinished run, such as a restore.
 
     Only one run is allowed at a time. The run with the id ``taken_over`` is tolerated, because the caller replaces it.
     """
     for name, facts in observation.facts_by_host.items():
         if (run_lock := facts.markers.run_lock) and run_lock.run != taken_over:
             raise LockedError(
-                f"{name} is held by run {run_lock.run} of {run_lock.laptop} since {run_lock.taken_at_utc}",
+                f"{name} is locked by run {run_lock.run} of {run_lock.laptop} since {run_lock.taken_at_utc}",
                 suggest_command("status", run_lock.run),
             )
 
@@ -55,7 +55,7 @@ def suggest_past_blockers(
     names = [finding.name for finding in blockers(findings)]
     if names == [Check.QUORUM_HEALTHY]:  # the operator may really intend to restore a healthy cluster
         return suggest_variant("plan", **restore).with_options(override=[*overrides, Check.QUORUM_HEALTHY])
-    if len(names) > 1:  # `check` removes no blocker, but several may have one cause, which it can name
+    if len(names) > 1:  # `check` does not fix blockers, but several may have one cause, which it can report
         return suggest_variant("check", **restore)
     return None
 

@@ -29,7 +29,7 @@ class Session:
     """An asynchronous context that connects to the hosts when they are first needed, and cleans up at its end.
 
     Attributes:
-        inventory_path: None if the operator has named none. The default file is then read if a host is needed.
+        inventory_path: None if the operator did not specify one. The default file is then read if a host is needed.
         declared: The inventory, if it does not come from that file.
         shows_steps: Whether a plan is shown with its steps.
         without: Hosts that are permanently lost. They must be in the inventory.
@@ -97,7 +97,7 @@ class Session:
         return inventory
 
     async def cluster(self, needs: Collection[str] | None = None) -> Cluster:
-        """Connect, and wait for the hosts that the caller ``needs`` at once: by default, all that are not left out."""
+        """Connect, and wait for the hosts that the caller ``needs`` at once: by default, all that are not excluded."""
         from orchestrator.app.session.cluster import open_cluster
 
         if self.connected is None:

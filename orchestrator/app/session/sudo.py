@@ -62,7 +62,7 @@ class SudoPasswords:
     async def _prompt(self, host: Host) -> str:
         if not sys.stdin.isatty():
             raise LoginError(
-                f"{host.name}: sudo needs a password, but there is no terminal to ask on; "
+                f"{host.name}: sudo needs a password, but there is no terminal for a prompt; "
                 f"set {PASSWORD_FILE_ENV_VAR} to a file that only you can read"
             )
         hint = " (Enter repeats the last one)" if self._last else ""

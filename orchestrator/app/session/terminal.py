@@ -54,7 +54,7 @@ class stop_on_signals:  # noqa: N801 - used as a statement
                 self._task.cancel()
             return
         print(
-            "\ninterrupted: waiting for running steps to finish; Ctrl-C again leaves now",
+            "\ninterrupted: waiting for running steps to finish; press Ctrl-C again to exit now",
             file=sys.stderr,
         )
 

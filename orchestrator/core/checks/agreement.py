@@ -17,7 +17,7 @@ _MAX_DIFFERENCES = 4
 
 
 def check_agreement(inventory: Inventory, facts_by_host: Mapping[str, HostFacts]) -> Iterator[Finding]:
-    """Say how each host differs from the most typical host of its role."""
+    """Report how each host differs from the most typical host of its role."""
     examined = [host for host in inventory.hosts_to_stop if host.name in facts_by_host]
     for role in (Role.MASTER, Role.API):
         settings = {host.name: host_settings(facts_by_host[host.name]) for host in examined if host.role is role}
@@ -27,7 +27,7 @@ def check_agreement(inventory: Inventory, facts_by_host: Mapping[str, HostFacts]
 
 def _check_peers(settings: Mapping[str, MasterSettings]) -> Iterator[Finding]:
     def typicality(host: str) -> tuple[int, int]:
-        """Count the components first, because an empty machine differs from nobody."""
+        """Count the components first, because an empty machine has no settings that could differ."""
         equals = sum(not _differences(settings[host], other) for other in settings.values())
         return len(settings[host].components), equals
 

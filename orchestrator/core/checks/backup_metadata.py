@@ -52,7 +52,7 @@ def check_changes_since_backup(
         yield block(
             Check.OTHER_CLUSTER,
             "",
-            f"the metadata file next to the snapshot names the cluster {metadata.cluster}; this cluster is "
+            f"the metadata file next to the snapshot is for the cluster {metadata.cluster}; this cluster is "
             f"{inventory.cluster}",
             "take a snapshot of this cluster; if it was renamed, or you want to replace it: --override other-cluster",
             can_override=True,
@@ -61,7 +61,9 @@ def check_changes_since_backup(
         what = f"the backup was taken from {metadata.host} without a confirmed quorum: it may lack newer writes"
         has_newer = any(facts.member.revision > snapshot.revision for facts in facts_by_host.values())
         has_quorum = any(facts.member.has_quorum for facts in facts_by_host.values())
-        yield warn(Check.NO_QUORUM, "", what, "--salvage takes the newest data" if has_newer and not has_quorum else "")
+        yield warn(
+            Check.NO_QUORUM, "", what, "--salvage recovers the newest data" if has_newer and not has_quorum else ""
+        )
     for host in inventory.hosts_to_stop:
         checksums = facts_by_host[host.name].member.trust.files if host.name in facts_by_host else {}
         changed = [path for path, sha256 in metadata.shared_files.items() if sha256 not in checksums.values()]
@@ -71,6 +73,6 @@ def check_changes_since_backup(
                 host.name,
                 f"files differ from when the backup was taken ({metadata.taken_at_utc}, on {metadata.host}): "
                 f"{', '.join(sorted(changed))}",
-                "after the restore, tokens or data made with the old files may be refused: make sure that "
+                "after the restore, tokens or data created with the old files may be rejected: make sure that "
                 "its API server still has the old keys",
             )

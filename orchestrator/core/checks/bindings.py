@@ -56,7 +56,7 @@ def check_snapshot_bindings(hosts: Iterable[HostFacts], grants: Collection[Grant
 def check_bindings(
     host: str, subjects: Iterable[CertificateSubject], grants: Collection[Grant], *, is_live: bool = False
 ) -> Iterator[Finding]:
-    """``grants`` are the snapshot's, or the running cluster's. Every cluster has some, so none means unknown."""
+    """``grants`` are the snapshot's, or the running cluster's. Every cluster has some, so empty means unknown."""
     data = "the cluster" if is_live else "the snapshot"
     for subject in subjects:
         binding = _needed_binding(subject)
@@ -70,7 +70,7 @@ def check_bindings(
                 continue
         repair = _describe_repair(binding, is_live=is_live)
         if not grants or roles - _WEAK_ROLES:  # a role of the operator's own may be enough
-            what = f"whether {data} grants the rights for {use}"
+            what = f"whether {data} grants the permissions for {use}"
             yield unchecked(Check.ROLE_BINDING, host, what, f"if you get `Forbidden` afterwards, {repair}")
             continue
         what = f"{data} lacks the ClusterRoleBinding {binding.name}: with this host's certificates, {use} would fail"
@@ -97,5 +97,5 @@ def _describe_repair(binding: _Binding, *, is_live: bool) -> str:
     # admin.conf cannot give itself rights, and only the first master has a super-admin.conf.
     return (
         f"run `{binding.command} --kubeconfig=/etc/kubernetes/super-admin.conf` on a master; "
-        "`kubeadm init phase kubeconfig super-admin` makes that file"
+        "`kubeadm init phase kubeconfig super-admin` creates that file"
     )

@@ -4,7 +4,7 @@ Without a bump, the restored cluster reuses revisions that its clients have alre
 notice the outage then keeps deleted objects and misses new ones. Sources: etcd documentation, "Disaster recovery",
 "Restoring with revision bump"; kubernetes/kubernetes issue 107457.
 
-etcd's own tool makes the bump if every master's can. Otherwise, as with the distribution's agent, the bump is written
+etcd's own tool applies the bump if all masters support it. Otherwise, as with a vendor's agent, the bump is written
 into a copy of the snapshot (see `etcd.amend`).
 """
 
@@ -100,7 +100,7 @@ def check_bump(
     for name, program in _obstacles(inventory, facts_by_host, method).items():
         what = f"{program} is too old for a revision bump"
         if policy == "auto":
-            text = f"{what}, so no master gets one: clients that keep running may miss changes until they restart"
+            text = f"{what}, so the revision will not be raised: running clients may miss changes until they restart"
             yield warn(Check.NO_BUMP, name, text, _RESTART_REMEDY)
         else:
             yield block(Check.NO_BUMP, name, f"{what}, but the policy bump_revision requires one", "set it to auto")
@@ -108,7 +108,7 @@ def check_bump(
     if policy != "auto" and snapshot and snapshot.revision + int(policy) <= newest:
         text = f"bump_revision raises revision {snapshot.revision} to {snapshot.revision + int(policy)}, but clients "
         remedy = f"set bump_revision to auto, or to more than {newest - snapshot.revision}"
-        yield block(Check.LOW_BUMP, "", f"{text}have seen {newest}: revisions would go back", remedy)
+        yield block(Check.LOW_BUMP, "", f"{text}have seen {newest}: revisions would decrease", remedy)
 
 
 def check_stale_watches(
@@ -133,9 +133,9 @@ def check_stale_watches(
     if affected:
         kubelets = "kubelet, " if restart is Restart.NONE else ""
         text = (
-            f"the restore does not raise the revision, and workers.restart: {restart} leaves containers running on "
+            f"the restore will not raise the revision, and workers.restart: {restart} leaves containers running on "
             f"{join_names([host.name for host in affected])}: {kubelets}kube-proxy, the network plugin and "
-            "operators there keep old watches and miss changes, without an error"
+            "operators there will keep stale watches and miss changes, without an error"
         )
         yield warn(Check.BLIND_PODS, "", text, _RESTART_REMEDY)
 

@@ -27,7 +27,7 @@ def check_policies(inventory: Inventory) -> Iterator[Finding]:
         yield block(
             Check.VOLUMES_POLICY,
             "",
-            "`policies.volumes` is not set: an etcd snapshot does not hold persistent volumes",
+            "`policies.volumes` is not set: an etcd snapshot does not contain persistent volumes",
             "set `policies.volumes` in the inventory: pause (restore them while the run waits), none, or a hook",
         )
 
@@ -68,7 +68,7 @@ def check_enough_masters(inventory: Inventory, method: RestoreMethod) -> Iterato
 
 
 def check_left_out_masters(inventory: Inventory, facts_by_host: Mapping[str, HostFacts]) -> Iterator[Finding]:
-    """Block if a left-out master is not really lost, because its member runs or its disk still has etcd data."""
+    """Block if an excluded master is not really lost, because its member runs or its disk still has etcd data."""
     for host in inventory.left_out:
         facts = facts_by_host.get(host.name)
         if facts and (facts.member.live or facts.volume.members_on_disk):
@@ -77,23 +77,23 @@ def check_left_out_masters(inventory: Inventory, facts_by_host: Mapping[str, Hos
                 if facts.member.live
                 else f"it still has etcd data in {facts.volume.members_on_disk[0]}"
             )
-            remedy = "restore on all masters, or remove that disk for good"
-            yield block(Check.LEFT_OUT, host.name, f"{what}: only a lost master can be left out", remedy)
+            remedy = "restore on all masters, or remove that disk permanently"
+            yield block(Check.LEFT_OUT, host.name, f"{what}: only a lost master can be excluded", remedy)
         elif facts and facts.member.config is None:
             what = "whether it still has etcd data: the host is reachable, but its etcd configuration cannot be read"
             yield unchecked(Check.LEFT_OUT, host.name, what, "make sure that etcd never starts on its disk again")
 
 
 def check_unexamined_left_out(inventory: Inventory, failures: Mapping[str, Output]) -> Iterator[Finding]:
-    """Report a left-out master that answers, but was not examined.
+    """Report an excluded master that responds, but was not examined.
 
-    One that is only slow blocks. One that refuses the login or has another host key may be its replacement.
+    A slow host is a blocker. A host that refuses the login or has another host key may be a replacement machine.
     """
     for host in inventory.left_out:
         output = failures.get(host.name)
         if output is None or output.failure is Failure.UNREACHABLE:
             continue
-        what = f"whether it still has etcd data: it answers, but cannot be examined ({output.detail})"
+        what = f"whether it still has etcd data: it responds, but cannot be examined ({output.detail})"
         if output.failure is Failure.TIMEOUT:
             yield block(Check.LEFT_OUT, host.name, f"unknown {what}", "power it off, or add --host-timeout SECONDS")
         else:
@@ -101,7 +101,7 @@ def check_unexamined_left_out(inventory: Inventory, failures: Mapping[str, Outpu
 
 
 def presumed_lost_finding(host: str) -> Finding:
-    what = "silent so far, and not waited for: a run waits before its first change, and stops if it finds etcd data"
+    what = "no response so far: the run will wait for it before changing anything, and stop if it has etcd data"
     return warn(Check.LEFT_OUT, host, what, "")
 
 

@@ -23,13 +23,13 @@ GIB = 1 << 30
 
 
 def check_etcd_settings(host: Host, facts: HostFacts) -> Iterator[Finding]:
-    """Report etcd settings that would spoil the restored member: a forced new cluster, or no vote."""
+    """Report etcd settings that would break the restored member: a forced new cluster, or no vote."""
     etcd = facts.member.config
     if etcd and etcd.forces_new_cluster:
         what = "its etcd is configured with --force-new-cluster: it forms a new single-member cluster at every start"
         yield block(Check.FORCE_NEW_CLUSTER, host.name, what, "remove that flag from its manifest, unit or environment")
     if facts.member.is_learner:
-        what = "its member is a learner, which has no vote: the restore makes it a voter like the others"
+        what = "its member is a learner, which has no vote: the restore will make it a voter like the others"
         yield warn(
             Check.LEARNER, host.name, what, "make sure that it may vote; if not, take its host out of the inventory"
         )
@@ -40,8 +40,8 @@ def check_verification_possible(
 ) -> Iterator[Finding]:
     """Block if the restore would be unable to query the restored member.
 
-    A restore queries each member for proof that the member holds the snapshot's data. The API servers are started only
-    after that proof.
+    A restore queries each member to verify that the member holds the snapshot's data. The API servers are started only
+    after that verification.
     """
     etcd = facts.member.config
     live = facts.member.live
@@ -51,10 +51,14 @@ def check_verification_possible(
             Check.NO_PROOF, host.name, f"etcd {version} is not supported", "install etcd 3.2 or newer on every master"
         )
     elif needs_snapshot_for_hash(version) and _requires_user(facts, snapshot):
-        what = f"etcd {version} is verified by a snapshot, which it refuses to send while its authentication is on"
+        what = (
+            f"etcd {version} must be verified through a snapshot, which it refuses to send while authentication is on"
+        )
         yield block(Check.NO_PROOF, host.name, what, "install etcd 3.4.4 or newer on every master")
     elif needs_snapshot_for_hash(version) and live and live.lacks_gateway and not facts.member.etcdctl:
-        what = f"etcd {version} is verified by a snapshot, but its gateway does not work and there is no etcdctl"
+        what = (
+            f"etcd {version} must be verified through a snapshot, but its gateway does not work and there is no etcdctl"
+        )
         yield block(Check.NO_PROOF, host.name, what, "install etcdctl as /usr/local/bin/etcdctl, writable only by root")
     if etcd is None or facts.member.has_quorum:
         return
@@ -119,7 +123,7 @@ def _check_member_version(host: str, server: Minor, data: StoredData) -> Iterato
     else:
         return
     what = f"{data.name} is from etcd {format_version(written)}, but would run under {format_version(server)}"
-    remedy = f"first give every master the manifest or program of etcd {format_version(written)}"
+    remedy = f"first give every master the manifest or binary of etcd {format_version(written)}"
     yield block(Check.REFUSED_VERSION, host, f"{what}, which {problem}", remedy, can_override=True)
 
 
@@ -139,7 +143,7 @@ def _check_snapshot_version(facts: HostFacts, installed: tuple[int, int, int], d
             f"{format_version(installed)} is installed"
         )
         remedy = (
-            f"install etcd {format_version(written_version)} on every master; to go back anyway: "
+            f"install etcd {format_version(written_version)} on every master; to downgrade anyway: "
             "--override newer-version"
         )
         yield block(Check.NEWER_VERSION, host, what, remedy, can_override=True)

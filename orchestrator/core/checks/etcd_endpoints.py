@@ -31,7 +31,7 @@ def check_etcd_endpoints(inventory: Inventory, facts_by_host: Mapping[str, HostF
             Check.ETCD_PREFIX,
             "",
             f"the API servers use different --etcd-prefix values, so two clusters share this etcd: {users}",
-            "a restore rewinds both clusters; to accept that, keep only one cluster's API servers in the inventory",
+            "a restore reverts both clusters; to accept that, keep only one cluster's API servers in the inventory",
         )
     for facts in servers.values():
         yield from _check_etcd_servers(facts, inventory, facts_by_host)
@@ -47,7 +47,7 @@ def check_etcd_endpoints(inventory: Inventory, facts_by_host: Mapping[str, HostF
 def _check_etcd_servers(
     facts: HostFacts, inventory: Inventory, facts_by_host: Mapping[str, HostFacts]
 ) -> Iterator[Finding]:
-    """Block unless each etcd URL is a master's, or has answered as the masters' cluster, as a balancer does."""
+    """Block unless each etcd URL is a master's, or has responded as the masters' cluster, as a load balancer does."""
     masters = [facts_by_host[host.name] for host in inventory.masters if host.name in facts_by_host]
     urls = facts.api.etcd_servers
     unverified = [url for url in urls if not _leads_to_any(url, facts, masters)]
@@ -59,18 +59,18 @@ def _check_etcd_servers(
         what = f"its API server uses {', '.join(doubted)}, which is not a master of the inventory"
     elif unverified and _uses_other_ports(facts, ports):
         doubted = unverified
-        what = f"its API server uses {', '.join(doubted)}, but the members serve other ports"
+        what = f"its API server uses {', '.join(doubted)}, but the members listen on other ports"
     else:
         return
     answer = next(filter(None, (answer_at(url, facts) for url in doubted)), None)
     if answer is None:
-        what += "; no etcd has answered there, so it is unknown where that leads"
-        remedy = "if it is a balancer for the masters' etcd: --override etcd-servers; otherwise list that etcd's hosts"
+        what += "; etcd does not respond there, so the cluster behind it is unknown"
+        remedy = "if it is a load balancer for the masters: --override etcd-servers; otherwise list that etcd's hosts"
     elif any(master.member.live for master in masters):
-        what += f"; another etcd cluster answers there, with the id {answer.cluster_id}"
+        what += f"; another etcd cluster responds there, with the id {answer.cluster_id}"
         remedy = "a restore would not change what this API server serves: list that etcd's hosts"
     else:
-        what += f"; the etcd cluster {answer.cluster_id} answers there, although no member on the masters does"
+        what += f"; the etcd cluster {answer.cluster_id} responds there, although no member on the masters does"
         remedy = "find out where it runs, and list its hosts"
     yield block(Check.ETCD_SERVERS, facts.host, what, f"{remedy} under `masters`", can_override=True)
 
@@ -101,7 +101,7 @@ def _master_names_and_addresses(inventory: Inventory, facts_by_host: Mapping[str
 def _points_outside_cluster(url: str, facts: HostFacts, master_endpoints: frozenset[str]) -> bool:
     """Return whether an etcd URL is certain to point to a host that is not a master.
 
-    The result is False for a name that does not resolve, because such a name proves nothing.
+    The result is False for a name that does not resolve, because such a name is inconclusive.
     """
     name = url_host(url)
     addresses = (name,) if is_address(name) else facts.machine.resolves.get(name, ())
@@ -128,13 +128,13 @@ def check_foreign_clients(
         what = (
             f"the API server at {address} uses this etcd, and no host of the inventory has that address: {_CONSEQUENCE}"
         )
-        remedy = "name its host in the inventory (`api_servers`), or stop it for the duration of the restore"
+        remedy = "add its host to the inventory (`api_servers`), or stop it for the duration of the restore"
         yield block(Check.UNKNOWN_API_SERVER, "", what, remedy, can_override=True)
     for address in _foreign_addresses(
         leased.union(snapshot.api_servers if snapshot else ()), own_addresses | set(serving)
     ):
         what = f"etcd lists an API server at {address}, which is not in the inventory: if it runs, {_CONSEQUENCE}"
-        remedy = "make sure that it is gone or stopped, or name its host in `api_servers`"
+        remedy = "make sure that it is gone or stopped, or add its host to `api_servers`"
         yield warn(Check.OLD_API_SERVER, "", what, remedy)
     for name, member in live.items():
         if others := _foreign_addresses(member.clients, own_addresses | set(serving)):

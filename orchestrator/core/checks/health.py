@@ -47,7 +47,7 @@ def check_live_alarms(serving: Mapping[str, HostFacts]) -> Iterator[Finding]:
 
 
 def explain_failed_snapshot(facts: HostFacts, reason: str) -> str:
-    """Add to the host's own reason what to do if etcd's authentication is on."""
+    """Append advice to the host's error message if etcd's authentication is on."""
     if not (facts.member.live and facts.member.live.requires_user):
         return reason
     advice = etcdctl_advice([facts], "snapshot", "save", "snapshot.db")

@@ -42,7 +42,7 @@ CLOCK_WARN_S, CLOCK_BLOCK_S = 1.0, 30.0
 """The differences between a host's clock and the laptop's above which the check warns and blocks, respectively."""
 UNREACHABLE_REMEDY = (
     "repair the connection; for an overloaded host add --host-timeout SECONDS; "
-    "leave out a master only if it is lost: --without HOST"
+    "exclude a master only if it is lost: --without HOST"
 )
 LOGIN_REFUSED_REMEDY = "correct the login: `user:`, `key:` or `sudo:` in the inventory, or the password or code"
 
@@ -50,9 +50,9 @@ LOGIN_REFUSED_REMEDY = "correct the login: `user:`, `key:` or `sudo:` in the inv
 def unreachable_host_findings(
     inventory: Inventory, errors: Mapping[str, str], slow: Collection[str] = ()
 ) -> Iterator[Finding]:
-    """Report the hosts that did not respond, except for masters that are left out as lost.
+    """Report the hosts that did not respond, except for masters that are excluded as lost.
 
-    ``errors`` maps each such host to its error message. ``slow`` names those that are reachable but timed out.
+    ``errors`` maps each such host to its error message. ``slow`` lists those that are reachable but timed out.
     Hosts that share a cause get equal findings, which the screen shows as one.
     """
     causes = {name: split_reason(name, error)[1] for name, error in errors.items()}
@@ -66,8 +66,8 @@ def unreachable_host_findings(
             finding = block(Check.SLOW_HOST, host.name, f"the host is reachable, but slow: {reason}", SLOW_HOST_ADVICE)
             yield finding.model_copy(update={"severity": Severity.WARN}) if host.role is Role.WORKER else finding
         elif host.role is Role.WORKER:
-            what = f"unreachable ({reason}): a restore stays open until this worker is restarted"
-            remedy = f"if it is gone for good, skip it: --without {'HOST' if is_shared else host.name}"
+            what = f"unreachable ({reason}): a restore will remain unfinished until this worker is restarted"
+            remedy = f"if it is permanently lost, exclude it: --without {'HOST' if is_shared else host.name}"
             yield warn(Check.WORKER_SILENT, host.name, what, remedy)
         else:
             yield block(Check.NO_ANSWER, host.name, f"the host is unreachable: {reason}", UNREACHABLE_REMEDY)
@@ -90,8 +90,7 @@ def check_host_usable(host: Host, facts: HostFacts) -> Iterator[Finding]:
             Check.STATE_FOLDER,
             host.name,
             f"users other than root can write to {host.paths.state}, whose contents run as root",
-            "name another directory in `paths.state`, or run there as root: "
-            f"{restrict_to_root_command(writable_paths)}",
+            f"set another directory in `paths.state`, or run there as root: {restrict_to_root_command(writable_paths)}",
         )
     if facts.machine.is_state_in_memory:
         yield block(
@@ -110,7 +109,9 @@ def check_host_usable(host: Host, facts: HostFacts) -> Iterator[Finding]:
         )
     yield from _check_system_tools(host, facts)
     if math.isnan(facts.machine.clock_offset_s):
-        yield unchecked(Check.CLOCK, host.name, "its clock: `date` gave no time", "compare it with this laptop's")
+        yield unchecked(
+            Check.CLOCK, host.name, "its clock: `date` did not return a time", "compare it with this laptop's"
+        )
     elif abs(facts.machine.clock_offset_s) > CLOCK_WARN_S:
         skew_s = abs(facts.machine.clock_offset_s)
         severity = Severity.BLOCK if skew_s > CLOCK_BLOCK_S else Severity.WARN
@@ -137,7 +138,7 @@ def _check_system_tools(host: Host, facts: HostFacts) -> Iterator[Finding]:
             Check.OLD_HOST,
             host.name,
             f"older than the oldest supported versions: {', '.join(old)}",
-            "try `orchestrator backup` first: it uses the same tools and stops nothing",
+            "try `orchestrator backup` first: it uses the same tools and does not stop anything",
         )
     yield from check_sudo_log(host.name, facts.machine.sudo_logs)
 
@@ -158,9 +159,9 @@ def check_unknown_api_server(host: Host, facts: HostFacts) -> Iterator[Finding]:
 
 
 def check_api_login(host: Host, facts: HostFacts) -> Iterator[Finding]:
-    """Report if no kubeconfig on this host can log in to its API server, or if only a fallback kubeconfig can.
+    """Report if no kubeconfig on this host can authenticate to its API server, or if only a fallback kubeconfig can.
 
-    The login is needed to verify the Kubernetes API after the restore.
+    The credentials are needed to verify the Kubernetes API after the restore.
     """
     if not facts.needs.logins:
         return
@@ -170,7 +171,7 @@ def check_api_login(host: Host, facts: HostFacts) -> Iterator[Finding]:
         what = f"{fault}: after the restore, objects, watches, controllers and Nodes will not be verified here"
         yield warn(Check.API_LOGIN, host.name, what, "set `paths.kubeconfig` to a kubeconfig on this host")
     elif fault:
-        what = f"{fault}: the verification reads the API with {login}"
+        what = f"{fault}: the verification will read the API with {login}"
         yield Finding(name=Check.API_LOGIN, severity=Severity.INFO, host=host.name, what=what)
 
 

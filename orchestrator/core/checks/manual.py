@@ -65,12 +65,12 @@ def check_manual_strategy(
                 Check.OWNER,
                 name,
                 f"owner of the restored data unknown: it has no data, and the other masters differ: {owners}",
-                f"make an empty {facts.member.config.member_path} on it, with the right owner and mode",
+                f"create an empty {facts.member.config.member_path} on it, with the right owner and mode",
             )
 
 
 def _check_others_can_join(inventory: Inventory, facts: HostFacts) -> Iterator[Finding]:
-    """Warn before a restore whose single member neither an agent nor `join` can safely give a second one."""
+    """Warn before a restore to a single member, if neither an agent nor `join` can safely add a second."""
     etcd = facts.member.config
     needs_learner = etcd and etcd.lists_all and len(inventory.masters) == 1 and len(inventory.left_out) > 1
     if needs_learner and facts.member.version and not has_learners(facts.member.version):
@@ -83,7 +83,7 @@ def _check_restore_tool(name: str, facts: HostFacts, method: RestoreMethod) -> I
     version = facts.member.starting_version
     if method.tool and not can_restore(method.tool, version):
         what = f"{method.tool.description} cannot restore for etcd {version}"
-        yield block(Check.TOOL, name, what, "name an etcdutl of etcd's version: --etcdutl FILE")
+        yield block(Check.TOOL, name, what, "provide an etcdutl of etcd's version: --etcdutl FILE")
     elif not method.brings_tool and best_tool(facts.member.tools, version) is None:
         available = ", ".join(tool.description for tool in facts.member.tools)
         what = (
@@ -91,9 +91,9 @@ def _check_restore_tool(name: str, facts: HostFacts, method: RestoreMethod) -> I
             if available
             else "no etcdutl (or etcdctl before 3.6) on the host, in etcd's container or in its image"
         )
-        yield block(Check.TOOL, name, what, "name one to send: --etcdutl FILE")
+        yield block(Check.TOOL, name, what, "provide one to upload: --etcdutl FILE")
     elif (
         not method.brings_tool and (tool := best_tool(facts.member.tools, version)) and tool.place is ToolLocation.IMAGE
     ):
-        what = f"whether the image {tool.path} has a restore tool; the run finds out before it stops anything"
-        yield unchecked(Check.TOOL, name, what, "if it has none, send one: --etcdutl FILE")
+        what = f"whether the image {tool.path} has a restore tool; the run will check before it stops anything"
+        yield unchecked(Check.TOOL, name, what, "if it has none, provide one: --etcdutl FILE")

@@ -12,7 +12,7 @@ from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, block, warn
 from orchestrator.core.text import pluralize
 
-_MEMBERS_REMEDY = "name every master once in the inventory, and make the manifests agree"
+_MEMBERS_REMEDY = "list every master once in the inventory, and make the manifests agree"
 
 
 def check_membership(membership: Membership) -> Iterator[Finding]:
@@ -61,7 +61,7 @@ def _check_initial_cluster(host: str, etcd: EtcdConfig, names: Sequence[str], lo
     if names.count(etcd.member) > 1 or (etcd.lists_all and (absent or len(others) != lost_count)):
         listed = ", ".join(sorted(etcd.initial_cluster))
         what = f"its manifest lists the members {listed}; the masters are {', '.join(sorted(names))}"
-        yield block(Check.MEMBERS, host, what + (f", and {lost_count} left out" if lost_count else ""), _MEMBERS_REMEDY)
+        yield block(Check.MEMBERS, host, what + (f", and {lost_count} excluded" if lost_count else ""), _MEMBERS_REMEDY)
     elif etcd.initial_cluster.get(etcd.member) != etcd.peer_urls:
         what = f"its peer URL is {etcd.peer_urls}, but its manifest lists another one"
         if etcd.lists_all:
@@ -89,7 +89,7 @@ def _check_advertised_url(
     listed = listed or set(etcd.initial_cluster.get(etcd.member, etcd.peer_url).split(","))
     remedy = "set its initial-advertise-peer-urls to the URL at which its peers reach it"
     if address == "localhost" and has_peers:
-        yield block(Check.MEMBERS, facts.host, f"it advertises {etcd.peer_url}, which no peer reaches", remedy)
+        yield block(Check.MEMBERS, facts.host, f"it advertises {etcd.peer_url}, which peers cannot reach", remedy)
     elif is_address(address) and own and address not in own and etcd.peer_url not in listed:
         what = f"it advertises {etcd.peer_url}, which is not this host; its peers know it as {min(listed)}"
         yield block(Check.MEMBERS, facts.host, what, remedy)
@@ -102,7 +102,7 @@ def _check_unknown_members(
     matched = membership.match(live)
     unknown = sorted(live.members.keys() - {*matched.values(), *names})
     if gone := [key for key in unknown if membership.is_gone(key, live)]:
-        what = f"the running cluster lists {_label(gone, live)}, which is gone: the restored cluster does not have it"
+        what = f"the running cluster lists {_label(gone, live)}, which is gone: the restored cluster will not have it"
         yield warn(Check.OLD_MEMBERS, host, what, "never start it on its old disk")
     strangers = [key for key in unknown if key not in gone]
     # A lost master may share no name with its member.
@@ -113,7 +113,7 @@ def _check_unknown_members(
             host,
             f"the running cluster has {pluralize(len(live.members), 'member')}, and no master of the inventory is "
             f"{_label(strangers, live)}",
-            f"add its host to the inventory; if it is gone for good: --gone {strangers[0]}",
+            f"add its host to the inventory; if it is permanently lost: --gone {strangers[0]}",
         )
 
 

@@ -28,7 +28,7 @@ def check_kubelet_and_runtime(host: Host, facts: HostFacts) -> Iterator[Finding]
     yield from _check_kubelet_certificate(host, facts)
     if facts.markers.hold:
         if state != "active":
-            what = f"{kubelet} is {state}: run {facts.markers.hold} holds it down"
+            what = f"{kubelet} is {state}: run {facts.markers.hold} keeps it stopped"
             yield warn(Check.KUBELET_DOWN, host.name, what, "see `status`; then `resume`, `abort` or `rollback`")
         return
     if not facts.is_rebuilt:  # kubelet cannot stay up before it is configured
@@ -48,7 +48,7 @@ def _check_kubelet_certificate(host: Host, facts: HostFacts) -> Iterator[Finding
         )
         remedy = "renew it before the restore"
         if host.role is Role.WORKER:
-            remedy += f", or skip this worker: --without {host.name}"
+            remedy += f", or exclude this worker: --without {host.name}"
         yield _soften_on_worker(host, block(Check.CERTIFICATE_EXPIRY, host.name, what, remedy, can_override=True))
 
 
@@ -58,13 +58,13 @@ def _check_kubelet(host: Host, facts: HostFacts, unit: str, state: str) -> Itera
             Check.KUBELET_DOWN, host.name, f"{unit} is masked: it cannot be restarted", f"systemctl unmask {unit}"
         )
     elif state in ("failed", "activating"):
-        what = f"{unit} does not stay up ({state}): it would not start the control plane again"
-        remedy = f"read why: journalctl -u {unit} -n 50"
+        what = f"{unit} keeps exiting ({state}): it would not start the control plane again"
+        remedy = f"check its log: journalctl -u {unit} -n 50"
         yield _soften_on_worker(host, block(Check.KUBELET_DOWN, host.name, what, remedy, can_override=True))
     elif state not in ("active", *_UNAVAILABLE_STATES):
         what = f"{unit} is {state}: nothing restarts the containers of this host"
         has_no_data = host.role is Role.MASTER and facts.member.config and not facts.volume.members_on_disk
-        leave_down = "leave it down until the restore starts it: without data, etcd would start an empty cluster"
+        leave_down = "leave it stopped until the restore starts it: without data, etcd would start an empty cluster"
         yield warn(Check.KUBELET_DOWN, host.name, what, leave_down if has_no_data else f"systemctl start {unit}")
     elif state == "active" and facts.machine.kubelet_health not in ("", "ok"):
         what = f"{unit} runs, but is unhealthy: {facts.machine.kubelet_health}"
@@ -113,7 +113,7 @@ def check_start_requirements(host: Host, facts: HostFacts) -> Iterator[Finding]:
         yield block(Check.MISSING_FILE, host.name, what, remedy, can_override=True)
     for image in facts.needs.missing_images:
         if facts.is_rebuilt:
-            what = f"the run pulls the image {image} before it stops anything"
+            what = f"the run will pull the image {image} before it stops anything"
             yield Finding(name=Check.MISSING_IMAGE, severity=Severity.INFO, host=host.name, what=what)
             continue
         what = (

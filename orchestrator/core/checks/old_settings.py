@@ -1,4 +1,4 @@
-"""Check that `--with-settings` can put the manifests of a snapshot back."""
+"""Check that `--with-settings` can restore the manifests of a snapshot."""
 
 from __future__ import annotations
 
@@ -13,13 +13,13 @@ from orchestrator.core.settings.old_manifests import sole_pod
 from orchestrator.core.settings.snapshot import SnapshotSettings
 from orchestrator.core.text import join_names, printable
 
-_EDIT_MANIFESTS = "put manifests of the old versions in place yourself, then restore without --with-settings"
+_EDIT_MANIFESTS = "install the old versions' manifests manually, then restore without --with-settings"
 
 
 def check_mirror_pods(snapshot: SnapshotSettings, host: Host, facts: HostFacts) -> Iterator[Finding]:
     """Block `--with-settings` if a pod of this host has no mirror pod, and may have had another version."""
     if snapshot.is_external_etcd(host.node, facts):
-        return  # its manifest stays, and `check_etcd_version` judges it
+        return  # its manifest stays, and `check_etcd_version` evaluates it
     mirrors = snapshot.pods.get(host.node, ())
     missing = []
     for component in (pod.component for pod in facts.pods if pod.component):
@@ -36,7 +36,7 @@ def check_same_place(current: HostFacts, restored: HostFacts) -> Iterator[Findin
     old = _places(restored)
     for name, value in _places(current).items():
         if old.get(name, value) != value:
-            what = f"{name} was {old[name] or 'not set'} in the snapshot, but is {value or 'not set'} today"
+            what = f"{name} was {old[name] or 'not set'} in the snapshot, but is {value or 'not set'} now"
             yield block(Check.OLD_SETTINGS, current.host, printable(what), _EDIT_MANIFESTS)
 
 

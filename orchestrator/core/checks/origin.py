@@ -1,6 +1,6 @@
-"""Decide whether a snapshot is shown to be of this cluster, also while etcd is down.
+"""Decide whether a snapshot is confirmed to come from this cluster, even while etcd is down.
 
-The answer spares the operator a request to make sure, and lets a member without a name be matched by its peer URL.
+If so, the operator is not asked to verify that, and a member without a name can be matched by its peer URL.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ A cluster that manages others may have their UIDs too, but in labels and custom 
 
 
 def origin_queries(snapshot: SnapshotFacts, masters: Sequence[HostFacts]) -> dict[str, Script]:
-    """Return, by host, the searches for the snapshot's kube-system UID on disk. None are needed if etcd tells it."""
+    """Return, by host, the searches for the snapshot's kube-system UID on disk. Empty if etcd reports the UID."""
     if _live_uids(masters):
         return {}
     queries = {}
@@ -36,7 +36,7 @@ def origin_queries(snapshot: SnapshotFacts, masters: Sequence[HostFacts]) -> dic
 def is_own_snapshot(
     snapshot: SnapshotFacts, masters: Sequence[HostFacts], disk_answers: Collection[str], metadata_text: bytes
 ) -> bool:
-    """Ask the best witness that is left: the running members, their databases, or the metadata next to the snapshot."""
+    """Use the best available source: the running members, their databases, or the metadata next to the snapshot."""
     if not snapshot.kube_system_uid:
         return False
     if live_uids := _live_uids(masters):

@@ -1,4 +1,4 @@
-"""Which findings call for a diagnosis."""
+"""Decide which findings need a diagnosis."""
 
 from __future__ import annotations
 

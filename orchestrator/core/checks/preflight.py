@@ -1,4 +1,4 @@
-"""Run every check. Only the commands that do so load them all."""
+"""Run every check. This module imports all checks, so only the commands that need them import it."""
 
 from __future__ import annotations
 
@@ -55,7 +55,7 @@ def check_all(
     """Run all checks and return their findings, blockers first.
 
     ``facts_by_host`` has an entry for every reachable host. Blockers that are named in ``overrides`` become warnings.
-    ``is_own`` says that the snapshot is shown to be of this cluster.
+    ``is_own`` says that the snapshot is confirmed to come from this cluster.
     """
     findings = (
         *check_policies(inventory),
@@ -82,7 +82,7 @@ def _without_consequences(findings: Sequence[Finding]) -> Iterator[Finding]:
 def lasting_blockers(
     inventory: Inventory, snapshot: SnapshotFacts | None, facts_by_host: Mapping[str, HostFacts], method: RestoreMethod
 ) -> tuple[Finding, ...]:
-    """Return what would still block a restore after a disaster, which ends only the quorum."""
+    """Return the findings that would still block a restore after the quorum is lost."""
     overrides = frozenset({Check.QUORUM_HEALTHY})
     return blockers(check_all(inventory, snapshot, facts_by_host, overrides, method))
 

@@ -25,7 +25,7 @@ def check_quorum(membership: Membership, *, restores: bool) -> Iterator[Finding]
         elif host.name in membership.down:
             what = f"etcd does not respond; {_describe_last_write(membership.facts[host.name])}"
             yield warn(Check.MEMBER_DOWN, host.name, what, "")
-    # A restore replaces every master's data, so the quorum of any side stands against it.
+    # A restore replaces every master's data, so a quorum on any side of a split brain blocks it.
     serving = [side for side in membership.sides if side.serving]
     if any(live.requires_user for side in serving for live in side.serving_views):
         what = "etcd's authentication is enabled: no safety snapshot will be taken before the restore"
@@ -37,8 +37,8 @@ def check_quorum(membership: Membership, *, restores: bool) -> Iterator[Finding]
         yield _lost_quorum_finding(membership)
     if restores and membership.may_hide_quorum:
         what = (
-            "enough members run for a quorum, but none says whether they have one: "
-            "a restore may delete newer writes, and takes no safety snapshot"
+            "enough members run for a quorum, but none reports whether they have one: "
+            "a restore may delete newer writes, and will not take a safety snapshot"
         )
         remedy = "if kubectl does not work either: --override quorum-unknown"
         yield block(Check.QUORUM_UNKNOWN, "", what, remedy, can_override=True)
@@ -62,8 +62,8 @@ def _healthy_quorum_finding(membership: Membership, side: Side, *, restores: boo
     what += f", at revision {max(live.revision for live in side.serving_views)}"
     if not restores:
         return Finding(name=Check.QUORUM_HEALTHY, severity=Severity.INFO, what=what)
-    alternative = "`check` says what the member that is down needs" if down else "for one bad member use `join HOST`"
-    alternative += "; to get deleted objects back use `recover`"
+    alternative = "`check` shows how to repair the failed member" if down else "for one bad member use `join HOST`"
+    alternative += "; to recreate deleted objects use `recover`"
     return block(
         Check.QUORUM_HEALTHY,
         "",

@@ -1,4 +1,4 @@
-"""Check that the masters can start after an undo or a `put-back`, which bring back other data or files."""
+"""Check that the masters can start after an undo or a `put-back`, which replace their data or files."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ def check_all_can_start(
 
 
 def with_put_back_advice(finding: Finding, runs: Iterable[PastRun]) -> Finding:
-    """Name the newest put-back that can be undone: the files that it has set aside may be the ones that fit."""
+    """Suggest the newest put-back that can be undone: the files that it has set aside may be the ones that fit."""
     if finding.name != Check.REFUSED_VERSION or not finding.checked:
         return finding
     for past in runs:
@@ -47,7 +47,7 @@ def with_put_back_advice(finding: Finding, runs: Iterable[PastRun]) -> Finding:
 def check_abort(
     restore: Plan, facts_by_host: Mapping[str, HostFacts], data_by_host: Mapping[str, StoredData]
 ) -> Iterator[Finding]:
-    """Block only on a host whose etcd has changed since the restore was planned. The others return to their state."""
+    """Block only on a host whose etcd has changed since the restore was planned. The others revert unchanged."""
     changed = set()
     for planned in restore.facts:
         member = facts_by_host.get(planned.host, HostFacts(planned.host)).member
@@ -55,14 +55,14 @@ def check_abort(
         if member.manifest_sha256 != planned.manifest_sha256 or (planned.etcd_version and has_other_version):
             changed.add(planned.host)
     if restore.settings and restore.settings.are_restored:
-        # The abort itself returns the manifests from before. Where there was none, the snapshot's stays.
+        # The abort itself restores the previous manifests. Where there was none, the snapshot's stays.
         changed = {change.host for change in restore.manifests if not change.has_predecessor}
     for finding in check_all_can_start(facts_by_host, data_by_host):
         yield finding if finding.host in changed else _as_warning(finding)
 
 
 def check_returning_manifests(restore: Plan, facts_by_host: Mapping[str, HostFacts]) -> Iterator[Finding]:
-    """Check the images and files of the manifests that a rollback returns. kubelet deletes images that are unused."""
+    """Check the images and files of the manifests that a rollback restores. kubelet deletes unused images."""
     changed = {change.host for change in restore.manifests}
     for host, facts in facts_by_host.items():
         if host in changed:
@@ -78,14 +78,12 @@ def check_changed_settings(
         if finding in known or finding.severity is not Severity.BLOCK:
             yield _as_warning(finding)
         else:
-            remedy = (
-                f"keep today's files; if you will restore other data before anything starts: --override {finding.name}"
-            )
+            remedy = f"keep the current files; to restore other data before anything starts: --override {finding.name}"
             yield finding.model_copy(update={"remedy": remedy})
 
 
 def check_unread_settings(host: Host, facts: HostFacts, paths: Collection[str]) -> Iterator[Finding]:
-    """Say so if settings change in ``paths`` that are no manifests. Those take effect only once they are installed."""
+    """Warn if settings change in ``paths`` that are not manifests. Those take effect only once they are installed."""
     lacks_etcd = host.role is Role.MASTER and facts.member.config is None
     if lacks_etcd or not set(facts.referenced_files).isdisjoint(paths):
         what = "whether the new units and configuration files fit the data on the host"

@@ -1,4 +1,4 @@
-"""Check that the versions of Kubernetes fit the data and each other, and that `--with-settings` can go back.
+"""Check that the versions of Kubernetes fit the data and each other, and that `--with-settings` can revert them.
 
 Source: Kubernetes documentation, "Version Skew Policy". Only minor versions matter.
 """
@@ -30,7 +30,7 @@ CURED_BY_SETTINGS = (
 def check_kubernetes_version(host: str, data_version: str, server_version: str, remedy: str = "") -> Iterator[Finding]:
     """Block data that is newer than the host's API server, or more than one minor version older.
 
-    The caller says so if a version is unknown.
+    The caller reports unknown versions.
     """
     data = minor_version(data_version)
     server = minor_version(server_version)
@@ -60,12 +60,12 @@ def check_snapshot_version(
     }
     serving = {minor_version(server) for server in servers.values() if server}
     if serving == set(map(minor_version, snapshot.kubernetes_versions)):
-        return  # these versions have served this very data together
+        return  # these versions have already served this data together
     for host in inventory.hosts_to_stop:
         server = servers[host.name]
         recorded = snapshot.of_node(host.node).component(API_SERVER).version
         if minor_version(recorded) == minor_version(server):
-            continue  # it has served this very data, if perhaps in the middle of an upgrade
+            continue  # it has already served this data, possibly during an upgrade
         if snapshot.kubernetes_versions:
             yield from check_kubernetes_version(host.name, snapshot.kubernetes_versions[-1], server, remedy)
         elif kubelets := snapshot.versions_of(KUBELET):
@@ -86,7 +86,7 @@ def check_kubelet_versions(
     for host in (*inventory.hosts_to_stop, *inventory.workers):
         facts = facts_by_host.get(host.name)
         if facts and snapshot.is_external_etcd(host.node, facts):
-            continue  # its kubelet talks to no API server
+            continue  # its kubelet does not connect to an API server
         kubelet = component_version(facts, KUBELET)
         if kubelet and server:
             unknown.discard(host.node)

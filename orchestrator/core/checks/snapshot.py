@@ -39,7 +39,7 @@ def check_snapshot_matches(
             can_override=True,
         )
     else:
-        # A manifest need not list the masters that joined later, and those that are left out cannot be asked.
+        # A manifest need not list the masters that joined later, and those that are excluded cannot be queried.
         if is_own:
             others = [member for member in others if not _ran_on(member, left_out)]
         yield from _check_other_members(others, is_own=is_own)
@@ -74,7 +74,7 @@ def _check_other_members(members: Sequence[SnapshotMember], *, is_own: bool) -> 
         return
     what = f"snapshot with members that are not masters here: {_labels(members)}"
     if is_own:
-        remedy = "the snapshot is of this cluster; if these members still run, add their hosts to the inventory"
+        remedy = "the snapshot is from this cluster; if these members still run, add their hosts to the inventory"
     else:
         remedy = "make sure that it is a snapshot of this cluster; members may have changed since"
     yield warn(Check.OTHER_MEMBERS, "", what, remedy)
@@ -92,7 +92,7 @@ def check_snapshot_nodes(snapshot: SnapshotFacts, hosts: Iterable[tuple[Host, Ho
         and facts.machine.units.get(f"{host.units.kubelet}.service", "not-found") != "not-found"
     ]
     if snapshot.nodes and new:
-        what = f"the snapshot has no Node of {join_names(new)}: these machines are newer, or have other names"
+        what = f"the snapshot has no Node for {join_names(new)}: these machines are newer, or have other names"
         remedy = (
             "their kubelets register again when they restart; then delete the Nodes that stay NotReady: "
             "kubectl delete node NAME"
@@ -107,7 +107,7 @@ def check_snapshot_alarms(snapshot: SnapshotFacts, masters: Sequence[HostFacts])
     the restore cannot clear any alarm, so every alarm blocks.
     """
     if snapshot.alarms and snapshot.auth_enabled:
-        what = "the snapshot has an alarm and etcd's authentication: the run cannot clear it, and etcd stays read-only"
+        what = "the snapshot has an alarm that the run cannot clear with authentication on: etcd will stay read-only"
         disarm = etcdctl_advice(masters, ROOT_USER, "alarm", "disarm") if masters else "disarm the alarm"
         remedy = f"add --override alarm-auth; when the run waits for the API servers, {disarm}"
         yield block(Check.ALARM_AUTH, "", what, remedy, can_override=True)
@@ -117,8 +117,8 @@ def check_snapshot_alarms(snapshot: SnapshotFacts, masters: Sequence[HostFacts])
             remedy = "restore a snapshot from before that; to restore this one anyway: --override corrupt-alarm"
             yield block(Check.CORRUPT_ALARM, "", what, remedy, can_override=True)
         elif not snapshot.auth_enabled:
-            what = f"the snapshot has the alarm {alarm}: the run clears it when the members are proven"
-            yield warn(Check.ALARM, "", what, "find out why it was there, or etcd raises it again")
+            what = f"the snapshot has the alarm {alarm}: the run will clear it after verifying the members"
+            yield warn(Check.ALARM, "", what, "find out why it was raised, or etcd will raise it again")
 
 
 def _check_cluster_api(snapshot: SnapshotFacts) -> Iterator[Finding]:
@@ -136,7 +136,7 @@ def check_same_kubernetes(snapshot: SnapshotFacts, masters: Sequence[tuple[Host,
     Two clusters may use the same member names, but this UID is unique.
     """
     if reason := _why_not_compared(snapshot, [facts.member.live for _, facts in masters if facts.member.live]):
-        what = f"whether the snapshot is of this Kubernetes cluster: {reason}"
+        what = f"whether the snapshot is from this Kubernetes cluster: {reason}"
         yield unchecked(Check.OTHER_CLUSTER, "", what, "make sure that it is: `snapshot inspect` shows its Nodes")
     for host, facts in masters:
         live_uid = facts.member.live.kube_system_uid if facts.member.live else None
@@ -179,8 +179,8 @@ def _old_machine_references(inventory: Inventory, contents: Contents) -> Iterato
     """Yield a description and a remedy for each kind of object that still refers to the old machines."""
     yield (
         f"the snapshot's API servers were {join_names(contents.master_leases)}: their leases and endpoints expire, "
-        "but the settings of the installer, of kube-proxy and in cluster-info may still name them",
-        "if these machines are gone, write those ConfigMaps again, or restore empty machines with --with-secrets",
+        "but the settings of the installer, of kube-proxy and in cluster-info may still refer to them",
+        "if these machines are gone, update those ConfigMaps, or restore empty machines with --with-secrets",
     )
     if unknown_nodes := sorted(set(contents.nodes) - {host.node for host in inventory.hosts}):
         yield (
@@ -189,8 +189,8 @@ def _old_machine_references(inventory: Inventory, contents: Contents) -> Iterato
         )
     if hooks := sorted({hook.configuration for hook in contents.webhooks if hook.failure_policy != "Ignore"}):
         yield (
-            f"these webhooks refuse new objects until their own pods run: {join_names(hooks)}",
+            f"these webhooks reject new objects until their own pods run: {join_names(hooks)}",
             "if no pod can start, delete their configurations temporarily",
         )
     if volumes := [volume.name for volume in contents.volumes if volume.driver in _LOCAL_VOLUME_DRIVERS]:
-        yield f"these volumes are on the old machines' own disks: {join_names(volumes)}", "restore their data elsewhere"
+        yield f"these PVs are on the old machines' local disks: {join_names(volumes)}", "restore their data elsewhere"

@@ -1,6 +1,6 @@
-"""Report masters that are not one cluster, and keep commands from choosing between them.
+"""Report a split brain, and keep commands from choosing between its sides.
 
-The guards take the ``split_sides`` that the diagnosis has confirmed: only it can tell that a stopped one's data is
+The guards take the ``split_sides`` that the diagnosis has confirmed: only it can tell that a stopped side's data is
 damaged.
 """
 
@@ -21,7 +21,7 @@ def check_split_cluster(membership: Membership) -> Iterator[Finding]:
 
 
 def guard_join(membership: Membership, split_sides: Groups, host: str) -> Iterator[Finding]:
-    """Block a join among rivals. The operator may override that if only one of them could take the member."""
+    """Block a join during a split brain. The operator may override that if only one side could add the member."""
     if not split_sides:
         return
     side = membership.working_side(without=host)
@@ -31,7 +31,7 @@ def guard_join(membership: Membership, split_sides: Groups, host: str) -> Iterat
     names = join_names(list(side.masters))
     outside = [name for name in chain(*split_sides) if name not in (host, *side.masters)]
     if outside and not side.view.kube_system_uid:
-        what = f"{names} may be a new, empty cluster: it shows no kube-system, and lacks {join_names(outside)}"
+        what = f"{names} may be a new, empty cluster: it has no kube-system, and lacks {join_names(outside)}"
         yield block(Check.QUORUM_MISSING, "", what, "")
     else:
         remedy = f"to give {host} the data of {names}: --override split-cluster"
@@ -39,7 +39,7 @@ def guard_join(membership: Membership, split_sides: Groups, host: str) -> Iterat
 
 
 def guard_backup(membership: Membership, split_sides: Groups) -> Iterator[Finding]:
-    """Block if several rivals could give the backup, because it would pass for the cluster's newest one."""
+    """Block if several sides of a split brain could be backed up: either would look like the cluster's newest data."""
     if not (split_sides or membership.outsiders):
         return
     what = _describe(split_sides or membership.groups())
@@ -50,13 +50,13 @@ def guard_backup(membership: Membership, split_sides: Groups) -> Iterator[Findin
 
 
 def guard_salvage(membership: Membership, split_sides: Groups, only_host: str) -> Iterator[Finding]:
-    """Block the salvage of the members' own data if they serve it, or if it is unclear whose is meant."""
+    """Block the salvage of the members' own data if they have a quorum, or if the source is ambiguous."""
     if split_sides and not only_host:
         yield block(Check.SPLIT_CLUSTER, "", _describe(split_sides), "choose a master with --from HOST")
     elif membership.serving and not split_sides:
-        remedy = "take a backup instead, or name data that was moved aside with --from HOST:DIR"
+        remedy = "take a backup instead, or select data that was moved aside with --from HOST:DIR"
         yield block(Check.QUORUM_HEALTHY, "", "the members have a quorum", remedy)
 
 
 def _describe(groups: Groups) -> str:
-    return f"the masters are not one cluster: {' | '.join(map(join_names, groups))}"
+    return f"the masters run separate clusters (split brain): {' | '.join(map(join_names, groups))}"

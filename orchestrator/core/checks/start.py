@@ -1,4 +1,4 @@
-"""Check that a master can start on some data. Every run that starts a member asks this first."""
+"""Check that a master can start on some data. Every run that starts a member checks this first."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def _check_api_version(facts: HostFacts, data: StoredData) -> Iterator[Finding]:
         what = f"whether its API server can serve {data.name}, whose version of Kubernetes is unknown"
         yield unchecked(Check.KUBERNETES_VERSION, facts.host, what, "make sure that no newer Kubernetes wrote it")
     elif server := api_server_version(facts):
-        # The database's former revisions and free pages still show an upgrade that was taken back.
+        # The database's former revisions and free pages still show an upgrade that was reverted.
         remedy = f"install Kubernetes {data.kubernetes_version} first, unless {server} was the last to serve that data"
         yield from check_kubernetes_version(facts.host, data.kubernetes_version, server, remedy)
     else:

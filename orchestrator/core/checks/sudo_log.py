@@ -23,6 +23,6 @@ def check_sudo_log(host: str, streams: Sequence[str] | None) -> Iterator[Finding
             Check.SUDO_LOG,
             host,
             f"sudo logs its {' and '.join(streams)} here: transferred snapshots, Secrets and keys stay in sudo's log",
-            f"put `{tags}` before the command in this login's sudoers rule, "
+            f"put `{tags}` before the command in this user's sudoers rule, "
             "or delete that log later (by default in /var/log/sudo-io)",
         )

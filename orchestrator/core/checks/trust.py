@@ -71,7 +71,9 @@ def check_certificate_expiry(facts_by_host: Mapping[str, HostFacts]) -> Iterator
 
 def _renewal_remedy(facts: HostFacts, paths: set[str]) -> str:
     if facts.is_rebuilt:
-        return "they are the archive's: use a newer backup, or write them with `put-back` and renew them on the hosts"
+        return (
+            "they come from the archive: use a newer backup, or write them with `put-back` and renew them on the hosts"
+        )
     if not facts.renewal:
         return _RENEW_REMEDY
     steps = [f"run `{shell_line(facts.renewal)}`"] if paths - {KUBELET_KUBECONFIG} else []
@@ -89,7 +91,7 @@ def expired_certificates(facts: HostFacts, *others: Certificate) -> list[str]:
 def renewal_commands(host: Host, facts: HostFacts, expired: Sequence[str]) -> tuple[str, ...]:
     """Return the commands that renew these files, or else the control plane's among them. Empty if none is known.
 
-    kubeadm renews no CA. It also leaves kubelet's kubeconfig alone, because kubelet normally renews that itself.
+    kubeadm does not renew a CA. It also leaves kubelet's kubeconfig alone, because kubelet normally renews that itself.
     """
     if not facts.renewal or any(path.endswith("ca.crt") for path in expired):
         return ()
@@ -152,7 +154,7 @@ def _copy_remedy(groups: Sequence[Sequence[str]], files: Sequence[str]) -> str:
     paths = printable(" and ".join(files)) or "the files"
     minority = _minority(groups)
     if not minority:
-        return f"find the master that has the cluster's, copy {paths} from there, and restart what uses them"
+        return f"find the master that has the correct files, copy {paths} from there, and restart what uses them"
     source = max(groups, key=len)[0]
     return (
         f"unless it is the others that were changed, copy {paths} from {source} to {join_names(minority)}, "
@@ -175,7 +177,7 @@ def _group_by_files(servers: Mapping[str, MasterSettings], flags: Sequence[str])
 
 
 def _is_other_content(difference: Difference, flags: Sequence[str]) -> bool:
-    """Another path alone does no harm."""
+    """Ignore a different path, which is harmless by itself."""
     if difference.component != API_SERVER or difference.flag not in flags:
         return False
     return difference.aspect is Aspect.FILE or None in (difference.first, difference.second)

@@ -54,7 +54,7 @@ def check_data_volume(host: Host, facts: HostFacts, method: RestoreMethod) -> It
         what = f"etcd's data is in {other_paths[0]}, not in {etcd.member_path}"
         if host.paths.data or etcd.seeks_member or method.strategy == "aided":
             yield block(Check.DATA_VOLUME, host.name, what, remedy)
-        else:  # etcd's own settings name the path, so the other one may be left from a restore into a subfolder
+        else:  # etcd's own settings name the path, so the other one may remain from a restore into a subdirectory
             remedy += f"; if etcd's next start does use {etcd.member_path}: --override data-volume"
             yield block(Check.DATA_VOLUME, host.name, what, remedy, can_override=True)
     # If a member runs but its data volume is empty, a path from the inventory is probably wrong. A path from etcd's
@@ -108,7 +108,7 @@ def _check_wal_dir(host: Host, etcd: EtcdConfig, method: RestoreMethod) -> Itera
         remedy = "remove --wal-dir from the manifest and move the WAL to the volume, or restore with --strategy manual"
         yield block(Check.WAL_DIR, host.name, what, remedy)
     elif etcd.wal_dir == posixpath.dirname(etcd.member_path) or etcd.wal_dir.startswith(f"{etcd.member_path}/"):
-        what = f"etcd's WAL is among its data, in {etcd.wal_dir}: the two cannot be told apart"
+        what = f"etcd's WAL is inside its data directory, in {etcd.wal_dir}: the two cannot be separated"
         yield block(
             Check.WAL_DIR, host.name, what, "stop etcd, move the WAL to another directory, and set --wal-dir to it"
         )

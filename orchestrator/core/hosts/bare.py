@@ -1,4 +1,4 @@
-"""Tell how much of a master a machine is: bare, without a control plane, or able to sponsor a `join`."""
+"""Classify a machine: bare, without a control plane, or able to sponsor a `join` (serve as its model)."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ def is_empty(facts: HostFacts) -> bool:
 
 
 def can_sponsor(facts: HostFacts) -> bool:
-    """Return whether the host is a serving master that kubeadm has set up together with its etcd."""
+    """Return whether the host is a healthy master that kubeadm has set up together with its etcd."""
     components = {pod.component for pod in facts.pods}
     is_stacked = {ControlPlaneComponent.ETCD, ControlPlaneComponent.API_SERVER} <= components
     return is_stacked and facts.member.has_quorum and "kubeadm" in facts.renewal

@@ -108,7 +108,7 @@ class ControlPlaneSetup(Protocol):
     controller_ports: tuple[int, ...]
     """The ports that must be closed before controller-manager and scheduler count as stopped.
 
-    Empty if stopping a unit ends both processes, because the unit's state then shows that they have stopped.
+    Empty if stopping a unit terminates both processes, because the unit's state then shows that they have stopped.
     """
 
     def fact_script_inputs(self, host: Host) -> ScriptValues:
@@ -187,11 +187,11 @@ class Distro:
         restart_ends_pods: Whether restarting a worker's services is expected to stop its containers, as restarting
             Docker does.
         renewal: The command that renews the control plane's certificates; empty if there is none.
-        settings_instructions: Why a restore cannot put the old settings back, and what the operator does instead. Empty
+        settings_instructions: Why a restore cannot revert the settings, and what the operator does instead. Empty
             if a restore can.
         other_machines_instructions: What to do if new machines lack the old masters' names or addresses.
         assumed_files: The files that the facts include, by host.
-        assumed_manifests: Texts that the facts take for a host's manifests, by host and file name.
+        assumed_manifests: Texts that the facts use in place of a host's manifests, by host and file name.
     """
 
     etcd: EtcdSetup

@@ -1,4 +1,4 @@
-"""Ask which etcd cluster answers at an API server's `--etcd-servers`, which may lead through a balancer."""
+"""Query which etcd cluster responds at an API server's `--etcd-servers`, which may point to a load balancer."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ def etcd_url_values(facts: HostFacts) -> dict[str, str]:
 
 
 def _is_member_url(url: str, facts: HostFacts) -> bool:
-    """Return whether the host's own settings show that the URL is a member's. Asking a dead member would cost time."""
+    """Return whether the host's own settings show that the URL is a member's. Querying a dead member is slow."""
     etcd = facts.member.config
     if etcd is None or url_port(url) not in etcd.client_ports:
         return False
@@ -59,7 +59,7 @@ def answer_at(url: str, facts: HostFacts) -> EtcdAnswer | None:
 
 
 def leads_to(url: str, facts: HostFacts, master: HostFacts) -> bool:
-    """Return whether this master's cluster has answered at a URL of the API server that ``facts`` describe."""
+    """Return whether this master's cluster has responded at a URL of the API server that ``facts`` describe."""
     answer = answer_at(url, facts)
     live = master.member.live
     if answer is None or live is None:

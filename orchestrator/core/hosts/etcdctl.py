@@ -60,7 +60,7 @@ def _find_etcdctl(facts: HostFacts) -> RestoreTool | None:
     if member.etcdctl:
         return RestoreTool(ToolLocation.HOST, member.etcdctl)
     if member.live is None and member.config and member.config.image:
-        # No container could be searched, but there is one by the time that the member takes commands.
+        # No container could be searched, but there is one by the time that the member accepts requests.
         return RestoreTool(ToolLocation.RUNNING, _PATH_IN_IMAGES)
     return None
 

@@ -1,7 +1,7 @@
 """Tell whether the members' revisions may be compared with a snapshot's.
 
 A restore or a rollback begins another history, which uses the same numbers for other writes. Suppose that a cluster
-went back to revision 100, and has reached 346. A backup from before that, at 232, lacks 246 of its writes, not 114.
+was reverted to revision 100, and has reached 346. A backup from before that, at 232, lacks 246 of its writes, not 114.
 """
 
 from __future__ import annotations
@@ -48,7 +48,7 @@ def doubt_about_history(snapshot: SnapshotFacts, hosts: Iterable[HostFacts], cos
         return "the masters run separate clusters"
     has_other_keys = cost is not None and not cost.one_history
     if has_other_keys or any(is_of_other_cluster(facts, snapshot) for facts in members):
-        return "the live data has another history"
+        return "the live data has a different history"
     # The keys hide a restore once those that it left different are written again, as leases are within seconds.
     if all(was_placed_later(facts, snapshot) for facts in members):
         return "the cluster may have been restored since"

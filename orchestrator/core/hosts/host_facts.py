@@ -18,16 +18,16 @@ from orchestrator.core.timeouts import HEARTBEAT_S
 from orchestrator.etcd import versions
 
 STALE_HEARTBEAT_S = 4 * HEARTBEAT_S
-"""The age at which a claim's heartbeat is stale: four missed beats.
+"""The age at which a lock's heartbeat is stale: four missed beats.
 
-The attempt that holds the claim may still be alive. A new attempt therefore first waits for the old attempt's running
+The attempt that holds the lock may still be alive. A new attempt therefore first waits for the old attempt's running
 steps, and then prevents the old attempt from starting any more.
 """
 
 
 @dataclass(frozen=True, slots=True)
 class EtcdAnswer:
-    """Which cluster has answered at a URL. ``kube_system_uid`` is None if it could not be read."""
+    """Which cluster has responded at a URL. ``kube_system_uid`` is None if it could not be read."""
 
     cluster_id: str
     kube_system_uid: str | None
@@ -43,8 +43,8 @@ class ApiServerFacts:
         client_ca: The path of the CA with which it verifies client certificates.
         service_account_keys: The paths of the keys for service account tokens.
         encryption: The path of its encryption configuration.
-        etcd_tls: The files with which it logs in to etcd.
-        etcd_answers: Who has answered at those of its etcd URLs that may not be a member's.
+        etcd_tls: The files with which it authenticates to etcd.
+        etcd_answers: Which cluster has responded at those of its etcd URLs that may not be a member's.
         etcd_overrides: The resources that it stores in another etcd, as `GROUP/RESOURCE#URL;URL`.
         api_flags: The flags that determine which APIs it serves.
         flags: All of its flags, if it is a unit. A pod's are in ``HostFacts.pods``.
@@ -140,11 +140,11 @@ def has_started(key: str, peer_urls: Sequence[str]) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class RunLock:
-    """The marker with which a run reserves a host, so that no other run changes the host.
+    """The marker with which a run locks a host, so that no other run changes the host.
 
     Attributes:
         run: The id of the run.
-        attempt: The attempt that holds the claim.
+        attempt: The attempt that holds the lock.
         laptop: The operator's machine on which that attempt runs.
         silent_s: The seconds since that attempt's last heartbeat; None if the attempt has exited.
     """
@@ -157,7 +157,7 @@ class RunLock:
 
     @property
     def is_held(self) -> bool:
-        """Whether the claim's attempt may still be running, judged by its heartbeat, which is due every 15 s."""
+        """Whether the lock's attempt may still be running, judged by its heartbeat, which is due every 15 s."""
         return self.silent_s is not None and self.silent_s < STALE_HEARTBEAT_S
 
 
@@ -339,7 +339,7 @@ class RunMarkers:
     """The markers that runs have left on a host.
 
     Attributes:
-        claim: The claim of the open run, if any.
+        run_lock: The lock of the open run, if any.
         hold: The id of the run that keeps this host's services stopped, if any.
         bumped_to: The highest revision to which any plan stored on this host raises etcd's revision; 0 if none does.
         attempts: The newest attempt of each run, by run id.

@@ -109,7 +109,7 @@ CONTROLLERS = (ControlPlaneComponent.CONTROLLER_MANAGER, ControlPlaneComponent.S
 
 
 def end_processes_command(*components: ControlPlaneComponent) -> str:
-    """Return a shell line that ends these components, which kubelet then starts again."""
+    """Return a shell line that terminates these components, which kubelet then starts again."""
     return f'pkill -f "^([^ ]*/)?({"|".join(components)}) "'
 
 

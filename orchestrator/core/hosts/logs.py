@@ -64,7 +64,7 @@ class LogEnd:
     Attributes:
         fatal: The last fatal message, unless the program has served or was stopped since.
         was_stopped: Whether the program was told to stop, and has neither served nor failed since.
-        complaints: The warnings and errors since it last began to serve, newest first.
+        error_messages: The warnings and errors since it last began to serve, newest first.
         last: The last message of any kind; empty if there is no log.
     """
 
@@ -152,7 +152,7 @@ def _quote(line: str) -> str:
 
 
 def _is_name(word: str) -> bool:
-    """Tell a name, such as a feature gate's, from a random key: it is capitalised words that can be spoken."""
+    """Distinguish a name, such as a feature gate's, from a random key: it has pronounceable, capitalised words."""
     if word in BUILT_IN_RESOURCES:
         return True
     parts = re.findall("[A-Z][a-z]+", word)

@@ -1,6 +1,6 @@
 """Find the cluster among the running members, and match etcd's list of its members to the inventory.
 
-The checks, the diagnosis and the guards of `join`, `backup` and `salvage` all ask the roster who the cluster is.
+The checks, the diagnosis and the guards of `join`, `backup` and `salvage` use ``Membership`` to identify the cluster.
 
 A cluster id alone does not tell clusters apart: `--force-new-cluster` keeps it, and so does a restore or an empty start
 of the member that founded the cluster.
@@ -22,7 +22,7 @@ Groups = tuple[tuple[str, ...], ...]
 
 @dataclass(frozen=True, slots=True)
 class Side:
-    """The masters whose running members belong together, and what the best informed one reports."""
+    """Masters whose running members form one cluster, with the best informed one's view. A split brain has several."""
 
     view: LiveMember
     masters: dict[str, HostFacts]
@@ -59,14 +59,14 @@ class Side:
 
 @dataclass(frozen=True)
 class Membership:
-    """Who belongs to the cluster."""
+    """Which masters belong to the cluster."""
 
     inventory: Inventory
     facts: Mapping[str, HostFacts]
 
     @cached_property
     def hosts(self) -> list[Host]:
-        """The masters, with those that the operator has left out."""
+        """The masters, with those that the operator has excluded."""
         return [host for host in self.inventory.hosts if host.role in (Role.MASTER, Role.LEFT_OUT)]
 
     @cached_property
@@ -94,7 +94,7 @@ class Membership:
 
     @property
     def started_anew(self) -> list[str]:
-        """The masters that are proven to run a new, empty cluster. They are on no side."""
+        """The masters that are confirmed to run a new, empty cluster. They do not belong to any side."""
         return [name for name, facts in self.masters.items() if facts.member.started_new_cluster]
 
     @property
@@ -157,7 +157,7 @@ class Membership:
         return False
 
     def working_side(self, without: str = "") -> Side | None:
-        """Return the cluster. If rivals run, return the only side that serves on other masters than ``without``."""
+        """Return the cluster. In a split brain, return the only healthy side with masters outside ``without``."""
         if len(self.sides) == 1 or not self.split_sides():
             return next(iter(self.sides), None)
         serving = [side for side in self.sides if side.serving.keys() - {without}]
@@ -177,7 +177,7 @@ class Membership:
                 hosts_by_key[known[0]] = host.name
             elif host.name not in self.facts:
                 silent.append(host.name)
-        # Behind a NAT gateway, a silent host shares no name with its member. Then only the numbers can be compared.
+        # Behind a NAT gateway, an unreachable host shares no name with its member. Then only counts can be compared.
         free = (key for key in view.members if key not in hosts_by_key)
         unclaimed = [key for key in free if not self.is_gone(key, view)]
         if len(unclaimed) == len(silent):
@@ -200,7 +200,7 @@ class Membership:
 
     @property
     def unconfigured(self) -> list[Host]:
-        """The masters that are silent or have no settings of their own, and so cannot say which member is theirs."""
+        """The masters that are unreachable or have no settings of their own, so their member is unknown."""
         return [host for host in self.hosts if host.name not in self.configured]
 
     def is_gone(self, key: str, view: LiveMember) -> bool:
@@ -225,14 +225,14 @@ class Membership:
 
     def _has_clear_majority(self) -> bool:
         own, *others = self.sides
-        # Masters that a restore has left out can come back, and form the old cluster again.
+        # Masters that a restore has excluded can start again, and form the old cluster again.
         if any(side.supersedes(own.masters.values()) for side in others):
             return False
-        # Most masters may have been installed anew, while the rest has the data.
+        # Most masters may have been reinstalled, while the rest has the data.
         if own.view.lacks_kube_system or any(facts.member.is_disputed for facts in own.masters.values()):
             return False
         if any(side.serving for side in others):
-            # A side that serves while the cluster does not has the only new writes.
+            # A side that has a quorum while the cluster does not has the only new writes.
             return bool(own.serving) and self.is_majority(own.masters)
         return self.is_majority(own.view.members if own.serving else own.masters)
 

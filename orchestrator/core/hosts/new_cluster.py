@@ -62,7 +62,7 @@ def suspect_new_clusters(membership: Membership, now_s: float) -> Iterator[NewCl
 
 
 def uid_query(facts: HostFacts, uid: str | None, *, preceded_by: str = "") -> Script | None:
-    """Return the query whether a master's database has this UID of kube-system; None if it could show nothing."""
+    """Return the query for whether a master's database has this kube-system UID; None if it would be inconclusive."""
     if not (uid and _UID.fullmatch(uid)):
         return None
     if not (facts.member.config and facts.volume.members_on_disk):
@@ -78,7 +78,7 @@ def _has_valid_uid(live: LiveMember | None) -> bool:
 def _is_younger(live: LiveMember, other: HostFacts, master_count: int, now_s: float) -> bool | None:
     """Return whether a cluster was created after the one on the other master; None if nothing shows that.
 
-    A short member list is no proof: `kubeadm reset` removes a master from the real cluster's list.
+    A short member list is inconclusive: `kubeadm reset` removes a master from the real cluster's list.
     """
     created_s = live.kube_system_created_s
     split_side = other.member.live

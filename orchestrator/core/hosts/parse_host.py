@@ -82,7 +82,7 @@ def read_basics(host: Host, facts: Mapping[str, str], clock_offset_s: float) -> 
         image_disk=parse_disk(facts.get("image_disk", "")),
         image_gc_percent=to_int(facts.get("image_gc_percent", ""), MachineFacts().image_gc_percent),
     )
-    claimed = "claim" in facts and host.role is not Role.WORKER  # runs do not claim workers, so ignore a claim there
+    claimed = "claim" in facts and host.role is not Role.WORKER  # runs do not lock workers, so ignore a lock there
     markers = RunMarkers(
         run_lock=parse_run_lock(facts["claim"], facts.get("silent_s", "")) if claimed else None,
         hold=parse_hold(facts.get("hold", "")),
@@ -164,7 +164,7 @@ def parse_versions(text: str) -> dict[str, tuple[int, int]]:
 def _is_state_in_memory(facts: Mapping[str, str]) -> bool:
     if facts.get("state_filesystem", "").strip() in ("tmpfs", "ramfs"):
         return True
-    # A RAM disk has an ordinary filesystem, so only its device tells.
+    # A RAM disk has an ordinary filesystem, so only its device identifies it.
     disk = parse_disk(facts.get("state_disk", ""))
     return disk is not None and disk.device.startswith(("/dev/ram", "/dev/zram", "tmpfs "))
 
@@ -190,9 +190,9 @@ def parse_units(text: str) -> dict[str, str]:
 
 
 def parse_run_lock(text: str, heartbeat_age: str) -> RunLock:
-    """Parse a claim's JSON line. A line that cannot be read still means that somebody has claimed the host.
+    """Parse a lock's JSON line. A line that cannot be read still means that somebody has locked the host.
 
-    ``heartbeat_age`` is the number of seconds since the last heartbeat, or `ended` if the claiming process has exited.
+    ``heartbeat_age`` is the number of seconds since the last heartbeat, or `ended` if the locking process has exited.
     """
     age_s: int | None = int(heartbeat_age) if _SECONDS.fullmatch(heartbeat_age.strip()) else 0
     if heartbeat_age.strip() == "ended":
@@ -205,10 +205,10 @@ def parse_run_lock(text: str, heartbeat_age: str) -> RunLock:
         if run := parse_run(str(run_lock["run"])):
             return RunLock(run, attempt, laptop, taken_at, age_s)
     except NewerFormatError:
-        return RunLock("unknown", "", f"unknown (its claim is {NEWER_RELEASE_MESSAGE})", "an unknown time", age_s)
+        return RunLock("unknown", "", f"unknown (its lock is {NEWER_RELEASE_MESSAGE})", "an unknown time", age_s)
     except (ValueError, KeyError, AttributeError, RecursionError):
         pass
-    return RunLock("unknown", "", "unknown (damaged claim)", "an unknown time", age_s)
+    return RunLock("unknown", "", "unknown (damaged lock)", "an unknown time", age_s)
 
 
 _MAX_PATHS = 20

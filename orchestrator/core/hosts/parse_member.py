@@ -76,7 +76,7 @@ def _by_key(members: Sequence[ListedMember]) -> dict[str, ListedMember]:
 def _lacks_gateway(live: LiveMember, facts: dict[str, str]) -> bool:
     """Return whether the gateway is off (404), or fails, as it does if its own member rejects its certificate.
 
-    A timeout proves nothing, and neither does a server error during an outage.
+    A timeout is inconclusive, and so is a server error during an outage.
     """
     code = parse_http(facts.get("client_status", "")).status
     is_broken = code >= HTTPStatus.INTERNAL_SERVER_ERROR and live.has_quorum and not live.requires_user

@@ -28,8 +28,8 @@ class HostPod:
     """A pod on one host. Static pods are left out.
 
     Attributes:
-        containers: The ids of its running containers. A pod that has ended has none, and is known only by its logs.
-        images: The image of each running container by the container's name, as far as the runtime tells.
+        containers: The ids of its running containers. A terminated pod has none, and is known only by its logs.
+        images: The image of each running container by the container's name, if the runtime reports it.
         has_identity: Whether it belongs to a StatefulSet.
         volumes: The names of the PersistentVolumes that it mounts.
     """
@@ -45,7 +45,7 @@ class HostPod:
 
     @property
     def is_stateful(self) -> bool:
-        """Whether the pod must never run beside the pod that takes its place."""
+        """Whether the pod must never run at the same time as its replacement pod."""
         return self.has_identity or bool(self.volumes)
 
 
@@ -54,7 +54,7 @@ class PodListing:
     """The pods on the hosts, and those in the snapshot.
 
     Attributes:
-        by_host: The pods of each host that has answered.
+        by_host: The pods of each host that has responded.
         known_by_node: The UIDs that the snapshot binds to each Node, or None if its pods cannot be read.
         volumes: The PersistentVolumes of the snapshot and of the live data. Without them, a host does not recognize
             those of the type hostPath.
@@ -105,7 +105,7 @@ class PodParser:
         self._images: dict[str, Mapping[str, str]] = {}
 
     def parse(self, text: str) -> tuple[HostPod, ...] | None:
-        """Return one host's pods, or None if its answer is incomplete or unreadable."""
+        """Return one host's pods, or None if its response is incomplete or unreadable."""
         facts = parse_facts(text[:_MAX_ANSWER_CHARACTERS])
         if "running" not in facts or "ended" not in facts:
             return None

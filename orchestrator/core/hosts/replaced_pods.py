@@ -1,6 +1,6 @@
 """Find the pods that were replaced after the plan. The plan could not park their counterparts, so the run stops them.
 
-Each master records etcd's answer just before its member stops (`templates/host/down/replaced.sh`), so that a resumed
+Each master records etcd's response just before its member stops (`templates/host/down/replaced.sh`), so that a resumed
 run finds the same pods.
 """
 
@@ -21,7 +21,7 @@ from orchestrator.kubernetes.outlines import Outline, read_outline
 from orchestrator.kubernetes.parked_pods import has_ended, has_identity, has_lasting_volume
 
 MAX_PODS = 1000
-"""If more pods have changed since the plan, the answer is too large to read during an outage."""
+"""If more pods have changed since the plan, the response is too large to read during an outage."""
 
 
 def record_path(master: Host, run: str) -> str:

@@ -1,4 +1,4 @@
-"""What a snapshot or a member's own data demands of the master that starts on it."""
+"""What a snapshot or a member's own data requires of the master that starts on it."""
 
 from __future__ import annotations
 

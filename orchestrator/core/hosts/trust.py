@@ -29,7 +29,7 @@ class Certificate:
 
 @dataclass(frozen=True, slots=True)
 class CertificateSubject:
-    """Who the holder of a client certificate is to Kubernetes."""
+    """The Kubernetes user and groups of a client certificate."""
 
     user: str
     groups: tuple[str, ...] = ()

@@ -56,7 +56,7 @@ def format_remedy(finding: Finding) -> str:
 
 
 def restore_warnings(blockers: Iterable[Finding]) -> Iterator[str]:
-    """Word a restore's blockers for the owner of a cluster that still works."""
+    """Format a restore's blockers as warnings for the owner of a cluster that still works."""
     for hosts, finding in group_findings(blockers):
         where = "" if hosts == CLUSTER_LABEL else f" on {hosts}"
         yield printable(f"a restore would be blocked by {finding.name}{where}: {finding.what}; {finding.remedy}")

@@ -1,1 +1,1 @@
-"""Read kubeadm's facts, and carry a master's settings to another machine."""
+"""Read kubeadm's facts, and copy a master's settings to another machine."""

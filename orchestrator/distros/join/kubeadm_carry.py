@@ -71,7 +71,7 @@ def carry_settings(new_master: NewMasterSettings, peers: Mapping[str, HostFacts]
 
 @dataclass(frozen=True, slots=True)
 class Renamer:
-    """Puts the new machine in the sponsor's place. ``shared`` has every text in the other masters' settings."""
+    """Substitutes the new machine for the sponsor. ``shared`` has every text in the other masters' settings."""
 
     renames: Mapping[str, str]
     shared: frozenset[str]
@@ -161,4 +161,4 @@ def _texts(value: object) -> Iterator[str]:
 
 
 def _to_json(document: object) -> str:
-    return json.dumps(document, default=str, ensure_ascii=False)  # YAML reads an unquoted date as no text
+    return json.dumps(document, default=str, ensure_ascii=False)  # YAML reads an unquoted date as a date, not a string

@@ -1,4 +1,4 @@
-"""Parse what hosts and snapshots tell about a cluster that kubeadm manages, and about its new machines."""
+"""Parse what hosts and snapshots report about a cluster that kubeadm manages, and about its new machines."""
 
 from __future__ import annotations
 

@@ -168,7 +168,7 @@ def _named_files(container: Container) -> Iterator[str]:
 
 def _mount_paths(mount: Mount, user: str) -> Iterator[OpenedPath]:
     kind = _KINDS.get(mount.type, PathKind.ANY)
-    if mount.is_configuration:  # an empty file or directory in its place would not do
+    if mount.is_configuration:  # an empty file or directory in its place would not work
         yield OpenedPath(mount.path, user, kind, True)
     elif mount.type == "FileOrCreate":  # kubelet creates the file, but not its directory
         yield OpenedPath(posixpath.dirname(mount.path), user, PathKind.DIRECTORY, False)
@@ -206,7 +206,7 @@ def _references(text: str) -> Iterator[str]:
 
 
 def _is_made_by_pod(opened: OpenedPath, pods: Sequence[Pod]) -> bool:
-    """Return whether a static pod brings it about: a directory that kubelet creates, or a KMS plugin's socket."""
+    """Return whether a static pod creates the path: a directory that kubelet creates, or a KMS plugin's socket."""
     if opened.is_configuration or opened.user == _KUBELET:
         return False
     for pod in pods:

@@ -1,4 +1,4 @@
-"""Parse what a snapshot tells about kubeadm's lost masters, and what hosts tell about their endpoint."""
+"""Parse what a snapshot records about kubeadm's lost masters, and what hosts report about their endpoint."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
 """The certificate and key that kubelet's settings name, on a machine for which kubeadm issues new credentials.
 
-kubeadm does not issue this pair. kubelet exits if a named file is missing, and makes its own pair if none is named.
+kubeadm does not issue this pair. kubelet exits if a named file is missing, and generates its own pair if none is named.
 """
 
 from __future__ import annotations

@@ -155,7 +155,7 @@ def test_no_command_chooses_between_two_forced_clusters(real: RealCluster, opera
     for command in ("join master-3 --dry-run", "backup --to .", "salvage --to salvaged.db"):
         ended = operator.laptop.run(*command.split(), "-i", real.inventory)
         assert ended.code == 3, ended
-        assert "not one cluster" in ended.error
+        assert "split brain" in ended.error
     choice = ("master-2", "--override", "split-cluster")
     operator.laptop.json("join", *choice, "-i", real.inventory, "--confirm", real.machines.name)
     operator.check_until("join", "master-3")
@@ -191,7 +191,7 @@ def test_lost_quorum_returns_with_the_kubelets(real: RealCluster, operator: Oper
     operator.check_until("repair", "etcd has no quorum. No restore is needed.")
     operator.run_next()
     operator.write()
-    operator.check_until("repair", "2 of 3 members serve")
+    operator.check_until("repair", "2 of 3 members are healthy")
     operator.run_next()
     operator.assert_recovered()
 

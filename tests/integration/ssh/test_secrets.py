@@ -204,7 +204,7 @@ async def test_finished_run_cannot_be_undone(declared: Inventory, archive: str, 
 
 async def test_foreign_or_invalid_archive_is_refused(declared: Inventory, archive: str, tmp_path: Path) -> None:
     async with open_cluster(declared.model_copy(update={"cluster": "prod-2"})) as cluster:
-        with pytest.raises(RefusedError, match=r"is of cluster contract, not of prod-2"):
+        with pytest.raises(RefusedError, match=r"belongs to cluster contract, not to prod-2"):
             await plan_put_back(cluster, archive)
     async with open_cluster(declared) as cluster:
         Path(archive).write_bytes(b"SQLite format 3")

@@ -135,7 +135,7 @@ async def test_left_out_master_that_answers_after_the_plan_blocks_the_run(gate: 
     session.without = ["master-3"]
     cluster = await session.cluster()
     preflight = await run_preflight(cluster, None, frozenset())
-    assert any(finding.host == "master-3" and "not waited for" in finding.what for finding in preflight.findings)
+    assert any(finding.host == "master-3" and "will wait for" in finding.what for finding in preflight.findings)
     await gate.open()
     with pytest.raises(RefusedError, match="left-out: master-3"):
         await run_plan(cluster, builders.plan())

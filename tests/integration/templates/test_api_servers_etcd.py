@@ -106,6 +106,6 @@ def test_balancer_passes_only_while_the_masters_cluster_answers_through_it(host)
             namespace = object_bytes("v1", "Namespace", "", "kube-system", "uid")
             snapshots.put(ours, f"{PREFIX}/namespaces/kube-system", namespace)
             assert findings(to_ours) == ""
-            assert "another etcd cluster answers there" in findings(to_other)
-        assert "it is unknown where that leads" in findings(to_ours)
+            assert "another etcd cluster responds there" in findings(to_other)
+        assert "the cluster behind it is unknown" in findings(to_ours)
         assert "although no member on the masters does" in findings(to_other)

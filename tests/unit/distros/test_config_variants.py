@@ -174,7 +174,7 @@ def test_default_urls_are_valid_only_for_single_member() -> None:
     assert peer_names({"master-1": host()}, {"master-1": facts}) == {}, "nothing for the hosts file"
     assert not list(check_membership(Membership(inventory(1, 0), {"master-1": facts})))
     findings = check_membership(Membership(inventory(2, 0).leave_out(("master-2",)), {"master-1": facts}))
-    assert [finding.what for finding in findings] == ["it advertises http://localhost:2380, which no peer reaches"]
+    assert [finding.what for finding in findings] == ["it advertises http://localhost:2380, which peers cannot reach"]
 
 
 def test_joined_member_may_lack_cluster_token() -> None:

@@ -44,7 +44,7 @@ def test_etcd_unit_is_read_beside_control_plane_pods() -> None:
 
 def test_etcd_setup_is_described_as_unit_or_pod() -> None:
     pod = read(units=("kubelet",), files=CONTROL | {"etcd.yaml": part("etcd")})
-    assert [describe_etcd_setup("kubeadm", facts) for facts in (read(), pod)] == ["a unit of systemd", "a static pod"]
+    assert [describe_etcd_setup("kubeadm", facts) for facts in (read(), pod)] == ["a systemd unit", "a static pod"]
     assert describe_etcd_setup("systemd", read()) == ""
 
 
@@ -88,11 +88,11 @@ def test_unit_that_runs_docker_container_is_read() -> None:
     [
         ("#!/bin/sh\nexec /opt/etcd/run\n", "but no `docker run` command"),
         (WRAPPER.replace("--net=host", "-p 2379:2379"), "without the host's network"),
-        (WRAPPER.replace("/etc/etcd.env", "/etc/other.env"), "--env-file /etc/other.env, which is no EnvironmentFile"),
-        (WRAPPER.replace("-v /srv/etcd:/var/lib/etcd:rw", ""), "--data-dir=/var/lib/etcd is in no volume"),
+        (WRAPPER.replace("/etc/etcd.env", "/etc/other.env"), "--env-file /etc/other.env, which is not the unit's"),
+        (WRAPPER.replace("-v /srv/etcd:/var/lib/etcd:rw", ""), "--data-dir=/var/lib/etcd is not in a volume"),
         (WRAPPER.replace("/usr/local/bin/etcd", "/start"), "starts /start, not etcd itself"),
         (WRAPPER.replace("--memory=0", "-e ETCD_CONFIG_FILE=/etc/etcd.yml"), "/etc/etcd.yml cannot be read"),
-        (WRAPPER.replace("--env-file=/etc/etcd.env", ""), "default.etcd is in no volume"),
+        (WRAPPER.replace("--env-file=/etc/etcd.env", ""), "default.etcd is not in a volume"),
         ("#!/bin/sh\ndocker run", "without the host's network"),
     ],
 )

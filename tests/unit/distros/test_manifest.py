@@ -226,7 +226,7 @@ def use_value_from(spec: Any) -> None:
         (edited(lambda spec: spec.update(containers=[])), "exactly one container"),
         (edited(lambda spec: spec["containers"].append(spec["containers"][0])), "exactly one container"),
         (edited(use_value_from), "etcd's --name is \\$\\(ETCD_NAME\\), set by `valueFrom`"),
-        (edited(lambda spec: spec["containers"][0].update(volumeMounts=[])), "is in no volume with a `hostPath`"),
+        (edited(lambda spec: spec["containers"][0].update(volumeMounts=[])), "is not in a `hostPath` volume"),
         (edited(lambda spec: spec.update(volumes=[])), "no volume named `data`"),
         (edited(lambda spec: spec["volumes"][0].update(hostPath=None)), "no volume named `data`"),
         (pod({"ETCD_NAME": ""}), "etcd's --name is neither"),

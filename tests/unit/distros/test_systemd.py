@@ -70,7 +70,7 @@ def test_config_file_overrides_flags_and_environment() -> None:
 @pytest.mark.parametrize(
     ("facts", "what"),
     [
-        ({"etcd_unit": ""}, "cannot ask systemd what etcd.service starts"),
+        ({"etcd_unit": ""}, "cannot query systemd for what etcd.service starts"),
         ({"etcd_unit": busctl_output("/bin/sh", "-c", "exec etcd")}, "etcd.service starts /bin/sh, not etcd itself"),
         ({"etcd_unit": busctl_output("/usr/bin/etcd", root="/srv/x")}, "RootDirectory=/srv/x"),
         ({"etcd_unit": busctl_output("/usr/bin/etcd", "--config-file=/etc/gone")}, "/etc/gone cannot be read"),

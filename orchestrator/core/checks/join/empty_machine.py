@@ -57,7 +57,7 @@ def unexplained_members(new: Replacement, inventory: Inventory) -> list[str]:
 
 
 def _check_old_machines(new: Replacement, inventory: Inventory) -> Iterator[Finding]:
-    """Block unless everything that the run would remove is of a dead master."""
+    """Block unless everything that the run would remove belongs to a dead master."""
     name = new.host.name
     remedy = "check --gone and the new machine's name (`node:` in the inventory)"
     for key, url in new.old_members.items():
@@ -68,10 +68,10 @@ def _check_old_machines(new: Replacement, inventory: Inventory) -> Iterator[Find
     for node in new.old_nodes:
         is_own = node == new.node and node in (new.host.name, new.host.node)
         if node in in_use or not (is_own or node in new.cluster.master_nodes):
-            yield block(Check.MEMBERS, name, f"the Node {printable(node)} is not that of a dead master", remedy)
+            yield block(Check.MEMBERS, name, f"the Node {printable(node)} does not belong to a lost master", remedy)
     for node in sorted(new.cluster.master_nodes.keys() - {*new.old_nodes, *(host.node for host in inventory.hosts)}):
-        what = f"the Node {printable(node)} is of no host in the inventory, and stays"
-        yield warn(Check.OLD_MEMBERS, "", what, "if it is gone for good, name it with --gone")
+        what = f"the Node {printable(node)} does not match any host in the inventory, and will be kept"
+        yield warn(Check.OLD_MEMBERS, "", what, "if it is permanently lost, remove it with --gone")
     for unknown in sorted(set(new.gone) - {*new.old_members, *new.old_members.values(), *new.old_nodes}):
         yield warn(Check.OLD_MEMBERS, "", f"no member or Node is named {printable(unknown)}", "check --gone")
 
@@ -79,7 +79,7 @@ def _check_old_machines(new: Replacement, inventory: Inventory) -> Iterator[Find
 def _check_quorum(new: Replacement, inventory: Inventory, peers: Mapping[str, HostFacts]) -> Iterator[Finding]:
     if unexplained := unexplained_members(new, inventory):
         what = printable(f"etcd lists {join_names(unexplained)}, which is down and not in the inventory")
-        yield block(Check.UNKNOWN_MEMBER, "", what, "if it is gone for good, name it with --gone")
+        yield block(Check.UNKNOWN_MEMBER, "", what, "if it is permanently lost, remove it with --gone")
         return
     remaining = {name: _without_old_members(facts, new) for name, facts in peers.items()}
     membership = Membership(inventory, {**remaining, new.host.name: new.expected_facts})
@@ -88,7 +88,7 @@ def _check_quorum(new: Replacement, inventory: Inventory, peers: Mapping[str, Ho
         yield block(
             Check.JOIN_VOTES,
             "",
-            "kubeadm adds the second member with a vote: etcd has no quorum until it runs, and none if it fails",
+            "kubeadm adds the second member as a voter: etcd loses its quorum until that member starts successfully",
             "from 1.27 on, enable the feature gate EtcdLearnerMode in kubeadm-config; "
             "otherwise take a backup, and add --override join-votes",
             can_override=True,
@@ -107,11 +107,11 @@ def _check_address(new: Replacement) -> Iterator[Finding]:
     sponsor = new.sponsor.host
     remedy = "in the inventory, set `advertise_address:` to the IP address at which the other masters reach it"
     if choose_address(new.host, new.facts, new.sponsor, new.routes) is None:
-        yield block(Check.PEERS, name, f"its address is unknown: it shows no route to etcd on {sponsor}", remedy)
+        yield block(Check.PEERS, name, f"its address is unknown: it has no route to etcd on {sponsor}", remedy)
     elif new.address not in new.facts.machine.own_addresses:
-        yield block(Check.PEERS, name, f"{new.address} is none of its own IP addresses", remedy)
+        yield block(Check.PEERS, name, f"{new.address} is not one of its IP addresses", remedy)
     elif unrouted := [address for address in bound_addresses(new.sponsor)[1:] if address not in new.routes]:
-        what = f"it shows no route to {join_names(unrouted)}, which the settings of {sponsor} name"
+        what = f"it has no route to {join_names(unrouted)}, which the settings of {sponsor} use"
         yield block(Check.PEERS, name, what, "give it an address in that network, and install iproute2")
 
 
@@ -129,7 +129,7 @@ def _check_endpoint(new: Replacement) -> Iterator[Finding]:
         "set a new controlPlaneEndpoint in kubeadm-config, cluster-info, the API servers' certificates and kubeconfigs"
     )
     if not endpoint:
-        yield block(Check.API_ENDPOINT, "", "kubeadm adds no master to a cluster without an endpoint", change)
+        yield block(Check.API_ENDPOINT, "", "kubeadm cannot add a master to a cluster without an endpoint", change)
         return
     dead = {new.address, *map(url_host, new.old_members.values())}
     for name, machine, report in ((new.host.name, new.machine, block), (new.sponsor.host, new.sponsor_machine, warn)):
@@ -138,7 +138,7 @@ def _check_endpoint(new: Replacement) -> Iterator[Finding]:
         what = f"the control plane's endpoint {endpoint} does not respond"
         if own := sorted(machine.endpoint_addresses & dead):
             what += f": {printable(own[0])} was the dead machine's own address"
-        remedy = f"make it lead to {new.sponsor.host} (DNS, hosts file, balancer or forwarding), or {change}"
+        remedy = f"point it to {new.sponsor.host} (DNS, hosts file, load balancer or forwarding), or {change}"
         yield report(Check.API_ENDPOINT, name, what, remedy)
 
 
@@ -152,9 +152,9 @@ def _check_packages(new: Replacement) -> Iterator[Finding]:
     yield from check_programs(name, new.machine, wanted, "kubeadm", "kubelet")
     if new.machine.minors.get("kubeadm") == wanted and not new.machine.was_checked:
         what = "whether kubeadm accepts the machine: its checks did not start"
-        yield unchecked(Check.KUBEADM_PREFLIGHT, name, what, "the run makes them before it changes the cluster")
+        yield unchecked(Check.KUBEADM_PREFLIGHT, name, what, "the run will retry them before it changes the cluster")
     for check, text in new.machine.objections.items():
-        what = printable(f"kubeadm objects ({check}): {text}")
+        what = printable(f"kubeadm preflight error ({check}): {text}")
         if check in new.sponsor_machine.objections and not check.startswith("Port-"):
             yield warn(
                 Check.KUBEADM_PREFLIGHT, name, what, f"ignored, because {new.sponsor.host} runs with the same fault"
@@ -182,23 +182,23 @@ def _check_files(new: Replacement) -> Iterator[Finding]:
     foreign = [path for path in shared if path in present and present[path] != model.get(path)]
     if leftovers := [*(path for path in generated if path in present), *foreign]:
         what = printable(f"it has files of an earlier installation: {', '.join(leftovers)}")
-        yield block(Check.NOT_EMPTY, name, what, "move them away, or put its manifests back")
+        yield block(Check.NOT_EMPTY, name, what, "move them away, or restore its manifests")
     if absent := [path for path in shared if path not in model]:
         what = printable(f"kubeadm cannot issue certificates without {join_names(absent)}")
         yield block(Check.MISSING_FILE, sponsor, what, "with an external CA, run `kubeadm join` yourself")
     needed = needed_paths(new.sponsor)
     extras = sorted(needed.keys() - {*shared, *generated})
     if missing := [f"{path} ({needed[path]})" for path in extras if path not in present]:
-        what = printable(f"kubeadm does not bring what the control plane needs: {', '.join(missing)}")
-        yield block(Check.MISSING_FILE, name, what, f"copy that from {sponsor}", can_override=True)
+        what = printable(f"kubeadm does not create files that the control plane needs: {', '.join(missing)}")
+        yield block(Check.MISSING_FILE, name, what, f"copy them from {sponsor}", can_override=True)
 
 
 def _check_manifests(new: Replacement) -> Iterator[Finding]:
-    """Report the sponsor's static pods that are no part of the control plane."""
+    """Report the sponsor's static pods that are not part of the control plane."""
     name = new.host.name
     sponsor = new.sponsor.host
     present = {pod.file for pod in new.facts.pods}
     for pod in new.sponsor.pods:
         if not pod.component and pod.file not in present:
-            what = f"kubeadm does not bring {printable(pod.path)}, which {sponsor} runs"
+            what = f"kubeadm does not create {printable(pod.path)}, which {sponsor} runs"
             yield warn(Check.STATIC_POD_MISSING, name, what, "if every master needs it, copy and adapt it")

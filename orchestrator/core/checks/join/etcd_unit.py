@@ -27,7 +27,7 @@ def needed_files(facts: HostFacts, peer: HostFacts) -> tuple[str, ...]:
 
 
 def check_etcd_installed(facts: HostFacts, peer: HostFacts, unit: str, present: Collection[str]) -> Iterator[Finding]:
-    """Block with one finding that names all that is missing. ``present`` has those ``needed_files`` that exist."""
+    """Block with one finding that lists all that is missing. ``present`` has those ``needed_files`` that exist."""
     absent = [path for path in needed_files(facts, peer) if path not in present]
     files = ", ".join(map(printable, absent))
     remedy = "install what is missing, do not start etcd, and run `join` again"

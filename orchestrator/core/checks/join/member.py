@@ -58,7 +58,7 @@ def check_join(membership: Membership, host: str, *, aided: bool) -> tuple[Findi
     obstacles = (*_check_admission(live, peers, aided=aided), *_check_other_members(facts, peers, aided=aided))
     if any({host, peers[0].host} <= side.serving.keys() for side in membership.sides):
         what = f"its member is healthy: it responds at revision {facts.member.revision} and has a quorum"
-        return (block(Check.MEMBER_HEALTHY, host, what, "name the failed member", can_override=True), *obstacles)
+        return (block(Check.MEMBER_HEALTHY, host, what, "specify the failed member", can_override=True), *obstacles)
     return obstacles
 
 
@@ -109,7 +109,7 @@ def _check_admission(other: LiveMember, peers: Sequence[HostFacts], *, aided: bo
     if other.requires_user and not aided:
         what = "etcd's authentication is enabled: only its user root may remove and add members"
         disable = etcdctl_advice(peers, "auth", "disable")
-        yield block(Check.ETCD_AUTH, "", what, f"switch it off until the member has joined; {disable}")
+        yield block(Check.ETCD_AUTH, "", what, f"disable it until the member has joined; {disable}")
 
 
 def agent_can_join(membership: Membership, host: str) -> bool:
@@ -122,23 +122,25 @@ def agent_can_join(membership: Membership, host: str) -> bool:
 
 
 def check_join_past_agent(membership: Membership, host: str) -> Iterator[Finding]:
-    """Say that this program adds the member although the distribution has an agent, or block if that is unsafe."""
+    """Report that this program adds the member although the distribution has an agent, or block if that is unsafe."""
     peers = list(healthy_peers(membership, host).values())
     facts = membership.facts[host]
     etcd = facts.member.config
     if etcd is None or not peers:
         return  # other checks report both cases
-    reason = "its services are held down" if facts.markers.hold else "its manifest lists other members than etcd has"
+    reason = (
+        "a run keeps its services stopped" if facts.markers.hold else "its manifest lists other members than etcd has"
+    )
     what = f"the agent cannot add it, because {reason}"
     peer_paths = {peer.member.config.member_path for peer in peers if peer.member.config}
     if len(peers) == 1 and not has_learners(peers[0].member.version):
-        what += "; and before etcd 3.4, a second member that fails to join costs the quorum"
+        what += "; and before etcd 3.4, a second member that fails to join breaks the quorum"
         yield block(Check.AGENT_JOINS, host, what, REGROW_BY_RESTORE)
     elif etcd.seeks_member and not facts.volume.members_on_disk and peer_paths != {etcd.member_path}:
         what += f"; and it is unknown where in {etcd.data} its etcd expects the data"
         yield block(Check.AGENT_JOINS, host, what, "let etcd's pod start there once, and run `join` again")
     else:
-        yield warn(Check.AGENT_JOINS, host, what, "this run stops the agent there, and adds the member itself")
+        yield warn(Check.AGENT_JOINS, host, what, "this run will stop the agent there, and add the member itself")
         yield from check_manual_strategy(
             membership.inventory, membership.facts, RestoreMethod("manual", brings_tool=True)
         )
@@ -195,7 +197,7 @@ def check_join_disk_space(host: Host, facts_by_host: Mapping[str, HostFacts], *,
                 for other, _, size_bytes, purpose in requirements
                 if other.device == disk.device
             ]
-            note = "" if aided else "; its current data is set aside, not deleted"
+            note = "" if aided else "; its current data will be moved aside, not deleted"
             yield block(
                 Check.DISK,
                 host.name,

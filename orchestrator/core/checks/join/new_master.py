@@ -32,7 +32,7 @@ def expected_settings(new: Replacement, pods: Sequence[StaticPod], kubelet_flags
     components = pod_settings(pods)
     flags = (*kubelet_flags, *new.machine.kubelet_flags)
     components[KUBELET] = ComponentSettings(version=new.facts.kubelet.version, flags=flags)
-    # The run brings the shared keys, and `missing-file` reports any other file that the machine lacks.
+    # The run copies the shared keys, and `missing-file` reports any other file that the machine lacks.
     hashes = {**new.sponsor.needs.hashes, **new.machine.paths}
     return MasterSettings(components, hashes, host_settings(new.facts).own_names)
 
@@ -57,7 +57,7 @@ def _check_peers_agree(new: Replacement, peers: Mapping[str, HostFacts]) -> Iter
         comparison = compare_peers(host_settings(new.sponsor), host_settings(facts))
         if differences := [one for one in comparison.differences if not _is_kubelet_version(one)]:
             what = f"the other masters disagree: {describe_between(differences, sponsor, name)}"
-            remedy = f"make them equal; to take the settings of {sponsor}: --override settings-differ"
+            remedy = f"make them equal; to use the settings of {sponsor}: --override settings-differ"
             yield block(Check.SETTINGS_DIFFER, "", what, remedy, can_override=True)
         if comparison.uncompared:
             what = describe_uncompared(comparison.uncompared)
@@ -77,18 +77,18 @@ def _report_carried(new: Replacement, expected: MasterSettings) -> Iterator[Find
     bare = replace(expected.component(KUBELET), flags=new.machine.kubelet_flags)
     if added := compare_peers(expected, replace(expected, components={KUBELET: bare})).differences:
         flags = ", ".join(f"--{one.flag}={one.first}" for one in added)
-        what = f"kubelet gets the flags that it has on {sponsor}: {flags}"
+        what = f"kubelet will get the same flags as on {sponsor}: {flags}"
         yield Finding(name=Check.KUBEADM_CONFIG, severity=Severity.INFO, host=name, what=what)
     if not new.cluster.rendered:
-        what = f"what {sponsor} has beyond kubeadm-config: its kubeadm failed: {printable(new.cluster.render_error)}"
-        yield unchecked(Check.KUBEADM_CONFIG, name, what, f"the machine gets the manifests of {sponsor} all the same")
+        what = f"how {sponsor} differs from kubeadm-config: its kubeadm failed: {printable(new.cluster.render_error)}"
+        yield unchecked(Check.KUBEADM_CONFIG, name, what, f"the machine will get the manifests of {sponsor} anyway")
         return
     rendered = MasterSettings(pod_settings(new.cluster.rendered), own_names=model.own_names)
     edits = compare(model, rendered).differences
     if edits:
         listed = "; ".join(describe_difference(edit, "there", "in kubeadm-config") for edit in edits)
         remedy = "add that to the ConfigMap kubeadm-config, or the next `kubeadm upgrade` drops it"
-        yield warn(Check.KUBEADM_CONFIG, name, f"carried over from {sponsor}: {listed}", remedy)
+        yield warn(Check.KUBEADM_CONFIG, name, f"will be copied from {sponsor}: {listed}", remedy)
     images = [model.component(edit.component).image for edit in edits if not edit.flag]
     if images and not new.has_images:
         what = printable(f"it may lack {join_names(images)}, which kubeadm does not pull")
@@ -101,7 +101,7 @@ def _check_remaining(new: Replacement, expected: MasterSettings) -> Iterator[Fin
     sponsor = new.sponsor.host
     etcd = expected.component(ETCD)
     if etcd.values("name") != (new.node,) or etcd.values("initial-cluster-state") != ("existing",):
-        what = f"etcd's settings cannot be carried over: {sponsor} has them in a script or a configuration file"
+        what = f"etcd's settings cannot be copied: {sponsor} has them in a script or a configuration file"
         yield block(Check.KUBEADM_CONFIG, name, what, "make them flags in its manifest, or run `kubeadm join` yourself")
         return
     for difference in remaining_differences(new, expected):
@@ -109,7 +109,7 @@ def _check_remaining(new: Replacement, expected: MasterSettings) -> Iterator[Fin
         if _is_kubelet_version(difference):
             yield warn(Check.SETTINGS_DIFFER, name, what, "install the same version on all masters")
         elif difference.aspect is not Aspect.FILE:
-            remedy = "make that equal first; kubelet's own flags are in /etc/default/kubelet or /etc/sysconfig/kubelet"
+            remedy = "correct that first; kubelet's own flags are in /etc/default/kubelet or /etc/sysconfig/kubelet"
             yield block(Check.KUBEADM_CONFIG, name, f"after the join, {what}", remedy, can_override=True)
         elif difference.flag == "encryption-provider-config":
             what += ": Secrets may be unreadable"
@@ -132,11 +132,11 @@ def _report_marks(new: Replacement) -> Finding:
     marks = new.marks
     if marks is None:
         what = "which labels and taints it needs: no Node is labelled as a master"
-        return unchecked(Check.NODE_LABELS, new.host.name, what, "it gets kubeadm's; correct them after the join")
+        return unchecked(Check.NODE_LABELS, new.host.name, what, "correct kubeadm's defaults after the join")
     labels = ", ".join(f"{key}={value}".rstrip("=") for key, value in marks.labels.items())
     taints = ", ".join(map(str, marks.taints)) or "none"
     source = f"the old Node {join_names(new.predecessors)}" if new.predecessors else "the other masters"
-    what = printable(f"from {source}, it gets the labels {labels}; taints: {taints}")
+    what = printable(f"from {source}, it will get the labels {labels}; taints: {taints}")
     if marks.left_out:
-        what += printable(f"; left out, because they describe another machine: {', '.join(marks.left_out)}")
+        what += printable(f"; omitted, because they describe another machine: {', '.join(marks.left_out)}")
     return Finding(name=Check.NODE_LABELS, severity=Severity.INFO, host=new.host.name, what=what)

@@ -1,4 +1,4 @@
-"""Check that a joining master can run on the data that it gets from its peers, and that it equals them."""
+"""Check that a joining master can run on the data that it gets from its peers, and that its settings match."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ def _served_data(peers: Sequence[HostFacts]) -> StoredData:
 
 
 def _possible_keys(peers: Sequence[HostFacts]) -> dict[str, tuple[str, ...]] | None:
-    """Return every key that the peers have for each resource. They keep writing, so today's objects do not decide."""
+    """Return every key that the peers have for each resource. They keep writing, so any key may come into use."""
     keys: dict[str, set[str]] = {}
     for peer in peers:
         rules = peer.member.trust.encryption
@@ -66,10 +66,10 @@ def _check_peer_quota(facts: HostFacts, peers: Sequence[HostFacts]) -> Iterator[
 
 
 def check_kept_settings(facts: HostFacts, peers: Sequence[HostFacts]) -> Iterator[Finding]:
-    """Warn if a master that rejoins with its own settings equals none of its peers."""
+    """Warn if a master that rejoins with its own settings does not match any of its peers."""
     comparisons = [compare_peers(host_settings(peer), host_settings(facts)) for peer in peers]
     if comparisons and all(comparison.differences for comparison in comparisons):
         what = describe_between(comparisons[0].differences, peers[0].host, facts.host)
         yield warn(
-            Check.SETTINGS_DIFFER, facts.host, what, "it keeps its settings: correct them, unless that is intended"
+            Check.SETTINGS_DIFFER, facts.host, what, "it will keep its settings: correct them, unless that is intended"
         )

@@ -1,4 +1,4 @@
-"""The checks of a rebuild that need only the backup and its secrets archive, so that `rehearse` can make them."""
+"""The checks of a rebuild that need only the backup and its secrets archive, so that `rehearse` can run them."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ def check_archived_cluster(
         if not (facts.member.config or facts.api.flags):
             what = "whether its etcd and API server fit the snapshot: their settings are not found in its files"
             yield unchecked(
-                Check.MANIFEST, host.name, what, "if the inventory has other paths or units, name it with -i"
+                Check.MANIFEST, host.name, what, "if the inventory has other paths or units, pass it with -i"
             )
         yield from check_etcd_certificates(host, facts)
         yield from check_start_requirements(host, facts)
@@ -64,7 +64,7 @@ def check_archived_cluster(
 def check_archived_needs(host: str, needs: HostNeeds) -> Iterator[Finding]:
     for opened in needs.missing_configuration:
         what = printable(f"{opened.user} needs {opened.path}, which the archive lacks")
-        yield block(Check.MISSING_FILE, host, what, f"{_NEW_BACKUP}; it names what it leaves out")
+        yield block(Check.MISSING_FILE, host, what, f"{_NEW_BACKUP}; it lists the files that it omits")
     if needs.from_machine:
         what = printable(f"a new machine must have {', '.join(map(str, needs.from_machine))}")
         yield Finding(name=Check.MISSING_FILE, severity=Severity.INFO, host=host, what=what)

@@ -1,4 +1,4 @@
-"""Check that a machine has whatever the archive's kubelet and static pods need, and the archive does not bring."""
+"""Check that a machine has whatever the archive's kubelet and static pods need, and the archive does not have."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from orchestrator.core.settings.value import API_SERVER, host_settings
 from orchestrator.core.text import join_names, printable
 
 _ASKS_FOR_DRIVER = (1, 31)
-"""From this version on, kubelet takes the cgroup driver from a runtime that tells it (KEP-4033)."""
+"""From this version on, kubelet takes the cgroup driver from a runtime that reports it (KEP-4033)."""
 _TELLS_DRIVER = {"containerd": (2, 0), "crio": (1, 28)}
 _DRIVER_SETTINGS = {
     "containerd": "SystemdCgroup in /etc/containerd/config.toml",
@@ -46,7 +46,7 @@ def check_bare_machine(facts: HostFacts, needs: HostNeeds, machine: BareMachine)
 
 def check_balancer_units(host: str, needs: HostNeeds) -> Iterator[Finding]:
     for unit in needs.balancer_units:
-        what = f"{unit} ran as no static pod: the run writes {BALANCERS[unit]}, but neither installs nor starts it"
+        what = f"{unit} was not a static pod: the run will write {BALANCERS[unit]}, but not install or start it"
         remedy = (
             f"if the cluster's endpoint needs {unit}, set it up before you confirm; after the run, check that file, "
             f"then: systemctl enable {unit} && systemctl restart {unit}"
@@ -87,7 +87,7 @@ def _check_kubelet_version(facts: HostFacts, kubelet: KubeletNeeds, machine: Bar
             Check.TOOLS, facts.host, printable(f"{kubelet.program} is not installed"), remedy, can_override=True
         )
     elif not installed:
-        yield unchecked(Check.TOOLS, facts.host, "kubelet's version: it did not tell", remedy)
+        yield unchecked(Check.TOOLS, facts.host, "kubelet's version: it was not reported", remedy)
     elif server and installed != server:
         remedy += f"; if the old master had this one: --override {Check.TOOLS}"
         yield block(Check.TOOLS, facts.host, f"kubelet is version {machine.kubelet_version}", remedy, can_override=True)
@@ -103,13 +103,13 @@ def _check_cgroup_root(host: str, kubelet: KubeletNeeds, machine: BareMachine) -
 
 def _check_runtime(host: str, kubelet: KubeletNeeds, machine: BareMachine) -> Iterator[Finding]:
     if not machine.sandbox_image:
-        what = "which image the container runtime needs for each pod's sandbox: it did not tell"
+        what = "which image the container runtime needs for each pod's sandbox: it was not reported"
         yield unchecked(Check.MISSING_IMAGE, host, what, "make sure that it has its pause image, or can pull it")
     if _is_driver_negotiated(machine):
         return
     wanted = printable(kubelet.cgroup_driver)
     if not machine.cgroup_driver:
-        what = "the container runtime's cgroup driver: it did not tell"
+        what = "the container runtime's cgroup driver: it was not reported"
         yield unchecked(Check.RUNTIME, host, what, f"make sure that it is {wanted}, like kubelet's")
     elif machine.cgroup_driver != wanted:
         what = (

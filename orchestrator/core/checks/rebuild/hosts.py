@@ -54,17 +54,17 @@ def check_same_machine(host: Host, facts: HostFacts, remedy: str) -> Iterator[Fi
 def check_archived_endpoint(
     views: Mapping[str, EndpointView | None], present: Iterable[HostFacts]
 ) -> Iterator[Finding]:
-    """Check the cluster's endpoint for machines with the old addresses. A host that did not answer has no view."""
+    """Check the cluster's endpoint for machines with the old addresses. An unreachable host has no view."""
     may_be_ours = any(
         (facts.member.config or facts.api.flags) and facts.api.port in facts.machine.listens for facts in present
     )
     for host, view in views.items():
         if view is None:
-            what = "where the cluster's endpoint leads: the host did not tell"
-            yield unchecked(Check.API_ENDPOINT, host, what, "make sure that it leads to these masters")
+            what = "where the cluster's endpoint points: the host did not report it"
+            yield unchecked(Check.API_ENDPOINT, host, what, "make sure that it points to these masters")
         elif not view.addresses:
             what = f"the name of the endpoint {view.url} does not resolve"
             yield block(Check.API_ENDPOINT, host, what, "add it to DNS or to /etc/hosts", can_override=True)
         elif view.answering and not may_be_ours:
-            what = f"an API server still answers at {view.url}, and no master of the inventory runs it"
+            what = f"an API server still responds at {view.url}, and no master of the inventory runs it"
             yield block(Check.OLD_CLUSTER, host, what, "stop it, or power the old masters off", can_override=True)

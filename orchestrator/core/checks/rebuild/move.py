@@ -24,7 +24,7 @@ def check_successors(
 ) -> Iterator[Finding]:
     """``nodes`` are all Nodes in the snapshot."""
     if nodes and not lost.nodes:
-        what = "which Nodes were the old masters': none with their label can be read in the snapshot"
+        what = "which Nodes belonged to the old masters: the snapshot has no readable Node with a master's label"
         yield unchecked(Check.OTHER_NODES, "", what, "after the run, delete them: kubectl delete node NAME")
     taken = set(nodes) - lost.addresses.keys()
     for machine, successor in zip(machines, move.successors, strict=True):
@@ -50,14 +50,14 @@ def _check_address(machine: NewMachine, successor: Successor, model: LostMaster)
     if len(machine.candidates) > 1:
         yield block(Check.PEERS, name, f"its address is unknown: it has {join_names(machine.candidates)}", remedy)
     elif successor.address not in machine.facts.machine.own_addresses:
-        yield block(Check.PEERS, name, f"{successor.address} is none of its own IP addresses", remedy)
+        yield block(Check.PEERS, name, f"{successor.address} is not one of its IP addresses", remedy)
     elif unrouted := [address for address in model.addresses if address not in successor.renames]:
-        what = f"it shows no route to {join_names(unrouted)}, which the settings of {model.host} name"
+        what = f"it has no route to {join_names(unrouted)}, which the settings of {model.host} use"
         yield block(Check.PEERS, name, what, "give it an address in that network, and install iproute2")
 
 
 def check_interfaces(lost: LostCluster, move: Move, machines: Sequence[NewMachine]) -> Iterator[Finding]:
-    """Check the interfaces that balancers name. Other hardware has other names for them, even at the old address."""
+    """Check the interfaces that load balancers use. New hardware may name them differently, even at the old address."""
     for machine, successor in zip(machines, move.successors, strict=True):
         if not successor.is_intact:
             yield from _check_interfaces(machine, lost.masters[successor.model])
@@ -74,7 +74,7 @@ def _check_interfaces(machine: NewMachine, model: LostMaster) -> Iterator[Findin
 
 
 def check_configuration(host: str, objection: str) -> Iterator[Finding]:
-    """``objection`` is what kubeadm has said against the configuration for the host's certificates."""
+    """``objection`` is kubeadm's error message about the configuration for the host's certificates."""
     if objection:
         what = printable(f"kubeadm rejects the configuration for its certificates: {one_line(objection)[:500]}")
         yield block(Check.KUBEADM_PREFLIGHT, host, what, f"correct the inventory, or {_OLD_PLACES}")
@@ -83,7 +83,7 @@ def check_configuration(host: str, objection: str) -> Iterator[Finding]:
 def find_move_obstacle(masters: Iterable[LostMaster], minor: int) -> str | None:
     """Return why machines with other names or addresses could not take the masters' place."""
     if not minor:
-        return "whether other addresses would do is unknown: the API server's image shows no version"
+        return "whether other addresses would work is unknown: the API server's image has no version"
     for master in masters:
         for finding in _check_authorities(master.host, master, minor, is_renamed=True):
             return f"for {master.host}, {finding.what}"
@@ -91,7 +91,7 @@ def find_move_obstacle(masters: Iterable[LostMaster], minor: int) -> str | None:
 
 
 def check_lost_cluster(lost: LostCluster, stranded: Sequence[str]) -> Iterator[Finding]:
-    """Report what a rebuild will meet on any machine. ``stranded`` are the volumes on the masters' own disks."""
+    """Report a rebuild's problems on any machine. ``stranded`` are the volumes on the masters' own disks."""
     for host, master in lost.masters.items():
         if master.has_expired:
             what = "its certificates in the archive have expired, so a rebuild needs new ones from kubeadm"
@@ -99,7 +99,7 @@ def check_lost_cluster(lost: LostCluster, stranded: Sequence[str]) -> Iterator[F
             yield from _check_authorities(host, master, lost.minor, is_renamed=False)
     if url_host(lost.endpoint) in lost.addresses.values():
         what = f"the cluster's endpoint {lost.endpoint} is a master's own address"
-        yield warn(Check.API_ENDPOINT, "", what, "on other addresses, every kubeconfig must change, also the workers'")
+        yield warn(Check.API_ENDPOINT, "", what, "on other addresses, every kubeconfig must change, even on workers")
     yield from check_leftovers((), stranded)
 
 
@@ -113,7 +113,7 @@ def _check_authorities(name: str, model: LostMaster, minor: int, *, is_renamed: 
     serving = {model.api_flags.get("tls-cert-file"), *map(model.etcd_flags.get, ("cert-file", "peer-cert-file"))}
     foreign = sorted(path for path in serving if path and path not in model.issued_paths)
     if foreign and is_renamed:
-        what = printable(f"kubeadm does not issue {join_names(foreign)}, which was made for {model.host}")
+        what = printable(f"kubeadm does not issue {join_names(foreign)}, which was issued for {model.host}")
         yield block(Check.MISSING_FILE, name, what, _OLD_PLACES, can_override=True)
 
 
@@ -124,19 +124,19 @@ def _check_can_issue(successor: Successor, model: LostMaster, minor: int) -> Ite
         what = "its kubelet will request a serving certificate: until then, `kubectl logs` fails for its pods"
         yield warn(Check.OTHER_MACHINES, name, what, "unless a controller does, approve it: kubectl get csr")
     if successor.serving_pair is ServingPair.OWN and "kubelet-certificate-authority" in model.api_flags:
-        what = "the API server will not trust the certificate that its kubelet makes: `kubectl logs` fails for its pods"
+        what = "the API server will not trust the kubelet's self-signed certificate: `kubectl logs` fails for its pods"
         yield warn(Check.OTHER_MACHINES, name, what, "after the run, issue one for it, and set tlsCertFile again")
 
 
 def _check_machine(machine: NewMachine) -> Iterator[Finding]:
     name = machine.host.name
     for check, text in machine.kubeadm.objections.items():
-        what = printable(f"kubeadm objects ({check}): {text}")
+        what = printable(f"kubeadm preflight error ({check}): {text}")
         yield warn(Check.KUBEADM_PREFLIGHT, name, what, "correct that, unless the old masters ran with the same fault")
 
 
 def check_old_cluster_gone(machines: Sequence[NewMachine], views: Collection[EndpointView]) -> Iterator[Finding]:
-    """Block while an API server answers that the run would not stop. The workers would obey two clusters in turn."""
+    """Block while an API server responds that the run would not stop. Workers would alternate between two clusters."""
     installed = [machine.facts for machine in machines if not is_empty(machine.facts)]
     serving = [facts for facts in installed if facts.api.port in facts.machine.listens]
     endpoints = set()
@@ -146,21 +146,21 @@ def check_old_cluster_gone(machines: Sequence[NewMachine], views: Collection[End
             endpoints.add(view.url)
         old_masters.update(view.answering - {view.url})
     if endpoints:
-        what = f"an API server still answers at {join_names(sorted(endpoints))}, and it is none of these machines"
+        what = f"an API server still responds at {join_names(sorted(endpoints))}, and not on one of these machines"
         remedy = "power the old masters off; if one of them still works, keep it and `join` the new machines"
         yield block(Check.OLD_CLUSTER, "", what, remedy)
     elif old_masters:
-        what = f"an API server still answers at an old master's address: {join_names(sorted(old_masters))}"
-        remedy = "power it off; if that address belongs to another cluster today: --override old-cluster"
+        what = f"an API server still responds at an old master's address: {join_names(sorted(old_masters))}"
+        remedy = "power it off; if that address now belongs to another cluster: --override old-cluster"
         yield block(Check.OLD_CLUSTER, "", what, remedy, can_override=True)
 
 
 def check_endpoint(
     lost: LostCluster, move: Move, machines: Sequence[NewMachine], views: Mapping[str, EndpointView | None]
 ) -> Iterator[Finding]:
-    """Report the hosts that would not find the new masters. A host that did not answer has no view."""
+    """Report the hosts that would not find the new masters. A host that did not respond has no view."""
     if move.endpoint != lost.endpoint:
-        what = f"the cluster's endpoint was {lost.endpoint}, a master's own address: it becomes {move.endpoint}"
+        what = f"the cluster's endpoint was {lost.endpoint}, a master's own address: it will become {move.endpoint}"
         remedy = "change `server:` in every kubeconfig, or add the old address to a new master and plan again"
         yield warn(Check.API_ENDPOINT, "", what, remedy)
     own = {address for machine in machines for address in machine.facts.machine.own_addresses}
@@ -178,15 +178,15 @@ def _evaluate_view(
 ) -> Finding | None:
     targets = ", ".join(successor.address for successor in move.successors)
     if view is None:
-        what = "where it looks for the API server: the host did not tell"
-        return unchecked(Check.API_ENDPOINT, "", what, f"make sure that {move.endpoint} leads to {targets}")
+        what = "which API server address it uses: the host did not report it"
+        return unchecked(Check.API_ENDPOINT, "", what, f"make sure that {move.endpoint} points to {targets}")
     name = url_host(view.url)
     dead = sorted(view.addresses & move.heirs.keys())
-    if view.addresses.isdisjoint(own):  # a master that is left out has no heir
+    if view.addresses.isdisjoint(own):  # an excluded master has no replacement
         dead = sorted(view.addresses.intersection(lost.addresses.values()))
-    remedy = f"make {name} resolve to {targets} or their balancer, in DNS or in /etc/hosts"
+    remedy = f"make {name} resolve to {targets} or their load balancer, in DNS or in /etc/hosts"
     if name in dead and name == url_host(move.endpoint):
-        what = f"the endpoint {view.url} is the address of a master that is left out"
+        what = f"the endpoint {view.url} is the address of an excluded master"
         remedy = "add that address to another master, or remove the lost master from the inventory"
     elif name in dead:
         what = f"its kubelet looks for the API server at {name}, which was an old master"
@@ -194,7 +194,7 @@ def _evaluate_view(
         edit = shell_line(("sed", "-i", replacement, "/etc/kubernetes/kubelet.conf"))
         remedy = f"run there: {edit} && systemctl restart kubelet"
     elif dead:
-        what = f"the endpoint {view.url} leads to {join_names(dead)}, where an old master was"
+        what = f"the endpoint {view.url} points to {join_names(dead)}, where an old master was"
     elif not view.addresses:
         what = f"the name of the endpoint {view.url} does not resolve"
     elif view.addresses <= own:
@@ -205,7 +205,7 @@ def _evaluate_view(
 
 
 def _evaluate_balancer(host: str, view: EndpointView, lost: LostCluster, move: Move) -> Finding | None:
-    # A balancer in a static pod cannot answer yet: the run itself starts it.
+    # A load balancer in a static pod cannot respond yet: the run itself starts it.
     balancers = {each.host: lost.masters[each.model].balancer for each in move.successors}
     is_local = all(map(is_loopback, view.addresses))
     if is_local and host in balancers and url_port(view.url) in balancers[host].ports:
@@ -216,25 +216,25 @@ def _evaluate_balancer(host: str, view: EndpointView, lost: LostCluster, move: M
             return None
         what = f"whether the new masters can take the virtual address of {view.url}: their static pods will announce it"
         return unchecked(Check.API_ENDPOINT, "", what, f"make sure that {targets} are in its network")
-    what = f"whether {view.url} leads to the new masters: it is a balancer or a virtual address"
+    what = f"whether {view.url} points to the new masters: it is a load balancer or a virtual address"
     return unchecked(Check.API_ENDPOINT, "", what, f"before you confirm, make it forward to {targets}")
 
 
 def check_balancer(successor: Successor, move: Move, places: Mapping[str, Sequence[str]]) -> Iterator[Finding]:
-    """``places`` has the `PATH:LINE` of each setting of the machine's balancer that names a lost address."""
+    """``places`` has the `PATH:LINE` of each setting of the machine's load balancer that uses a lost address."""
     targets = ", ".join(each.address for each in move.successors)
     for address, lines in places.items():
-        what = printable(f"its balancer still names {address}, an old master, in {', '.join(lines)}")
+        what = printable(f"its load balancer still lists {address}, an old master, in {', '.join(lines)}")
         heir = (move.heirs | successor.renames).get(address, "a new master's address")
         when = "before you confirm" if successor.is_intact else _WHEN_WRITTEN
-        remedy = f"put {heir} there (the masters are {targets}) and restart the balancer, {when}"
+        remedy = f"put {heir} there (the masters are {targets}) and restart the load balancer, {when}"
         yield warn(Check.API_ENDPOINT, successor.host, what, remedy)
 
 
 def check_provider_id(host: str, node: str, provider_id: str) -> Finding:
     """Return the warning for a machine whose files and Node the run cannot adapt."""
     what = printable(
-        f"its Node keeps the providerID {provider_id}: a cloud deletes the Node of an instance that is gone"
+        f"its Node will keep the providerID {provider_id}: a cloud provider deletes Nodes of lost instances"
     )
     deletion = shell_line(("kubectl", "delete", "node", node))
     remedy = f"on a new instance, after the run: drop the id from kubelet's settings, `{deletion}`, restart kubelet"
@@ -243,8 +243,8 @@ def check_provider_id(host: str, node: str, provider_id: str) -> Finding:
 
 def check_leftovers(places: Sequence[str], volumes: Sequence[str]) -> Iterator[Finding]:
     if volumes:
-        what = printable(f"these volumes were on the old masters' own disks: {join_names(volumes)}")
-        yield warn(Check.OTHER_MACHINES, "", what, "restore their data elsewhere, and create them again")
+        what = printable(f"these PVs were on the old masters' local disks: {join_names(volumes)}")
+        yield warn(Check.OTHER_MACHINES, "", what, "restore their data elsewhere, and recreate them")
     if places:
-        what = printable(f"an old master's address stays in {join_names(places)}")
+        what = printable(f"an old master's address will remain in {join_names(places)}")
         yield warn(Check.OTHER_MACHINES, "", what, "if something connects to that address, correct it after the run")

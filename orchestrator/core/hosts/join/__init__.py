@@ -1,1 +1,1 @@
-"""What is known about a machine that kubeadm is to make a master."""
+"""What is known about a machine that kubeadm will set up as a master."""

@@ -1,4 +1,4 @@
-"""What is known about an empty machine that kubeadm is to make a master, and about the members that it replaces."""
+"""What is known about an empty machine that kubeadm will set up as a master, and the members that it replaces."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ SHARED_FILES = (
     *("ca.crt", "ca.key", "sa.pub", "sa.key"),
     *("front-proxy-ca.crt", "front-proxy-ca.key", "etcd/ca.crt", "etcd/ca.key"),
 )
-"""The files in the certificates' directory from which kubeadm makes the rest."""
+"""The files in the certificates' directory from which kubeadm generates the rest."""
 OWN_CERTIFICATES = (
     *("apiserver", "apiserver-etcd-client", "apiserver-kubelet-client", "front-proxy-client"),
     *("etcd/server", "etcd/peer", "etcd/healthcheck-client"),
@@ -113,7 +113,7 @@ class KubeadmMachine:
 
 @dataclass(frozen=True, slots=True)
 class Replacement:
-    """An empty machine, and the healthy master, its sponsor, that lets it in and serves as its model.
+    """An empty machine, and the healthy master, its sponsor, that admits it and serves as its model.
 
     Attributes:
         gone: The members or Nodes that the operator has declared lost.

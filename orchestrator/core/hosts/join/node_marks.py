@@ -13,14 +13,14 @@ from typing import NamedTuple
 from orchestrator.core.hosts.network import is_address
 
 _MACHINE_LABELS = tuple(f"kubernetes.io/{name}" for name in ("hostname", "os", "arch", "instance-type"))
-"""The endings of the labels that kubelet or the cloud provider sets for the new machine."""
+"""The suffixes of the labels that kubelet or the cloud provider sets for the new machine."""
 _LOCATION_LABELS = ("topology.kubernetes.io/", "failure-domain.beta.kubernetes.io/")
 _DISCOVERED_LABEL = re.compile(
     r"\b(topology|csi)\b.*/|feature\.node\.kubernetes\.io/|\b(hostname|nodename|uuid|(node|instance|machine)-?id)$"
 )
 """The labels that a driver or an agent has read off the machine. A dead machine's CSINode may no longer list them."""
 _STATE_TAINTS = ("node.kubernetes.io/", "node.cloudprovider.kubernetes.io/", "node.cilium.io/agent-not-ready")
-"""The beginnings of the taints that tell a machine's state, such as that it is unreachable."""
+"""The prefixes of the taints that describe a machine's state, such as that it is unreachable."""
 _KUBEADM_LABELS = ("node-role.kubernetes.io/master", "node.kubernetes.io/exclude-from-external-load-balancers")
 """The labels that kubeadm may add, and that an operator may have removed."""
 

@@ -15,11 +15,11 @@ _MAX_LINES = 1000
 
 @dataclass(frozen=True, slots=True)
 class BareMachine:
-    """Each text is empty if the machine did not tell it.
+    """Each string is empty if the machine did not report it.
 
     Attributes:
         paths: What is at each path: `missing`, `file`, `empty-file`, `directory`, `empty-directory`, `socket`, `other`.
-        unknown_images: The images of which the container runtime did not tell whether it has them.
+        unknown_images: The images of which the container runtime did not report whether it has them.
     """
 
     paths: Mapping[str, str] = field(default_factory=dict)

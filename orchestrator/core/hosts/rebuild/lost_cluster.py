@@ -1,4 +1,4 @@
-"""What an archive and a snapshot tell about kubeadm's lost masters, and what is known about the machines after them."""
+"""What an archive and a snapshot record about kubeadm's lost masters, and what is known about their replacements."""
 
 from __future__ import annotations
 
@@ -117,7 +117,7 @@ class LostMaster:
 
     @property
     def issued_paths(self) -> tuple[str, ...]:
-        """The files that `stage/certificates.sh` makes for a machine with this master's settings."""
+        """The files that `stage/certificates.sh` creates for a machine with this master's settings."""
         paths = [f"{self.pki}/{name}.{suffix}" for name in OWN_CERTIFICATES for suffix in ("crt", "key")]
         paths += (f"/etc/kubernetes/{name}.conf" for name in ("admin", "controller-manager", "scheduler", "kubelet"))
         if SUPER_ADMIN in self.paths:

@@ -16,7 +16,7 @@ class PathKind(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class OpenedPath:
-    """A path without which a program does not work. What kubelet creates by itself is none.
+    """A path without which a program does not work. Paths that kubelet creates itself do not count.
 
     Attributes:
         user: kubelet, or the name of a static pod.
@@ -71,7 +71,7 @@ class HostNeeds:
         optional: The files that kubelet's unit reads if they exist, and that the archive lacks.
         left_out: The data, logs and system files that static pods outside the control plane mount.
         images: The images of all static pods.
-        other_pods: The static pods that are no part of the control plane and are meant to keep running: the
+        other_pods: The static pods that are not part of the control plane and are meant to keep running: the
             number of containers, by NAMESPACE/NAME.
         kubelet: None if the archive configures no kubelet.
         balancer_units: Those of haproxy and keepalived whose files are in the archive, though no static pod has them.

@@ -44,7 +44,7 @@ def test_deleted_namespace_is_recovered(plane: ControlPlane) -> None:
     plane.kubectl("delete", "namespace", "shop", "--timeout=120s")
 
     refused = recover(plane, "-n", "shop")
-    assert (refused.code, refused.error) == (5, "not confirmed: no terminal to ask on")
+    assert (refused.code, refused.error) == (5, "not confirmed: no terminal for a prompt")
     assert "Namespace//shop" not in plane.objects(), "recover wrote without confirmation"
 
     ended = recover(plane, "-n", "shop", "--confirm", NAME)
@@ -57,7 +57,7 @@ def test_deleted_namespace_is_recovered(plane: ControlPlane) -> None:
         assert get(plane, dependent)["metadata"]["ownerReferences"][0]["uid"] == get(plane, owner)["metadata"]["uid"]
     assert get(plane, "workflow/database")["status"] == {"phase": "Running"}
     assert re.search(r"pods: .*spec.volumes", ended.err), "the plan lists the fields that change"
-    assert re.search(r"left out .*recreated by the cluster\n(.*\n)*? +replicasets shop/web-", ended.err)
+    assert re.search(r"skipped .*the cluster will recreate\n(.*\n)*? +replicasets shop/web-", ended.err)
     changed = "{apiVersion: v1, kind: ConfigMap, metadata: {name: prices, namespace: shop}, data: {tea: '4'}}"
     plane.kubectl("apply", "--server-side", "--dry-run=server", "--filename=-", stdin=changed)  # without a conflict
 
@@ -70,7 +70,7 @@ def test_manifests_are_printed_for_kubectl(plane: ControlPlane) -> None:
     plane.kubectl("delete", "roles,networkpolicies", "--all", "--namespace=shop")
     plane.kubectl("delete", "secrets", "--field-selector=type=Opaque", "--namespace=shop")
     ended = recover(plane, "-n", "shop", "-o", "yaml")
-    assert (ended.code, "left out: add --show-secrets" in ended.err) == (0, True), ended
+    assert (ended.code, "omitted: add --show-secrets" in ended.err) == (0, True), ended
     assert not plane.kubectl("get", "roles", "--namespace=shop", "--output=name")
     plane.kubectl("create", "--filename=-", stdin=ended.out)
     assert {key.split("/")[0] for key in changes(before, plane.objects())} == {"Secret"}
@@ -130,7 +130,7 @@ def test_api_server_rejection_is_reported_and_retry_succeeds(plane: ControlPlane
     plane.kubectl("wait", "--for=jsonpath={.status.hard.configmaps}=0", "quota/none", "--namespace=shop")
     ended = recover(plane, "cm/settings", "-n", "shop", "--confirm", NAME)
     assert ended.code == 3, ended
-    assert "the API server would refuse 1 object" in ended.err
+    assert "the API server would reject 1 object" in ended.err
     assert (ended.err + ended.out).count("exceeded quota") == 1
 
     plane.kubectl("delete", "quota/none", "--namespace=shop")
@@ -166,7 +166,9 @@ def test_server_url_with_path_prefix_is_supported(plane: ControlPlane, tmp_path:
         process.stdout.readline()
         ended = recover(plane, "cm/prices", "-n", "shop", "--confirm", "downstream", kubeconfig=tmp_path / "config")
         process.terminate()
-    assert (ended.code, "not checked" in ended.err) == (0, False), ended
+    assert ended.code == 0, ended
+    assert "not checked" not in ended.err
+    assert "cannot check" not in ended.err
     assert get(plane, "cm/prices")
 
 
@@ -178,7 +180,7 @@ def test_snapshot_of_another_cluster_needs_override(plane: ControlPlane, tmp_pat
         assert (ended.code, "the snapshot is from another cluster" in ended.error) == (3, True), ended
         assert not get(other, "namespace/shop")
         ended = recover(plane, *words, "--override", "other-cluster", kubeconfig=other.kubeconfig)
-        assert (ended.code, "out of range: it gets a new one" in ended.err) == (0, True), ended
+        assert (ended.code, "out of range: a new one is allocated" in ended.err) == (0, True), ended
         assert get(other, "service/web")["spec"]["clusterIP"].startswith("10.200.")
 
 
@@ -246,10 +248,10 @@ def test_missing_cluster_scoped_objects_are_reported_with_recovery_command(plane
 
     for _ in range(2):
         ended = recover(plane, "pvc/copy", "-n", "needy", "--confirm", NAME, snapshot="needy.db")
-        assert (ended.code != 0, "its volume needy is gone" in ended.err + ended.out) == (True, True), ended
+        assert (ended.code != 0, "its PV needy was deleted" in ended.err + ended.out) == (True, True), ended
     plane.kubectl("delete", "pvc/copy", "--namespace=needy")
     ended = recover(plane, "-n", "needy", "--empty-volumes", "--confirm", NAME, snapshot="needy.db")
-    assert (ended.code, "still lack something" in ended.error) == (10, True), ended
+    assert (ended.code, "missing dependencies" in ended.error) == (10, True), ended
     assert not {"dataSource", "dataSourceRef", "volumeName"} & get(plane, "pvc/copy", "needy")["spec"].keys()
     command = re.search(r"^next: orchestrator (.*)", ended.err, re.MULTILINE)[1]
     assert orchestrator(plane, *shlex.split(command), "--confirm", NAME).code == 0
@@ -320,7 +322,7 @@ def test_recover_over_ssh_uses_api_server_of_master(plane: ControlPlane, tmp_pat
     finally:
         server.stop()
     assert ended.code == 0, ended
-    assert "refused" not in ended.err
+    assert "rejected" not in ended.err
     assert (shown.code, "tea:" in shown.out) == (0, True), shown
     plane.wait_for_shop()
     remaining = changes(before, plane.objects())

@@ -12,9 +12,9 @@ from orchestrator.core.checks.hosts import UNREACHABLE_REMEDY
     [
         (UNREACHABLE_REMEDY, "lost: `check --without HOST`"),
         ("otherwise: --override api-server; more", ": `check --override api-server`; more"),
-        ("say so with --gone.", "with `check --gone`."),
+        ("pass --gone.", "with `check --gone`."),
         ("rehearse on a host with --on HOST, or unpack", "with `rehearse --on HOST`, or"),
-        ("send one: --etcdutl FILE", ": `plan --etcdutl FILE`"),
+        ("provide one: --etcdutl FILE", ": `plan --etcdutl FILE`"),
         ("omit --keep and --keep-days, and", "omit `backup --keep` and `backup --keep-days`,"),
     ],
 )

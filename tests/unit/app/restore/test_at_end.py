@@ -84,7 +84,7 @@ async def test_lagging_member_is_not_compared_with_the_replay():
 def test_replay_of_another_history_does_not_hide_the_live_writes():
     replay = replay_facts(revision=10**6, end_revision=10**6)
     (text,) = describe_data_loss(snapshot_facts(), masters(quorum=True), replay, Cost(one_history=False))
-    assert "another history" in text
+    assert "a different history" in text
 
 
 def test_runbook_names_the_way_to_save_the_writes():
@@ -94,7 +94,7 @@ def test_runbook_names_the_way_to_save_the_writes():
 @pytest.mark.parametrize(
     ("changes", "is_live", "lost"),
     [
-        ({}, False, ["nothing that the WAL has"]),
+        ({}, False, ["nothing in the WAL"]),
         ({"end_note": "a gap"}, False, ["a gap"]),
         ({"end_revision": REVISION + 2}, False, [f"2 later revisions, up to revision {REVISION + 2}, time unknown"]),
         (

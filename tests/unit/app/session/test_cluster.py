@@ -15,7 +15,7 @@ from tests.support.builders import inventory
 async def test_late_master_is_not_connected() -> None:
     async with open_cluster(inventory(1, 0), QuietReporter(), late=["master-1"]) as cluster:
         failure = cluster.connections.failures["master-1"]
-        assert isinstance(failure, Output) and "not asked" in failure.detail
+        assert isinstance(failure, Output) and "not queried" in failure.detail
         cluster.require_masters_connected()
 
 

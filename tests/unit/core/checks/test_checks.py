@@ -312,7 +312,7 @@ def test_each_lost_member_must_be_declared_gone() -> None:
     assert (unknown.name, unknown.remedy.endswith("--gone etcd9")) == ("unknown-member", True)
     by_url = inventory().without_members(names.values())
     assert [finding.name for finding in findings(listed, by_url)] == ["old-members"]
-    with pytest.raises(UsageError, match="left out with --without master-2"):
+    with pytest.raises(UsageError, match="--without master-2"):
         inventory().without_members(["master-2"])
 
 
@@ -417,7 +417,7 @@ def test_masters_without_node_in_snapshot_are_reported() -> None:
     newer = snapshot.model_copy(update={"nodes": ("master-1", "gone-1")})
     (finding,) = check_all(inventory(), newer, masters(), frozenset())
     assert (finding.name, finding.severity) == ("other-nodes", Severity.WARN)
-    assert finding.what.startswith("the snapshot has no Node of master-2, master-3: ")
+    assert finding.what.startswith("the snapshot has no Node for master-2, master-3: ")
     without_units = {
         name: replace(host_facts, machine=replace(host_facts.machine, units={}))
         for name, host_facts in masters().items()

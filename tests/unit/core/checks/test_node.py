@@ -103,7 +103,7 @@ def test_remedy_does_not_start_units_that_a_run_holds() -> None:
     (finding,) = check_kubelet_and_runtime(
         host(), HostFacts("m1", machine, markers=RunMarkers(hold="20261122t031007z-5f1c"))
     )
-    assert "run 20261122t031007z-5f1c holds it down" in finding.what
+    assert "run 20261122t031007z-5f1c keeps it stopped" in finding.what
     assert "systemctl" not in finding.remedy
 
 

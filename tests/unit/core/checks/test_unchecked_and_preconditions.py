@@ -50,7 +50,7 @@ def test_all_checks_run_on_a_responding_cluster():
         (masters(), "other-cluster", "no member responds"),
         (masters(), "refused-version", "version is unknown"),
         (cluster(state_disk=None), "disk", "df failed"),
-        (cluster(clock_offset_s=math.nan), "clock", "gave no time"),
+        (cluster(clock_offset_s=math.nan), "clock", "did not return a time"),
         (cluster(missing_tools=frozenset({"openssl"})), "certificate-expiry", "openssl"),
         (cluster(needs=StartRequirements(unknown_images=("etcd",))), "missing-image", "does not list"),
         (cluster(encryption="/enc.yaml"), "encryption-key", "/enc.yaml cannot be read"),

@@ -16,7 +16,7 @@ SNAPSHOT = snapshot_facts().model_copy(update={"newest_renewal_utc": "1970-01-01
         pytest.param((50, 50, 50), True, ": 2,809 revisions", id="never restored"),
         pytest.param((50, 50, 150), True, ": 2,809 revisions", id="one member joined"),
         pytest.param((150, 150, 150), True, "restored since, so the amount is unknown", id="the keys hide a restore"),
-        pytest.param((50, 50, 50), False, "another history, so the amount is unknown", id="the keys show a restore"),
+        pytest.param((50, 50, 50), False, "different history, so the amount is unknown", id="the keys show a restore"),
     ],
 )
 def test_revisions_are_not_subtracted_across_a_restore(placed_s, one_history, expected):

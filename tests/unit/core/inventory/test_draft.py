@@ -55,8 +55,8 @@ def test_characters_special_to_yaml_are_escaped() -> None:
 
 
 def test_comment_describes_how_etcd_runs() -> None:
-    draft = Draft("prod", "kubeadm", Login("", "cp-1", None), "", MASTERS[:1], etcd="a unit of systemd")
-    assert "distribution: kubeadm   # etcd is a unit of systemd\n" in render_draft(draft, read_templates())
+    draft = Draft("prod", "kubeadm", Login("", "cp-1", None), "", MASTERS[:1], etcd="a systemd unit")
+    assert "distribution: kubeadm   # etcd is a systemd unit\n" in render_draft(draft, read_templates())
     assert round_trip(draft) == round_trip(replace(draft, etcd=""))
 
 
@@ -104,7 +104,7 @@ def test_ssh_style_logins_are_parsed(typed: str, login: Login) -> None:
 
 @pytest.mark.parametrize("typed", ["", "ops@", "cp-1:port", "cp-1:99999", "cp 1", "[fd00::1", "cp-1:"])
 def test_invalid_logins_are_refused(typed: str) -> None:
-    with pytest.raises(UsageError, match="is not a login"):
+    with pytest.raises(UsageError, match="is not an SSH destination"):
         parse_login(typed)
 
 

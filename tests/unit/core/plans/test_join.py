@@ -164,7 +164,7 @@ def test_join_needs_disk_space_in_addition_to_old_data() -> None:
     (message,) = disk_blockers(with_disks(Disk("data", ENOUGH - 1)))
     assert message == (
         f"the disk under {DATA} has 1.2 GiB free; 1.2 GiB are needed for a copy of the others' database (1.0 GiB), "
-        "its WAL (122.1 MiB); its current data is set aside, not deleted"
+        "its WAL (122.1 MiB); its current data will be moved aside, not deleted"
     )
 
 

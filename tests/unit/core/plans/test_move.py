@@ -126,7 +126,7 @@ def test_an_endpoint_that_was_a_masters_address_moves_with_it():
     lost = lost_cluster(archive(endpoint="10.0.0.1"))
     views = {"worker": EndpointView(lost.endpoint, frozenset({"10.0.0.1"}))}
     notice, blocker = check_endpoint(lost, choose_successors(lost, OTHERS, INVENTORY), OTHERS, views)
-    assert "it becomes https://10.1.0.1:6443" in notice.what
+    assert "it will become https://10.1.0.1:6443" in notice.what
     assert r"#\1https://10.1.0.1:6443#" in blocker.remedy
 
 
