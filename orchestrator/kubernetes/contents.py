@@ -144,7 +144,7 @@ class Contents(Frozen):
         return tuple(f"{use.provider} {use.key}".strip() for use in self.encryption if use.resource == "secrets")
 
     def with_changes(self, values: Mapping[bytes, bytes | None], existing: Collection[bytes]) -> "Contents":
-        """Return the counts, Nodes and volumes after these writes. None deletes a key. Everything else stays.
+        """Return the counts, Nodes and volumes after these writes. None deletes a key. Everything else is unchanged.
 
         ``existing`` has those of the keys that were live before.
         """
@@ -180,7 +180,7 @@ class ContentsReader:
     def add(self, user_key: bytes, pair: memoryview, _mod_revision: int) -> None:
         """Count one key. ``pair`` is its mvccpb.KeyValue.
 
-        Raises ``CorruptError`` if ``pair`` is malformed. A malformed Kubernetes object raises no error.
+        Raises ``CorruptError`` if ``pair`` is malformed. A malformed Kubernetes object does not raise an error.
         """
         known, encryption = self._folders.add(user_key), None
         if _ENCRYPTED_PREFIX.search(pair, len(user_key), len(user_key) + _PREFIX_SEARCH_BYTES):

@@ -21,8 +21,8 @@ class MirrorPod(NamedTuple):
     """A mirror pod in the form of a manifest.
 
     Attributes:
-        manifest: All of it, with the changes of admission.
-        sent: The same with only the fields that kubelet sent; None if those are not recorded.
+        manifest: The whole pod, including the changes that admission made.
+        sent: The pod with only the fields that kubelet sent; None if those are not recorded.
         running_images: What the container runtime reported, by container.
     """
 
@@ -33,7 +33,7 @@ class MirrorPod(NamedTuple):
 
 
 def read_mirror_pod(pod: dict[str, Any]) -> MirrorPod | None:
-    """Return None for any other pod. The manifest keeps the defaults that were filled in, which change nothing."""
+    """Return None unless this is a mirror pod. The manifest keeps the filled-in defaults, which are harmless."""
     match pod:
         case {"metadata": {"name": str(name), "annotations": dict(annotations)}, "spec": {"nodeName": str(node)}}:
             if MIRROR_ANNOTATION not in annotations:

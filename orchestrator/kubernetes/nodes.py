@@ -76,7 +76,7 @@ def read_lease(value: bytes) -> Lease:
 
 
 def read_lease_expiry(value: bytes) -> float:
-    """Return when a Lease ends unless it is renewed, in seconds since 1970. Raises ``ObjectError``."""
+    """Return when a Lease expires unless it is renewed, in seconds since 1970. Raises ``ObjectError``."""
     spec = get_message(_open(value, "coordination.k8s.io/v1", "Lease"), SPEC)
     renewed = _read_time(spec, _RENEW_TIME)
     return renewed.timestamp() + get_number(spec, Field(2, "leaseDurationSeconds")) if renewed else 0

@@ -1,4 +1,4 @@
-"""The objects of one state of a cluster that have an outline. Each is decoded when it is asked for."""
+"""The outlines of a cluster's objects at one point in time. Each is decoded on demand."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ class OutlineStore:
     """Objects by kind and by name, which is `NAMESPACE/NAME` if they have a namespace.
 
     Attributes:
-        unreadable: By kind, the names of the objects that were asked for, but could not be decoded.
+        unreadable: By kind, the names of the objects that were requested, but could not be decoded.
     """
 
     def __init__(
@@ -69,7 +69,7 @@ class OutlineStore:
         return read_value(self._read_pair(stored))
 
     def shares(self, other: OutlineStore, kind: str, name: str) -> bool:
-        """Return whether ``with_changes`` has left an object alone, so that it need not be decoded again."""
+        """Return whether ``with_changes`` left an object unchanged, so that it need not be decoded again."""
         return self._read_pair is other._read_pair and self._stored[kind].get(name) == other._stored[kind].get(name)
 
     def get(self, kind: str, name: str, view: str | None = None) -> Outline | None:
@@ -86,7 +86,7 @@ class OutlineStore:
             return None
 
     def is_all_unreadable(self, kind: str) -> bool:
-        """Return whether there are objects of a kind, and ``items`` could decode none."""
+        """Return whether there are objects of a kind, and ``items`` could not decode any."""
         return len(self.unreadable.get(kind, ())) == len(self.names(kind)) > 0
 
     def items(self, kind: str) -> Iterator[tuple[str, Outline]]:

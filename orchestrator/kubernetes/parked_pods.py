@@ -1,6 +1,6 @@
-"""A parked pod, as the API server stores it: bound to no Node, and waiting for a scheduler that does not exist.
+"""A parked pod, as the API server stores it: not bound to a Node, and waiting for a scheduler that does not exist.
 
-Such a pod starts nowhere, but its controller counts it, and so makes no other. A Binding releases it, whatever
+Such a pod does not start, but its controller counts it and does not replace it. A Binding releases it, whatever
 scheduler it names (kubernetes/kubernetes, pkg/registry/core/pod/storage/storage.go).
 """
 
@@ -12,8 +12,8 @@ SCHEDULER = "orchestrator-parked"
 
 
 def parked_pod(value: bytes, node: str) -> bytes:
-    """Return the stored pod, parked. It remembers ``node``, for the restore of a backup that is taken meanwhile."""
-    # The class is immutable. Without it, the API server would refuse every status that kubelet sends.
+    """Return the stored pod, parked. It records ``node``, in case a backup of the parked pod is restored later."""
+    # The QoS class is immutable. Without it, the API server would refuse every status that kubelet sends.
     status = {"phase": "Pending", "qosClass": read_outline("Pod", value).status.qosClass or None}
     if node:
         status["nominatedNodeName"] = node
@@ -38,11 +38,11 @@ def has_ended(pod: Outline) -> bool:
 
 
 def has_identity(pod: Outline) -> bool:
-    """Return whether the pod belongs to a StatefulSet, of any API group: all of them promise one pod for each name."""
+    """Return whether the pod belongs to a StatefulSet, of any API group: all guarantee at most one pod per name."""
     return any(owner.controller and owner.kind == "StatefulSet" for owner in pod.metadata.ownerReferences)
 
 
 def has_lasting_volume(pod: Outline) -> bool:
-    """Return whether the pod has a claim or a share. A host's directory does not count: agents mount it for logs."""
+    """Return whether the pod has a PVC or an NFS share. A hostPath does not count: agents mount it for logs."""
     sources = [volume.inlined for volume in pod.spec.volumes]
     return any(source.HasField("persistentVolumeClaim") or source.HasField("nfs") for source in sources)

@@ -96,7 +96,7 @@ class Schema:
         if not value.startswith(PROTOBUF_PREFIX):
             decoded = read_document(value)
             if not isinstance(decoded.get("metadata") or {}, dict):
-                raise ObjectError("the value is not an object of Kubernetes")
+                raise ObjectError("the value is not a Kubernetes object")
             return DecodedObject(decoded)
         type_name, message = open_envelope(value)
         if type_name not in self._kinds:
@@ -175,7 +175,7 @@ class _ObjectDecoder:
             return [self._single(kind[6:], item, path) for _, item in wire.fields(_message(value))]
         self._depth += 1
         if self._depth > _MAX_DEPTH:
-            raise ObjectError(f"the object is nested deeper than {_MAX_DEPTH} times")
+            raise ObjectError(f"the object is nested deeper than {_MAX_DEPTH} levels")
         message = _message(value)
         if custom := _CUSTOM_JSON.get(kind):
             decoded = custom(message)
@@ -208,7 +208,7 @@ def _is_omitted(field: StructField, value: Json) -> bool:
 
 def _message(value: wire.Value | None) -> memoryview:
     if isinstance(value, int):
-        raise ObjectError("the object is damaged: a number where a struct belongs")
+        raise ObjectError("the object is damaged: expected a struct, got a number")
     return _EMPTY if value is None else value
 
 
@@ -220,7 +220,7 @@ def _number(value: wire.Value | None) -> int:
     if value is None:
         return 0
     if not isinstance(value, int):
-        raise ObjectError("the object is damaged: a struct where a number belongs")
+        raise ObjectError("the object is damaged: expected a number, got a struct")
     return wire.signed(value)
 
 
@@ -233,7 +233,7 @@ def _json(raw: memoryview) -> Json:
     try:
         return json.loads(bytes(raw)) if raw else None
     except (ValueError, RecursionError) as error:
-        raise ObjectError("the object has JSON in it that cannot be read") from error
+        raise ObjectError("the object contains invalid JSON") from error
 
 
 def _time(message: memoryview) -> str | None:

@@ -1,4 +1,4 @@
-"""Read PersistentVolumes and their claims. etcd holds only the storage driver's id of a volume, not its data.
+"""Read PVs and PVCs. etcd holds only the storage driver's id of a volume, not its data.
 
 Source: kubernetes/kubernetes staging/src/k8s.io/api/core/v1/generated.proto (PersistentVolumeSpec,
 PersistentVolumeSource and its sources, PersistentVolumeClaimSpec, ObjectReference).

@@ -72,7 +72,7 @@ class EncryptionKeys:
         provider, name = encryption
         if provider == "kms":
             raise DecryptionError(
-                f"the object is encrypted at rest by the KMS provider {name}, which alone has the key: restore the "
+                f"the object is encrypted at rest by the KMS provider {name}, and only it has the key: restore the "
                 "snapshot into a spare cluster whose API server reaches that provider, and read the object there"
             )
         candidates = [key for key in self.keys if value.startswith(key.prefix)]

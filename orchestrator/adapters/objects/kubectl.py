@@ -1,6 +1,6 @@
-"""Reach an API server through `kubectl proxy`, which supports every login method that a kubeconfig can specify.
+"""Reach an API server through `kubectl proxy`, which supports every authentication method of a kubeconfig.
 
-The proxy listens on a socket in a private directory, so other users cannot use the login. A shell supervises the
+The proxy listens on a socket in a private directory, so others cannot use the credentials. A shell supervises the
 proxy, and kills it when the shell's standard input closes. That happens whenever this Python process exits, even if it
 is killed.
 """
@@ -72,7 +72,7 @@ class Kubectl:
             self.context = str(config.get("current-context") or "")
             self.cluster, self.server = str(entry["name"]), str(entry["cluster"]["server"])
         except (ValueError, LookupError, TypeError) as error:
-            reason = process.stderr.strip() or "it names no cluster"
+            reason = process.stderr.strip() or "it does not specify a cluster"
             raise UsageError(f"kubectl cannot use {kubeconfig}: {reason}") from error
 
     def __enter__(self) -> Self:
@@ -148,7 +148,7 @@ class Kubectl:
         return self._failure(text or response.message) if reply.status in (500, 502) and not response.body else response
 
     def _failure(self, reason: str) -> ApiResponse:
-        """Add what a login plugin last printed to kubectl's reason: only that says why the plugin failed."""
+        """Add a credential plugin's last output to kubectl's error, which does not say why the plugin failed."""
         lines = self._log_path.read_text("utf-8", "replace").splitlines()
         printed = [line for line in lines if line.strip() and not _KLOG_LINE.match(line) and line not in reason]
         reason = "; ".join((reason.strip().partition("\n")[0][:500], *(line[:500] for line in printed[-1:])))

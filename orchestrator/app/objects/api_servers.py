@@ -78,9 +78,9 @@ class HostApiClient:
 
 
 async def find_ready_api_server(session: Session) -> HostApiClient:
-    """Return a client for the first host whose API server is ready, preferably with a login that may do everything.
+    """Return a client for the first host whose API server is ready, preferably with cluster-admin credentials.
 
-    Raises LockedError if an unfinished run, such as a restore, has reserved a host. Raises UnreachableError if no API
+    Raises LockedError if an unfinished run, such as a restore, has locked a host. Raises UnreachableError if no API
     server is ready.
     """
     cluster = await session.cluster(needs=())
@@ -114,7 +114,9 @@ async def _find_among_connected(session: Session, cluster: Cluster) -> HostApiCl
                     faults.append(f"{name}: {reason}")
             elif _is_allowed(result.responses[1]):
                 if not is_first:
-                    session.warn(f"{name}: using {kubeconfig}, because {host.paths.kubeconfig} gives no full access")
+                    session.warn(
+                        f"{name}: using {kubeconfig}, because {host.paths.kubeconfig} does not grant full access"
+                    )
                 return client
             elif is_first:
                 restricted.append(client)

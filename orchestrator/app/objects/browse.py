@@ -47,7 +47,7 @@ class GetRequest(ListRequest):
             raise UsageError(f"unknown format {self.output_format!r} (expected one of {', '.join(OUTPUT_FORMATS)})")
         if not (self.what or self.namespace):
             next_step = suggest_command("snapshot ls", self.snapshot.typed)
-            raise UsageError("name an object, a kind, or a namespace with -n", next_step)
+            raise UsageError("specify an object, a kind, or a namespace with -n", next_step)
 
 
 async def list_objects(request: ListRequest, session: Session) -> ObjectCounts | ObjectList:
@@ -98,14 +98,14 @@ def _raw_value(stored: list[StoredObject], *, show_secrets: bool) -> bytes:
     if not show_secrets and any(entry.key.resource == "secrets" for entry in stored):
         raise UsageError("this is a Secret: add --show-secrets")
     if len(stored) != 1:
-        raise UsageError(f"{len(stored)} objects match: with `-o raw`, name one")
+        raise UsageError(f"{len(stored)} objects match, but `-o raw` needs exactly one: specify KIND/NAME")
     return stored[0].value
 
 
 def _without_secrets(stored: list[StoredObject], session: Session) -> list[StoredObject]:
     others = [entry for entry in stored if entry.key.resource != "secrets"]
     if secret_count := len(stored) - len(others):
-        session.warn(f"{pluralize(secret_count, 'Secret')} left out: add --show-secrets")
+        session.warn(f"{pluralize(secret_count, 'Secret')} omitted: add --show-secrets")
     return others
 
 

@@ -156,7 +156,7 @@ class ChangeLog:
         self.earlier.add(present, "the members' history")
 
     def _add_backup(self, backup: Backup) -> bool:
-        """Return False if the backup is of another cluster or history, so that an older one may have more."""
+        """Return False if the backup is from another cluster or history, so an older backup is worth trying."""
         if are_different_clusters([*self.snapshots, backup.snapshot], self.writes.prefix, self.reader):
             self.notes.append(f"{backup.origin}, was not used: it is from another cluster")
             return False
@@ -186,7 +186,7 @@ class ChangeLog:
             return resolve_kinds(text, seen, self._definitions)
         except UnknownKindError as error:
             if not self.snapshots:
-                error.message += "; a CRD from before the WAL is known only with -i or --snapshot"
+                error.message += "; for a CRD that is older than the WAL, add -i or --snapshot"
             raise
 
     def _definitions(self) -> list[Any]:

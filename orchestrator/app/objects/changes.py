@@ -86,14 +86,14 @@ async def find_changes(request: ChangesRequest, session: Session) -> ChangesResu
 
 
 def _first_revision(log: ChangeLog, since_s: float | None) -> int:
-    """Return the revision from which on writes are decoded. An action may have begun before ``since_s``."""
+    """Return the first revision to decode. An action may have begun before ``since_s``."""
     if since_s is None:
         return 0
     begins_s = log.writes.log.clock.first_time_s
     if begins_s is None:
-        raise RefusedError("the WAL has no readable Lease of kube-system, so its times are unknown: omit --since")
+        raise RefusedError("the WAL's times are unknown without a readable Lease in kube-system: omit --since")
     if begins_s > since_s:
-        log.notes.append(f"--since reaches back to {format_utc(since_s)}, but nothing before the WAL can be listed")
+        log.notes.append(f"--since starts at {format_utc(since_s)}, but changes older than the WAL cannot be listed")
     for write in log.writes.log.writes():
         if write.time_s and write.time_s >= since_s - HELM_WAIT_S:
             return write.revision

@@ -24,7 +24,7 @@ async def objects_of(live: LiveApi, definition: Object) -> ObjectsByKey | None:
 
 
 async def objects_in(live: LiveApi, namespace: str) -> ObjectsByKey | None:
-    """Return the first page of each resource in a namespace, or None if that may not be all."""
+    """Return the first page of each resource in a namespace, or None if the list may be incomplete."""
     (groups,) = await live.send_batched([ApiRequest("GET", "/apis")])
     versions = ["v1"]
     for group in groups.body.get("groups") or ():

@@ -22,11 +22,11 @@ from orchestrator.errors import OrchestratorError
 from orchestrator.etcd.snapshot import ParsedSnapshot
 
 _MAX_ATTEMPTS = 5
-"""Each one copies a backup to the laptop. Two are enough, unless backups are damaged or wrongly dated."""
+"""Each attempt copies a backup to the laptop. Two are enough, unless backups are damaged or wrongly dated."""
 
 
 class Backup(NamedTuple):
-    """``origin`` names the file and its date."""
+    """``origin`` describes the file and its date."""
 
     snapshot: ParsedSnapshot
     origin: str
@@ -42,7 +42,7 @@ async def read_backup(request: SnapshotRequest, session: Session, taken_at_s: fl
 
 @dataclass(slots=True)
 class BackupSearch:
-    """A search among ``choices`` or, if that is None, the scheduled backups. What fails is added to ``notes``."""
+    """A search among ``choices`` or, if that is None, the scheduled backups. Errors are added to ``notes``."""
 
     session: Session
     identity: Path | None
@@ -53,7 +53,7 @@ class BackupSearch:
     _last: Location | None = None
 
     async def read_next(self, writes: Iterable[LoggedWrite]) -> Backup | None:
-        """Return another backup for the first of these writes that has one."""
+        """Return an unread backup for the first of these writes that a backup covers."""
         choices = await self._list()
         for write in writes:
             while self._attempts < _MAX_ATTEMPTS and (location := self._choose(write, choices)):
@@ -65,7 +65,7 @@ class BackupSearch:
                     request = SnapshotRequest(location, self.identity)
                     backup = await read_backup(request, self.session, stored.taken_at_s)
                 except OrchestratorError as error:
-                    self.notes.append(f"a backup was not read: {error.message}")
+                    self.notes.append(f"could not read a backup: {error.message}")
                     del choices[location]
                 else:
                     self._revisions[stored.name] = backup.snapshot.facts.revision
@@ -74,7 +74,7 @@ class BackupSearch:
         return None
 
     def drop_last(self) -> None:
-        """Forget the backup that was read last. Its revision does not tell where it stands among the WAL's writes."""
+        """Forget the last backup that was read, because its revision is not comparable with the WAL's revisions."""
         if self.choices and self._last:
             del self.choices[self._last]
 
@@ -91,5 +91,5 @@ class BackupSearch:
                 if self.session.has_inventory:
                     self.choices = await list_good_backups(LatestScheduled(), self.session)
             except OrchestratorError as error:
-                self.notes.append(f"the scheduled backups were not read: {error.message}")
+                self.notes.append(f"could not read the scheduled backups: {error.message}")
         return self.choices

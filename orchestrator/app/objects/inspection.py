@@ -90,7 +90,7 @@ class SaveRequest:
 
     def __post_init__(self) -> None:
         if self.snapshot.replay is None:
-            raise UsageError("--at is empty: name a revision, a time, end or before:KIND/NAME")
+            raise UsageError("--at is empty: specify a revision, a time, end or before:KIND/NAME")
         if self.to.exists():
             raise UsageError(f"{self.to} already exists: choose another name")
         if not self.to.parent.is_dir():
@@ -104,5 +104,5 @@ async def save_replay(request: SaveRequest, session: Session) -> SavedReplay:
         save_snapshot(snapshot, request.to)
     if not snapshot.replay.is_confirmed:
         advice = "delete it, and replay again with -i or --etcd FILE"
-        session.warn(f"no real etcd has confirmed {request.to}, so `restore` will refuse it; {advice}")
+        session.warn(f"{request.to} was not verified with a real etcd, so `restore` will refuse it; {advice}")
     return SavedReplay(str(request.to), snapshot.facts, snapshot.replay)

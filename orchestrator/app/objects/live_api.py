@@ -48,7 +48,7 @@ class LiveApi:
     api: ApiClient
     clock: Clock
     reporter: Reporter
-    failed_webhooks: dict[ObjectKey, str] = field(default_factory=dict)  # by the object that each last rejected
+    failed_webhooks: dict[ObjectKey, str] = field(default_factory=dict)  # the last webhook to fail, by object
     webhook_configurations: dict[str, list[Json]] = field(default_factory=dict)
     _schemas: dict[str, OpenApi] = field(default_factory=dict)
     _reported_s: float | None = None
@@ -66,7 +66,7 @@ class LiveApi:
         return responses
 
     async def _send_with_retries(self, requests: Sequence[ApiRequest]) -> list[ApiResponse]:
-        """Repeat the requests that a busy API server turns away, until it has taken none for ``THROTTLED_S``."""
+        """Retry throttled requests, until the API server has not accepted any for ``THROTTLED_S``."""
         responses = list(await self.api.send_requests(requests))
         waited_s = 0
         while any(response.status == 429 for response in responses):
@@ -76,7 +76,7 @@ class LiveApi:
             if waited_s > THROTTLED_S:
                 break
             if waited_s == pause_s:
-                self.reporter.note(f"the API server is busy: repeating {pluralize(len(throttled), 'request')}")
+                self.reporter.note(f"the API server is busy: retrying {pluralize(len(throttled), 'request')}")
             await self.clock.sleep(pause_s)
             repeated = await self.api.send_requests([requests[index] for index in throttled])
             for index, response in zip(throttled, repeated, strict=True):
@@ -109,7 +109,7 @@ class LiveApi:
         return same | {item.key for item, response in pairs if changes_nothing(response, live[item.key])}
 
     async def shape_of(self, value: Mapping[str, Json]) -> Shape | None:
-        """Return None if the API server gives no schema for the object's kind."""
+        """Return None if the API server does not provide a schema for the object's kind."""
         for request in schema_requests(value["apiVersion"]):
             if request.path not in self._schemas:
                 (response,) = await self.send_batched([request])
@@ -119,7 +119,7 @@ class LiveApi:
         return None
 
     async def dry_run(self, item: RecoveryItem) -> ApiResponse:
-        """Have a replacement validated, even if the object has been written since it was read, as in a rollout."""
+        """Validate a replacement, even if the object has been written since it was read, as in a rollout."""
         for _ in range(_DRY_RUN_ATTEMPTS):
             (response,) = await self.send_batched([write_request(item, dry_run_namespace="")])
             if not is_write_conflict(response):
@@ -134,7 +134,7 @@ class LiveApi:
         """Find out with dry runs how much of a rejected replacement can be written.
 
         Whole parts are tried before their fields, because some fields are valid only together. Return None if a dry
-        run fails for another reason than its fields.
+        run fails for a reason other than its fields.
         """
         part = AcceptedPart(live.body, live, ())
         paths = differing_parts(live.body, item.value, ())
@@ -228,5 +228,5 @@ def require_conclusive_response(description: str, response: ApiResponse) -> None
     Status 403 is accepted, so that a user who may not read the object can still recover their own namespace.
     """
     if response.status in (0, 401, 429) or response.status >= 500:
-        message = f"cannot ask for {description}: {response.message}"
+        message = f"cannot query {description}: {response.message}"
         raise RefusedError(message, suggest_retry(), is_lasting=response.status == 401)

@@ -87,7 +87,7 @@ def build_queries(
     Raises UsageError if the snapshot has no such namespace, or no kind has that name.
     """
     if absent := sorted({*namespaces} - {"", *(namespace for _, namespace in store.counts)}):
-        raise UsageError(f"the snapshot has nothing in the namespace {absent[0]}")
+        raise UsageError(f"the snapshot does not have any objects in the namespace {absent[0]}")
     word, _, name = text.partition("/")
     seen = {resource for resource, _ in store.counts}
     queries = []
@@ -138,7 +138,9 @@ def decode_objects(stored: list[StoredObject], keys: EncryptionKeys, *, secrets:
     schema = read_schema()
     for entry in stored:
         if not entry.value:  # see `core.changes.reconstruction`
-            yield SnapshotObject(entry.key, {}, fault="its value is gone: only a backup from before the change has it")
+            yield SnapshotObject(
+                entry.key, {}, fault="its earlier value is unknown: use a backup from before the change"
+            )
             continue
         try:
             value, unknown = schema.decode(keys.decrypt(entry.value, entry.etcd_key))
@@ -153,7 +155,7 @@ def decode_objects(stored: list[StoredObject], keys: EncryptionKeys, *, secrets:
 
 
 def restore_schedulers(values: ObjectsByKey, store: ObjectStore, keys: EncryptionKeys) -> ObjectsByKey:
-    """Return the objects. Each pod that was parked gets its own scheduler again, if the snapshot shows it."""
+    """Return the objects, with each parked pod's original scheduler if the snapshot reveals it."""
     pods = {key: value for key, value in values.items() if was_parked(value)}
     if not pods:
         return values

@@ -1,6 +1,6 @@
 """The `recover` command: plan a recovery, confirm it, and write the objects through an API server.
 
-Unlike a restore, a recovery stops nothing.
+Unlike a restore, a recovery does not stop anything.
 """
 
 from __future__ import annotations
@@ -98,12 +98,12 @@ async def recover_objects(request: RecoverRequest, session: Session) -> Recovery
             outcome = await apply_recovery(live, result.plan)
             result = replace(result, outcome=await wait_for_pvcs(live, result.plan, outcome))
         options = {**result.options, "confirm": request.confirm}
-        # Only now, because the recovery may have created the workloads that use the claims.
+        # This comes after the writes, because the recovery may have created the workloads that use the PVCs.
         pvc_steps = await find_pvc_steps(live, result.plan, options)
         way = await find_unblock_steps(live, result.plan, result.outcome, result.deletions)
         result = replace(result, pvc_steps=pvc_steps, steps=list_steps(way, result.plan, selection, options))
     except asyncio.CancelledError as error:  # `resume` does not apply: `recover` stores no progress on the hosts
-        message = "interrupted; the objects created so far remain, and the same command continues the recovery"
+        message = "interrupted; the objects created so far remain, so run the same command again to continue"
         raise interruption_error(message) from error
     if request.dry_run:
         return result
@@ -136,9 +136,9 @@ async def export_manifests(request: RecoverRequest, session: Session) -> Export:
     for item in result.plan.items_to_write:
         key = item.key
         if item.action is RecoveryAction.RECONNECT and key.resource == VOLUMES:
-            session.warn(f"volume {key.name} is Released: delete `uid` in its `claimRef`, or run this without -o")
+            session.warn(f"PV {key.name} is Released: delete `uid` in its `claimRef`, or run this without -o")
         elif key.resource == "secrets" and item.action is RecoveryAction.CREATE and not request.show_secrets:
-            session.warn(f"Secret {key.full_name} left out: add --show-secrets")
+            session.warn(f"Secret {key.full_name} omitted: add --show-secrets")
         elif item.action is RecoveryAction.CREATE:
             manifests.append(dict(item.value))
         if item.pending_owners or (item.action is RecoveryAction.RECONNECT and key.resource != VOLUMES):
@@ -237,14 +237,14 @@ async def find_endangered(
 ) -> tuple[tuple[ObjectKey, ...], tuple[str, ...]]:
     """Return the objects that may be waiting for a recovered controller, whether they are selected or not.
 
-    Also return the custom resources that it may edit, but that cannot be listed, so that they may hide such objects.
+    Also return the custom resources that the controller may edit, but that cannot be listed to find such objects.
     """
     written = {item.key: item.value for item in plan.items_to_write if item.action is not RecoveryAction.RECONNECT}
     if not may_revive_controller(written):
         return (), ()
     editable, unlisted = await _editable_custom_objects(live, written)
     if unlisted:
-        warn(f"not checked whether a recovered controller would finish a deletion: cannot list {join_names(unlisted)}")
+        warn(f"cannot check whether a recovered controller would finish a deletion: cannot list {join_names(unlisted)}")
     waiting = {key for key, value in editable.items() if awaits_controller(value)}
     custom = tuple(resource for resource in unlisted if resource not in (*RBAC_RESOURCES, CRDS))
     return tuple(sorted(waiting | deletions.awaiting_controllers())), custom

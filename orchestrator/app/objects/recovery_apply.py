@@ -113,7 +113,7 @@ class _RecoveryWriter:
             if uid := live_uid(response):
                 self._new_uids[item.snapshot_uid] = uid
             if ignored := ignored_fields(item, response):
-                self._failed[item.key] = f"written, but the API server or a webhook has kept {ignored}"
+                self._failed[item.key] = f"written, but the API server or a webhook ignored the change to {ignored}"
             elif item.pending_owners or item.managed_fields:
                 self._incomplete[item.key] = item
             return None
@@ -128,7 +128,7 @@ class _RecoveryWriter:
     async def _repeat_on_fresh_reads(
         self, item: RecoveryItem, response: ApiResponse
     ) -> tuple[RecoveryItem, ApiResponse]:
-        """Repeat a revert for as long as it fails only because other fields of its object have moved."""
+        """Retry a revert while it fails only because other fields of its object have changed."""
         for _ in range(_REBASE_ATTEMPTS):
             if not is_write_conflict(response):
                 break
@@ -193,14 +193,14 @@ def recovery_error(
     if not keys:
         keys = [item.key for item in recovery.items if item.is_waiting]
         keys = list(dict.fromkeys([*keys, *recovery.missing_dependencies.values()]))
-        heading = "some objects still lack something that they depend on"
+        heading = "some objects still have missing dependencies"
     if not keys:
         return None
     message = f"{heading}: {join_names([kubectl_name(key) for key in keys])}"
     if has_steps:
         message += "; follow the steps above"
     elif outcome.failed and outcome.written:
-        # A refused write may succeed once the objects that were written are there. A conflict stays.
+        # A rejected write may succeed now that other objects exist. A retry does not resolve a conflict.
         next_step = next_step or suggest_retry()
     error_type = HaltedError if outcome.written else RefusedError
     return error_type(message, next_step)

@@ -1,4 +1,4 @@
-"""Look closer at what blocks a planned recovery, and work out the operator's steps past it."""
+"""Examine what blocks a planned recovery, and find the manual steps that unblock it."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ from orchestrator.kubernetes.registry import ObjectKey
 
 
 async def find_deletions(live: LiveApi, plan: RecoveryPlan) -> Deletions:
-    """Return the unfinished deletions of the plan's objects, and of their volumes and claims."""
+    """Return the unfinished deletions of the plan's objects, and of their PVs and PVCs."""
     planned = {item.key for item in plan.items}
     held = _being_deleted({key: got.body for key, got in plan.responses.items() if key in planned})
     wanted = {item.key for item in plan.items if item.action in (RecoveryAction.CREATE, RecoveryAction.CONFLICT)}
@@ -43,7 +43,7 @@ async def find_deletions(live: LiveApi, plan: RecoveryPlan) -> Deletions:
     pvcs = [reserved_pvc(value) for key, value in held.items() if key.resource == VOLUMES]
     held |= _being_deleted(await _read(live, list(filter(None, pvcs))))
     contents = await _find_contents(live, held)
-    # A namespace's deletion may have removed a claim whose volume is still there.
+    # A namespace's deletion may have removed a PVC whose PV still exists.
     doomed = {key: value for key, value in plan.stored.items() if ObjectKey(NAMESPACES, "", key.namespace) in held}
     doomed |= held
     for values in contents.values():
@@ -57,7 +57,7 @@ def _being_deleted(values: ObjectsByKey) -> dict[ObjectKey, Mapping[str, object]
 
 
 async def _read(live: LiveApi, keys: list[ObjectKey]) -> ObjectsByKey:
-    """Return the objects that may exist. One that cannot be read is empty."""
+    """Return the objects that may exist. An unreadable object is empty."""
     values = {}
     for key, response in (await live.get_core_objects(keys)).items():
         if response.status != 404:
@@ -133,7 +133,7 @@ async def _stop_pods(live: LiveApi, deletions: Deletions) -> UnblockSteps:
 def list_steps(
     way: UnblockSteps, plan: RecoveryPlan, request: RecoveryRequest, options: Mapping[str, Change]
 ) -> tuple[Instruction, ...]:
-    """Return a way out with its recoveries. ``options`` lead to the same snapshot and moment."""
+    """Return the manual steps with their `recover` commands. ``options`` select the same snapshot and moment."""
     if not way.before:
         return ()
     repeat = suggest_retry(dry_run=False)
@@ -143,7 +143,7 @@ def list_steps(
     edited = {key for key, target in targets.items() if not target.was_deleted}
     first = [key for key in way.removed if key in edited]
     if any(key.resource == PVCS for key in plan.stored):
-        # A volume comes back before its claim, whose recovery would otherwise take the disk for deleted.
+        # Recover a PV before its PVC. Otherwise the PVC's recovery would assume that the storage was deleted.
         first = [key for key in way.removed if key.resource == VOLUMES] + first
     recoveries = recover_only(dict.fromkeys(first), options, is_undo=plan.is_undo)
     return (*way.before, "then recover:", *recoveries, repeat, *way.after)

@@ -80,7 +80,7 @@ class DryRun:
         return partial
 
     async def _partial_replacement(self, item: RecoveryItem, response: ApiResponse) -> RecoveryItem | None:
-        """Return what becomes of a replacement that the dry run rejected only for some of its fields."""
+        """Plan a replacement again after the dry run rejected only some of its fields."""
         if item.action is not RecoveryAction.REPLACE or not rejects_fields(response):
             return None
         live = self.responses[item.key]
@@ -93,7 +93,9 @@ class DryRun:
     async def _record_rejection(self, item: RecoveryItem, response: ApiResponse) -> RecoveryItem:
         reason = await self.live.explain_rejection(item, response)
         if item.key.namespace in self.absent_namespaces:  # its own namespace may have other policies
-            remark = f"not checked: its namespace is gone, and `{_STAND_IN_NAMESPACE}` refuses it: {reason}"
+            remark = (
+                f"not checked: its namespace does not exist, and a dry run in `{_STAND_IN_NAMESPACE}` failed: {reason}"
+            )
             return item.with_remark(remark)
         self.rejections[item.key] = reason
         return item

@@ -94,7 +94,7 @@ async def plan_recovery(live: LiveApi, source: RecoverySource, request: Recovery
     kube_system = (await source.read_supporting([_KUBE_SYSTEM])).get(_KUBE_SYSTEM, {"metadata": {}})
     (response,) = await live.send_batched([get_object_request(_KUBE_SYSTEM, "v1")])
     cluster_check = check_same_cluster(kube_system["metadata"].get("uid", ""), response, request.overrides)
-    live.reporter.note(f"asking the API server about {pluralize(len(selection.values), 'object')}")
+    live.reporter.note(f"querying the API server for {pluralize(len(selection.values), 'object')}")
     recovery = await _RecoveryPlanner(live, source, request).plan(selection)
     return replace(recovery, cluster_check=cluster_check, is_undo=request.undo is not None)
 
@@ -165,7 +165,7 @@ class _RecoveryPlanner:
         )
 
     async def _skip_reasons(self, values: ObjectsByKey) -> dict[ObjectKey, RecoveryAction]:
-        """Return the objects to skip. An undo does not wait for what the cluster would already have created again."""
+        """Return the objects to skip. An undo does not skip objects that the cluster should have recreated by now."""
         skips = objects_to_skip(values, self.live_owners)
         if self.request.undo is None:
             return skips
@@ -176,7 +176,7 @@ class _RecoveryPlanner:
         return {key: action for key, action in skips.items() if key not in still_gone}
 
     async def _plan_unreadable(self, selection: Selection) -> list[RecoveryItem]:
-        """Skip each deleted object of an undo that is derived from one that is in the cluster, or comes back."""
+        """In an undo, skip each deleted object that is derived from a live or recovered object."""
         deleted = {key for key, target in self._targets.items() if target.was_deleted}
         presumed = {item.key: presumed_source(item.key) for item in selection.unreadable if item.key in deleted}
         sources = {key: source for key, source in presumed.items() if source}
@@ -190,13 +190,13 @@ class _RecoveryPlanner:
         ]
 
     def _parents(self, chosen: ObjectsByKey, parent_objects: ObjectsByKey) -> tuple[set[ObjectKey], set[ObjectKey]]:
-        """Return the namespaces and CRDs to plan first, and those of them that are asked for and not just needed."""
+        """Return the namespaces and CRDs to plan first, and those of them that are requested and not just needed."""
         request = self.request
         if request.undo is None:
             selects_everything = not (request.resources or request.labels)
             requested = {ObjectKey(NAMESPACES, "", name) for name in request.namespaces if selects_everything}
             return {*prerequisite_keys(chosen), *requested} - chosen.keys(), requested
-        # An object that the action only changed is a conflict if it is gone, so its namespace stays gone too.
+        # If the action only changed an object and it was deleted later, that is a conflict: skip its namespace.
         deleted = {key for key in chosen if request.undo[key].was_deleted}
         if request.replaces:
             deleted = set(chosen)
@@ -303,7 +303,7 @@ class _RecoveryPlanner:
         return [with_live_pvc(item, live[pvc]) if pvc else item for item, pvc in pairs]
 
     async def _rebindings(self, items: Sequence[RecoveryItem]) -> list[RecoveryItem]:
-        """Return the repairs of broken bindings whose volume is not written anyway."""
+        """Return repairs for broken bindings, unless the plan already writes their PV."""
         left_alone = (RecoveryAction.SAME, RecoveryAction.DIFFERS)
         volumes = [item for item in items if item.key.resource == VOLUMES]
         excluded = {item.key for item in volumes if item.action not in left_alone}
@@ -395,8 +395,10 @@ def _with_named_remark(item: RecoveryItem, skip_reasons: Mapping[ObjectKey, Reco
 
 def _mark_missing_dependency(item: RecoveryItem, dependency: ObjectKey) -> RecoveryItem:
     if dependency.resource == VOLUMES:
-        reason = f"its volume {dependency.name} is gone; for an empty one, delete the claim and add --empty-volumes"
+        reason = f"its PV {dependency.name} was deleted; for an empty PV, delete the PVC and add --empty-volumes"
         return replace(item.with_remark(reason), is_waiting=True)
     return RecoveryItem(
-        item.key, RecoveryAction.CONFLICT, f"its account is gone: recover serviceaccounts/{dependency.name} with it"
+        item.key,
+        RecoveryAction.CONFLICT,
+        f"its ServiceAccount was deleted: recover serviceaccounts/{dependency.name} with it",
     )

@@ -1,4 +1,4 @@
-"""See to the claims after a recovery: wait until they are bound, and work out the steps for the displaced ones."""
+"""After a recovery, wait until the PVCs are Bound, and find the manual steps for displaced PVCs."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from orchestrator.errors import Change
 
 
 async def wait_for_pvcs(live: LiveApi, recovery: RecoveryPlan, outcome: RecoveryOutcome) -> RecoveryOutcome:
-    """Return the outcome, in which an object has failed if its claim did not become Bound."""
+    """Return the outcome, in which an object has failed if its PVC did not become Bound."""
     pvcs = {}
     for item in recovery.items_to_write:
         pvc = pvc_to_bind(item)
@@ -34,7 +34,7 @@ async def wait_for_pvcs(live: LiveApi, recovery: RecoveryPlan, outcome: Recovery
             break
         await live.clock.sleep(DEPENDENCY_POLL_S)
     failed = {
-        key: f"written, but claim {pvcs[key].full_name} is {phase}, not Bound; its events say why"
+        key: f"written, but PVC {pvcs[key].full_name} is {phase}, not Bound; check its events"
         for key, phase in unbound.items()
     }
     bound = tuple(sorted({pvc for key, pvc in pvcs.items() if key not in unbound}))

@@ -1,4 +1,4 @@
-"""Run an undo's merges. A schema has megabytes, so it is fetched only if a merge without it has a conflict."""
+"""Run an undo's merges. A schema is several megabytes, so it is fetched only if a merge without it conflicts."""
 
 from __future__ import annotations
 
@@ -20,13 +20,16 @@ async def plan_edited(live: LiveApi, edited: EditedObject, *, overwrites: bool) 
         item = plan_revert(edited, shape) if shape else item
     if not overwrites:
         item = guard_conflict(item, edited.target)
-    return item if shape else item.with_remark("not merged by field: the API server gave no schema")
+    return item if shape else item.with_remark("not merged by field: the API server did not return a schema")
 
 
 async def plan_without_mixture(
     live: LiveApi, edited: EditedObject, rejected: RecoveryItem, *, overwrites: bool
 ) -> RecoveryItem:
-    """Make a rejected merge a conflict in the smallest value that the API server accepts if it is reverted whole."""
+    """Turn a rejected merge into a conflict.
+
+    The conflict covers the smallest value whose complete revert the API server accepts.
+    """
     assert rejected.reversal is not None
     shape = await live.shape_of(edited.live) or Shape()
     for path in rejected.reversal.mixtures:

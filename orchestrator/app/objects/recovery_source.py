@@ -23,7 +23,7 @@ SUPPORTING_DIRECTORIES = tuple(
     b"apiextensions.k8s.io/customresourcedefinitions/" if resource == CRDS else f"{resource}/".encode()
     for resource in _SUPPORTING_RESOURCES
 )
-"""Where etcd has their keys, below the prefix."""
+"""The directories of these resources in etcd, below the prefix."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,9 +35,9 @@ class RecoveryRequest:
         labels: A label selector.
         replaces: Whether a live object is replaced if it differs from the object in the snapshot.
         empty_volumes: Whether a PersistentVolumeClaim may get a new, empty volume if its old volume is gone.
-        keeps_immutable: Whether a replacement may leave out the fields that the API server does not let change.
+        keeps_immutable: Whether a replacement may skip immutable fields.
         overrides: The names of the checks to override.
-        undo: For `--undo`, the objects to return. ``resources`` and ``namespaces`` have already narrowed them.
+        undo: For `--undo`, the objects to revert. ``resources`` and ``namespaces`` have already narrowed them.
     """
 
     resources: tuple[str, ...] = ()
@@ -118,7 +118,7 @@ class RecoverySource:
             directories = {ObjectQuery(key.resource, key.namespace) for key in request.undo}
             found = [entry for entry in self.store.find(*directories) if entry.key in request.undo]
             found.sort(key=lambda entry: entry.key)
-            # A changed object counts as named: nothing but this recovery would change it back.
+            # A changed object counts as named: only this recovery would revert it.
             names = {word.partition("/")[2] for word in request.resources}
             queries = [ObjectQuery(*key) for key in request.undo if key.name in names]
             queries += [ObjectQuery(*key) for key, target in request.undo.items() if not target.was_deleted]

@@ -16,7 +16,7 @@ def find_unresponsive(live: LiveApi, rejected: Iterable[ObjectKey]) -> list[Requ
 
 
 async def find_deadlocked(live: LiveApi, plan: RecoveryPlan, rejected: Iterable[ObjectKey]) -> list[RequiredWebhook]:
-    """Return the webhooks that reject what they need to come back, so that no wait can help."""
+    """Return the webhooks that block the recovery of their own backends, so that waiting cannot help."""
     blocked = {key for key in rejected if live.failed_webhooks.get(key)}
     webhooks = find_unresponsive(live, blocked)
     services = await live.get_core_objects(webhook.service for webhook in webhooks if webhook.service)

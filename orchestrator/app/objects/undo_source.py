@@ -33,7 +33,7 @@ class ActionRequest(LogRequest):
 async def load_undo(
     request: ActionRequest, names: Sequence[str], namespaces: Sequence[str], keys: KeySource, session: Session
 ) -> tuple[ReadableSnapshot, Undo, dict[ObjectKey, str]]:
-    """Return a snapshot from before an action, its objects of those names, and the origins of unproven values."""
+    """Return a snapshot from before an action, the selected objects, and the origins of unverified values."""
     # Take the snapshot first: the next compaction may discard the values.
     present = await take_present(session) if session.has_inventory or not request.wal_directories else None
     revisions = request.revisions
@@ -45,7 +45,7 @@ async def load_undo(
         undo = await _plan(log, revisions, filters)
     is_narrowed = bool(names or namespaces)
     if is_narrowed and not (undo.targets or undo.created):
-        raise UsageError(f"revisions {revisions} changed no such object")
+        raise UsageError(f"revisions {revisions} did not change any matching object")
     # The plan also reads what the objects need, such as their namespaces, CRDs and volumes.
     revision = revisions.first - 1
     values = await log.values_at(revision)
@@ -59,7 +59,7 @@ async def load_undo(
 def check_unverified(
     origins: Mapping[ObjectKey, str], plan: RecoveryPlan, overrides: Sequence[str], session: Session, *, dry_run: bool
 ) -> None:
-    """Raise RefusedError if the plan relies on unproven values that the operator has not accepted."""
+    """Raise RefusedError if the plan relies on unverified values that the operator has not accepted."""
     used = [item.key for item in plan.items if item.action not in _SKIPPED]
     doubts = describe_unverified({key: origins[key] for key in used if key in origins})
     if doubts and not dry_run and UNVERIFIED_OVERRIDE not in overrides:

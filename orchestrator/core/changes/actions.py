@@ -15,11 +15,11 @@ from orchestrator.kubernetes.registry import ObjectKey
 _DELETIONS = "(deletions)"
 _HELM = "helm"
 _PAUSE_S = 1.0
-"""A burst ends if its author has certainly written nothing for longer than this."""
+"""A burst ends after its author has certainly been idle for longer than this."""
 _PAUSE_REVISIONS = 20
 """The same, for a WAL without times."""
 _MIN_SWEEP = 3
-"""So many writes of one kind in a row are taken for one command, such as `kubectl delete --all`."""
+"""This many consecutive writes of one kind count as one command, such as `kubectl delete --all`."""
 _FOLLOW_S = 300.0
 """For this long, the controllers' writes to an action's objects and their dependents are counted for the action."""
 HELM_WAIT_S = 900.0
@@ -28,13 +28,13 @@ HELM_WAIT_S = 900.0
 
 @dataclass(slots=True, eq=False)
 class Action:
-    """What one person or tool did at one go.
+    """What one person or tool did in one burst of writes.
 
     Attributes:
         edits: The author's own writes. There are none if the action only holds ``named_followers``.
         consequences: The deletions of what was in a deleted namespace, of a deleted kind, or owned by a deleted object.
         named_followers: The controllers' writes of the kinds that the operator has named.
-        followed: The number of all writes by controllers, including those two.
+        followed: The number of all writes by controllers, including ``consequences`` and ``named_followers``.
         helm_record: For a Helm command, its first write of the release's record.
     """
 
@@ -51,12 +51,12 @@ class Action:
 
     @property
     def is_unclassified(self) -> bool:
-        """Whether nothing tells if a person or a controller did this, or a part of it."""
+        """Whether it is unknown if a person or a controller did this, or a part of it."""
         return self.helm_record is None and any(edit.origin is AuthorKind.UNCLASSIFIED for edit in self.edits)
 
     @property
     def span(self) -> tuple[Edit, Edit]:
-        """The first and the last write, not counting those that followed."""
+        """The first and the last write, not counting the controllers' follow-up writes."""
         edits = self.edits or self.named_followers
         return edits[0], edits[-1]
 
@@ -101,7 +101,7 @@ class ActionFinder:
     """Call ``add`` with the edits in the order of their revisions.
 
     Attributes:
-        first: Earlier revisions only explain later ones.
+        first: The first revision to report. Earlier revisions are read only as context.
         unattributed: The number of writes by controllers that belong to no action.
     """
 
@@ -134,7 +134,7 @@ class ActionFinder:
             if edit.key.resource not in ROUTINE_RESOURCES:
                 action.consequences.append(edit)
         elif begins_deletion and edit.deletes_lasting_dependent and self._deleted_uids.keys().isdisjoint(edit.owners):
-            edit.origin = AuthorKind.UNCLASSIFIED  # its owners live, so this is not the garbage collector
+            edit.origin = AuthorKind.UNCLASSIFIED  # its owners exist, so this is not the garbage collector
             action = self._join_burst(edit)
         elif edit.is_by_controller:
             self._follow(self._cause_of_write(edit), edit)
@@ -187,7 +187,7 @@ class ActionFinder:
         action = self._transaction_action(edit) or self._helm_action(edit) or self._replacing_action(edit)
         if action is None:
             action = self._author_action(edit) or self._resume_sweep(edit)
-        if self._interrupted:  # whoever writes a command's objects again has waited for its end
+        if self._interrupted:  # a second write to a command's objects means that the command has finished
             self._interrupted = {name: burst for name, burst in self._interrupted.items() if edit.key not in burst.keys}
         if action is None:
             action = self._begin_action(edit)
@@ -213,7 +213,7 @@ class ActionFinder:
         return action
 
     def _resume_sweep(self, edit: Edit) -> Action | None:
-        """Return the burst that a colleague's command only seemed to end."""
+        """Return the burst to continue, if another person's command only interrupted it."""
         name = _burst_name(edit)
         burst = self._interrupted.pop(name, None)
         if burst is None or burst.edits[0].revision < self.first or not _continues_sweep(edit, burst):
@@ -222,7 +222,7 @@ class ActionFinder:
         return burst
 
     def _transaction_action(self, edit: Edit) -> Action | None:
-        """Keep the writes of one etcd transaction together: an undo names revisions, and so cannot part them."""
+        """Keep the writes of one etcd transaction together: an undo selects revisions, so it cannot split them."""
         action = self._last_joined
         is_known = edit.revision > 0 and edit.write.is_exact
         if action is None or not is_known:
@@ -302,7 +302,7 @@ def _is_typed(author: str) -> bool:
 
 
 def _ends(edit: Edit, name: str, burst: Action) -> bool:
-    """Return whether the action that the edit begins ends a burst. A person's commands run one after the other."""
+    """Return whether the edit's new action ends a burst. One person's commands do not overlap."""
     if name not in ("", _DELETIONS) and not _is_typed(name):
         return False
     if edit.author.name:
@@ -351,14 +351,14 @@ def _is_within(action: Action, edit: Edit, seconds: float) -> bool:
     _, last = action.span
     if edit.write.time_s is None:
         return edit.revision - last.revision <= _PAUSE_REVISIONS * seconds / _PAUSE_S
-    latest_s = last.author.time_s + 1 if last.author.time_s else last.write.until_s  # its time is cut to seconds
+    latest_s = last.author.time_s + 1 if last.author.time_s else last.write.until_s  # its time is in whole seconds
     return latest_s is None or (edit.author.time_s or edit.write.time_s) - latest_s <= seconds
 
 
 def listed_edits(action: Action, wanted: ChangeFilter) -> list[Edit]:
     """Return the edits of an action that the filter selects. If there are none, the action is not shown."""
     edits = [edit for edit in action.edits if wanted.selects(edit.key, edit.verb)] + action.named_followers
-    if not edits and not wanted.resources:  # the deletion of a CRD may have emptied the namespace that is asked for
+    if not edits and not wanted.resources:  # the deletion of a CRD may have emptied the requested namespace
         edits = [edit for edit in action.consequences if wanted.selects(edit.key, edit.verb)]
     if not any(wanted.is_recent(edit.write.time_s) for edit in edits):
         return []

@@ -54,7 +54,7 @@ class ObjectChange:
 
 @dataclass(frozen=True, slots=True)
 class ChangeFilter:
-    """The changes that the operator asks for. Empty fields select everything except leases and events."""
+    """The changes that the operator selects. Empty fields select everything except leases and events."""
 
     resources: Collection[str] = ()
     name: str = ""

@@ -1,11 +1,11 @@
 """Find the values that objects had before their first write in the WAL, in backups and in the members' history.
 
-A request names the revision that it replaces, so a snapshot's value of that revision is *proven* to be the last one.
+A request specifies the revision that it replaces, so a snapshot's value of that revision is *verified* as the latest.
 If the snapshot is older than that revision, the object was written in between, though often only its status.
 An update can show that, by its generation and its field managers. A deletion cannot.
 
-A restore begins another history, which uses the same revisions for other writes. So that a snapshot reaches the WAL's
-first revision proves something only if the two do not contradict each other.
+A restore starts a new history, which reuses revisions for other writes. So a snapshot that reaches the WAL's first
+revision verifies a value only if the snapshot and the WAL do not contradict each other.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ _HISTORY_S = 900.0
 
 
 class UnverifiedValue(NamedTuple):
-    """``origin`` names the backup and its date. ``write`` is the first one of the key in the WAL."""
+    """``origin`` describes the backup and its date. ``write`` is the key's first write in the WAL."""
 
     version: KeyVersion
     origin: str
@@ -44,7 +44,7 @@ class UnverifiedValue(NamedTuple):
 
 @dataclass(slots=True)
 class EarlierValues:
-    """The values by etcd key. ``wal_start`` is the revision from which on the WAL has every write."""
+    """The values by etcd key. The WAL has every write since the revision ``wal_start``."""
 
     log: InferredLog
     wal_start: int
@@ -52,7 +52,7 @@ class EarlierValues:
     unverified: dict[bytes, UnverifiedValue] = field(default_factory=dict)
 
     def add(self, snapshot: ParsedSnapshot, origin: str) -> bool:
-        """Take the values that a snapshot has. Return False if it is of another history than the WAL."""
+        """Add a snapshot's values. Return False if the snapshot and the WAL have different histories."""
         writes = {write.key: write for write in first_replacements(self.log) if write.key not in self.verified}
         if not writes:
             return True
@@ -91,7 +91,7 @@ class EarlierValues:
         return deleted | self.verified
 
     def complete(self, edits: Iterable[Edit], reader: ObjectReader) -> Iterator[Edit]:
-        """Give attributed updates their unproven values, unless those are of an earlier object with the same name."""
+        """Add unverified earlier values to attributed updates, except those of a previous object with the same name."""
         for edit in edits:
             if edit.old is None and edit.is_substantial and edit.write.key in self.unverified:
                 unverified = self.unverified[edit.write.key]
@@ -126,9 +126,9 @@ def _is_dated_like_wal(snapshot: ParsedSnapshot, log: InferredLog) -> bool:
 
 
 def _is_only_edit_since(edit: Edit, reader: ObjectReader) -> bool:
-    """Return whether an update made all of its difference from the backup's value, except in the status.
+    """Return whether an update explains every difference from the backup's value, except in the status.
 
-    The generation counts the changes of the spec. Nothing counts those of the metadata, which must be the same.
+    The generation counts the changes of the spec. Metadata has no such counter, so it must be unchanged.
     """
     old = reader.read(edit.old, edit.write.key)
     new = reader.read(edit.write.value, edit.write.key)

@@ -54,7 +54,7 @@ class ObjectReader:
 
 @dataclass(slots=True)  # a frozen one takes five times as long to create
 class Edit:
-    """One write of one object. A deletion that takes several writes is its first; the others are by controllers.
+    """One write of one object. If a deletion takes several writes, all but the first count as the controllers'.
 
     Attributes:
         old: The stored value that the write replaced; None for a creation, and if no source has it.
@@ -63,7 +63,7 @@ class Edit:
         owners: The UIDs of the object's owners.
         release: The namespace and the name of the Helm release that the object belongs to.
         release_status: If the object is Helm's record of that release, its status.
-        read_chart: For the record of a Helm command at work, returns the objects that it names. Few need this.
+        read_chart: For the record of a running Helm command, returns the objects that it lists. Rarely needed.
         is_hook: Whether the object is a Helm hook. A hook does not name its release.
     """
 
@@ -96,7 +96,7 @@ class Edit:
 
     @property
     def may_delete_handmade_object(self) -> bool:
-        """Whether only its kind suggests that the deleted object was a controller's."""
+        """Whether the deleted object may have been created manually, although controllers usually manage its kind."""
         return self.verb.is_deletion and self.lacks_old and self.key.resource in USUALLY_DERIVED
 
     @property
@@ -179,7 +179,7 @@ def _read_chart(key: ObjectKey, write: LoggedWrite, reader: ObjectReader) -> tup
 
 
 def _is_new(value: Object | None, write: LoggedWrite) -> bool:
-    """Return whether a write that names no earlier revision stores an object that was created just then."""
+    """Return whether a write that does not specify an earlier revision stores a newly created object."""
     if write.expected or value is None:
         return False
     return time_within(value["metadata"].get("creationTimestamp"), (write.time_s, write.until_s)) is not None

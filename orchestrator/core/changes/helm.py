@@ -21,7 +21,7 @@ VERB_BY_STATUS = {
     "pending-rollback": "rollback",
     "uninstalling": "uninstall",
 }
-"""The status that a release's record has while each command is at work."""
+"""The status that a release's record has while each command is running."""
 _RECORD_NAME = re.compile(r"sh\.helm\.release\.v1\.(.+)\.v[0-9]+")
 _METADATA = re.compile(r"^metadata:.*(?:\n(?:[ #].*)?$)*", re.MULTILINE)
 _KIND = re.compile(r"""^kind: *["']?(\w+)""", re.MULTILINE)
@@ -34,7 +34,7 @@ class ChartObject(NamedTuple):
     name: str
 
     def matches(self, key: ObjectKey) -> bool:
-        stem = self.kind.lower().removesuffix("y")  # of the plural
+        stem = self.kind.lower().removesuffix("y")  # the stem of the plural
         return key.name == self.name and key.namespace in ("", self.namespace) and key.resource.startswith(stem)
 
 
@@ -45,7 +45,7 @@ def recorded_release(key: ObjectKey) -> str | None:
 
 
 def chart_objects(key: ObjectKey, record: Mapping[str, Any]) -> tuple[ChartObject, ...]:
-    """Return the objects and hooks that a record names; none if it cannot be read."""
+    """Return the objects and hooks that a record lists, or nothing if it cannot be read."""
     try:
         text = record["data"]["release"]
         packed = b64decode(b64decode(text) if key.resource == "secrets" else text)

@@ -43,7 +43,7 @@ from orchestrator.kubernetes.fields import ENCRYPTED_PREFIX
 _MAX_REVISION = 1 << 62
 """No real cluster reaches this revision. Counting upwards from a lower one cannot overflow 64 bits."""
 _FAILED, _ASSUMED, _SUCCEEDED = range(3)
-"""The outcomes of a step: whether it created a revision. An assumed one counts as a success that nothing confirms."""
+"""The outcomes of a step: whether it created a revision. An assumed outcome is an unconfirmed success."""
 _WANTED_WRITE = struct.Struct("<Q?qIi")
 """Precedes a key and its value in the scratch file: step, is_creation, expected, and their lengths (-1: deleted)."""
 
@@ -97,7 +97,7 @@ class WriteInference:
         index: The Raft index of the last entry that was fed. Start with the index just before the first entry to read.
         voter_count: The number of the cluster's members, if it is known.
         allows_gaps: Whether to continue after a gap, instead of raising ``ForeignWalError``.
-        keeps_keys: Whether the gaps are entries that were left out because they write no wanted key.
+        keeps_keys: Whether the gaps are entries that were left out because they do not write a wanted key.
     """
 
     scratch: ScratchFile
@@ -244,7 +244,7 @@ class WriteInference:
             return _FAILED
         if last.expected:
             self._outcomes[last.step] = _FAILED  # the key still has a revision from before that write
-        else:  # the creation met an older object, unless this is a stale request for an earlier object of that name
+        else:  # the creation found an older object, unless this is a stale request for an earlier object of that name
             self._doubtful_steps.add(last.step)
         return _ASSUMED
 
@@ -258,7 +258,7 @@ class WriteInference:
             return [write] if may_exist else []
         existing = (key for key, last in self._last_writes.items() if last.exists)
         keys = [key for key in existing if key >= write.key]
-        if write.range_end != b"\0":  # which stands for no end
+        if write.range_end != b"\0":  # this value means an unbounded range
             keys = [key for key in keys if key < write.range_end]
         return [DeleteRange(key) for key in sorted(keys)] or [DeleteRange(write.key)]
 

@@ -24,9 +24,9 @@ class Neighbour(NamedTuple):
     """An adjacent action on the same ``subject``.
 
     Attributes:
-        is_needed: Whether the undo alone would end within one command.
+        is_needed: Whether the undo would revert only part of a command without this action.
         between: The other objects that people have written in the ``joint`` range.
-        created: The objects whose creation the ``joint`` range adds. Its undo has no state to return them to.
+        created: The objects whose creation the ``joint`` range adds. Its undo has no earlier state to revert them to.
     """
 
     revisions: RevisionRange
@@ -38,7 +38,7 @@ class Neighbour(NamedTuple):
 
 
 def context_start(log: InferredLog, revisions: RevisionRange) -> int:
-    """Return the revision from which on an undo needs the edits, to see the action before its own."""
+    """Return the first revision that an undo must read to see the preceding action."""
     time_s = log.clock.time_at(revisions.first)
     if time_s is None:
         return revisions.first - _NEAR_REVISIONS

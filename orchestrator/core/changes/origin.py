@@ -2,7 +2,7 @@
 
 A field manager is only a name that a client chooses, and some writes have none. So a write is a controller's only if
 Kubernetes made it, or if the object shows that. It is a person's if a well-known tool made it. The rest is listed as
-unclassified. The answer depends on that one write alone, so it is the same in every part of the WAL that is read.
+unclassified. The result depends on that one write alone, so it is the same in every part of the WAL that is read.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ _MAINTAINED_BY_CONTROLLERS = frozenset(
 )
 """Resources whose objects a controller creates and deletes, unless their field managers show otherwise."""
 DISPOSABLE = _MAINTAINED_BY_CONTROLLERS | ROUTINE_RESOURCES | {"jobs", "pods", "resourceclaims"}
-"""Resources whose objects their owner deletes in the normal course of things."""
+"""Resources whose objects their owner deletes routinely."""
 _AUTOMATIC_TAINTS = ("node.kubernetes.io/", "node.cloudprovider.kubernetes.io/")
 _MANUAL_TAINT = "node.kubernetes.io/out-of-service"
 _AUTOMATIC_API_SERVICE = "kube-aggregator.kubernetes.io/automanaged"
@@ -43,7 +43,7 @@ _DISK_FIELDS = (
     "metadata.finalizers",
     "metadata.annotations.volume.",
 )
-"""The fields of a volume in which a storage driver records what it has done to the disk."""
+"""The fields of a PV in which a storage driver records what it has done to the storage."""
 
 
 class AuthorKind(Enum):
@@ -68,7 +68,7 @@ def find_origin(key: ObjectKey, verb: ChangeVerb, author: Author, before: Object
 
 
 def _is_owners_update(key: ObjectKey, author: Author, before: Object | None, after: Object) -> bool:
-    # A write of the status changes more than that if the API server prunes fields, which no controller has asked for.
+    # A status update also changes other fields if the API server prunes them. The controller did not request that.
     if has_set_owner(author.name, after) and not author.wrote_status:
         return True
     if key.resource not in DISPOSABLE:
@@ -89,7 +89,7 @@ def _is_upkeep(key: ObjectKey, verb: ChangeVerb, author: Author, before: Object 
 
 
 def _is_by_storage_driver(verb: ChangeVerb, author: Author, before: Object | None, volume: Object) -> bool:
-    """Undoing such a write would not change the disk, but only make the volume describe it wrongly."""
+    """Undoing such a write would not change the storage, but only make the PV describe it wrongly."""
     if author.name in _CSI_SIDECARS:
         return True
     is_provisioned = _PROVISIONED_BY in metadata_texts(volume, "annotations")
@@ -110,11 +110,11 @@ def _is_automatic(key: ObjectKey, verb: ChangeVerb, value: Object) -> bool:
         return presumed_source(key) is not None
     if key.resource in _MAINTAINED_BY_CONTROLLERS:
         return all(map(is_control_plane, managers_of(value)))
-    if key.resource == "persistentvolumes" and verb.is_deletion:  # its provisioner has deleted the disk
+    if key.resource == "persistentvolumes" and verb.is_deletion:  # its provisioner has deleted the storage
         spec = value.get("spec") or {}
         status = value.get("status") or {}
         return spec.get("persistentVolumeReclaimPolicy") == "Delete" and status.get("phase") == "Released"
-    # The controller manager creates an account in each namespace, and one for each of its controllers.
+    # The controller manager creates a ServiceAccount in each namespace, and one for each of its controllers.
     is_own_account = key.resource == "serviceaccounts" and (key.name == "default" or key.namespace == "kube-system")
     return is_own_account and verb is ChangeVerb.CREATED and not managers_of(value)
 

@@ -1,7 +1,7 @@
 """Find the actions that may be the rest of the command that is undone.
 
 The WAL does not say where a command ends. `kubectl apply --prune` looks exactly like an apply that is followed by a
-deliberate deletion. So an action with the same cause is not undone unasked, but the undo ends with its command.
+deliberate deletion. So an action with the same cause is not undone automatically: the result suggests its undo.
 """
 
 from __future__ import annotations
@@ -20,15 +20,15 @@ from orchestrator.core.objects.compare import has_same_content
 from orchestrator.kubernetes.registry import ObjectKey
 
 _MOMENT_S = 10.0
-"""A command may write nothing for this long: it skips unchanged objects, or lists what it has to prune."""
+"""A command may pause for this long: it skips unchanged objects, or lists what it has to prune."""
 _MAX_PARTS = 5
-"""On each side. A busy tool never stops, and the undo of a part names the next ones."""
+"""The maximum on each side of the range. A busy tool never stops, and undoing a part lists the next parts."""
 
 Writes = Sequence[Edit]
 
 
 class OtherPart(NamedTuple):
-    """``keys`` has the objects that are not back yet."""
+    """``keys`` has the objects that have not been reverted yet."""
 
     revisions: RevisionRange
     is_deletion: bool
@@ -90,7 +90,7 @@ def _have_same_cause(one: Writes, other: Writes, reader: ObjectReader) -> bool:
 
 
 def _causes(writes: Writes) -> set[Hashable]:
-    """Return the authors. A write that only removes something has none, and is known by what it does."""
+    """Return the authors. A write that only removes something has no author, so its effect identifies it."""
     causes: set[Hashable] = set()
     for edit in writes:
         if edit.verb.is_deletion:
@@ -122,7 +122,7 @@ def _only_deletes(writes: Writes) -> bool:
 
 
 def _needs_no_undo(edit: Edit, latest: Edit, reader: ObjectReader) -> bool:
-    if edit.verb is ChangeVerb.CREATED:  # it has taken nothing away
+    if edit.verb is ChangeVerb.CREATED:  # a creation does not remove anything
         return True
     if edit.verb.is_deletion:
         return not latest.verb.is_deletion

@@ -1,7 +1,7 @@
 """Find the fields that custom objects have lost to a change of their CRD.
 
-A field that the schema no longer has stays in etcd until the object is next written, by whomever. So the loss is in a
-later action than its cause, and that action can be undone only after the CRD is back.
+A field that the schema no longer has stays in etcd until the object is next written, by anyone. So the loss is in a
+later action than its cause, and that action can be undone only after the CRD is reverted.
 Source: Kubernetes documentation, "Extend the Kubernetes API with CustomResourceDefinitions", "Field pruning".
 """
 
@@ -20,7 +20,7 @@ from orchestrator.kubernetes.registry import ObjectKey
 
 
 class Loss(NamedTuple):
-    """Fields that objects of one resource lack, and the revisions whose undo is needed to get them back."""
+    """Fields that objects of one resource lack, and the revisions whose undo is needed to restore them."""
 
     revisions: RevisionRange
     keys: tuple[ObjectKey, ...]
@@ -61,7 +61,7 @@ def find_pruning(
         elif edit.key.name in resources:
             change = _SchemaChange(edit, latest[edit.key], latest, reader)
             if loss := change.find_loss(own, RevisionRange(edit.revision, edit.revision)):
-                pruning.causes = [loss]  # of several changes, the last one that still had the fields before it
+                pruning.causes = [loss]  # if there are several changes, use the last that removed the fields
     return pruning
 
 
@@ -98,7 +98,7 @@ class _SchemaChange:
         return still_exists and edit.verb is ChangeVerb.UPDATED and self._old != self._new
 
     def _lost_paths(self, edit: Edit) -> set[str]:
-        """Return the fields that only the old schema has, that the write dropped, and that are not back."""
+        """Return the fields that only the old schema has, that the write dropped, and that are still missing."""
         old = self._reader.read(edit.old, edit.write.key)
         paths = _pruned_paths(old, self._new) - _pruned_paths(old, self._old)
         for write in (edit.write, self._latest[edit.key].write):

@@ -69,7 +69,7 @@ def find_moment(past: Past, point: Point) -> Moment:
         case BeforeDeletion():
             revision, subject = _before_deletion(past, point)
     if not first <= revision <= last:
-        limit = "ends with the present" if revision > last else "begins with the WAL; a backup may reach further back"
+        limit = "ends at the present" if revision > last else "begins with the WAL; a backup may reach further back"
         raise outside_window_error(f"revision {revision}", limit, min(max(revision, first), last))
     if log and log.last_revision < revision < compacted:
         limit = f"lacks the revisions from the end of this WAL to {compacted}"
@@ -117,7 +117,7 @@ def _before_deletion(past: Past, point: BeforeDeletion) -> Moment:
         deletions.add(parse_key(prefix, key), value and past.decrypt(value, key), revision)
     if (subject := deletions.find_key(point)) is None:
         raise RefusedError(
-            f"no deletion matches {point} in the members' history; name another point with --at, or a backup with "
+            f"no deletion matches {point} in the members' history; specify another point with --at, or a backup with "
             "--snapshot",
             suggest_command("changes", deleted=True),
         )
@@ -125,7 +125,7 @@ def _before_deletion(past: Past, point: BeforeDeletion) -> Moment:
 
 
 def values_at_moments(past: Past, moments: Sequence[Moment]) -> dict[bytes, Value]:
-    """Return each moment's subject as it was then, and every other object as it was at the earliest that has it."""
+    """Return each moment's subject as it was then, and every other object from the earliest moment that has it."""
     states = {moment: values_at(past, moment.revision) for moment in moments}
     values: dict[bytes, Value] = {}
     for moment in sorted(states, key=lambda moment: moment.revision, reverse=True):
@@ -142,7 +142,7 @@ def values_at_moments(past: Past, moments: Sequence[Moment]) -> dict[bytes, Valu
 
 
 def values_at(past: Past, revision: int) -> dict[bytes, Value]:
-    """Return the objects as they were at a revision. If the snapshot is older, the WAL's writes are put on top."""
+    """Return the objects as they were at a revision. If the snapshot is older, the WAL's writes are applied to it."""
     snapshot = past.snapshot
     compacted = past.snapshot.facts.compacted_revision
     keys = keyspace.scan_keyspace(snapshot.database, min(max(revision, compacted), snapshot.facts.revision))

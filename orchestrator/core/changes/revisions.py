@@ -1,4 +1,4 @@
-"""The range of revisions that names an action."""
+"""The range of revisions that identifies an action."""
 
 from __future__ import annotations
 

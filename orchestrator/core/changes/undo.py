@@ -1,4 +1,4 @@
-"""Decide what `recover --undo` returns to which state."""
+"""Decide which objects `recover --undo` reverts, and to which state."""
 
 from __future__ import annotations
 
@@ -26,18 +26,18 @@ from orchestrator.errors import RefusedError, suggest_variant
 from orchestrator.kubernetes.registry import ObjectKey
 
 _LIST_ACTIONS = suggest_variant("changes", namespace=None)
-"""A variant keeps `--snapshot`, which has the earlier values."""
+"""The suggested command keeps `--snapshot`, which supplies the earlier values."""
 
 
 @dataclass(frozen=True, slots=True)
 class Undo:
-    """What becomes of every write in a range.
+    """What an undo does with each write in a range.
 
     Attributes:
         earlier: By etcd key, the value before the action, or ``LOST_VALUE``.
         targets: The objects that the action deleted or changed.
-        left: The number of writes of each object that stay, by the reason.
-        doubtful: The revisions that undo each target that is in doubt.
+        left: The number of each object's writes that are not reverted, by reason.
+        doubtful: For each target that may not belong to the action, the revisions that undo it.
         edits: The writes of the targets and of the created objects.
         unclassified: The targets that a controller may have written.
     """
@@ -64,13 +64,13 @@ def plan_undo(
     """Plan the undo from the edits in and around the range. Raises RefusedError if no person or tool wrote in it."""
     if not log.first_revision <= revisions.first <= revisions.last <= log.last_revision:
         raise RefusedError(
-            f"revisions {revisions} are outside the WAL, which has {log.first_revision} to {log.last_revision}",
+            f"revisions {revisions} are outside the WAL, which covers {log.first_revision} to {log.last_revision}",
             _LIST_ACTIONS,
         )
     actions = [action for action in ActionFinder().add_all(edits).actions if action.edits]
     scope = sort_writes(edits, actions, revisions, reader, selects)
     if not scope.own and LeftBecause.NOT_SELECTED not in scope.left:
-        raise RefusedError(f"only controllers wrote in revisions {revisions}", _LIST_ACTIONS)
+        raise RefusedError(f"revisions {revisions} contain only writes by controllers", _LIST_ACTIONS)
     latest = {edit.key: edit for edit in edits if not edit.is_by_controller}
     previous = {edit.key: edit for edit in edits if edit.revision < revisions.first}
     others = by_object(scope.doubtful)
@@ -140,7 +140,7 @@ def _reason_to_leave(writes: Sequence[Edit]) -> LeftBecause | None:
     if creates_hook and key.resource in ("jobs", "pods"):
         return LeftBecause.HOOK
     is_lost = first.lacks_old and first.verb.is_deletion
-    # Only the live cluster can tell whether something derives the others again.
+    # Only the live cluster can tell whether a controller will recreate the other objects.
     is_clusters_own = first.is_by_controller and key.resource not in USUALLY_DERIVED
     return LeftBecause.CONTROLLER if is_lost and is_clusters_own else None
 
@@ -163,7 +163,7 @@ def _steps(writes: Sequence[Edit], reader: ObjectReader) -> tuple[Step, ...] | N
 def _describe_predecessor(creation: Edit, deletion: Edit | None) -> str:
     if deletion is None or creation.is_hook or not is_near(deletion, creation):
         return ""
-    return f"it replaces the one that was deleted at revision {deletion.revision}"
+    return f"it replaces the object that was deleted at revision {deletion.revision}"
 
 
 def _describe_later_edit(last: Edit, latest: Edit | None, reader: ObjectReader) -> str:

@@ -81,7 +81,7 @@ def _is_routine(edit: Edit) -> bool:
 
 
 def _listed_edits(inside: Sequence[Edit], actions: Sequence[Action], revisions: tuple[int, int]) -> list[Edit]:
-    """Return the writes of the one action or release that both ends belong to; or else all but the controllers'."""
+    """Return the writes of the action or release that spans the range, or else all writes not made by controllers."""
     ids = set(map(id, inside))
     listed: list[Edit] = []
     at_ends: list[list[Edit]] = []
@@ -100,7 +100,7 @@ def _listed_edits(inside: Sequence[Edit], actions: Sequence[Action], revisions: 
 
 
 def _may_be_by_person(edit: Edit) -> bool:
-    """Nothing tells whether a person or its controller has deleted or trimmed an object that has an owner."""
+    """Return whether a person, rather than its controller, may have deleted or trimmed an owned object."""
     return not edit.author.name and (bool(edit.owners) or edit.may_delete_handmade_object)
 
 
@@ -131,7 +131,7 @@ class _Subject:
         return edit.release in self._releases
 
     def reason_to_leave(self, edit: Edit) -> LeftBecause | None:
-        """Return what shows that a write is not the action's, or None if nothing does."""
+        """Return why a write does not belong to the action, or None if there is no evidence for that."""
         author = edit.author.name.lower()
         is_other_author = bool(author) and author not in self._authors
         someone = LeftBecause.CONTROLLER if edit.is_by_controller else LeftBecause.OTHER_AUTHOR
@@ -152,7 +152,7 @@ class _Subject:
 
 @dataclass(slots=True)
 class _Cascade:
-    """The deletions that take other objects with them, each with whether the operator has selected it."""
+    """The cascading deletions, each with whether the operator has selected it."""
 
     _containers: dict[ObjectKey, bool] = field(default_factory=dict)
     _uids: dict[str, bool] = field(default_factory=dict)

@@ -1,7 +1,7 @@
-"""Find the part of a WAL that a question about recent changes needs, from a few entries of each segment.
+"""Find the part of a WAL that a query for recent changes needs, from a few entries of each segment.
 
-The writes before that part matter only as the earlier values of the objects that it changes. Each request names the
-revision that it replaces, and that revision names the segment with the earlier value.
+The writes before that part matter only as the earlier values of the objects that it changes. Each request specifies the
+revision that it replaces, and that revision identifies the segment with the earlier value.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ Place = tuple[WalSource, Segment]
 _HEAD_RENEWALS = 12
 _MAX_HEAD_ENTRIES = 5000
 _MISCOUNT = 5
-"""How far a revision that is not exact is assumed to be off."""
+"""The assumed maximum error of an inexact revision."""
 NOBODY = WalOwner("", "any")
 
 
@@ -84,10 +84,10 @@ class Landmark(NamedTuple):
 
 
 def find_landmarks(segment: memoryview) -> list[Landmark]:
-    """Return every few renewals of a segment."""
+    """Return a sample of a segment's Lease renewals."""
     clock = RevisionClock()
     landmarks = []
-    with suppress(WalError):  # the reading of the history reports it
+    with suppress(WalError):  # reported later, when the history is read
         found = search_entries(segment, lambda key: CLOCK_KEYS in key)
         renewals = (entry for entry in found if CLOCK_KEYS in entry.data)
         for number, entry in enumerate(renewals):

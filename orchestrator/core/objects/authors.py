@@ -18,12 +18,12 @@ _CONTROL_PLANE_MANAGER = re.compile(
     r"kube-(apiserver|controller-manager|scheduler)|kubelet|(.*-)?cloud-controller-manager"
     r"|api-priority-and-fairness-.*|(clusterrole-aggregation|storage-version-migrator)-controller"
 )
-"""A controller writes under its program's name, unless it sets `FieldManager`. The others that do write only a status.
+"""A controller writes under its program name, unless it sets `FieldManager`. Others that set it only write a status.
 
-A suffix is no sign: `argocd-controller` applies what people wrote. Source: pkg/ in kubernetes/kubernetes 1.34.
+A suffix is not evidence: `argocd-controller` applies what people wrote. Source: pkg/ in kubernetes/kubernetes 1.34.
 """
 _CLOCK_SLACK_S = 2.0
-"""A manager's time is cut to whole seconds, and comes from another master's clock."""
+"""A manager's time is truncated to whole seconds, and comes from another master's clock."""
 
 
 class Author(NamedTuple):
@@ -43,7 +43,7 @@ def find_author(
 ) -> Author:
     """Return the one manager that wrote ``new``. ``old`` is empty for a creation, and None if it is unknown.
 
-    The write happened within ``between_s``. Without the old value, only a manager with such a time is believed.
+    The write happened within ``between_s``. Without the old value, only a manager with such a time is accepted.
     """
     entries = _entries(new)
     if old is None:
@@ -68,7 +68,7 @@ def _newest(entries: list[Json], between_s: tuple[float | None, float | None]) -
 def _writers(
     old: Mapping[str, Json], new: Mapping[str, Json], between_s: tuple[float | None, float | None]
 ) -> list[Json]:
-    """Return the entries of `managedFields` that may have made an update, by the best evidence that there is."""
+    """Return the entries of `managedFields` that may have made an update, by the best available evidence."""
     entries = _entries(new)
     owners = [entry for entry in entries if _owns_a_change(entry.get("fieldsV1"), old, new)]
     if len(owners) == 1:

@@ -44,7 +44,7 @@ def decide_action(
 
 
 def has_same_content(one: Mapping[str, Json] | None, other: Mapping[str, Json] | None) -> bool:
-    """Return whether two objects are known, and equal in all that their author writes."""
+    """Return whether two objects are known, and equal in all fields that their author writes."""
     if one is None or other is None:
         return False
     return not any(diff_fields(manifest_for_apply(one), manifest_for_apply(other)))
@@ -76,7 +76,7 @@ def changes_nothing(dry_run: ApiResponse, live: ApiResponse) -> bool:
 
 
 def volume_conflict(desired: Mapping[str, Json], live: Mapping[str, Json]) -> str:
-    """Return why replacing a volume would do harm, or an empty string."""
+    """Return why replacing a PV would do harm, or an empty string."""
     pvc = reserved_pvc(live)
     if not pvc or not live["spec"]["claimRef"].get("uid"):
         return ""
@@ -84,7 +84,7 @@ def volume_conflict(desired: Mapping[str, Json], live: Mapping[str, Json]) -> st
         return f"it belongs to {pvc.full_name}, which would lose it"
     phase = (live.get("status") or {}).get("phase")
     if phase != "Bound" and is_retained(live) and not is_retained(desired):
-        return f"its old reclaim policy would delete its data: recover the claim {pvc.full_name} first"
+        return f"its old reclaim policy would delete its data: recover the PVC {pvc.full_name} first"
     return ""
 
 
@@ -96,7 +96,7 @@ def _describe_last_write(metadata: Mapping[str, Json]) -> str:
     if not writes:
         return ""
     last = max(writes, key=lambda entry: str(entry["time"]))
-    return f"; written at {last['time']} by {last.get('manager') or 'somebody'}"
+    return f"; written at {last['time']} by {last.get('manager') or 'an unknown client'}"
 
 
 def _replacement(desired: Mapping[str, Json], live: Mapping[str, Json]) -> dict[str, Json]:
@@ -114,7 +114,7 @@ def _replacement(desired: Mapping[str, Json], live: Mapping[str, Json]) -> dict[
     if "status" in live and not built_in_kind(live):  # without a status subresource, a PUT writes the status too
         body["status"] = live["status"]
     if built_in_kind(live) == "PersistentVolume" and (live["spec"].get("claimRef") or {}).get("uid"):
-        # A bound claim whose volume does not name its UID is Lost.
+        # A bound PVC becomes Lost if its PV does not refer to its UID.
         body["spec"] = {**body["spec"], "claimRef": live["spec"]["claimRef"]}
     if built_in_kind(live) == "Job" and not live["spec"].get("manualSelector"):
         # The selector and its labels are generated only on creation, and are immutable.

@@ -18,13 +18,13 @@ RBAC_RESOURCES = (CLUSTER_ROLE_BINDINGS, "clusterroles", "rolebindings", "roles"
 
 
 def may_revive_controller(written: ObjectsByKey) -> bool:
-    """Return whether the objects start pods, or give running pods their rights back."""
+    """Return whether the objects start pods, or restore the permissions of running pods."""
     has_rights = any(key.resource in (*RBAC_RESOURCES, "serviceaccounts") for key in written)
     return has_rights or any(map(runs_pods, written.values()))
 
 
 def revived_rules(written: ObjectsByKey, live_rbac: ObjectsByKey) -> Iterator[tuple[str, Object]]:
-    """Yield each rule for editing objects that the writes put to use, after its namespace, which is empty for all."""
+    """Yield the namespace and each RBAC rule for edits that the writes activate. An empty namespace means all."""
     revived = {*written, *(pod_account(key, value) for key, value in written.items() if runs_pods(value))}
     objects = {**live_rbac, **written}
     for key, binding in objects.items():

@@ -34,13 +34,13 @@ def reason_to_keep(created: CreatedObject, live: ApiResponse) -> str:
     if not live.is_success:
         return f"it cannot be read: {live.message}"
     if live.body["metadata"].get("uid") != created.value["metadata"].get("uid"):
-        return "it was created again since"
+        return "it was recreated later"
     if created.key.resource in (PVCS, VOLUMES) and (live.body.get("status") or {}).get("phase") != "Pending":
-        return "its volume may hold data"
+        return "its PV may hold data"
     if created.objection or has_same_content(created.value, live.body):
         return created.objection
     writers = sorted({name for name, _ in _writes(live.body) - _writes(created.value) if not is_control_plane(name)})
-    return f"changed since by {', '.join(writers)}" if writers else ""
+    return f"changed later by {', '.join(writers)}" if writers else ""
 
 
 def _writes(value: Object) -> set[tuple[str, str]]:
@@ -51,7 +51,7 @@ def _writes(value: Object) -> set[tuple[str, str]]:
 def reason_to_keep_container(contents: ObjectsByKey | None, deletable_uids: Collection[str]) -> str:
     """Return why a namespace or a CRD must stay, given all that would be deleted with it."""
     if contents is None:
-        return "its contents cannot all be listed"
+        return "some of its contents cannot be listed"
     uids = {*deletable_uids, *(value["metadata"].get("uid") for value in contents.values())}
 
     def is_derived(key: ObjectKey, value: Object) -> bool:
@@ -61,4 +61,4 @@ def reason_to_keep_container(contents: ObjectsByKey | None, deletable_uids: Coll
 
     kept = {key: value for key, value in contents.items() if value["metadata"].get("uid") not in deletable_uids}
     others = [kubectl_name(key) for key, value in kept.items() if not is_derived(key, value)]
-    return f"it holds {', '.join(truncate_list(others))}" if others else ""
+    return f"it contains {', '.join(truncate_list(others))}" if others else ""

@@ -1,6 +1,6 @@
-"""Objects whose deletion a finalizer holds up: what the deletion will destroy, and the steps that keep it.
+"""Objects whose deletion waits for a finalizer: what the deletion will destroy, and the steps that prevent the loss.
 
-Kubernetes cannot cancel a deletion. The steps make it harmless and let it end, so that the object can be created again.
+Kubernetes cannot cancel a deletion. The steps make it harmless and let it finish, so that the object can be recreated.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ _SELF_RELEASING = (
     "orphan",
     _LOAD_BALANCER_FINALIZER,
 )
-"""Finalizers, or their domains, that Kubernetes removes by itself. Skipping them would save nothing."""
+"""Finalizers, or their domains, that Kubernetes removes by itself. Skipping them would not save any data."""
 _TIMEOUT = "--timeout=5m"
 
 
@@ -53,10 +53,10 @@ def is_terminating(value: Object) -> bool:
 
 
 def block_doomed(item: RecoveryItem, responses: Mapping[ObjectKey, ApiResponse]) -> RecoveryItem:
-    """Turn an item into a conflict if the deletion of its namespace or CRD would take it along."""
+    """Turn an item into a conflict if the deletion of its namespace or CRD would delete it too."""
     for parent in sorted(prerequisite_keys([item.key])):
         if parent in responses and is_terminating(responses[parent].body):
-            return RecoveryItem(item.key, RecoveryAction.CONFLICT, f"{singular_name(parent)} must be gone first")
+            return RecoveryItem(item.key, RecoveryAction.CONFLICT, f"{singular_name(parent)} is still terminating")
     return item
 
 
@@ -99,8 +99,8 @@ class Deletions:
     Attributes:
         held: The live objects that are being deleted.
         contents: What is deleted with each of them. The entry is missing if that could not be listed.
-        volumes: The volumes among all these objects, and those of their claims. An unreadable volume is empty.
-        partners: The held volumes of selected claims, and the held claims of selected volumes, unless selected too.
+        volumes: The PVs among all these objects, and the PVs of their PVCs. An unreadable PV is empty.
+        partners: The terminating PVs of selected PVCs, and the terminating PVCs of selected PVs, unless selected too.
     """
 
     held: ObjectsByKey = field(default_factory=dict, repr=False)
@@ -111,29 +111,29 @@ class Deletions:
     def describe(self, key: ObjectKey) -> str:
         reason = BEING_DELETED_REASON
         if finalizers := _finalizers(self.held[key]):
-            reason += f", held by the finalizer {', '.join(finalizers)}"
+            reason += f", waiting for the finalizer {', '.join(finalizers)}"
         if losses := self._losses(key):
-            # Without its provisioner's finalizer, a deleted volume may be gone before its disk is reclaimed.
+            # Without its provisioner's finalizer, a deleted PV may disappear before its storage is reclaimed.
             is_race = key.resource == VOLUMES and not cleanup_finalizers(self.held[key])
             verb = "may" if is_race else "will"
-            reason += f"; that {verb} destroy {', and '.join(losses)}"
+            reason += f"; the deletion {verb} destroy {', and '.join(losses)}"
         elif key.resource in (VOLUMES, PVCS):
-            reason += "; that destroys no data"
+            reason += "; the deletion will not destroy any data"
         return reason
 
     def _losses(self, key: ObjectKey) -> list[str]:
         contents = self.contents.get(key, {})
         losses = []
         if volumes := self._endangered_volumes({key: self.held[key], **contents}):
-            losses.append(f"the data on volume {join_names(volumes)}")
+            losses.append(f"the data on PV {join_names(volumes)}")
         if key.resource != VOLUMES and cleanup_finalizers(self.held[key]):
-            losses.append("what the finalizer's controller manages for it")
+            losses.append("the resources that the finalizer's controller manages for it")
         if _LOAD_BALANCER_FINALIZER in _finalizers(self.held[key]):
             losses.append("its load balancer")
         if key.resource in (NAMESPACES, CRDS):
             losses.append("all of its objects")
         elif key not in self.contents:
-            losses.append("any objects that it owns (not listed)")
+            losses.append("any objects that it owns (they could not be listed)")
         elif contents:
             losses.append(join_names([kubectl_name(one) for one in sorted(contents)]))
         return losses
@@ -143,16 +143,18 @@ class Deletions:
         for key in volumes_of(doomed):
             if key not in self.volumes or is_retained(self.volumes[key]):
                 continue
-            names.append(key.name if self.volumes[key] else f"{key.name} (unless it is Retain: it cannot be read)")
+            names.append(
+                key.name if self.volumes[key] else f"{key.name} (unless its unreadable reclaim policy is Retain)"
+            )
         return names
 
     def unblock_steps(self, stop_pods: UnblockSteps) -> UnblockSteps:
-        """``stop_pods`` stops the pods that hold up the claims, and starts them again."""
+        """``stop_pods`` stops the pods that block the deletion of the PVCs, and starts them again."""
         way = UnblockSteps(removed=[key for key in self.held if key not in self.partners])
         unprotected = [key for key, volume in self.volumes.items() if not is_retained(volume)]
         if unprotected:
-            way.before += ["first keep the data:", *retain(unprotected)]
-        # The recovery may not have a partner's value, so kubectl carries it across the deletion.
+            way.before += ["first protect the data:", *retain(unprotected)]
+        # The snapshot may lack the bound PV or PVC, so kubectl saves it before the deletion and recreates it after.
         files = {key: "_".join(filter(None, key)) + ".yaml" for key in self.partners}
         for key, file in files.items():
             (get,) = kubectl("get", [key], "-o", "yaml")
@@ -162,22 +164,22 @@ class Deletions:
         if self.needing_cleanup():
             way.after.append("start any controller that you stopped")
         if others := self._other_holders():
-            way.before.append(f"recover or release what else holds up the deletion: {join_names(others)}")
-        way.before.append("let the deletion end:")
+            way.before.append(f"recover or release the other objects that block the deletion: {join_names(others)}")
+        way.before.append("let the deletion finish:")
         way.extend(stop_pods)
-        # kubectl cannot ask for an object whose CRD is gone.
+        # kubectl cannot query an object whose CRD was deleted.
         outermost = [key for key in self.held if prerequisite_keys([key]).isdisjoint(self.held)]
         way.before += kubectl("wait", outermost, "--for=delete", _TIMEOUT)
         way.before += [suggest_external("kubectl", "create", "-f", file) for file in files.values()]
         return way
 
     def needing_cleanup(self) -> list[ObjectKey]:
-        """Return the objects that wait for a controller. For a volume, the reclaim policy decides instead."""
+        """Return the objects that wait for a controller. For a PV, the reclaim policy decides instead."""
         keys = [key for key in self.held if key.resource != VOLUMES]
         return [key for key in keys if cleanup_finalizers(self.held[key])]
 
     def awaiting_controllers(self) -> set[ObjectKey]:
-        """Return the held objects, and those deleted with them, whose controller has yet to destroy something."""
+        """Return the terminating objects and their contents whose controller has yet to destroy something."""
         doomed = dict(self.held)
         for contents in self.contents.values():
             doomed |= contents
@@ -192,7 +194,7 @@ class Deletions:
         for finalizers, keys in alike.items():
             skipped = cleanup_finalizers(self.held[keys[0]])
             lasting = [name for name in finalizers if name not in ("orphan", "foregroundDeletion")]
-            steps.append(f"stop the controller of {', '.join(skipped)} if it runs, and skip its cleanup:")
+            steps.append(f"stop the controller of {', '.join(skipped)} if it is running, and skip its cleanup:")
             owners = [key for key in keys if self._can_save_dependents(key)]
             # This appends the finalizer `orphan`, which the garbage collector removes once the dependents are safe.
             steps += kubectl("delete", owners, "--cascade=orphan", "--wait=false")
@@ -211,15 +213,18 @@ class Deletions:
         for key in sorted(self.held.keys() & self.volumes.keys()):
             volume = self.held[key]
             if reserved_pvc(volume) not in self.held:
-                # Kubernetes holds a volume for as long as its claim exists. The claim is Lost until it is back.
+                # Kubernetes does not delete a PV while its PVC exists. The PVC is Lost until the PV is recreated.
                 steps += patch([key], {"metadata": {"finalizers": []}}, "--type=merge")
             elif skipped := cleanup_finalizers(volume):
                 kept = [name for name in _finalizers(volume) if name not in skipped]
                 steps += patch([key], {"metadata": {"finalizers": kept}}, "--type=merge")
-        return ["release the volume, whose disk stays:", *steps] if steps else []
+        return ["let the PV be deleted, which keeps its storage:", *steps] if steps else []
 
     def _other_holders(self) -> list[str]:
-        """Name what keeps a namespace or a CRD, but is not selected. Nothing would bring it back, so it is left."""
+        """List the unselected objects that block the deletion of a namespace or a CRD.
+
+        The steps do not release them, because the recovery would not recreate them.
+        """
         inside: dict[ObjectKey, Object] = {}
         for key, contents in self.contents.items():
             if key.resource in (NAMESPACES, CRDS):
@@ -229,7 +234,7 @@ class Deletions:
 
 
 def volumes_of(values: ObjectsByKey) -> list[ObjectKey]:
-    """Return the volumes among the objects, and the volumes of the claims among them."""
+    """Return the PVs among the objects, and the PVs of the PVCs among them."""
     volumes = {key for key in values if key.resource == VOLUMES}
     for key, value in values.items():
         if key.resource != PVCS:
@@ -240,11 +245,11 @@ def volumes_of(values: ObjectsByKey) -> list[ObjectKey]:
 
 
 def explain_deletions(items: Sequence[RecoveryItem], deletions: Deletions) -> tuple[RecoveryItem, ...]:
-    """Return the items with a conflict for each held object, and for each new claim of a held volume."""
+    """Return the items with a conflict for each terminating object, and for each new PVC of a terminating PV."""
     by_key = {item.key: item for item in items}
     for item in items:
         if any(volume in deletions.held for volume in volumes_of({item.key: item.value})):
-            by_key[item.key] = RecoveryItem(item.key, RecoveryAction.CONFLICT, "its volume must come back first")
+            by_key[item.key] = RecoveryItem(item.key, RecoveryAction.CONFLICT, "its PV must be recovered first")
     for key in deletions.held:
         by_key[key] = RecoveryItem(key, RecoveryAction.CONFLICT, deletions.describe(key))
     return tuple(by_key.values())
@@ -258,13 +263,13 @@ def describe_danger(endangered: Sequence[ObjectKey]) -> str:
 def danger_error(endangered: Sequence[ObjectKey], deletions: Deletions, options: Mapping[str, Change]) -> RefusedError:
     """Refuse the whole recovery: an operator's webhook without its pods would reject the steps that keep the data.
 
-    ``options`` lead to the same snapshot and moment.
+    ``options`` select the same snapshot and moment.
     """
     advice = "follow the steps above"
     next_step = None
     unselected = [key for key in endangered if key not in deletions.held]
     if unselected:
-        advice = "first recover what is being deleted"
+        advice = "first recover the objects that are being deleted"
         namespace = unselected[0].namespace
         names = [f"{kubectl_resource(key)}/{key.name}" for key in unselected if key.namespace == namespace]
         next_step = suggest_variant("recover", *names, **options).with_options(

@@ -1,4 +1,4 @@
-"""Tell from its name what a deleted object was derived from, if its value and so its owner is unknown."""
+"""Infer from its name what a deleted object was derived from, when its value and its owner are unknown."""
 
 from __future__ import annotations
 

@@ -96,7 +96,7 @@ def diff_for_reading(old: Json, new: Json, path: str = "") -> Iterator[FieldChan
 
 
 def _is_shown_by_keys(old: Json, new: Json, path: str) -> bool:
-    """Show a new map by its keys, unless it is a list's item or has none, like `emptyDir: {}`."""
+    """Show a new map key by key, unless it is a list item or is empty, like `emptyDir: {}`."""
     if old is not None and new is not None:
         return isinstance(old, Mapping) and isinstance(new, Mapping)
     present = new if old is None else old

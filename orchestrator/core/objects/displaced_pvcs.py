@@ -1,6 +1,6 @@
-"""Advice for a displaced claim: a PVC that was deleted and created again, and so lost the volume with its data.
+"""Advice for a displaced PVC: a PVC that was deleted and recreated, and so lost the PV with its data.
 
-A claim's volume is immutable, so the claim must be deleted once more. That stops pods, and is left to the operator.
+A PVC's `volumeName` is immutable, so the PVC must be deleted once more. That stops pods, and is left to the operator.
 """
 
 from __future__ import annotations
@@ -22,14 +22,14 @@ Json = Any
 
 @dataclass(frozen=True, slots=True)
 class PvcSteps:
-    """The commands that give a namespace's displaced claims their old volumes, and what to do before them."""
+    """The commands that bind a namespace's displaced PVCs to their old PVs, and what to do before them."""
 
     commands: tuple[NextStep, ...]
     preconditions: tuple[str, ...]
 
 
 def displaced_volumes(key: ObjectKey, stored: Mapping[str, Json], live: ApiResponse) -> tuple[str, ...]:
-    """Return a displaced claim's old volume and, if it has one, its new volume. For other objects, return nothing."""
+    """Return a displaced PVC's old PV and any new PV. For other objects, return nothing."""
     if key.resource != PVCS or not live.is_success or live.body["metadata"].get("deletionTimestamp"):
         return ()
     old, new = ((value.get("spec") or {}).get("volumeName") for value in (stored, live.body))
@@ -39,9 +39,9 @@ def displaced_volumes(key: ObjectKey, stored: Mapping[str, Json], live: ApiRespo
 def plan_displaced_pvc(
     key: ObjectKey, volumes: Mapping[str, ApiResponse], stored_volume: Mapping[str, Json] | None, *, allow_empty: bool
 ) -> RecoveryItem:
-    """Explain a displaced claim. ``volumes`` has the live state of its ``displaced_volumes``, in their order."""
+    """Explain a displaced PVC. ``volumes`` has the live state of its ``displaced_volumes``, in their order."""
     (old, live), *new = volumes.items()
-    reason = f"it {f'uses volume {new[0][0]}' if new else 'has no volume'}, but its data was on {old}"
+    reason = f"it {f'uses PV {new[0][0]}' if new else 'has no PV'}, but its data was on {old}"
     exists = live.is_success and not live.body["metadata"].get("deletionTimestamp")
     if not live.is_success and live.status != 404:
         return RecoveryItem(key, RecoveryAction.CONFLICT, f"{reason}, which cannot be read: {live.message}")
@@ -50,21 +50,21 @@ def plan_displaced_pvc(
     if other and other != key:
         reason += f", which belongs to {other.full_name}"
     elif exists or has_left_disk:
-        reason += "" if exists else ", whose disk must still exist"
+        reason += "" if exists else ", whose storage must still exist"
         present = [name for name, response in volumes.items() if response.status != 404]
         unprotected = tuple(name for name in present if not is_retained(volumes[name].body))
         return RecoveryItem(key, RecoveryAction.CONFLICT, reason, volumes_to_retain=unprotected)
     else:
-        reason += ", which is gone"
+        reason += ", which was deleted"
     if allow_empty or not new:
         return RecoveryItem(key, RecoveryAction.DIFFERS, reason)
-    return RecoveryItem(key, RecoveryAction.CONFLICT, f"{reason}; --empty-volumes accepts that")
+    return RecoveryItem(key, RecoveryAction.CONFLICT, f"{reason}; to accept that, add --empty-volumes")
 
 
 def pvc_steps(
     pvcs: Sequence[RecoveryItem], users: PvcUsers, recover_options: Mapping[str, Change], *, is_undo: bool = False
 ) -> PvcSteps:
-    """Return the steps for displaced claims of one namespace. They delete no volume, and no other claim."""
+    """Return the steps for the displaced PVCs of one namespace. They do not delete any PV or any other PVC."""
     namespace = pvcs[0].key.namespace
     names = [pvc.key.name for pvc in pvcs]
     keys = [pvc.key for pvc in pvcs]

@@ -21,12 +21,12 @@ from orchestrator.core.objects.three_way import field_reverts, revert
 Json = Any
 FieldPath = tuple[str | int, ...]
 _STATELESS = ("daemonsets", "deployments", "replicasets")
-"""Workloads that own no lasting volume claims."""
+"""Workloads that do not own long-lived PVCs."""
 _IMMUTABLE = re.compile(
     r"immutable|not (be )?(chang|updat|modif)|updates? to .* forbidden|self ?== ?oldSelf|oldSelf ?== ?self",
     re.IGNORECASE,
 )
-"""No error code means "immutable". This is the wording of Kubernetes' pkg/apis/*/validation, and of CEL rules."""
+"""There is no error code for "immutable". This matches Kubernetes' pkg/apis/*/validation and CEL rules."""
 _QUOTED = re.compile(r'"(?:[^"\\]|\\.)*"')
 
 
@@ -100,25 +100,25 @@ def plan_partial_replacement(
     item: RecoveryItem, part: AcceptedPart, live: ApiResponse, shape: Shape, *, is_allowed: bool
 ) -> RecoveryItem:
     """Decide about a rejected replacement. ``is_allowed`` stands for `--keep-immutable`."""
-    if has_same_content(item.value, part.value):  # only what the cluster assigned was in the way, such as a pod's node
+    if has_same_content(item.value, part.value):  # only fields that the cluster assigned differ, such as a pod's node
         return replace(item, value=part.value)
     immutable, invalid = _kept_fields(item, part)
     causes = {"immutable": immutable, "rejected by the API server": invalid}
     reason = "; ".join(f"{cause}: {paths}" for cause, paths in causes.items() if paths)
-    may_skip_invalid = is_allowed and item.reversal is None  # such as the size of a claim that has grown since
+    may_skip_invalid = is_allowed and item.reversal is None  # such as the size of a PVC that has grown since
     if not immutable and not may_skip_invalid:
         return RecoveryItem(item.key, RecoveryAction.CONFLICT, reason)
     if has_same_content(part.dry_run.body, live.body):
-        reason = f"it differs only in what is {reason}"
+        reason = f"it differs only in fields that are {reason}"
         if is_allowed:
             return RecoveryItem(item.key, RecoveryAction.DIFFERS, reason, obstacle=item.obstacle)
         return _immutable_conflict(item, reason)
     if item.reversal and _splits_atomic_value(item, part, live, shape):
         return _immutable_conflict(item, reason)
     if not is_allowed:
-        reason += "; --keep-immutable restores the rest"
+        reason += "; to restore the other fields, add --keep-immutable"
         return RecoveryItem(item.key, RecoveryAction.CONFLICT, reason, obstacle="immutable")
-    return _with_only(item, part).with_remark(f"not restored, because {reason}")
+    return _with_only(item, part).with_remark(f"skips fields that are {reason}")
 
 
 def _immutable_conflict(item: RecoveryItem, reason: str) -> RecoveryItem:
@@ -129,7 +129,7 @@ def _immutable_conflict(item: RecoveryItem, reason: str) -> RecoveryItem:
 
 
 def _kept_fields(item: RecoveryItem, part: AcceptedPart) -> tuple[str, str]:
-    """Name the rejected fields that are immutable, and the other rejected fields."""
+    """List the rejected fields that are immutable, and the other rejected fields."""
     with_immutable = part.value
     for path in part.immutable_paths:
         with_immutable = with_part(with_immutable, item.value, path)
@@ -152,7 +152,7 @@ def _with_only(item: RecoveryItem, part: AcceptedPart) -> RecoveryItem:
     unwritten = {one.path for one in field_reverts(part.value, item.value)}
     fields = tuple(one for one in item.reversal.fields if one.path not in unwritten)
     reversal = replace(item.reversal, fields=fields)
-    return replace(item, value=part.value, reason="a combination that never existed", reversal=reversal)
+    return replace(item, value=part.value, reason="a new mix of earlier and live values", reversal=reversal)
 
 
 def _value_at(value: Json, path: FieldPath) -> Json:

@@ -1,4 +1,4 @@
-"""Services that were created again on another address, where the clients of the old address do not find them.
+"""Services that were recreated with a different address, so that clients of the old address cannot reach them.
 
 A cluster IP is immutable, so such a Service must be deleted once more.
 """
@@ -44,9 +44,9 @@ def _wants_address(stored: Object, target: ObjectToRevert | None) -> bool:
 
 
 def is_side_effect(stored: Object, target: ObjectToRevert | None) -> bool:
-    """Return whether an edit, as with `kubectl replace --force`, also cost an address that nobody had chosen.
+    """Return whether an edit, as with `kubectl replace --force`, also changed an automatically assigned address.
 
-    Clients find such a Service by its name, so the address must not hold up the undo of the edit.
+    Clients find such a Service by its name, so the address must not block the undo of the edit.
     """
     if target is None or not target.steps or _has_chosen_address(stored):
         return False
@@ -75,7 +75,7 @@ def plan_moved_service(
 ) -> RecoveryItem:
     """Decide whether a lost address fails the recovery.
 
-    The operator ``insists`` by naming or undoing, and ``accepts`` with --keep-immutable. ``taken`` is the result of
+    ``insists`` is set for a named Service or an undo, and ``accepts`` by --keep-immutable. ``taken`` is the result of
     ``services_by_address``.
     """
     present = ", ".join(cluster_ips(plan.responses[item.key].body)) or "no address"
@@ -83,11 +83,11 @@ def plan_moved_service(
     is_conflict = insists or _has_chosen_address(plan.stored[item.key])
     holder = taken.get(lost[0])
     if holder:
-        reason += f", which Service {holder} must give up first"
+        reason += f", which Service {holder} must release first"
         is_conflict = plan.is_undo  # any other recovery assigns a new address itself, and must be safe to repeat
     if is_conflict and not accepts:
         options = "--keep-immutable" if plan.is_undo else "--replace --keep-immutable"
-        reason += f"; {options} accepts that"
+        reason += f"; to accept that, add {options}"
         advice = "" if holder else "delete the new Service, with its settings and any load balancer:"
         return RecoveryItem(item.key, RecoveryAction.CONFLICT, reason, deletion_advice=advice)
     if item.action is RecoveryAction.SAME:

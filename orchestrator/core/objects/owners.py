@@ -107,7 +107,7 @@ def with_owner_references(
     pending = [ref for ref in absent if ref["uid"] in pending_uids]
     gone = [ref for ref in absent if ref not in pending]
     if is_new and gone:
-        item = item.with_remark(f"without its owner {_format_owners(gone)}, which is gone or cannot be read")
+        item = item.with_remark(f"without its owner {_format_owners(gone)}, which was deleted or cannot be read")
     if not (restored or pending):
         return item
     if not is_new:

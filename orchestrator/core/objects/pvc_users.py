@@ -1,4 +1,4 @@
-"""Stop the pods that use a claim, which Kubernetes does not delete before that, and start them again."""
+"""Stop the pods that use a PVC, because they block its deletion, and start them again afterwards."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ Json = Any
 
 @dataclass(frozen=True, slots=True)
 class PvcUsers:
-    """The objects of a namespace that may use its claims. A list is None if it could not be read."""
+    """The objects of a namespace that may use its PVCs. A list is None if it could not be read."""
 
     stateful_sets: Sequence[Json] | None
     deployments: Sequence[Json] | None
@@ -31,13 +31,13 @@ def stop_users(namespace: str, pvcs: Sequence[str], users: PvcUsers) -> UnblockS
     way = UnblockSteps()
     for name, workload in workloads.items():
         if owner := _controller(workload):
-            way.before.append(f"pause what manages {name}: {owner['kind']} {owner['name']}")
+            way.before.append(f"pause the controller of {name}: {owner['kind']} {owner['name']}")
     for pod in users.pods or ():
         if _mounted_pvcs(pod["spec"]).intersection(pvcs) and _workload_of(pod) not in workloads:
             name = f"{namespace}/{pod['metadata']['name']}"
-            way.before.append(f"delete pod {name}, which uses the claim, and keep it from returning")
+            way.before.append(f"delete pod {name}, which uses the PVC, and make sure that it is not recreated")
     if None in (users.stateful_sets, users.deployments, users.pods):
-        way.before.append("stop the pods that use the claim: the namespace's workloads could not all be listed")
+        way.before.append("stop the pods that use the PVC: some of the namespace's workloads could not be listed")
     for target, workload in workloads.items():
         kind, name = target.split("/")
         way.extend(_scale_down(ObjectKey(kind, namespace, name), workload["spec"]))
@@ -50,7 +50,7 @@ def _scale_down(key: ObjectKey, spec: Json) -> UnblockSteps:
         return way
     way.after += kubectl("scale", [key], f"--replicas={spec['replicas']}")
     if (spec.get("persistentVolumeClaimRetentionPolicy") or {}).get("whenScaled") == "Delete":
-        way.before += patch([key], _when_scaled("Retain"))  # or else scaling down deletes all of its claims
+        way.before += patch([key], _when_scaled("Retain"))  # or else scaling down deletes all of its PVCs
         way.after += patch([key], _when_scaled("Delete"))
     way.before += kubectl("scale", [key], "--replicas=0")
     return way
@@ -61,7 +61,7 @@ def _when_scaled(policy: str) -> Json:
 
 
 def _workload_uses(workload: Json, pvc: str) -> bool:
-    # A StatefulSet names its claims TEMPLATE-SET-ORDINAL.
+    # A StatefulSet names its PVCs TEMPLATE-SET-ORDINAL.
     spec = workload["spec"]
     name = workload["metadata"]["name"]
     prefixes = [f"{template['metadata']['name']}-{name}-" for template in spec.get("volumeClaimTemplates") or ()]

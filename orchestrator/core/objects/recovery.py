@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, Literal
 from orchestrator.core.hosts.api_calls import ApiResponse
 from orchestrator.kubernetes.registry import ObjectKey
 
-if TYPE_CHECKING:  # `changes` loads this module, and merges nothing
+if TYPE_CHECKING:  # `changes` loads this module, but does not need the merge code
     from orchestrator.core.objects.three_way import FieldRevert
 
 Json = Any
@@ -81,11 +81,11 @@ class RecoveryItem:
         changed_fields: The paths of the fields whose written value differs from the value in the snapshot.
         is_waiting: Whether the object can be written but will not work yet, such as a PVC whose volume is gone.
         was_encrypted: Whether the object was encrypted at rest in the snapshot.
-        claim_to_bind: For a volume, the live PVC that must become Bound once the volume is written.
-        volumes_to_retain: For a displaced claim that can get its old volume back, those of its two volumes whose
+        pvc_to_bind: For a PV, the live PVC that must become Bound once the PV is written.
+        volumes_to_retain: For a displaced PVC that can be bound to its old PV again, those of its two PVs whose
             reclaim policy would destroy their data. None for any other object.
-        deletion_advice: If the object can come back once the live one is deleted, a sentence on what that costs.
-        obstacle: The cause of a conflict, if a command can overcome it.
+        deletion_advice: If the object can be recreated once the live one is deleted, a sentence on what that costs.
+        obstacle: The cause of a conflict, if a command can resolve it.
     """
 
     key: ObjectKey

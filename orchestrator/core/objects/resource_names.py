@@ -114,7 +114,7 @@ def resolve_resource(word: str, resources: Collection[str]) -> str:
         built_in = [name for name in matches if "." not in name]
         matches = built_in or matches
         if len(matches) > 1:
-            raise UsageError(f"{word} may mean {' or '.join(matches)}: name one of them")
+            raise UsageError(f"{word} may mean {' or '.join(matches)}: specify one of them")
         if matches:
             return matches[0]
     similar = get_close_matches(base_name, sorted({*resources} - {OTHER_KEYS}), n=1)
@@ -135,7 +135,7 @@ def resolve_custom_resource(word: str, definitions: Iterable[Mapping[str, Any]])
         if name in aliases and group in ("", spec["group"]):
             matches.append(str(definition["metadata"]["name"]))
     if len(matches) > 1:
-        raise UsageError(f"{word} may mean {' or '.join(sorted(matches))}: name one of them")
+        raise UsageError(f"{word} may mean {' or '.join(sorted(matches))}: specify one of them")
     return matches[0] if matches else ""
 
 

@@ -1,4 +1,4 @@
-"""Plan the write that takes an action's change out of a live object, and leaves every other field as it is."""
+"""Plan the write that reverts an action's change in a live object, and leaves every other field as it is."""
 
 from __future__ import annotations
 
@@ -32,8 +32,8 @@ Step = tuple[Object, Object]
 _REVERTED_METADATA = ("annotations", "finalizers", "labels", "ownerReferences")
 _UNREVERTED_PARTS = ("apiVersion", "status")
 ONLY_BY_NAME = {
-    RecoveryAction.FINISHED: "it had finished and would run again, so it is recovered only by name",
-    RecoveryAction.EXCLUDED: "its kind is recovered only by name",
+    RecoveryAction.FINISHED: "it had finished and would run again, so it is recovered only if you specify its name",
+    RecoveryAction.EXCLUDED: "its kind is recovered only if you specify the object's name",
 }
 
 
@@ -88,7 +88,7 @@ def plan_revert(edited: EditedObject, shape: Shape, atomic_path: str | None = No
     item = RecoveryItem(edited.key, RecoveryAction.REPLACE, value=value, managed_fields=managers, reversal=reversal)
     kept = [one.path for one in field_reverts(_content(first), merge.value)]
     if kept and merge.fields:
-        return item.with_remark(f"a combination that never existed; it keeps later changes to {_listed(kept)}")
+        return item.with_remark(f"a new mix of earlier and live values; it keeps later changes to {_listed(kept)}")
     return item
 
 
@@ -101,7 +101,7 @@ def guard_conflict(item: RecoveryItem, target: ObjectToRevert) -> RecoveryItem:
     if not conflicts:
         return item
     later = f" ({target.later_edit})" if target.later_edit else ""
-    reason = f"changed again: {_listed(conflicts)}{later}; --replace overwrites that"
+    reason = f"changed again: {_listed(conflicts)}{later}; to overwrite that, add --replace"
     return replace(item, action=RecoveryAction.CONFLICT, reason=reason, obstacle="later-change")
 
 
@@ -111,14 +111,14 @@ def guard_whole_write(
     """Turn the write of a whole object into a conflict if someone has created or deleted it since the action."""
     if item.action is RecoveryAction.REPLACE:
         conflicts = field_reverts(manifest_for_apply(live.body), manifest_for_apply(item.value), is_conflict=True)
-        item = replace(item, reason="created again since", reversal=Reversal(live.body, conflicts, overwrites))
+        item = replace(item, reason="recreated later", reversal=Reversal(live.body, conflicts, overwrites))
     elif item.action is RecoveryAction.CREATE and not target.was_deleted:
-        item = replace(item, reason="deleted since")
+        item = replace(item, reason="deleted later")
     else:
         return item
     if overwrites:
         return item
-    reason = f"{target.later_edit or item.reason}; --replace overwrites that"
+    reason = f"{target.later_edit or item.reason}; to overwrite that, add --replace"
     return replace(item, action=RecoveryAction.CONFLICT, reason=reason, obstacle="later-change")
 
 
@@ -136,7 +136,7 @@ def guard_unnamed_write(item: RecoveryItem, skip: RecoveryAction | None) -> Reco
 
 
 def rebase(item: RecoveryItem, fresh: ApiResponse, shape: Shape) -> RecoveryItem:
-    """Move a planned revert onto a fresh read of its object. It becomes a conflict if one of its fields has moved."""
+    """Rebase a planned revert onto a fresh read of its object. It conflicts if one of its fields has changed."""
     assert item.reversal is not None
     base = item.reversal.base
     if live_uid(fresh) != base["metadata"].get("uid"):
@@ -157,7 +157,7 @@ def rebase(item: RecoveryItem, fresh: ApiResponse, shape: Shape) -> RecoveryItem
 
 
 def ignored_fields(item: RecoveryItem, written: ApiResponse) -> str:
-    """Name the fields that an accepted revert has not moved, as when a mutating webhook sets them."""
+    """List the fields that an accepted revert did not change, as when a mutating webhook sets them."""
     if item.reversal is None:
         return ""
     versions = (item.reversal.base, item.value, written.body)
@@ -176,17 +176,17 @@ def _harm(key: ObjectKey, value: Object, live: Object, owner_uids: Collection[st
     known = {*owner_uids, *(owner["uid"] for owner in owner_references(live))}
     for owner in owner_references(value):
         if owner["uid"] not in known:
-            return f"its earlier owner {owner['kind']} {owner['name']} is gone, so Kubernetes would delete it"
+            return f"its earlier owner {owner['kind']} {owner['name']} no longer exists, so Kubernetes would delete it"
     return volume_conflict(value, live) if key.resource == VOLUMES else ""
 
 
 def _without_steps(steps: Sequence[Step], shape: Shape) -> tuple[Object, list[FieldRevert]]:
-    """Return the content after the last step with all steps reverted, and what that loses of writes between them."""
+    """Return the content with all steps reverted, and the conflicts with writes that came between the steps."""
     content = _content(steps[-1][1])
     lost: list[FieldRevert] = []
     for old, new in reversed(steps):
         is_recreated = old["metadata"].get("uid") != new["metadata"].get("uid")
-        if is_recreated:  # what the cluster assigned stays
+        if is_recreated:  # keep the fields that the cluster assigned
             old = manifest_for_create(with_live_scheduler(old, new))
             new = manifest_for_create(new)
         merge = revert(_content(old), _content(new), content, shape)

@@ -42,7 +42,7 @@ def controller_key(pod: Object, namespace: str) -> ObjectKey | None:
 def with_own_scheduler(pod: Object, controller: Object | None) -> dict[str, Json]:
     """Return the pod with the scheduler of its controller's template, or else of its last `kubectl apply`.
 
-    If neither names one, the pod is unchanged, and `manifest_for_apply` gives it the default scheduler.
+    If neither specifies a scheduler, the pod is unchanged, and `manifest_for_apply` gives it the default scheduler.
     """
     if controller:
         return _with_scheduler_of(pod, controller.get("spec", {}).get("template"))
@@ -54,7 +54,7 @@ def with_own_scheduler(pod: Object, controller: Object | None) -> dict[str, Json
 
 
 def with_live_scheduler(value: Object, live: Object) -> dict[str, Json]:
-    """Return a pod with the live pod's scheduler if either was parked: that is no difference that an author made."""
+    """Return a pod with the live pod's scheduler if either was parked, so that parking is not seen as an edit."""
     if was_parked(value) or was_parked(live):
         return _with_scheduler_of(value, live)
     return dict(value)

@@ -95,4 +95,6 @@ def _drop_address(item: RecoveryItem, field: str, reason: str) -> RecoveryItem:
         for index, port in enumerate(spec["ports"]):
             if field == f"spec.ports[{index}].nodePort":
                 port.pop("nodePort", None)
-    return replace(item, value={**item.value, "spec": spec}, write_order=1).with_remark(f"{reason}: it gets a new one")
+    return replace(item, value={**item.value, "spec": spec}, write_order=1).with_remark(
+        f"{reason}: a new one is allocated"
+    )

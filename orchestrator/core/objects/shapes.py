@@ -38,8 +38,8 @@ class Parts(Enum):
     """What a value consists of, for a merge."""
 
     ATOMIC = auto()
-    FIELDS = auto()  # a structure, which comes and goes as a whole
-    ENTRIES = auto()  # a map with free keys, which vanishes with its last entry
+    FIELDS = auto()  # a structure, which is added or removed as a whole
+    ENTRIES = auto()  # a map with arbitrary keys, which is removed with its last entry
     ITEMS = auto()  # a list with keys, or a set
     CREDENTIALS = auto()  # a map whose entries belong together, although others may be added beside them
 
@@ -57,7 +57,7 @@ class Shape:
 
     @property
     def is_envelope(self) -> bool:
-        """Whether this is the object itself or its metadata, whose fields never stand in for one another."""
+        """Whether this is the object itself or its metadata, whose fields are independent of each other."""
         return self.is_root or self.schema is _METADATA
 
     @property
@@ -116,7 +116,7 @@ class Shape:
         return Parts.ATOMIC
 
     def _is_section(self, schema: Schema) -> bool:
-        """Tell a group of settings from one value with several fields, such as a reference or an address."""
+        """Distinguish a group of settings from one value with several fields, such as a reference or an address."""
         if schema.get(_MAP_TYPE) == "granular":
             return True
         properties = _mapping(schema, "properties")

@@ -30,4 +30,4 @@ def _mark_new_token(item: RecoveryItem, plan: RecoveryPlan) -> RecoveryItem:
     if stored.get("type") != ACCOUNT_CREDENTIAL_TYPE or item.action not in (RecoveryAction.CREATE, RecoveryAction.SAME):
         return item
     old, new = ((value.get("data") or {}).get("token") for value in (stored, plan.responses[item.key].body))
-    return item if old == new else item.with_remark("its old token does not come back: give its clients the new one")
+    return item if old == new else item.with_remark("its old token cannot be restored: give its clients the new token")

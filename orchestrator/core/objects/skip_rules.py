@@ -1,4 +1,4 @@
-"""Decide which selected objects a recovery skips, because the cluster recreates them or they must not come back.
+"""Decide which selected objects a recovery skips, because the cluster recreates them or they must stay deleted.
 
 Sources: the controllers in kubernetes/kubernetes pkg/controller; `nonRestorableResources` in vmware-tanzu/velero
 pkg/controller/restore_controller.go.

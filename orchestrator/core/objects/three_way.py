@@ -45,7 +45,7 @@ class Merge:
 
 
 def revert(before: Json, after: Json, live: Json, shape: Shape, *, atomic_path: str | None = None) -> Merge:
-    """Take the change from ``before`` to ``after`` out of ``live``. The value at ``atomic_path`` is not split."""
+    """Revert the change from ``before`` to ``after`` in ``live``. The value at ``atomic_path`` is not split."""
     merger = _Merger(atomic_path)
     merger.result.value = merger.merge(before, after, live, shape, "")
     return merger.result
@@ -153,7 +153,7 @@ def _are_entangled(before: _Parts, after: _Parts, live: _Parts, shape: Shape) ->
     returning = old - new - present
     added_since = present - old - new
     if returning and added_since:
-        # What was added may stand in for what returns: a port got a third number, or a backup a third kind of store.
+        # An added part may be a substitute for the restored part, such as a third port number or kind of backup store.
         was_replaced_twice = bool(new - old - present)
         may_be_unchecked_union = shape.parts is Parts.FIELDS and not shape.is_built_in
         return was_replaced_twice or may_be_unchecked_union

@@ -46,7 +46,7 @@ def _targets_by_namespace(keys: Iterable[ObjectKey]) -> dict[str, list[str]]:
 
 
 def kubectl(verb: str, keys: Iterable[ObjectKey], *options: str) -> list[NextStep]:
-    """Return a command for each namespace. The report adds the options that lead to the cluster."""
+    """Return a command for each namespace. The report adds the options that select the cluster."""
     commands = []
     for namespace, targets in _targets_by_namespace(keys).items():
         scope = ("-n", namespace) if namespace else ()
@@ -59,7 +59,7 @@ def patch(keys: Iterable[ObjectKey], change: Mapping[str, Any], *options: str) -
 
 
 def recover_only(keys: Iterable[ObjectKey], options: Mapping[str, Change], *, is_undo: bool) -> list[NextStep]:
-    """Narrow the typed recovery to objects that the steps have removed. ``options`` lead to the same snapshot."""
+    """Narrow the operator's command to objects that the steps have removed. ``options`` select the same snapshot."""
     commands = []
     for namespace, targets in _targets_by_namespace(keys).items():
         if is_undo:
@@ -76,7 +76,7 @@ def retain(volumes: Iterable[ObjectKey]) -> list[NextStep]:
 
 
 def make_room(items: Iterable[RecoveryItem]) -> UnblockSteps:
-    """Delete the live objects whose immutable fields are in the way."""
+    """Delete the live objects whose immutable fields block the recovery."""
     keys_by_advice = defaultdict(list)
     for item in items:
         if item.deletion_advice:

@@ -38,7 +38,7 @@ def unbound_volume(item: RecoveryItem, live: ApiResponse) -> str:
 
 
 def is_retained(volume: Mapping[str, Json]) -> bool:
-    """Return whether a volume's data outlives its claim."""
+    """Return whether a PV's data outlives its PVC."""
     return bool((volume.get("spec") or {}).get("persistentVolumeReclaimPolicy") == "Retain")
 
 
@@ -54,9 +54,9 @@ def pvc_of(item: RecoveryItem) -> ObjectKey | None:
 
 
 def with_live_pvc(volume: RecoveryItem, pvc: ApiResponse) -> RecoveryItem:
-    """Give a volume the UID of the live PVC that uses it. Kubernetes binds a Lost PVC again only by its UID."""
+    """Give a PV the UID of the live PVC that uses it. Kubernetes binds a Lost PVC again only by its UID."""
     if not pvc.is_success and pvc.status != 404:
-        return RecoveryItem(volume.key, RecoveryAction.CONFLICT, f"cannot read its claim: {pvc.message}")
+        return RecoveryItem(volume.key, RecoveryAction.CONFLICT, f"cannot read its PVC: {pvc.message}")
     if not _requests(pvc, volume.key.name):
         return volume
     spec = volume.value["spec"]
@@ -78,7 +78,7 @@ def stored_binding(key: ObjectKey, stored: Mapping[str, Json], live: ApiResponse
 
 
 def plan_rebinding(key: ObjectKey, volume: ApiResponse, pvc_key: ObjectKey, pvc: ApiResponse) -> RecoveryItem | None:
-    """Return the repair of a live volume and a live PVC that name each other, but without the PVC's UID."""
+    """Return the repair of a live PV and a live PVC that refer to each other, but without the PVC's UID."""
     if not (volume.is_success and reserved_pvc(volume.body) == pvc_key and _requests(pvc, key.name)):
         return None
     uid = pvc.body["metadata"]["uid"]
@@ -88,7 +88,7 @@ def plan_rebinding(key: ObjectKey, volume: ApiResponse, pvc_key: ObjectKey, pvc:
 
 
 def _requests(pvc: ApiResponse, volume: str) -> bool:
-    # A PVC that is being deleted does not count: its end would release the volume, and may delete the data.
+    # A PVC that is being deleted does not count: its deletion would release the PV, and may delete the data.
     return bool(live_uid(pvc)) and pvc.body["spec"].get("volumeName") == volume
 
 
@@ -110,31 +110,33 @@ def pvc_to_bind(item: RecoveryItem) -> ObjectKey | None:
 def plan_volume_binding(
     pvc: RecoveryItem, live: ApiResponse, stored: Mapping[str, Json] | None, *, allow_empty: bool
 ) -> tuple[RecoveryItem, ...]:
-    """Return the recovery items that bind the PVC ``claim`` to its old volume.
+    """Return the recovery items that bind a PVC to its old PV.
 
     The volume's item comes first, if one is needed, and the PVC's item comes last. ``live`` is the API server's
     response to a GET for the volume, and ``stored`` is the volume in the snapshot.
 
-    A deleted volume is recreated only if its reclaim policy was Retain, because only then should its disk still exist.
+    A deleted PV is recreated only if its reclaim policy was Retain, because only then should its storage still exist.
     With any other policy, the PVC stays pending, or gets a new, empty volume if ``allow_empty`` is set.
     """
     name = requested_volume(pvc)
     key = ObjectKey(VOLUMES, "", name)
     if not live.is_success and live.status != 404:
-        return (RecoveryItem(pvc.key, RecoveryAction.CONFLICT, f"cannot read its volume {name}: {live.message}"),)
+        return (RecoveryItem(pvc.key, RecoveryAction.CONFLICT, f"cannot read its PV {name}: {live.message}"),)
     if live.is_success and not live.body["metadata"].get("deletionTimestamp"):
         claim_ref = (live.body.get("spec") or {}).get("claimRef") or {}
         if claim_ref and (claim_ref.get("namespace"), claim_ref.get("name")) != (pvc.key.namespace, pvc.key.name):
-            reason = f"its volume {name} belongs to {claim_ref.get('namespace')}/{claim_ref.get('name')}"
+            reason = f"its PV {name} belongs to {claim_ref.get('namespace')}/{claim_ref.get('name')}"
             return (replace(pvc, reason=reason, is_waiting=True),)
         if not claim_ref.get("uid"):
             return (pvc,)
         return _reconnection(key, live, pvc.key, None), pvc
     if stored and is_retained(stored) and live.status == 404:
-        return RecoveryItem(key, RecoveryAction.CREATE, "its disk must still exist", manifest_for_create(stored)), pvc
+        return RecoveryItem(
+            key, RecoveryAction.CREATE, "its storage must still exist", manifest_for_create(stored)
+        ), pvc
     if not allow_empty:
-        reason = f"its volume {name} is gone: the claim stays pending (see --empty-volumes)"
+        reason = f"its PV {name} was deleted: the PVC will stay Pending (see --empty-volumes)"
         return (replace(pvc, reason=reason, is_waiting=True),)
     spec = {field: value for field, value in pvc.value["spec"].items() if field not in _DATA_SOURCE_FIELDS}
-    reason = f"its volume {name} is gone: it gets an empty one"
+    reason = f"its PV {name} was deleted: the PVC will get an empty PV"
     return (replace(pvc, reason=reason, value={**pvc.value, "spec": spec}),)

@@ -1,4 +1,4 @@
-"""Admission webhooks that do not respond: whether waiting can help, and how to get past them."""
+"""Admission webhooks that do not respond: whether waiting can help, and how to bypass them."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ class RequiredWebhook:
 def unresponsive_webhooks(
     names: Collection[str], configurations: Mapping[str, Iterable[Object]]
 ) -> list[RequiredWebhook]:
-    """Return these webhooks and the others of their Services: the API server names only the first that fails."""
+    """Return these webhooks and all that share their Services: the API server reports only the first failure."""
     webhooks: list[RequiredWebhook] = []
     for resource, listed in configurations.items():
         for configuration in listed:
@@ -72,13 +72,13 @@ def backend_objects(service: ObjectKey, values: ObjectsByKey) -> set[ObjectKey]:
 
 
 def bypass(webhooks: Sequence[RequiredWebhook]) -> UnblockSteps:
-    """Let writes pass the webhooks while they are down. Unlike deleting them, that is simple to take back."""
+    """Bypass the webhooks while they are down. Unlike deleting them, that is easy to revert."""
     if not webhooks:
         return UnblockSteps()
     names = join_names(sorted({webhook.name for webhook in webhooks}))
     way = UnblockSteps()
-    way.before.append(f"let all writes pass unchecked while there is no response from {names}:")
-    way.after.append("when the webhook's pods are ready, or if you give up, enforce it again:")
+    way.before.append(f"allow all writes, unchecked, while there is no response from {names}:")
+    way.after.append("when the webhook's pods are ready, or if you abandon the recovery, enforce it again:")
     for key in sorted({webhook.configuration for webhook in webhooks}):
         entries = [webhook.name for webhook in webhooks if webhook.configuration == key]
         way.before += patch([key], _failure_policy(entries, "Ignore"))

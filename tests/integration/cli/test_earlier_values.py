@@ -94,6 +94,6 @@ def test_unproven_value_is_shown_with_its_date_if_the_right_backup_is_damaged():
     damaged.write_bytes(damaged.read_bytes().replace(b"last", b"lost"))
     out = " ".join(changes().split())
     assert "older -> wrong" in out
-    assert "a backup was not read" in out
+    assert "could not read a backup" in out
     assert "may be outdated" in out
     assert "taken at 2030-01-31T12:00:00Z" in out

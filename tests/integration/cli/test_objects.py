@@ -85,7 +85,7 @@ def path(tmp_path_factory: pytest.TempPathFactory) -> Path:
 def test_namespace_comes_before_its_objects(path: Path) -> None:
     result = orchestrator("get", path, "-n", "shop", "--for-apply", "--quiet")
     assert [item["kind"] for item in yaml.safe_load_all(result.out)] == ["Namespace", "ConfigMap"]
-    assert "warning: 2 Secrets left out" in result.err
+    assert "warning: 2 Secrets omitted" in result.err
 
 
 def test_pod_that_was_parked_gets_the_scheduler_of_its_controller(tmp_path: Path) -> None:

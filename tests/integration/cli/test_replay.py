@@ -54,7 +54,7 @@ def document(line):
 
 def test_changes_shows_an_action_with_its_undo():
     out = run("changes --wal 'etcd data'").out
-    assert "14:02:00Z to 2030-01-31T14:03:00Z  revision 11,\n      a deletion records no author" in out
+    assert "14:02:00Z to 2030-01-31T14:03:00Z  revision 11,\n      author unknown (deletion)" in out
     assert "  - namespace shop, with 2 objects\n" in out
     assert printed_command("to undo", out.partition("revision 11,")[2]) == "recover --wal 'etcd data' --undo 11-11"
 
@@ -106,7 +106,7 @@ def test_changes_notes_a_hole_but_not_a_member_that_joined_late(entries, has_gap
 def test_replay_to_a_local_time_writes_a_private_snapshot():
     result = run(f"{REPLAY} --wal 'etcd data' --at '2030-01-31 16:01:09'")
     assert "2030-01-31 16:01:09 EET (2030-01-31T14:01:09Z)" in result.out
-    assert "no real etcd has confirmed" in result.err
+    assert "was not verified with a real etcd" in result.err
     assert stat.S_IMODE(Path("out.db").stat().st_mode) == 0o600
     assert "content: cheap" in run("snapshot get out.db cm/prices -n shop").out
 

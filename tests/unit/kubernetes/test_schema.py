@@ -75,7 +75,7 @@ def test_unknown_fields_are_reported() -> None:
     [
         (b"k8s:enc:aescbc:v1:key1:\0\1", "encrypted at rest: aescbc key1"),
         (object_bytes("example.com/v1", "Widget", "", "x", ""), "example.com/v1 Widget is not a known kind"),
-        (b'{"metadata": "text"}', "not an object of Kubernetes"),
+        (b'{"metadata": "text"}', "not a Kubernetes object"),
         (b"{", "nor JSON"),
         (b"[]", "not an object"),
         (PROTOBUF_PREFIX + b"\x0a\xff", "damaged"),

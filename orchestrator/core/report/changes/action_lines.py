@@ -20,7 +20,7 @@ _MARKS = {ChangeVerb.CREATED: "+", ChangeVerb.UPDATED: "~", ChangeVerb.DELETING:
 _COLUMNS = 80
 _FIELD_INDENT = " " * 6
 _MAX_FIELDS = 20
-"""Any field may be the mistake, so only a list that would fill the screen is cut, to half of this."""
+"""Any field may be the mistake, so only a list that would fill the screen is truncated, to half this length."""
 _MAX_VALUE_LENGTH = 66
 _CONTEXT_LENGTH = 20
 """How much of a long value is shown before its first difference."""
@@ -30,7 +30,7 @@ def list_lines(actions: Sequence[ActionEntry], *, folds_periodic: bool) -> Itera
     """Yield a line for each periodic writer, and then the other actions."""
     periodic = find_periodic(actions) if folds_periodic else []
     if periodic:
-        yield from ("", "periodic updates; name an object as KIND/NAME to list them")
+        yield from ("", "periodic updates; specify KIND/NAME to list them")
     for series in periodic:
         keys = list(dict.fromkeys(change.key for change in series[0].changes))
         others = f" and {len(keys) - 1:,} more" if len(keys) > 1 else ""
@@ -50,7 +50,7 @@ def action_lines(action: ActionEntry) -> Iterator[str]:
     time = " to ".join(filter(None, (action.time_utc, action.latest_time_utc))) or "time unknown"
     yield from _fit(f"{time}  {revisions},", _describe_author(action), gap=" ")
     if action.is_unclassified:
-        yield "  unclassified: this may be the work of a person or of a controller"
+        yield "  unclassified: made by either a person or a controller"
     records = []
     for change in action.changes:
         if action.command and recorded_release(change.key) and not change.diff:
@@ -64,7 +64,7 @@ def action_lines(action: ActionEntry) -> Iterator[str]:
     if action.other_changes:
         yield f"  and {pluralize(action.other_changes, 'change')} outside the filter: omit it to see or undo all"
     if action.followed and (action.undo or action.author):
-        yield f"  {pluralize(action.followed, 'write')} by controllers followed"
+        yield f"  followed by {pluralize(action.followed, 'write')} by controllers"
     if action.undo:
         yield f"  to undo  {action.undo}"
 
@@ -83,11 +83,11 @@ def _describe_author(action: ActionEntry) -> str:
     if not own and not action.other_changes:
         return "by controllers"
     is_deletion = own and all(change.verb.is_deletion for change in own)
-    return "a deletion records no author" if is_deletion else "no author is recorded"
+    return "author unknown (deletion)" if is_deletion else "author unknown"
 
 
 def _record_lines(changes: Sequence[ActionChange]) -> list[str]:
-    """Say what became of each of Helm's records in the end."""
+    """Report the final state of each Helm release record."""
     outcomes: dict[str, str] = {}
     for change in changes:
         version = change.name.rpartition(".")[2]

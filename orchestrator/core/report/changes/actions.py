@@ -73,7 +73,7 @@ class ActionFormat:
         )
 
     def _undo(self, action: Action, listed: Sequence[Edit]) -> NextStep | None:
-        """Return the command that undoes the listed edits, with what their deletions took along, and no others."""
+        """Return the command that undoes the listed edits, including their cascading deletions, and nothing else."""
         first, last = action.span
         shown = set(map(id, listed))
         if not first.revision or shown.isdisjoint(map(id, (*action.edits, *action.consequences))):
@@ -100,7 +100,9 @@ class ActionFormat:
         note = NO_EARLIER_VALUE if edit.lacks_old else ""
         for value, decoded in ((edit.old, old), (stored, new)):
             if value and decoded is None:
-                note = "encrypted at rest, and no key fits" if encryption_key_name(value) else "cannot be decoded"
+                note = (
+                    "encrypted at rest, and no key decrypts it" if encryption_key_name(value) else "cannot be decoded"
+                )
         if self.write_yaml is None and not (old and new):  # nothing of a created or deleted value is shown
             old = new = None
         old = _for_reading(old)
@@ -169,7 +171,7 @@ def _count_contents(edit: Edit, action: Action) -> int:
 
 
 def _for_reading(value: Object | None) -> dict[str, Json] | None:
-    """Drop the status and what only repeats the change."""
+    """Drop the status and the metadata that only repeats the change."""
     if value is None:
         return None
     shown = content(value)

@@ -49,7 +49,7 @@ class ActionChange(Frozen):
         fields: For an update, the changed values. Those of a Secret are hidden without `--show-secrets`.
         note: Why the earlier value or the fields are missing, if they are.
         objects: The number of objects that were deleted with a namespace or a CRD.
-        is_by_controller: Whether a controller made this write. It is listed only if its kind is asked for.
+        is_by_controller: Whether a controller made this write. It is listed only if its kind is requested.
         diff: With `--diff`, the lines of a unified diff of the object's YAML.
     """
 
@@ -77,10 +77,10 @@ class ActionEntry(Frozen):
         latest_time_utc: If the time is known only roughly, the action began between ``time_utc`` and this.
         author: The field manager, which names a tool. It is empty if none is recorded, as for a deletion.
         changes: The changes that match the command's filters.
-        other_changes: The number of the action's other changes. ``undo`` leaves those alone.
+        other_changes: The number of the action's other changes. ``undo`` does not revert them.
         followed: The number of writes that controllers made in response.
         command: For a Helm command, its verb and release, such as `helm upgrade pay/web`.
-        is_unclassified: Whether nothing tells if a person or a controller made these writes.
+        is_unclassified: Whether it is unknown if a person or a controller made these writes.
     """
 
     first_revision: int | None
@@ -130,7 +130,7 @@ def changes_document(
 ) -> ChangesDocument:
     """Build the document.
 
-    If ``log`` has only the recent writes, ``beginning`` has the WAL's first.
+    If ``log`` has only the recent writes, ``beginning`` has the WAL's first writes.
     """
     entries = tuple(
         ChangeEntry(
@@ -161,7 +161,7 @@ def _utc(time_s: float | None) -> str | None:
 
 
 def _undo_command(change: ObjectChange, render: Render) -> str:
-    """Return the command that undoes a deletion; empty for other changes, and if no point can name the deletion."""
+    """Return the command that undoes a deletion; empty for other changes, and if no point identifies the deletion."""
     if not change.verb.is_deletion or change.key.resource in NOT_SERVED:
         return ""
     if not (change.is_latest or change.revision):
@@ -224,5 +224,5 @@ class ChangesResult(Result):
         elif changes.unattributed:
             lines.append(("not listed", f"{pluralize(changes.unattributed, 'other write')} by controllers; see --all"))
         if changes.actions and not (self.lists_writes or self.knows_cluster):
-            lines.append(("note", "add the cluster to an undo command, with -i or --kubeconfig"))
+            lines.append(("note", "to run an undo command, specify the cluster with -i or --kubeconfig"))
         return tuple(lines)

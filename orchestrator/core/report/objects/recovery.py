@@ -1,6 +1,6 @@
 """The plan and the result of a recovery, which copies objects from a snapshot into a running cluster.
 
-The output, text or JSON, names objects and fields, and only an undo shows values: never those of a Secret.
+The output, text or JSON, lists objects and fields. Only an undo shows values, and never those of a Secret.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ from orchestrator.errors import Change, NextStep, OrchestratorError, suggest_com
 from orchestrator.frozen import Document, Frozen
 from orchestrator.kubernetes.registry import ObjectKey
 
-NAME_A_SOURCE = "name a backup with --snapshot, or the cluster with -i"
+NAME_A_SOURCE = "specify a backup with --snapshot, or the cluster with -i"
 
 
 class RecoveredObject(Frozen):
@@ -100,9 +100,9 @@ class RecoveryDocument(Document):
         further_undos: The undos of what may be the rest of the same command, and of fields that a CRD has pruned.
         unclassified: The objects whose undone writes may have been a controller's.
         bound_claims: The PersistentVolumeClaims that were seen Bound after the writes, as `NAMESPACE/NAME`.
-        claim_commands: The commands that, in this order, give claims that were created again their old volumes.
+        claim_commands: The commands that, in this order, bind recreated PVCs to their old PVs.
         claim_preconditions: What must be done before those commands.
-        steps: What gets past an unfinished deletion, a webhook that is down or a Service's new address, in order.
+        steps: The manual steps for an unfinished deletion, a webhook that is down or a Service's new address, in order.
         endangered: The objects whose deletion a recovered controller may finish, which needs an override.
     """
 
@@ -129,15 +129,15 @@ class RecoveryDocument(Document):
 
 _ACTION_LINES = {
     RecoveryAction.CREATE: ("create", "{}, in this order"),
-    RecoveryAction.RECONNECT: ("reconnect", "{} in the cluster, to the recovered claims or owners"),
+    RecoveryAction.RECONNECT: ("reconnect", "{} in the cluster, to the recovered PVCs or owners"),
     RecoveryAction.REPLACE: ("replace", "{}, different in the cluster and maybe newer"),
-    RecoveryAction.DIFFERS: ("left alone", "{}, different in the cluster and maybe newer (see --replace)"),
+    RecoveryAction.DIFFERS: ("not replaced", "{}, different in the cluster and maybe newer (see --replace)"),
     RecoveryAction.SAME: ("unchanged", "{}"),
     RecoveryAction.CONFLICT: ("conflict", "{}, not recovered"),
     RecoveryAction.UNREADABLE: ("unreadable", "{}, not recovered"),
-    RecoveryAction.FINISHED: ("left out", "{}, finished: would run again"),
-    RecoveryAction.EXCLUDED: ("left out", "{}, of kinds that are recovered only by name"),
-    RecoveryAction.RECREATED_BY_CONTROLLER: ("left out", "{}, recreated by the cluster"),
+    RecoveryAction.FINISHED: ("skipped", "{}, already finished and would run again"),
+    RecoveryAction.EXCLUDED: ("skipped", "{}, of kinds that are recovered only if you specify them"),
+    RecoveryAction.RECREATED_BY_CONTROLLER: ("skipped", "{}, which the cluster will recreate"),
 }
 
 
@@ -151,7 +151,7 @@ def recovery_lines(snapshot: str, cluster: str, recovery: RecoveryPlan) -> Itera
         items = [item for item in recovery.items if item.action is action]
         if items:
             if action is RecoveryAction.REPLACE and recovery.is_undo:
-                yield "change back", pluralize(len(items), "object")
+                yield "revert", pluralize(len(items), "object")
             else:
                 yield label, template.format(pluralize(len(items), "object"))
             yield from (("", line) for line in _item_lines(items))
@@ -165,14 +165,14 @@ def recovery_lines(snapshot: str, cluster: str, recovery: RecoveryPlan) -> Itera
         yield from (("", line) for line in _reason_lines(needed))
     yield from _unknown_field_lines(recovery.unknown_fields)
     if recovery.rejections:
-        yield "refused", f"the API server would refuse {pluralize(len(recovery.rejections), 'object')}"
+        yield "rejected", f"the API server would reject {pluralize(len(recovery.rejections), 'object')}"
         yield from (("", line) for line in _reason_lines(recovery.rejections))
 
 
 def _changed_field_lines(created: Sequence[RecoveryItem]) -> Iterator[tuple[str, str]]:
     """Yield lines that say how the created objects will differ from their originals, by resource."""
     if created:
-        yield "changes", "created objects get a new UID, creation time and status"
+        yield "changes", "created objects will get a new UID, creation time and status"
     for resource, group in groupby(created, key=lambda item: kubectl_resource(item.key)):
         paths = sorted({path for item in group for path in item.changed_fields})
         if paths:
@@ -183,12 +183,12 @@ def further_recoveries(recovery: RecoveryPlan) -> Iterator[tuple[str, NextStep]]
     """Yield suggestions for what else to recover, each as a description and a command."""
     if recovery.missing_dependencies:
         missing = (f"{key.resource}/{key.name}" for key in recovery.missing_dependencies)
-        yield "what is missing", suggest_command("recover", *missing)
+        yield "the missing dependencies", suggest_command("recover", *missing)
     for resource in recovery.unselected_resources:
         yield f"the objects of {resource}", suggest_command("recover", resource)
     if not recovery.is_undo and {item.key.resource for item in recovery.items} == {NAMESPACES}:
         names = [item.key.name for item in recovery.items]
-        yield "what is in the namespace", suggest_command("recover", namespace=names)
+        yield "the objects in the namespace", suggest_command("recover", namespace=names)
 
 
 def _unknown_field_lines(unknown: Mapping[ObjectKey, tuple[str, ...]]) -> Iterator[tuple[str, str]]:
@@ -220,7 +220,7 @@ def _names_by_resource(keys: Sequence[ObjectKey]) -> Iterator[str]:
 
 
 def _reason_lines(reasons: Mapping[ObjectKey, str]) -> Iterator[str]:
-    """Yield each reason once, after its objects. Each resource is cut separately, so that it hides no other."""
+    """Yield each reason once, after its objects. Each resource is truncated separately, so that all appear."""
     keys_by_reason: dict[str, list[ObjectKey]] = {}
     for key, reason in reasons.items():
         keys_by_reason.setdefault(reason, []).append(key)
@@ -242,7 +242,7 @@ def recovery_result_lines(recovery: RecoveryPlan, outcome: RecoveryOutcome) -> I
     yield from _unknown_field_lines({key: paths for key, paths in recovery.unknown_fields.items() if key not in failed})
     yield from (("bound", line) for line in truncate_list([kubectl_name(key) for key in outcome.bound_claims]))
     yield from (("changed", line) for line in _reason_lines(outcome.remarks))
-    foreseen = {key: "refused, as the plan says" for key in failed if failed[key] == recovery.rejections.get(key)}
+    foreseen = {key: "rejected, as in the plan" for key in failed if failed[key] == recovery.rejections.get(key)}
     yield from (("failed", line) for line in _reason_lines({**failed, **foreseen}))
 
 
@@ -288,7 +288,7 @@ class RecoveryResult(Summary, Suggesting):
     Attributes:
         options: The options with which a follow-up `recover` finds the same snapshot and moment.
         has_source: Whether such a command can read the objects. Only an undo works from a copy of the WAL alone.
-        steps: The way out of what blocks the recovery, apart from displaced claims.
+        steps: The manual steps that unblock the recovery, except those for displaced PVCs.
         is_preview: Whether this plan is shown for confirmation, so that a result follows it.
         endangered: The objects whose deletion a recovered controller may finish.
         unlisted: The custom resources that could not be searched for such objects.
@@ -341,9 +341,12 @@ class RecoveryResult(Summary, Suggesting):
     def _advice(self) -> Iterator[tuple[str, str]]:
         yield from self._pvc_lines()
         if self.endangered and self.outcome is None and self.error is None:
-            yield "warning", f"{describe_danger(self.endangered)}; that takes --override {FINISH_DELETION_OVERRIDE}"
+            yield (
+                "warning",
+                f"{describe_danger(self.endangered)}; to accept that, add --override {FINISH_DELETION_OVERRIDE}",
+            )
         if self.steps:
-            yield "way out", "take these steps in order, and stop if one fails"
+            yield "manual steps", "follow these steps in order, and stop if one fails"
             yield from (("", self._text(step)) for step in self.steps)
 
     def _text(self, step: Instruction) -> str:
@@ -355,10 +358,10 @@ class RecoveryResult(Summary, Suggesting):
 
     def _pvc_lines(self) -> Iterator[tuple[str, str]]:
         for steps in self.pvc_steps:
-            yield "volume data", f"to get it back, run these on {self.cluster} in order, and stop if one fails:"
+            yield "volume data", f"to recover it, run these on {self.cluster} in order, and stop if one fails:"
             yield from (("first", text) for text in steps.preconditions)
             yield from (("", self._text(step)) for step in steps.commands)
-            yield "", "what was written since stays on the new volumes, which become Released"
+            yield "", "newer data will stay on the new PVs, which will become Released"
 
     def document(self) -> RecoveryDocument:
         document = recovery_json(self.snapshot, self.cluster, self.plan, self.outcome)

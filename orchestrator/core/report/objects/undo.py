@@ -1,4 +1,4 @@
-"""What an undo adds to the report of a recovery: its fields, and all that it leaves as it is."""
+"""What an undo adds to the report of a recovery: the fields that it reverts, and the writes that it skips."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ from orchestrator.kubernetes.registry import ObjectKey
 
 _HIDDEN = "(hidden)"
 _TEXT_COLUMNS = 66
-"""What the labels of a plan leave of 80 columns."""
+"""The width that remains of 80 columns after a plan's labels."""
 
 
 class RevertedField(Frozen):
@@ -48,7 +48,7 @@ class KeptObject(Frozen):
 
 
 class LeftWrites(Frozen):
-    """The writes that an undo leaves for one reason."""
+    """The writes that an undo skips for one reason."""
 
     why: LeftBecause
     writes: int
@@ -59,7 +59,7 @@ class NeighbourEntry(Frozen):
     """An adjacent action, what it shares with the undone one, and the command that undoes both.
 
     That command also undoes what others did to the objects in ``between``. Its range includes the creation of
-    those in ``created``, so it does not change them back.
+    those in ``created``, so it does not revert them.
     """
 
     revisions: str
@@ -70,7 +70,7 @@ class NeighbourEntry(Frozen):
 
 
 class FurtherUndo(Frozen):
-    """Another undo that is needed, or may be, to get everything back."""
+    """Another undo that is needed, or may be, to revert everything."""
 
     revisions: str
     why: str
@@ -91,7 +91,9 @@ def reverted_fields(item: RecoveryItem) -> tuple[RevertedField, ...]:
 def field_lines(item: RecoveryItem) -> Iterator[str]:
     """Yield the object, and each field with its live and its restored value."""
     yield f"{kubectl_name(item.key)}: {item.reason}" if item.reason else kubectl_name(item.key)
-    remark = " (overwrites a later change)" if item.reversal and item.reversal.overwrites else " (conflict: stays)"
+    remark = (
+        " (overwrites a later change)" if item.reversal and item.reversal.overwrites else " (conflict: not reverted)"
+    )
     for one in reverted_fields(item):
         ending = remark if one.is_conflict else ""
         live, restored = contrast_values(one.live, one.restored, _TEXT_COLUMNS - len("from "))
@@ -140,24 +142,25 @@ class UndoReport:
     def further_lines(self, render: Render) -> Iterator[tuple[str, str]]:
         for further in self._further_undos(render):
             names = ", ".join(truncate_list(further.objects))
-            yield "not back", f"{names}: {further.why}:"
+            yield "not reverted", f"{names}: {further.why}:"
             yield "", further.undo
 
     def _scope_lines(self, render: Render) -> Iterator[tuple[str, str]]:
         if self.undo.unclassified:
             yield "unclassified", f"a person or a controller wrote {_names(self.undo.unclassified)}"
-            yield "", "if it was a controller, the undo changes only its record, not what it did"
+            yield "", "if it was a controller, the undo will revert the object, but not its external effects"
         for number, left in enumerate(self._left_writes()):
             names = "" if left.why is LeftBecause.ROUTINE else f": {', '.join(truncate_list(left.objects))}"
-            yield "" if number else "not undone", f"{pluralize(left.writes, 'write')} {left.why}{names}"
+            why = "to temporary objects" if left.why is LeftBecause.TEMPORARY else left.why
+            yield "" if number else "not undone", f"{pluralize(left.writes, 'write')} {why}{names}"
         for neighbour in self.undo.neighbours:
             yield "related", f"revisions {neighbour.revisions} also wrote {neighbour.subject}; to undo both:"
             yield "", render(_suggest_undo(neighbour.joint))
             if neighbour.created:
                 yield "", f"that range includes the creation of {_names(neighbour.created)}"
-                yield "", "what it created is not changed back or recovered, but may be offered for deletion"
+                yield "", "those objects will not be reverted or recovered, but the undo may suggest deleting them"
             if neighbour.between:
-                yield "", f"that range also has others' changes to {_names(neighbour.between)}"
+                yield "", f"that range also includes changes by others to {_names(neighbour.between)}"
         if unknown := [edit.key for edit in self.undo.pruning.unknown]:
             yield "not checked", f"the CRD may have pruned fields of {_names(unknown)}"
             yield "", "their earlier values are unknown; --snapshot BACKUP may have them"
@@ -177,16 +180,18 @@ class UndoReport:
         for effect in reversed(self.undo.pruning.effects):
             why = (
                 f"the CRD pruned {', '.join(truncate_list(effect.paths))} in a later write; "
-                "once the CRD is back, undo that write, even if you have done so before"
+                "once the CRD is reverted, undo that write, even if you have done so before"
             )
             yield further(effect.revisions, effect.keys, why, _suggest_objects_undo(effect))
 
     def unfinished_error(self) -> HaltedError | None:
-        """Return an error if all of the plan is written, but something that the action destroyed is still gone."""
+        """Return an error if the whole plan was applied, but something that the action destroyed is still missing."""
         effects = self.undo.pruning.effects
         if not effects:
             return None
-        return HaltedError("the CRD is back, but not the fields that it pruned", _suggest_objects_undo(effects[-1]))
+        return HaltedError(
+            "the CRD was reverted, but the fields that it pruned are still missing", _suggest_objects_undo(effects[-1])
+        )
 
     def document_parts(self, render: Render) -> dict[str, object]:
         return {
@@ -252,14 +257,15 @@ def refuse_half_command(undo: Undo) -> None:
     for neighbour in undo.neighbours:
         if neighbour.is_needed:
             raise RefusedError(
-                f"these revisions only complete what revisions {neighbour.revisions} began with {neighbour.subject}; "
+                f"these revisions complete a change to {neighbour.subject} that "
+                f"began in revisions {neighbour.revisions}; "
                 "undo them together",
                 _suggest_undo(neighbour.joint),
             )
 
 
 def _suggest_undo(revisions: RevisionRange) -> NextStep:
-    """Another range has another plan, which the operator has not confirmed."""
+    """Suggest an undo that needs a new confirmation, because a different range has a different plan."""
     return suggest_retry(undo=str(revisions), confirm=None, replace=False)
 
 

@@ -44,7 +44,7 @@ def recover(plane, snapshot, *selection):
 
 
 def follow_steps(plane, ended):
-    for line in re.findall(r"^ +((?:kubectl|orchestrator) .*)", ended.out.split("way out")[1], re.MULTILINE):
+    for line in re.findall(r"^ +((?:kubectl|orchestrator) .*)", ended.out.split("manual steps")[1], re.MULTILINE):
         program, *words = shlex.split(line)
         if program == "kubectl":
             path = {"PATH": str(plane.programs["kubectl"].parent)}
@@ -107,7 +107,7 @@ def test_volume_in_use_keeps_its_data(plane, namespace, deleted, undone):
     ended = undo_deletion(plane, undone)
     assert ended.code == REFUSED, ended
     assert "-protection" in ended.out
-    assert f"that will destroy the data on volume {namespace}" in ended.out
+    assert f"the deletion will destroy the data on PV {namespace}" in ended.out
     follow_steps(plane, ended)
     assert_bound(plane, namespace)
     assert data.exists()
@@ -173,7 +173,7 @@ def test_operator_comes_back_while_its_crd_is_held(plane, namespace):
     ended = undo_deletion(plane)
     assert ended.code == REFUSED, ended
     assert not get(plane, "deploy/operator", namespace)
-    assert f"{FINALIZER}; that will destroy the data on volume" in ended.out
+    assert f"{FINALIZER}; the deletion will destroy the data on PV" in ended.out
     follow_steps(plane, ended)
     assert get(plane, "deploy/operator", namespace)
     assert len(get(plane, crd, namespace)["items"]) == 2

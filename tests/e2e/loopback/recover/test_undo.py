@@ -311,7 +311,7 @@ def test_second_persons_edits_of_the_same_objects_never_lead_to_an_invented_valu
     ended = undo(plane, action, "--json")
     assert read() == reverted | untouched, ended
     assert ended.code == PARTLY_DONE, ended
-    announced = {entry["name"] for entry in json.loads(ended.out)["objects"] if "never existed" in entry["why"]}
+    announced = {entry["name"] for entry in json.loads(ended.out)["objects"] if "a new mix" in entry["why"]}
     assert announced == {name for name in reverted.keys() - untouched.keys() if reverted[name] not in versions[name]}
 
     ended = undo(plane, action, "--replace")
@@ -393,7 +393,7 @@ def test_used_namespace_is_not_offered_for_deletion(plane, namespace):
     assert f"--context admin delete namespaces/{namespace}" in undo(plane, action).out
     create(plane, "ConfigMap", "theirs", namespace=namespace)
     result = json.loads(undo(plane, action, "--json").out)
-    assert (result["delete_commands"], result["kept"][0]["why"]) == ([], f"it holds configmaps {namespace}/theirs")
+    assert (result["delete_commands"], result["kept"][0]["why"]) == ([], f"it contains configmaps {namespace}/theirs")
 
 
 @pytest.mark.full

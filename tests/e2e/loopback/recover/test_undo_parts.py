@@ -32,7 +32,7 @@ def test_undo_of_an_apply_ends_with_the_command_for_what_it_pruned(plane):
     first = run(plane, actions(plane, "-n", "pruned")[-2]["undo"])
     second = run(plane, first.out.splitlines()[-1])
     assert second.code == 0, second
-    assert "not back" not in second.out
+    assert "not reverted" not in second.out
     assert [get(plane, f"configmap/{name}", "pruned")["data"]["names"] for name in "ab"] == ["ab", "ab"]
 
 
@@ -69,7 +69,7 @@ def test_field_that_a_crd_pruned_comes_back_by_following_the_next_commands(plane
     too_early = run(plane, actions(plane, resource, "-n", "default")[-1]["undo"])
     assert too_early.code != 0, too_early
     of_crd = run(plane, too_early.next_step)
-    assert "not the fields that it pruned" in of_crd.err, of_crd
+    assert "but the fields that it pruned" in of_crd.err, of_crd
     repeated = run(plane, of_crd.next_step)
     assert repeated.code == 0, repeated
     assert get(plane, f"{resource}/big", "default")["spec"] == gear["spec"]

@@ -78,7 +78,7 @@ def test_printed_steps_give_a_stateful_set_its_old_volume(plane: ControlPlane) -
     wait_until(lambda: get(plane, "pvc/data-db-0", "sets")["status"]["phase"] == "Bound")
 
     ended = orchestrator(plane, *recover)
-    assert (ended.code, "it uses volume new, but its data was on old" in ended.out) == (3, True), ended
+    assert (ended.code, "it uses PV new, but its data was on old" in ended.out) == (3, True), ended
     for program, *words in map(shlex.split, re.findall(r"^ +((?:kubectl|orchestrator) .*)", ended.out, re.MULTILINE)):
         if program == "kubectl":
             plane.kubectl(*words)

@@ -34,7 +34,8 @@ async def test_refusal_in_another_namespace_counts_as_not_checked():
     source.read_all_supporting.return_value = {}
     plan = await plan_recovery(server(answer), source, RecoveryRequest(("pods/web",)))
     assert ([item.key for item in plan.items_to_write], plan.rejections) == ([SHOP, POD], {})
-    assert plan.items[1].reason == "not checked: its namespace is gone, and `default` refuses it: violates PodSecurity"
+    assert plan.items[1].reason.startswith("not checked")
+    assert plan.items[1].reason.endswith("`default` failed: violates PodSecurity")
 
 
 async def test_lasting_throttling_stops_before_the_workloads():

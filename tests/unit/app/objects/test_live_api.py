@@ -11,7 +11,7 @@ from orchestrator.errors import RefusedError
 
 @pytest.mark.parametrize("status", [0, 401, 429, 500, 503])
 def test_inconclusive_response_blocks(status):
-    with pytest.raises(RefusedError, match="cannot ask for priorityclasses high"):
+    with pytest.raises(RefusedError, match="cannot query priorityclasses high"):
         require_conclusive_response("priorityclasses high", ApiResponse(status))
 
 

@@ -44,13 +44,13 @@ async def test_old_server_is_asked_once_for_its_only_schema():
 async def test_missing_schema_is_named_as_the_cause_of_a_conflict():
     item = await plan_edited(server(lambda _: ApiResponse(403)), edited(thing(a=2, b=2, c=3)), overwrites=False)
     assert item.action is RecoveryAction.CONFLICT
-    assert item.reason.endswith("the API server gave no schema")
+    assert item.reason.endswith("the API server did not return a schema")
 
 
 @pytest.mark.parametrize(
     ("message", "schema", "reason"),
     [
-        ("field is immutable", OPENAPI_V2, "immutable: spec.a; --keep-immutable restores the rest"),
+        ("field is immutable", OPENAPI_V2, "immutable: spec.a; to restore the other fields, add --keep-immutable"),
         ("failed rule: self == oldSelf", ApiResponse(404), "immutable: spec.a"),  # the rest would be half of `spec`
         ('Not found: "immutable-settings"', OPENAPI_V2, "rejected by the API server: spec.a"),
         ("field can not be less than previous value", OPENAPI_V2, "rejected by the API server: spec.a"),

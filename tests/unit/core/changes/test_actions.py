@@ -33,7 +33,7 @@ def test_action_lists_the_authors_changes_and_counts_those_of_controllers():
         f"2030-01-31T14:00:08Z  revisions {first}-{last}, by {APPLY}",
         "  ~ deployment pay/web  data.image: 1.4 -> 1.5",
         "  + configmap pay/conf",
-        "  2 writes by controllers followed",
+        "  followed by 2 writes by controllers",
         f"  to undo  orchestrator recover --undo {first}-{last}",
     ]
 
@@ -46,7 +46,7 @@ def test_author_is_not_guessed():
     cluster.pause()
     cluster.delete("configmaps/pay/conf")
     headings = [lines[0].partition(", ")[2] for lines in cluster.lines()]
-    assert headings == [f"by {APPLY}", "no author is recorded", "a deletion records no author"]
+    assert headings == [f"by {APPLY}", "author unknown", "author unknown (deletion)"]
 
 
 @pytest.mark.parametrize("write_yaml", [None, lambda value: json.dumps(value, indent=0)])
@@ -190,7 +190,7 @@ def test_creation_after_a_deletion_offers_the_joint_range(manager, is_needed):
     undo = cluster.undo(last, last)
     assert [(one.joint, one.is_needed) for one in undo.neighbours] == [((last - 2, last), is_needed)]
     assert names(undo.neighbours[0].between) == ["synced"]
-    assert "replaces the one that was deleted" in undo.created[0].objection
+    assert "replaces the object that was deleted" in undo.created[0].objection
     (target,) = cluster.undo(last - 2, last).targets.values()
     assert [value["data"]["mode"] for value in target.steps[0]] == ["live", "test"]
 
@@ -229,7 +229,7 @@ def test_undo_tells_later_changes_created_objects_and_lost_values_apart():
     assert cluster.undo_last().earlier == {b"/registry/configmaps/pay/ancient": LOST_VALUE}
 
 
-@pytest.mark.parametrize(("revisions", "reason"), [((2, 3), "only controllers wrote"), ((3, 99), "outside the WAL")])
+@pytest.mark.parametrize(("revisions", "reason"), [((2, 3), "by controllers"), ((3, 99), "outside the WAL")])
 def test_range_without_an_action_is_refused(revisions, reason):
     with pytest.raises(RefusedError, match=reason):
         Cluster().undo(*revisions)

@@ -32,9 +32,9 @@ def commands(deletions):
 @pytest.mark.parametrize(
     ("volume", "loss", "is_patched"),
     [
-        ({"spec": {"persistentVolumeReclaimPolicy": "Retain"}}, "destroys no data", False),
-        ({"spec": {"persistentVolumeReclaimPolicy": "Recycle"}}, "destroy the data on volume disk", True),
-        ({}, "it cannot be read", True),
+        ({"spec": {"persistentVolumeReclaimPolicy": "Retain"}}, "will not destroy any data", False),
+        ({"spec": {"persistentVolumeReclaimPolicy": "Recycle"}}, "destroy the data on PV disk", True),
+        ({}, "unreadable reclaim policy", True),
     ],
 )
 def test_claim_keeps_its_protection_and_its_volume_is_retained_first(volume, loss, is_patched):
@@ -47,7 +47,7 @@ def test_claim_keeps_its_protection_and_its_volume_is_retained_first(volume, los
 
 def test_dependents_that_could_not_be_listed_are_detached():
     deletions = Deletions({DATABASE: held("example.org/drop")})
-    assert "not listed" in deletions.describe(DATABASE)
+    assert "could not be listed" in deletions.describe(DATABASE)
     assert "--cascade=orphan" in commands(deletions)[0]
 
 

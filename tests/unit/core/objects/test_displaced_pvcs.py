@@ -22,10 +22,10 @@ def volume(policy="Retain", pvc="data", **metadata):
     [
         (volume(), "Retain", "was on old", ("new",)),
         (volume("Delete"), "Delete", "was on old", ("old", "new")),
-        (ApiResponse(404), "Retain", "whose disk must still exist", ("new",)),
-        (ApiResponse(404), "Delete", "is gone; --empty-volumes accepts that", None),
-        (volume(deletionTimestamp="x"), "Retain", "is gone; --empty-volumes accepts that", None),
-        (volume(pvc="other"), "Retain", "belongs to shop/other; --empty-volumes accepts that", None),
+        (ApiResponse(404), "Retain", "whose storage must still exist", ("new",)),
+        (ApiResponse(404), "Delete", "was deleted; to accept that, add --empty-volumes", None),
+        (volume(deletionTimestamp="x"), "Retain", "was deleted; to accept that, add --empty-volumes", None),
+        (volume(pvc="other"), "Retain", "belongs to shop/other; to accept that, add --empty-volumes", None),
         (ApiResponse(403), "Retain", "cannot be read: HTTP 403", None),
     ],
 )
@@ -58,6 +58,6 @@ def test_what_scaling_cannot_stop_is_named():
         "kubectl scale -n shop deployment/web --replicas=2",
     )
     assert steps.preconditions == (
-        "pause what manages deployment/web: Shop main",
-        "delete pod shop/report-x, which uses the claim, and keep it from returning",
+        "pause the controller of deployment/web: Shop main",
+        "delete pod shop/report-x, which uses the PVC, and make sure that it is not recreated",
     )

@@ -172,7 +172,7 @@ def test_volume_of_another_claim_is_not_rebound() -> None:
     (pvc,) = plan_volume_binding(
         CLAIM, ApiResponse(200, volume({**OLD_CLAIM_REF, "name": "other"})), None, allow_empty=True
     )
-    assert (pvc.value, pvc.reason, pvc.is_waiting) == (CLAIM.value, "its volume pv-1 belongs to shop/other", True)
+    assert (pvc.value, pvc.reason, pvc.is_waiting) == (CLAIM.value, "its PV pv-1 belongs to shop/other", True)
 
 
 def test_deleted_volume_with_retain_policy_is_recreated() -> None:
@@ -212,7 +212,7 @@ def test_owner_references_use_only_live_uids() -> None:
     )
     assert (uids_of(item), item.reason) == (
         ["existing", "other"],
-        "without its owner Sealed gone, which is gone or cannot be read",
+        "without its owner Sealed gone, which was deleted or cannot be read",
     )
     assert uids_of(attach_created_owners(item, {"pending": "new"})) == ["existing", "other", "new"]
 
@@ -271,7 +271,7 @@ def test_service_loses_only_addresses_and_ports_in_use() -> None:
         decide_action(key, value, NOT_FOUND, replace_existing=False), value, services_by_address([competitor])
     )
     assert item.value["spec"] == {**spec, "ports": [{"nodePort": 30080}, {}]}
-    assert item.reason == "node port 30081 is taken by shop/web: it gets a new one"
+    assert item.reason == "node port 30081 is taken by shop/web: a new one is allocated"
 
     refused = ApiResponse(422, {"details": {"causes": [{"field": "spec.clusterIPs"}]}})
     other = without_rejected_address(item, refused)

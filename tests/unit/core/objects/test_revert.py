@@ -40,14 +40,14 @@ def test_write_between_two_of_the_actions_own_stays():
 def test_conflict_leaves_the_whole_object():
     item = plan(applied(a=2, b=3), (applied(a=1, b=1), applied(a=2, b=2)))
     assert item.action is RecoveryAction.CONFLICT
-    assert item.reason == "changed again: data.b; --replace overwrites that"
+    assert item.reason == "changed again: data.b; to overwrite that, add --replace"
 
 
 def test_new_combination_is_announced():
     step = applied(a=1, b=1), applied(a=2, b=1)
     assert not plan(applied(a=2, b=1), step).reason
     item = plan(applied(a=2, b=3), step)
-    assert item.reason == "a combination that never existed; it keeps later changes to data.b"
+    assert item.reason == "a new mix of earlier and live values; it keeps later changes to data.b"
     assert json.loads(item.value["metadata"]["annotations"][LAST_APPLIED_ANNOTATION]) == {"a": 1, "b": 3}
 
 

@@ -97,7 +97,7 @@ def test_custom_resource_is_resolved_by_its_crd_names() -> None:
         "octopi.b.io",
         "",
     ]
-    with pytest.raises(UsageError, match="name one of them"):
+    with pytest.raises(UsageError, match="specify one of them"):
         resolve_custom_resource("oct", definitions)
 
 

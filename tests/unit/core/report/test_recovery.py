@@ -115,7 +115,7 @@ def test_undo_names_the_rest_of_its_command_once_and_last() -> None:
     report = UndoReport(cluster.undo_last(), {}, KubectlCommand(()))
     plan = RecoveryPlan((), {}, unselected_resources=("gears.example.org",))
     result = RecoveryResult("a.db", "prod-1", plan, undo=report, render=render_after("recover"))
-    assert "not back" not in dict(replace(result, is_preview=True).lines())
+    assert "not reverted" not in dict(replace(result, is_preview=True).lines())
     for outcome in (None, RecoveryOutcome({})):
         _, last = replace(result, outcome=outcome).lines()[-1]
         assert f"--undo {applied}" in last
@@ -125,4 +125,4 @@ def test_undo_from_a_wal_alone_suggests_no_recovery_that_lacks_a_source() -> Non
     plan = RecoveryPlan((), {}, unselected_resources=("gears.example.org",))
     result = RecoveryResult("the WAL", "prod-1", plan, render=render_after("recover --wal w"), has_source=False)
     assert not result.follow_ups()
-    assert "gears.example.org, name a backup with --snapshot" in result.lines()[-1][1]
+    assert "gears.example.org, specify a backup with --snapshot" in result.lines()[-1][1]
