@@ -39,7 +39,7 @@ _CHANGE_STYLES = {ChangeKind.CREATED: "red", ChangeKind.CHANGED: "yellow", Chang
 
 
 def print_plan(console: Console, preview: render.PlanPreview) -> None:
-    """Print what the plan would do. What decides comes last, where it stays on the screen."""
+    """Print what the plan would do. The summary comes last, so that it stays on the screen."""
     plan = preview.plan
     next_command = preview.render(preview.next_step) if preview.next_step else ""
     saving_command = preview.render(preview.saving_step) if preview.saving_step else ""
@@ -47,10 +47,10 @@ def print_plan(console: Console, preview: render.PlanPreview) -> None:
     resource_costs = preview.rows if preview.lists_objects else ()
     console.print(Text(f"{render.PLAN_TITLES[plan.kind]} {plan.inventory.cluster}", style="bold"))
     print_labelled(console, (*render.subject_lines(plan), *render.consequence_lines(plan, brief=not shows_steps)))
-    print_heading(console, "What happens")
+    print_heading(console, "What will happen")
     if shows_steps:
         _print_phases(console, plan, preview.verbose)
-        print_heading(console, "Run identity and proof")
+        print_heading(console, "Run identity and verification")
         print_labelled(console, render.identity_lines(plan))
     else:
         _print_phase_titles(console, plan)
@@ -65,12 +65,12 @@ def print_plan(console: Console, preview: render.PlanPreview) -> None:
     if plan.cost and shows_cost:
         _print_cost(console, plan.cost, resource_costs)
     if writes := write_lines(plan):
-        print_heading(console, "What --protect adds to the snapshot")
+        print_heading(console, "What --protect will change in the restored data")
         print_columns(console, [("-", line) for line in writes], indent=2)
     print_heading(console, render.plan_headline(plan))
     print_labelled(console, render.summary_lines(plan, names_objects=not shows_cost))
     if preview.settings_step and (command := preview.render(preview.settings_step)):
-        print_text(console, "The versions stay as they are. To return to the snapshot's versions too:", "")
+        print_text(console, "The installed versions will not change. To revert them as well:", "")
         print_next_command(console, command, " " * 6)
     if saving_command and not next_command:  # a prompt follows
         print_next_command(console, saving_command, "to lose less: ")
@@ -121,7 +121,7 @@ def _print_phase_titles(console: Console, plan: Plan) -> None:
 
 def _print_cost(console: Console, cost: Cost, resource_costs: Sequence[ResourceCost]) -> None:
     """Print the changes since the snapshot in the style of a diff. With ``resource_costs``, list every object."""
-    print_heading(console, "What it costs")
+    print_heading(console, "Changes since the snapshot")
     print_labelled(console, cost_lines(cost))
     for change in ChangeKind:
         if not any(change_rows(cost, change)):

@@ -1,1 +1,1 @@
-"""`restore --with-settings`, which also puts back the manifests."""
+"""`restore --with-settings`, which also restores the static pod manifests."""

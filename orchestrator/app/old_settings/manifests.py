@@ -1,4 +1,4 @@
-"""Fetch the manifests of a snapshot's time, to plan `--with-settings` and again to copy them to the hosts."""
+"""Fetch the manifests from when a snapshot was taken, to plan `--with-settings` and again to copy them to the hosts."""
 
 from __future__ import annotations
 
@@ -81,7 +81,7 @@ class PlannedManifests:
             self._texts |= {candidate.sha256: candidate.pod.text for candidate in candidates}
         if change.sha256 not in self._texts:
             subject = printable(f"the old {change.file} of {change.host}, {describe_origin(change)}")
-            raise UsageError(f"{subject}, is gone or has changed: give this plan up, and make a new one")
+            raise UsageError(f"{subject}, is gone or has changed: discard this plan, and create a new one")
         return self._texts[change.sha256]
 
     async def _read_source(self, change: ManifestChange) -> Iterable[Candidate]:
@@ -111,7 +111,7 @@ class PlannedManifests:
             try:
                 path = (await load_snapshot(request, self._session)).path
             except UsageError as error:
-                raise UsageError(f"{error.message}; put it there, or name a copy with `resume --snapshot`") from error
+                raise UsageError(f"{error.message}; put it there, or pass a copy with `resume --snapshot`") from error
         reader = SettingsReader()
         open_snapshot(path, reader, allow_unhashed=True)
         await decrypt_settings(reader, cluster)

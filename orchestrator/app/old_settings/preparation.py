@@ -1,7 +1,7 @@
 """Prepare `--with-settings` and its undo.
 
 Both examine the hosts as if the other manifests were already in place. So every check of a restore, from the images to
-the encryption keys, judges what the run will start, and not what it will stop.
+the encryption keys, evaluates what the run will start, and not what it will stop.
 """
 
 from __future__ import annotations
@@ -54,7 +54,7 @@ class OldSettingsRequest(PlanRequest):
     def __post_init__(self) -> None:
         if self.is_for_runbook:
             raise UsageError(
-                "--runbook does not work with --with-settings: manifests may contain secrets, so no page has them"
+                "--runbook does not work with --with-settings: a runbook omits manifests, which may contain secrets"
             )
 
     async def prepare(self, source: ReadableSnapshot, cluster: Cluster) -> PreparedRestore:
@@ -76,7 +76,7 @@ class PreparedOldSettings(PreparedRestore):
 
 @dataclass(frozen=True, slots=True)
 class OldSettings:
-    """The manifests that a restore puts back, and the hosts' facts with the manifests that they have ``current``."""
+    """The manifests to restore. ``current`` has the hosts' facts with their current manifests."""
 
     current: Mapping[str, HostFacts]
     changes: tuple[ManifestChange, ...]
@@ -106,7 +106,7 @@ async def find_old_settings(
     cluster: Cluster, snapshot: SnapshotSettings, source: ReadableSnapshot, identity: Path | None
 ) -> OldSettings:
     """Choose the manifests for the snapshot. Raises RefusedError if this cluster has none to replace."""
-    cluster.reporter.note("looking for the manifests of the snapshot's time")
+    cluster.reporter.note("looking for the manifests that match the snapshot")
     current = (await cluster.observe([host.name for host in cluster.inventory.hosts_to_stop])).facts_by_host
     _require_manifests(compare_with_snapshot(snapshot, cluster.inventory, current, cluster.distro), cluster)
     hosts = cluster.inventory.hosts_to_stop
@@ -141,12 +141,12 @@ async def _archive_beside(source: ReadableSnapshot, identity: Path | None, clust
     try:
         return await find_archive(source, identity, cluster)
     except OrchestratorError as error:
-        cluster.reporter.note(f"going on without a secrets archive: {error.message}")
+        cluster.reporter.note(f"continuing without a secrets archive: {error.message}")
         return None
 
 
 async def planned_manifests(plan: Plan, session: Session, identity: Path | None) -> ManifestTexts:
-    """Return the manifests that a saved plan will put back."""
+    """Return the manifests that a saved plan will restore."""
     manifests = PlannedManifests(plan, session, None, identity)
     texts: ManifestTexts = {}
     for change in plan.manifests:
@@ -155,7 +155,7 @@ async def planned_manifests(plan: Plan, session: Session, identity: Path | None)
 
 
 async def returning_manifests(cluster: Cluster, undone: Plan, kind: PlanKind) -> ManifestTexts:
-    """Return the manifests that the run has replaced so far, if an undo of this kind returns them."""
+    """Return the manifests that the run has replaced so far, if an undo of this kind restores them."""
     texts: ManifestTexts = {}
     for host in cluster.inventory.hosts_to_stop:
         wanted = _returning_files(undone, host.name)
@@ -186,7 +186,7 @@ def require_kept_manifests(inventory: Inventory, undone: Plan, texts: ManifestTe
             directory = RunHost(inventory.host(host), undone.run).kept_manifests
             raise RefusedError(
                 f"{host}: {directory} lacks {join_names(missing)} from before run {undone.run}; "
-                "put the files back there, or restore a snapshot with --with-settings"
+                "copy the files there, or restore a snapshot with --with-settings"
             )
 
 

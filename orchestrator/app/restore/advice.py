@@ -1,4 +1,4 @@
-"""What the operator could do instead of a restore. No step of a plan depends on it, and no check."""
+"""What the operator could do instead of a restore. The plan's steps and checks do not depend on it."""
 
 from __future__ import annotations
 
@@ -61,13 +61,13 @@ def advising_meanwhile(checked: CheckedRestore, cluster: Cluster, session: Sessi
     for task in tasks.values():
         task.add_done_callback(show)
 
-    def give_up() -> None:
+    def cancel_advice() -> None:
         for subject, task in tasks.items():
             if not task.cancelling() and task.cancel():
                 cluster.reporter.note(f"not checked: {subject}: the restore does not wait for it")
 
     try:
-        yield give_up
+        yield cancel_advice
     finally:
         for task in tasks.values():
             task.cancel()
@@ -99,7 +99,7 @@ async def _diagnose(checked: CheckedRestore, cluster: Cluster) -> tuple[Finding,
 
 async def _advise_on_wals(checked: CheckedRestore, cluster: Cluster) -> Advice:
     source = checked.source
-    # With --with-settings the operator goes back before an upgrade, which `--at end` would repeat.
+    # With --with-settings the operator undoes an upgrade, which `--at end` would repeat.
     if source.replay or source.salvage_losses or checked.settings.are_restored:
         return Advice()
     hint = await optional(_describe_savable_writes(checked, cluster), timeouts.ADVICE_S)
@@ -122,7 +122,7 @@ async def _describe_savable_writes(checked: CheckedRestore, cluster: Cluster) ->
 
 
 async def _describe_writes_since_restore(plan: Plan, checked: CheckedRestore, cluster: Cluster) -> str | None:
-    """Across two histories, only the record of the restore between them gives a number."""
+    """Count the lost revisions from an earlier restore's record, because the two histories cannot be compared."""
     snapshot = checked.scan.facts
     masters = checked.masters.values()
     if checked.source.salvage_losses or not doubt_about_history(snapshot, masters, plan.cost):

@@ -1,4 +1,4 @@
-"""Gather what is known of the cluster today, for the forecast of its applications. This changes nothing."""
+"""Read the cluster's current state, to forecast the effects on its applications. This is read-only."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ from orchestrator.kubernetes.outline_store import OutlineStore
 from orchestrator.kubernetes.outlines import CONFIGURATION_KINDS
 from orchestrator.kubernetes.registry import parse_key
 
-_MAX_UNASKED_BYTES = 64 << 20
+_MAX_DEFAULT_DOWNLOAD_BYTES = 64 << 20
 """The largest database that is downloaded without `--protect`. A larger one would delay the restore."""
 _NUMBERED = re.compile(r".*-\d+")
 
@@ -56,8 +56,8 @@ async def forecast_restore(
         forecast_input = await _gather_forecast_input(cluster, checked, costing, host_pods, protects=protects)
         return forecast_applications(replace(forecast_input, can_park=can_park), protects=protects)
 
-    limit_s = timeouts.COPY_S if protects else timeouts.reading_s(checked.scan.facts.size_bytes)
-    forecast = await optional(work(), limit_s)
+    timeout_s = timeouts.COPY_S if protects else timeouts.reading_s(checked.scan.facts.size_bytes)
+    forecast = await optional(work(), timeout_s)
     if not isinstance(forecast, Unavailable):
         return forecast
     if protects:
@@ -155,7 +155,7 @@ async def _read_live(
     *,
     protects: bool,
 ) -> tuple[OutlineStore, str]:
-    """Return today's objects, and why they may lack the last writes. Raises ResponseError."""
+    """Return the live objects, and why they may lack the last writes. Raises ResponseError."""
     source = checked.source
     scan = checked.scan
     if member := masters.get(costing.cost.compared_with):
@@ -168,7 +168,7 @@ async def _read_live(
     replay = source.replay
     if replay and replay.ends_in_live_wal and replay.revision == replay.end_revision:
         return scan.outlines, replay.end_note
-    max_bytes = None if protects else _MAX_UNASKED_BYTES
+    max_bytes = None if protects else _MAX_DEFAULT_DOWNLOAD_BYTES
     try:
         async with asyncio.timeout(None if protects else timeouts.ADVICE_S):
             live, host = await read_from_disks(cluster, masters.values(), scan.facts, max_bytes)

@@ -26,7 +26,7 @@ from orchestrator.etcd.bbolt import read_meta
 
 @dataclass(frozen=True, slots=True)
 class CheckedRestore:
-    """A restore that no check blocks. ``masters`` lacks those that are left out, even if they have responded."""
+    """A restore that no check blocks. ``masters`` omits the excluded masters, even if they have responded."""
 
     prepared: PreparedRestore
     preflight: PreflightResult
@@ -63,7 +63,7 @@ async def check_restore(prepared: PreparedRestore, cluster: Cluster) -> CheckedR
 def _refuse_unconfirmed_replay(source: ReadableSnapshot, scan: SnapshotScan) -> None:
     if read_meta(scan.parsed.keys.buffer).transaction == UNCONFIRMED_TRANSACTION:
         raise RefusedError(
-            f"{source.address} was replayed, but no real etcd has confirmed it; name its base as the snapshot and add "
+            f"{source.address} was replayed, but no real etcd has confirmed it; use its base snapshot and add "
             f"--at {scan.facts.revision}, or repeat `snapshot replay` with -i or --etcd"
         )
 

@@ -50,7 +50,7 @@ async def _with_advice(planned: PlannedRestore, session: Session) -> PlanPreview
 
 
 def _with_commands(preview: PlanPreview, session: Session, saved: Path | None = None) -> PlanPreview:
-    """Add the command that runs the plan and, if there is one, the command that loses less."""
+    """Add the command that runs the plan and, if there is one, the command that loses less data."""
     plan = preview.plan
     if saved:
         run = suggest_command("apply", str(saved), inventory=None)  # a plan has its own inventory
@@ -93,8 +93,8 @@ async def restore(request: RestoreRequest, session: Session) -> CompletedRun | P
     attempt = Attempt(request.options, planned.file, extension=planned.checked.prepared.extension)
     if is_confirmed(session, cluster.inventory.left_out) and not request.dry_run:  # nobody reads advice before the run
         await confirm_restore(session, planned.preview.plan, rows)
-        with advising_meanwhile(planned.checked, cluster, session) as give_up:
-            return await run_plan(cluster, planned.preview.plan, replace(attempt, before_outage=give_up))
+        with advising_meanwhile(planned.checked, cluster, session) as cancel_advice:
+            return await run_plan(cluster, planned.preview.plan, replace(attempt, before_outage=cancel_advice))
     preview = await _with_advice(planned, session)
     if request.dry_run:
         return replace(_with_commands(preview, session), rows=rows or ())

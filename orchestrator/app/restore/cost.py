@@ -37,7 +37,7 @@ class DetailedCost:
     Attributes:
         cost: The summary that is saved with the plan.
         rows: The cost by resource and namespace, with as many object names as were requested.
-        outlined_changes: How each key that bears on the applications has changed, if that is known.
+        outlined_changes: How each key that affects the applications has changed, if that is known.
     """
 
     cost: Cost
@@ -56,7 +56,7 @@ async def compute_cost(
     """Compute the cost of restoring a snapshot.
 
     This never fails: if there is no live data to compare with, the returned cost gives the reason. With ``every_name``,
-    the rows name every affected object.
+    the rows list every affected object.
     """
     contents = scan.contents
     member = newest_serving_member(facts_by_host)

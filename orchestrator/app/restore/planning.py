@@ -117,7 +117,7 @@ async def _prepare_file(
     live: OutlineStore | None,
     bump_by: int,
 ) -> tuple[SentSnapshot, Bump | None]:
-    """Return the file for the masters, and the bump. One copy has the writes, and a bump that the tools cannot make."""
+    """Return the file to send, and the bump. The file is a copy if there are writes, or if the tools cannot bump."""
     inventory = (await session.cluster()).inventory
     scan = checked.scan
     method = restore_method(checked.strategy, checked.tool)
@@ -137,12 +137,12 @@ async def _compute_cost(request: PlanRequest, checked: CheckedRestore, session: 
     work = compute_cost(cluster, scan, checked.masters, every_name=request.lists_objects, replay=checked.source.replay)
     is_down = not any(facts.member.has_quorum for facts in checked.masters.values())
     if request.lists_objects or request.protects:
-        limit_s = timeouts.COPY_S
-    elif session.confirm and is_down:  # the operator has decided, and the outage goes on
-        limit_s = timeouts.ADVICE_S
+        timeout_s = timeouts.COPY_S
+    elif session.confirm and is_down:  # the operator has decided, and the outage continues
+        timeout_s = timeouts.ADVICE_S
     else:
-        limit_s = timeouts.reading_s(scan.facts.size_bytes)
-    costing = await optional(work, limit_s)
+        timeout_s = timeouts.reading_s(scan.facts.size_bytes)
+    costing = await optional(work, timeout_s)
     if not isinstance(costing, Unavailable):
         return costing
     cost = Cost(

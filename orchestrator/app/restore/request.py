@@ -45,8 +45,8 @@ class PlanRequest:
             the default.
         tool: A local etcdutl binary to upload.
         take_over: The id of an unfinished run that this restore replaces.
-        lists_objects: Whether to name every object that the restore deletes, reverts or recreates.
-        protects: Whether to add the writes that prevent what cannot be undone.
+        lists_objects: Whether to list every object that the restore deletes, reverts or recreates.
+        protects: Whether to add the writes that prevent irreversible effects.
         is_for_runbook: Whether a person will run the steps. Nothing would then release a parked pod.
     """
 
@@ -91,7 +91,7 @@ class PreparedRestore:
 
     extension: ClassVar[type[RunExtension]] = RunExtension
     needs_diagnosis: ClassVar[bool] = True
-    """False if the cause of the outage is plain from the request."""
+    """False if the cause of the outage is obvious from the request."""
 
     @property
     def move(self) -> Move | None:
@@ -99,11 +99,11 @@ class PreparedRestore:
         return None
 
     def default_strategy(self, cluster: Cluster) -> str:
-        """Return the strategy to use unless the operator names one. If it is empty, the distribution's is used."""
+        """Return the strategy to use unless the operator chooses one. If it is empty, the distribution's is used."""
         return "manual" if self.source.salvage_losses and _needs_manual_strategy(cluster) else ""
 
     def assuming(self, cluster: Cluster) -> AbstractContextManager[None]:
-        """Return a context in which the cluster shows the hosts as the plan is to see them."""
+        """Return a context in which the cluster shows the hosts in the state that the plan assumes."""
         return nullcontext()
 
     async def check(self, method: RestoreMethod, cluster: Cluster) -> tuple[PreflightResult, PlannedSettings]:

@@ -1,4 +1,4 @@
-"""Save a plan as a page of commands to type by hand, with the files that those commands send."""
+"""Save a plan as a page of commands to run manually, with the files that those commands send."""
 
 from __future__ import annotations
 

@@ -25,7 +25,7 @@ def stale_plan_error(plan: Plan, reason: str) -> NotConfirmedError:
 def write_plan(plan: Plan, path: Path) -> None:
     """Save a plan to a file that only its owner can read. Raises UsageError."""
     if fault := read_back_fault(plan, MAX_SAVED_PLAN_BYTES):
-        raise UsageError(f"the plan is not saved, because `apply` could not read it: it would be {printable(fault)}")
+        raise UsageError(f"the plan was not saved, because `apply` could not read it: it would be {printable(fault)}")
     write_private(path, plan.saved_text.decode() + "\n", "plan")
 
 

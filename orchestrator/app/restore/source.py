@@ -1,4 +1,4 @@
-"""Get the snapshot of a restore: the one that the operator names, or one that is salvaged from the masters."""
+"""Get the snapshot of a restore: the one that the operator specifies, or one that is salvaged from the masters."""
 
 from __future__ import annotations
 

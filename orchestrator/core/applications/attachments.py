@@ -1,8 +1,8 @@
-"""Disks that were attached to another Node, or detached, since the snapshot.
+"""Volumes that were attached to another Node, or detached, since the snapshot.
 
-Kubernetes never asks the storage where a disk is. When the controller starts, it believes the Nodes' `volumesAttached`
-and the VolumeAttachments. It detaches at once what no pod wants, unless that Node's `volumesInUse` has the disk. So an
-attachment is only ever written together with these two lists.
+Kubernetes does not query the storage for attachments. When the controller starts, it trusts the Nodes'
+`volumesAttached` and the VolumeAttachments. It immediately detaches a volume that no pod needs, unless the Node's
+`volumesInUse` lists it. So a VolumeAttachment is always written together with these two lists.
 
 Source: kubernetes/kubernetes pkg/controller/volume/attachdetach (populateActualStateOfWorld, and the reconciler).
 """
@@ -27,7 +27,7 @@ from orchestrator.kubernetes.volumes import read_volume
 ATTACHMENT = "VolumeAttachment"
 _CSI_PREFIX = "kubernetes.io/csi/"
 Attachments = dict[str, Outline]
-"""By name, which stands for one disk on one Node."""
+"""By name, which identifies one volume on one Node."""
 
 
 def attachment_harms(forecast_input: ForecastInput, others: Iterable[Harm]) -> Iterator[Harm]:
@@ -38,7 +38,7 @@ def attachment_harms(forecast_input: ForecastInput, others: Iterable[Harm]) -> I
     live = _by_volume(forecast_input.live) if forecast_input.live else stored
     for volume in {*stored, *live}:
         if forecast_input.is_deleted(VOLUME, volume):
-            continue  # its disk is named as missing
+            continue  # its disk is reported as missing
         if harm := _moved_disk_harm(forecast_input, volume, stored.get(volume, {}), live.get(volume, {}), carried):
             yield harm
     if not forecast_input.has_current_objects:
@@ -63,12 +63,12 @@ def _moved_disk_harm(
     newer = {name: one for name, one in live.items() if not _is_same(stored.get(name), one)}
     ended = {name: one for name, one in stored.items() if forecast_input.is_deleted(ATTACHMENT, name)}
     if newer:
-        what = f"is attached to {_nodes(newer)} without the snapshot's knowledge, so its pod may not get it"
+        what = f"is attached to {_nodes(newer)}, which the snapshot does not record; its pod may fail to mount it"
     elif ended:
-        what = f"counts as attached to {_nodes(ended)}, but was detached since, so its pod may not get it"
+        what = f"was detached from {_nodes(ended)}, but will be recorded as attached; its pod may fail to mount it"
     else:
         return None
-    harm = Harm(EffectKind.DISK_MOVED, f"volume {volume}", what)
+    harm = Harm(EffectKind.DISK_MOVED, f"PV {volume}", what)
     writes: list[ProtectiveWrite] = []
     for name, attachment in newer.items():
         assert forecast_input.live is not None
@@ -91,7 +91,7 @@ def _moved_disk_harm(
 
 
 def _is_same(stored: Outline | None, live_object: Outline) -> bool:
-    # A disk that has come back to its Node may have another device there.
+    # A volume that was reattached to the same Node may have a different device path.
     return stored is not None and stored.status.attachmentMetadata == live_object.status.attachmentMetadata
 
 
@@ -115,10 +115,10 @@ def _disk_name(store: OutlineStore, name: str, attachment: Outline) -> str | Non
 
 
 def _mounted_elsewhere_harms(forecast_input: ForecastInput, recorded: Mapping[str, Attachments]) -> Iterator[Harm]:
-    """Find what the objects lack: a host mounts a disk that they attach only to other Nodes."""
+    """Find the volumes that a host mounts, although the VolumeAttachments list only other Nodes."""
     for node, pods in forecast_input.pods_by_node.items():
         mounted = {volume for pod in pods for volume in pod.volumes}
         for volume in mounted & recorded.keys():
             if all(attachment.spec.nodeName != node for attachment in recorded[volume].values()):
-                what = f"is mounted on {node} without the snapshot's knowledge, so its pod may not get it"
-                yield Harm(EffectKind.DISK_MOVED, f"volume {volume}", what)
+                what = f"is mounted on {node}, which the snapshot does not record; its pod may fail to mount it"
+                yield Harm(EffectKind.DISK_MOVED, f"PV {volume}", what)

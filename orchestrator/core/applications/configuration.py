@@ -31,7 +31,7 @@ class DataSource(NamedTuple):
 
 
 Use = tuple[DataSource, str]
-"""A source, and one of its keys. The empty key stands for all."""
+"""A source, and one of its keys. The empty key means all keys."""
 
 
 def rewritten_sources(snapshot: OutlineStore, live: OutlineStore) -> Iterator[DataSource]:
@@ -45,7 +45,7 @@ def rewritten_sources(snapshot: OutlineStore, live: OutlineStore) -> Iterator[Da
 
 
 def older_configuration(forecast_input: ForecastInput, groups: PodGroups) -> dict[Workload, str]:
-    """Return the rest of a sentence about each workload whose configuration goes back."""
+    """Return the rest of a sentence about each workload whose configuration is reverted, for plans and results."""
     snapshot = forecast_input.snapshot
     live = forecast_input.live
     if live is None:
@@ -76,9 +76,9 @@ def _describe_changes(changes: Mapping[Use, set[str] | None]) -> str | None:
         elif key in changed or (changed and not key):
             older.add(source)
     if older:
-        return f"gets older data from {_join(older)}"
+        return f"uses {_join(older)}, which the restore reverts"
     if unreadable:
-        return f"may get older data from {_join(unreadable)} (written since, and unreadable)"
+        return f"uses {_join(unreadable)}, which the restore may revert (updated since the snapshot, and unreadable)"
     return None
 
 
@@ -89,9 +89,9 @@ def _describe_exchange(snapshot: OutlineStore, live: OutlineStore, workload: Wor
     if live.value(*workload) == snapshot.value(*workload):
         return None
     stored = {source for source, _ in _template_uses(snapshot, workload)}
-    live_object = {source for source, _ in _template_uses(live, workload)}
-    if stored - live_object and live_object - stored:
-        return f"goes back from {_join(live_object - stored)} to {_join(stored - live_object)}"
+    current = {source for source, _ in _template_uses(live, workload)}
+    if stored - current and current - stored:
+        return f"reverts from {_join(current - stored)} to {_join(stored - current)}"
     return None
 
 

@@ -1,4 +1,4 @@
-"""When a CronJob falls due. Kubernetes reads its schedule with `ParseStandard` of robfig/cron v3."""
+"""When a CronJob is due. Kubernetes reads its schedule with `ParseStandard` of robfig/cron v3."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ _UNITS_S = {"h": 3600, "m": 60, "s": 1, "ms": 0.001}
 
 
 def latest_slot(schedule: str, zone: str, after_s: int, until_s: float) -> int | None:
-    """Return the last time in a period at which a schedule falls due, or None if there is none.
+    """Return the last time in a period at which a schedule is due, or None if there is none.
 
     Without a ``zone``, this takes UTC, which a controller-manager has in its container. A schedule that cannot be read
     may be due at any time, so the result is the end of the period.

@@ -10,14 +10,14 @@ from collections.abc import Iterator
 from itertools import chain
 
 from orchestrator.core.applications.cron import latest_slot
-from orchestrator.core.applications.forecast_input import MADE_AGAIN, ForecastInput, Harm
+from orchestrator.core.applications.forecast_input import RECREATED, ForecastInput, Harm
 from orchestrator.core.model.applications import EffectKind, ProtectiveWrite, WriteKind
 from orchestrator.core.text import format_utc
 from orchestrator.kubernetes.outlines import Outline, has_finished, is_terminating
 
 _SCHEDULED_POD = re.compile(r"(.+)-([0-9]{8})-[a-z0-9]{5}")
 UNTIL_STOP_S = 60
-"""How long working controllers are expected to go on after the plan. A longer time would skip runs without need."""
+"""How long How long the controllers may keep running after the plan. A longer time would skip runs needlessly."""
 
 
 def cron_job_harms(forecast_input: ForecastInput) -> Iterator[Harm]:
@@ -25,13 +25,13 @@ def cron_job_harms(forecast_input: ForecastInput) -> Iterator[Harm]:
     for name, cron_job in forecast_input.snapshot.items("CronJob"):
         live_object = forecast_input.live_object("CronJob", name)
         if forecast_input.is_replaced("CronJob", name):
-            yield Harm(EffectKind.REMOVED, f"CronJob {name}", MADE_AGAIN)
+            yield Harm(EffectKind.REMOVED, f"CronJob {name}", RECREATED)
         if cron_job.spec.suspend and live_object and not live_object.spec.suspend:
-            yield Harm(EffectKind.REMOVED, f"CronJob {name}", "is suspended again")
+            yield Harm(EffectKind.REMOVED, f"CronJob {name}", "will be suspended again")
         elif not (cron_job.spec.suspend or is_terminating(cron_job)):
             yield from _active_cron_job_harms(forecast_input, name, cron_job, seen_runs_s.get(name, 0))
     for name in forecast_input.created("CronJob"):
-        yield Harm(EffectKind.REMOVED, f"CronJob {name}", "is removed: the snapshot does not have it")
+        yield Harm(EffectKind.REMOVED, f"CronJob {name}", "will be deleted, because it is not in the snapshot")
 
 
 def _runs_on_hosts(forecast_input: ForecastInput) -> dict[str, int]:
@@ -49,10 +49,10 @@ def _active_cron_job_harms(forecast_input: ForecastInput, name: str, cron_job: O
     subject = f"CronJob {name}"
     live_object = forecast_input.live_object("CronJob", name)
     if forecast_input.is_deleted("CronJob", name):
-        yield Harm(EffectKind.RETURNS, subject, "is scheduled again")
+        yield Harm(EffectKind.RETURNS, subject, "will be recreated and scheduled again")
     elif live_object and live_object.spec.suspend:  # it may be what has caused the restore
         write = ProtectiveWrite(kind=WriteKind.SUSPEND_CRON_JOB, name=name)
-        yield Harm(EffectKind.RUNS_AGAIN, subject, "is scheduled again: it was suspended since", (write,))
+        yield Harm(EffectKind.RUNS_AGAIN, subject, "will be resumed, although it is currently suspended", (write,))
     run = _forgotten_run(forecast_input, cron_job, live_object, seen_s)
     if run is None:
         return
@@ -68,9 +68,8 @@ def _has_ended(forecast_input: ForecastInput, name: str, live_object: Outline | 
     if job := forecast_input.live_object("Job", job_name):
         return has_finished(job)
     has_started = live_object is not None and live_object.status.lastScheduleTime.seconds >= run_s
-    return has_started and forecast_input.is_deleted(
-        "Job", job_name
-    )  # as a finished run is, by a history limit or a TTL
+    # A history limit or a TTL deletes a finished Job.
+    return has_started and forecast_input.is_deleted("Job", job_name)
 
 
 def _forgotten_run(
@@ -83,14 +82,16 @@ def _forgotten_run(
     else:
         due_s = _latest_slot(cron_job, forecast_input.stopped_s or forecast_input.now_s)
         if due_s and due_s > ran_s:
-            return due_s, "may run again: it was due at"
+            return due_s, "may repeat the run that was due at"
     has_run = ran_s > _last_run_s(cron_job)
     if live_object and forecast_input.stopped_s is None and not live_object.spec.suspend:
         coming_s = _latest_slot(live_object, forecast_input.now_s + UNTIL_STOP_S)
         if coming_s and coming_s > forecast_input.now_s - UNTIL_STOP_S:
-            return coming_s, "runs again: it has run since, and is due at" if has_run else "may run twice: it is due at"
+            if has_run:
+                return coming_s, "will repeat a run; it has run since the snapshot, and is due at"
+            return coming_s, "may repeat the run that is due at"
     if has_run:
-        return ran_s, "runs again: it last ran at"
+        return ran_s, "will repeat its run of"
     return None
 
 

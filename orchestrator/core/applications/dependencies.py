@@ -24,18 +24,18 @@ def deletion_harms(forecast_input: ForecastInput) -> Iterator[Harm]:
     snapshot = forecast_input.snapshot
     for name, namespace in snapshot.items("Namespace"):
         if is_terminating(namespace):
-            what = "is deleted with all that it contains: its deletion began before the snapshot"
+            what = "will be deleted with all its contents, because it is Terminating in the snapshot"
             yield Harm(EffectKind.NAMESPACE_DELETED, f"namespace {name}", what)
         elif forecast_input.is_replaced("Namespace", name):
-            what = "loses all that it contains today: the snapshot has an older namespace of that name"
+            what = "will lose all its current contents, because the snapshot has an older namespace of that name"
             yield Harm(EffectKind.NAMESPACE_DELETED, f"namespace {name}", what)
     for name, custom in snapshot.items(CUSTOM):
         if is_terminating(custom):
-            what = "is being deleted in the snapshot, so its controller may delete what it stands for"
+            what = "is being deleted in the snapshot, so its controller may delete the resources that it manages"
             yield Harm(EffectKind.DELETION_RESUMES, name, what)
     in_use = {pod.namespace for pod in forecast_input.running_pods() if pod.namespace}
     for name in in_use.union(forecast_input.created("Namespace")).difference(snapshot.names("Namespace")):
-        what = "is deleted with all that it contains: it is newer than the snapshot"
+        what = "will be deleted with all its contents, because it is newer than the snapshot"
         yield Harm(EffectKind.NAMESPACE_DELETED, f"namespace {name}", what)
 
 
@@ -47,10 +47,10 @@ def webhook_harms(forecast_input: ForecastInput, groups: PodGroups) -> Iterator[
             live_object = forecast_input.live_object(kind, name)
             was_removed = live_object is not None and bool(hooks.keys() - _refusing_hooks(live_object).keys())
             if was_removed or (hooks and forecast_input.is_deleted(kind, name)):
-                what = "comes back, and refuses writes while its server does not answer"
+                what = "will be restored, and will reject writes while its backend is unreachable"
                 yield Harm(EffectKind.WEBHOOK_RETURNS, f"webhook {name}", what)
             elif any(_has_no_server(forecast_input, hook, gone_pods) for hook in hooks.values()):
-                what = "refuses writes until its server runs: the snapshot has no running pod for it"
+                what = "will reject writes until its backend is ready; none of its pods in the snapshot is running"
                 yield Harm(EffectKind.WEBHOOK_RETURNS, f"webhook {name}", what)
 
 
@@ -71,5 +71,5 @@ def _has_no_server(forecast_input: ForecastInput, hook: Outline, gone_pods: Coll
 def network_harms(forecast_input: ForecastInput) -> Iterator[Harm]:
     for plugin, resources in _ADDRESS_RECORDS.items():
         if any(resource in forecast_input.changed_resources for resource in resources):
-            what = "goes back to its older records, and may give out an address that is in use"
+            what = "will revert to older IP allocations, and may assign an address that is in use"
             yield Harm(EffectKind.NETWORK_RECORDS, f"network plugin {plugin}", what)

@@ -1,7 +1,7 @@
-"""Recognize live objects that come from an earlier restore, whether a run or the operator has made it.
+"""Recognize live objects that come from an earlier restore, whether by a run or a manual one.
 
 Such objects describe the pods of that restore's snapshot. The hosts run other pods until each kubelet has relisted,
-which may never happen without a revision bump, or on a worker that is cut off.
+which may never happen without a revision bump, or on a worker that cannot reach the API.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ def may_be_restored(masters: Iterable[HostFacts], snapshot: SnapshotFacts, cost:
 
 
 def pods_to_verify(snapshot: OutlineStore, written: Iterable[str], host_pods: Collection[HostPod]) -> Iterator[str]:
-    """Yield the written pods that must not run twice. Only their objects show whether they agree with the hosts."""
+    """Yield the updated pods that must not run twice. Only their objects show whether they agree with the hosts."""
     recreated = recreated_deployments(snapshot)
     stateful = {f"{pod.namespace}/{pod.name}" for pod in host_pods if pod.is_stateful}
     running = {f"{pod.namespace}/{pod.name}" for pod in host_pods if pod.containers}

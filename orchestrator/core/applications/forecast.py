@@ -1,4 +1,4 @@
-"""Compare a snapshot with the cluster of today, and say what a restore does to the applications."""
+"""Compare a snapshot with the live cluster, and predict what a restore does to the applications."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ class ApplicationForecast:
 
     Attributes:
         known_by_node: The UIDs that the restored data binds to each Node, or None if no pod can be read.
-        live: Today's objects, from which some writes take their values.
+        live: The live objects, from which some writes take their values.
     """
 
     applications: Applications
@@ -68,8 +68,9 @@ def no_forecast(snapshot: OutlineStore, reason: str) -> ApplicationForecast:
     known_by_node: dict[str, list[str]] = {}
     for _, pod in snapshot.items("Pod"):
         known_by_node.setdefault(pod.spec.nodeName, []).append(pod.metadata.uid)
-    unknown = f"unknown: what the restore does to them, because {reason}"
-    applications = Applications(unknown=(f"{unknown}; so no pod is parked, and newer ones stop during the outage",))
+    unknown = f"unknown: how the restore will affect them, because {reason}"
+    consequence = "pods will not be parked, and newer pods will be stopped during the control plane outage"
+    applications = Applications(unknown=(f"{unknown}; {consequence}",))
     return ApplicationForecast(applications, None if snapshot.is_all_unreadable("Pod") else known_by_node)
 
 
@@ -173,13 +174,13 @@ def _silent_nodes(forecast_input: ForecastInput) -> tuple[str, ...]:
 
 def _unknowns(forecast_input: ForecastInput, groups: PodGroups, silent_nodes: Sequence[str]) -> Iterator[str]:
     if silent_nodes:
-        yield f"unknown: what runs on {join_names(silent_nodes)} (no answer, or not in the inventory)"
+        yield f"unknown: what runs on {join_names(silent_nodes)} (unreachable, or not in the inventory)"
     if unwatched := unwatched_stateful_sets(forecast_input, groups):
-        yield f"unknown: whether a pod of {join_names(unwatched)} runs twice, on a Node that the inventory omits"
+        yield f"unknown: whether a pod of {join_names(unwatched)} will run twice, on a Node not in the inventory"
     if forecast_input.live is None:
-        yield f"unknown: changes that no running pod shows, because {forecast_input.live_note}"
+        yield f"unknown: changes that are not visible in the running pods, because {forecast_input.live_note}"
     elif forecast_input.live_note:
-        yield f"unknown: the last changes, because {forecast_input.live_note}"
+        yield f"unknown: the latest changes, because {forecast_input.live_note}"
     if unreadable := _describe_unreadable(forecast_input):
         yield f"unknown: {unreadable}"
 
@@ -196,20 +197,20 @@ def _describe_unreadable(forecast_input: ForecastInput) -> str | None:
 
 def _gaps(forecast_input: ForecastInput, harms: Sequence[Harm]) -> Iterator[str]:
     if forecast_input.live is None:
-        yield f"Nodes and volumes that were made or changed since, because {forecast_input.live_note}"
+        yield f"Nodes and PVs created or changed since the snapshot, because {forecast_input.live_note}"
     elif forecast_input.live_note:
-        yield f"the last changes, because {forecast_input.live_note}"
+        yield f"the latest changes, because {forecast_input.live_note}"
     if encrypted := [harm.subject for harm in harms if _is_encrypted(forecast_input, harm)]:
-        yield f"what is encrypted at rest: {join_names(list(dict.fromkeys(encrypted)))}"
+        yield f"objects that are encrypted at rest: {join_names(list(dict.fromkeys(encrypted)))}"
     if unreadable := _describe_unreadable(forecast_input):
         yield unreadable
     if forecast_input.stopped_s is None:
         end = format_utc(forecast_input.now_s + UNTIL_STOP_S)
-        yield f"what the cluster does after this plan, such as a CronJob's run after {end}"
+        yield f"changes made after this plan, such as a CronJob run after {end}"
 
 
 def find_sidecars(forecast_input: ForecastInput, groups: PodGroups) -> dict[str, str]:
-    """Return the sidecars' names, joined with commas, by the start of their pods' `NAMESPACE/NAME`."""
+    """Return the sidecars' names, joined with commas, by the prefix of their pods' `NAMESPACE/NAME`."""
     sidecars = {}
     for workload, group in groups.by_workload.items():
         containers = [

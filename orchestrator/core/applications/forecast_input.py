@@ -1,4 +1,4 @@
-"""What a forecast starts from, and the harms that it finds."""
+"""The input of a forecast, and the harmful effects that it finds."""
 
 from __future__ import annotations
 
@@ -11,24 +11,24 @@ from orchestrator.core.model.parking import ParkedPod, Parking
 from orchestrator.kubernetes.outline_store import OutlineStore
 from orchestrator.kubernetes.outlines import Outline
 
-MADE_AGAIN = "was made again since, and goes back to the older object"
+RECREATED = "was recreated after the snapshot, and will be reverted to the older object"
 
 
 @dataclass(frozen=True, slots=True)
 class ForecastInput:
-    """The snapshot, and what is known of the cluster today.
+    """The snapshot, and what is known about the live cluster.
 
     Attributes:
-        live: Today's objects, or None if no member has them. Newer pods may be missing: the hosts report those.
+        live: The live objects, or None if no member has them. Newer pods may be missing: the hosts report those.
         live_note: Why ``live`` is None, or why it may lack the last writes.
         skipped_database: Whether a master has a database that only `--protect` would have read.
-        pods_by_node: The pods of each host that has answered.
+        pods_by_node: The pods of each host that has responded.
         workers: The Nodes of the inventory's workers.
         hosts_by_node: The name of each Node's host in the inventory.
         can_park: Whether kubelet will see the restored data by itself, and the run can release parked pods.
         listed_nodes: The Nodes of all the inventory's hosts. None stands for every Node.
         lost_nodes: The Nodes of the hosts that the operator has declared lost.
-        restarted_nodes: The Nodes on which the run stops even the pods that the snapshot knows.
+        restarted_nodes: The Nodes on which the run stops even the pods that are in the snapshot.
         stops_for_volumes: Whether the run stops every pod that has a volume.
         stopped_s: When the controllers stopped working at the latest, or None if they may still work.
         changed_resources: The resources and foreign key prefixes that may differ from the snapshot's.
@@ -59,15 +59,15 @@ class ForecastInput:
 
     @property
     def has_current_objects(self) -> bool:
-        """Whether ``live`` is certainly complete. If it is not, the hosts may know better."""
+        """Whether ``live`` is certainly complete. If it is not, the hosts may show newer changes."""
         return self.live is not None and not self.live_note
 
     def live_object(self, kind: str, name: str) -> Outline | None:
-        """Return what has that name today. It may be another object than the snapshot's."""
+        """Return the live object of that name. Its UID may differ from the snapshot's."""
         return self.live.get(kind, name) if self.live else None
 
     def is_replaced(self, kind: str, name: str) -> bool:
-        """Return whether an object of the snapshot was deleted, and another was made under its name."""
+        """Return whether an object of the snapshot was deleted, and recreated under the same name."""
         if self.live is None or self.live.shares(self.snapshot, kind, name):
             return False
         stored = self.snapshot.get(kind, name)
@@ -86,7 +86,7 @@ class ForecastInput:
         return [name for name in self.live.names(kind) if name not in known]
 
     def has_left(self, node: str) -> bool:
-        """Return whether a Node of the snapshot is gone. If its host answers, only the object was deleted."""
+        """Return whether a Node of the snapshot is gone. If its host responds, only the object was deleted."""
         if node in self.pods_by_node:
             return False
         return node in self.lost_nodes or self.is_deleted("Node", node)
@@ -104,7 +104,7 @@ class ForecastInput:
 
 @dataclass(frozen=True, slots=True)
 class Harm:
-    """An effect of the restore, and the writes that prevent it, if any can. If it ``remains``, they soften it."""
+    """An effect of the restore, and the writes that prevent it, if any can. If it ``remains``, they only reduce it."""
 
     kind: EffectKind
     subject: str

@@ -1,6 +1,6 @@
-"""Which image of a workload goes back.
+"""Which image of a workload is reverted.
 
-A runtime may call an image by any of its tags, or by its digest. So its name counts only if no object says otherwise.
+A runtime may report an image by any of its tags, or by its digest. So the names in the objects take precedence.
 """
 
 from __future__ import annotations
@@ -16,19 +16,19 @@ _TEMPLATE_KINDS = ("Deployment", "StatefulSet", "DaemonSet")
 
 
 def describe_images(forecast_input: ForecastInput, groups: PodGroups, workload: Workload) -> str | None:
-    """Name the first image that goes back. Pods are compared too: the snapshot may be from the middle of a rollout."""
+    """Describe the first image that is reverted. Pods are compared too, in case the snapshot was taken mid-rollout."""
     live_object = forecast_input.live_object(*workload) if workload.kind in _TEMPLATE_KINDS else None
     if live_object and (stored := forecast_input.snapshot.get(*workload)):
         for _, new, old in _pair_images(_images(live_object.spec.template.spec), stored.spec.template.spec):
             if new != old:
-                return f"goes back from {new} to {old}"
+                return f"will revert from image {new} to {old}"
     group = groups.by_workload[workload]
     names = group.stored
     for newer in group.newer if names else ():
         name = f"{newer.namespace}/{newer.name}"
         older = name if name in forecast_input.snapshot.names("Pod") else names[0]
         if workload.kind == "Deployment" and older.rpartition("-")[0] == name.rpartition("-")[0]:
-            continue  # one ReplicaSet has made both
+            continue  # one ReplicaSet created both
         if change := _describe_pod_images(forecast_input, newer, groups.running[newer.uid], older, live_object):
             return change
     return None
@@ -46,7 +46,7 @@ def _describe_pod_images(
             continue
         new = _short_name(declared.get(container, reported))
         if _is_other_image(new, old) and new not in _other_names(forecast_input, older, container, old, node):
-            return f"goes back from {new} to {old}"
+            return f"will revert from image {new} to {old}"
     return None
 
 
@@ -84,7 +84,7 @@ def _images(spec: Outline) -> dict[str, str]:
 
 
 def _short_name(image: str) -> str:
-    """Leave out the registry, and add the default tag, because a runtime reports a name in full."""
+    """Omit the registry, and add the default tag, because a runtime reports a name in full."""
     name = image.rpartition("/")[2]
     return name if ":" in name else f"{name}:latest"
 

@@ -1,7 +1,7 @@
-"""Which Jobs repeat their work, or are cut off.
+"""Which Jobs repeat their work, or are interrupted.
 
-kubelet starts a bound pod without asking the Job's controller. So each write that keeps work from being repeated comes
-with the removal of that work's pods. No write removes a pod that may still be working, nor suspends its Job.
+kubelet starts a bound pod without consulting the Job controller. So a write that prevents repeated work also deletes
+that work's pods. A pod that may still be working is never deleted, and its Job is not suspended.
 
 Source: kubernetes/kubernetes pkg/controller/job/job_controller.go and indexed_job_utils.go.
 """
@@ -21,7 +21,7 @@ from orchestrator.kubernetes.outlines import Outline, as_document, has_finished,
 
 _INDEXED_POD = re.compile(r".*-([0-9]+)-[a-z0-9]{5}")
 _INTERVAL = re.compile(r"([0-9]+)(?:-([0-9]+))?")
-_REPEATS = "repeats the work that it has done since"
+_REPEATS = "will repeat the work that it has done since the snapshot"
 
 
 def job_harms(forecast_input: ForecastInput, groups: PodGroups) -> Iterator[Harm]:
@@ -42,12 +42,12 @@ def _describe_end(forecast_input: ForecastInput, name: str, group: PodGroup) -> 
     if not (group.newer or (live_object and _is_active(live_object))):
         return None
     if is_older:
-        return "is removed before it has finished: the snapshot has an older Job of that name"
-    return "is removed before it has finished"
+        return "will be deleted before it finishes, because the snapshot has an older Job of that name"
+    return "will be deleted before it finishes"
 
 
 def describe_cut(group: PodGroup) -> str:
-    return f"is cut off: the snapshot does not have {pluralize(len(group.newer), 'pod')} that it runs"
+    return f"will be interrupted, because the snapshot lacks {pluralize(len(group.newer), 'running pod')}"
 
 
 def _is_active(job: Outline) -> bool:
@@ -74,21 +74,21 @@ class _UnfinishedJob:
         elif not self.job.spec.suspend:
             yield from self._repetition_harms()
             if any(map(self._is_signalled, self.pods)):
-                what = "is interrupted by this run, and may then count as Complete without having finished"
+                what = "will be interrupted by the restore, and may then be marked Complete without having finished"
                 yield Harm(EffectKind.FALSE_SUCCESS, f"Job {self.name}", what)
         elif self.live_object and not self.live_object.spec.suspend:
-            yield self._harm("is suspended again, and starts over if it is resumed")
+            yield self._harm("will be suspended again, and will start over if it is resumed")
 
     def _finished_harm(self, live_object: Outline) -> Harm:
         # The plan stores the status, because a finished Job may be deleted before `apply` could read it again.
         status = json.dumps(as_document(live_object.status), sort_keys=True)
         write = ProtectiveWrite(kind=WriteKind.FINISH_JOB, name=self.name, argument=status)
-        return self._harm("runs again: it has finished since", [write, *self._removals(self.pods)])
+        return self._harm("will run again, although it has finished", [write, *self._removals(self.pods)])
 
     def _repetition_harms(self) -> Iterator[Harm]:
         live_object = self.live_object
         if self.is_gone:
-            yield self._harm("runs again: it has finished or was deleted since", self._end_deleted())
+            yield self._harm("will run again, although it has finished or was deleted", self._end_deleted())
             return
         has_progressed = live_object is not None and live_object.status.succeeded > self.job.status.succeeded
         if has_progressed and self._can_keep_indexes(live_object):
@@ -97,9 +97,9 @@ class _UnfinishedJob:
             # A count cannot be copied: nothing says which of the snapshot's pods it includes.
             yield self._harm(_REPEATS, self._hold(), remains=True)
         if live_object and live_object.spec.suspend:
-            yield self._harm("runs again: it was suspended since", self._hold())
+            yield self._harm("will run again, although it is currently suspended", self._hold())
         elif not has_progressed and self._may_have_finished():
-            yield self._harm("may run again: it had not finished in the snapshot", self._hold())
+            yield self._harm("may run again, because it had not finished in the snapshot", self._hold())
 
     def _may_have_finished(self) -> bool:
         if self.live_object and self.forecast_input.has_current_objects:
@@ -111,7 +111,7 @@ class _UnfinishedJob:
         return bool(live_object.status.completedIndexes) and live_object.spec.completions == self.job.spec.completions
 
     def _keep_indexes(self, live_object: Outline) -> list[ProtectiveWrite]:
-        # The controller counts an index once, whatever pods remain, and makes no pod for a completed one.
+        # The controller counts an index once, whatever pods remain, and does not create a pod for a completed one.
         indexes = live_object.status.completedIndexes
         status = json.dumps({"completedIndexes": indexes, "succeeded": live_object.status.succeeded})
         write = ProtectiveWrite(kind=WriteKind.KEEP_INDEXES, name=self.name, argument=status)

@@ -23,7 +23,7 @@ _AUTOMATIC_TAINTS = (
     "node.cloudprovider.kubernetes.io/uninitialized",
     "DeletionCandidateOfClusterAutoscaler",
 )
-"""Controllers keep these in step with a Node's state."""
+"""Controllers keep these in sync with a Node's state."""
 
 
 def node_harms(forecast_input: ForecastInput, groups: PodGroups) -> Iterator[Harm]:
@@ -34,7 +34,7 @@ def node_harms(forecast_input: ForecastInput, groups: PodGroups) -> Iterator[Har
 
 
 def _newer_node_harms(forecast_input: ForecastInput) -> Iterator[Harm]:
-    what = "joined since, and loses its labels, taints and address range"
+    what = "joined after the snapshot, and will lose its labels, taints and pod CIDR"
     known = {*forecast_input.snapshot.names("Node"), *forecast_input.created("Node")}
     if not forecast_input.has_current_objects:
         for name in set(forecast_input.workers) - known:
@@ -55,7 +55,7 @@ def _newer_node_harms(forecast_input: ForecastInput) -> Iterator[Harm]:
         yield Harm(EffectKind.NODE_FORGOTTEN, f"Node {name}", what, (write,))
         if replacement:
             conflict = (
-                f"gets another address range, because {replacement} has it in the snapshot: reboot {name} afterwards"
+                f"will get a new pod CIDR, because {replacement} has it in the snapshot; reboot {name} afterwards"
             )
             yield Harm(EffectKind.NODE_FORGOTTEN, f"Node {name}", conflict)
 
@@ -76,7 +76,8 @@ def _left_node_harms(forecast_input: ForecastInput, groups: PodGroups) -> Iterat
             if (node := _node_of(forecast_input, name)) in left:
                 stranded[node].append(name)
     for node, names in stranded.items():
-        what = f"has left, but comes back with {join_names(sorted(names))}: delete the Node, so that its pods move"
+        pods = join_names(sorted(names))
+        what = f"has left the cluster, but will be restored with {pods}; delete the Node to reschedule its pods"
         yield Harm(EffectKind.NODE_LEFT, f"Node {node}", what)
 
 
@@ -91,9 +92,9 @@ def _restriction_harms(forecast_input: ForecastInput) -> Iterator[Harm]:
         if live_object is None or live_object.metadata.uid != node.metadata.uid:
             continue
         if lost := _restrictions(live_object) - _restrictions(node):
-            yield Harm(EffectKind.NODE_RESTRICTIONS, f"Node {name}", f"loses {join_names(sorted(lost))}")
+            yield Harm(EffectKind.NODE_RESTRICTIONS, f"Node {name}", f"will lose {join_names(sorted(lost))}")
         if lifted := _restrictions(node) - _restrictions(live_object):
-            yield Harm(EffectKind.NODE_RESTRICTIONS, f"Node {name}", f"gets {join_names(sorted(lifted))} back")
+            yield Harm(EffectKind.NODE_RESTRICTIONS, f"Node {name}", f"will regain {join_names(sorted(lifted))}")
 
 
 def _restrictions(node: Outline) -> set[str]:
@@ -106,9 +107,9 @@ def _restrictions(node: Outline) -> set[str]:
 
 
 def _omitted_node_harms(forecast_input: ForecastInput, groups: PodGroups) -> Iterator[Harm]:
-    """Name the pods that may have a newer namesake on a host which the run neither asks nor waits for."""
+    """Report the pods that may have a replacement on a host that the run does not query or wait for."""
     omitted = forecast_input.omitted_nodes()
-    if not omitted or forecast_input.has_current_objects:  # those show where each namesake is
+    if not omitted or forecast_input.has_current_objects:  # those show where each replacement pod is
         return
     nodes = join_names(sorted(omitted))
     for workload, group in groups.by_workload.items():
@@ -117,12 +118,12 @@ def _omitted_node_harms(forecast_input: ForecastInput, groups: PodGroups) -> Ite
         unlocated = set(group.stored) - {f"{pod.namespace}/{pod.name}" for pod in group.newer}
         names = [name for name in unlocated if _may_be_replaced(forecast_input, groups, name)]
         if names:
-            what = f"may run {join_names(sorted(names))} twice: a newer pod may be on {nodes} (not in the inventory)"
+            what = f"may run {join_names(sorted(names))} twice; a replacement may be on {nodes} (not in the inventory)"
             yield Harm(EffectKind.RUNS_TWICE, str(workload), what)
 
 
 def _may_be_replaced(forecast_input: ForecastInput, groups: PodGroups, name: str) -> bool:
-    """Return whether no host shows the snapshot's pod, and no object shows where its successor is."""
+    """Return whether no host shows the snapshot's pod, and no object shows where its replacement is."""
     pod = forecast_input.snapshot.get("Pod", name)
     if pod and pod.metadata.uid in groups.running:
         return False
@@ -131,7 +132,7 @@ def _may_be_replaced(forecast_input: ForecastInput, groups: PodGroups, name: str
 
 
 def unwatched_stateful_sets(forecast_input: ForecastInput, groups: PodGroups) -> list[str]:
-    """Return the StatefulSets that have a pod on an omitted Node, in the snapshot or today."""
+    """Return the StatefulSets that have a pod on an omitted Node, in the snapshot or in the live data."""
     omitted = forecast_input.omitted_nodes()
     stores = list(filter(None, (forecast_input.snapshot, forecast_input.live)))
     subjects = set()

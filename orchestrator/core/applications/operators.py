@@ -29,7 +29,7 @@ def operator_harms(forecast_input: ForecastInput, groups: PodGroups) -> Iterator
             pods = filter(None, (snapshot.get("Pod", name) for name in group.stored))
             replicas[owner] += sum(has_lasting_volume(pod) and pod.spec.restartPolicy == "Always" for pod in pods)
     if owners := sorted(str(owner) for owner, count in replicas.items() if count > 1):
-        what = "may record a leader in etcd: after a failover, reverting that record can promote a stale replica"
+        what = "may record a leader in etcd; after a failover, reverting that record can promote a stale replica"
         yield Harm(EffectKind.REPLICATED_DATA, join_names(owners), what)
 
 

@@ -1,12 +1,12 @@
-"""Choose the pods that are parked: unbound in the copy of the snapshot, until the pods in their place have ended.
+"""Choose the pods to park. A parked pod is restored without a Node, and is bound after its replacements terminate.
 
-A pod must not run twice if it has a StatefulSet's identity, a persistent volume or a `Recreate` Deployment. Its rivals
-are the newer pods that have its name, one of its volumes or its Deployment. After a revision bump, a running kubelet
-ends a newer pod better than anything else could: with its hooks, its sidecars last, and its volumes unmounted. But it
-does not wait for another host, nor does it delay a pod for another of the same name. Parking supplies that order.
+A pod must not run twice if it has a StatefulSet's identity, a persistent volume or a `Recreate` Deployment. Its
+replacements are the newer pods that have its name, one of its volumes or its Deployment. After a revision bump, kubelet
+terminates a newer pod gracefully: it runs the hooks, stops the sidecars last, and unmounts the volumes. But it does not
+wait for another host, or delay a pod until another of the same name has terminated. Parking enforces that order.
 
-A pod is parked only on evidence that it was replaced. One that still runs would be ended by its kubelet. If a pod has a
-rival and cannot be parked, the run stops that rival during the outage (see `core.plans.pods`).
+A pod is parked only on evidence that it was replaced, because kubelet would terminate a parked pod that still runs. If
+a replaced pod cannot be parked, the run stops its replacement during the outage (see `core.plans.pods`).
 
 Where the hosts and the live objects disagree about a pod, the hosts are right (see `earlier_restore`).
 """
@@ -91,7 +91,7 @@ class ParkingChoice:
 
 
 def choose_parking(forecast_input: ForecastInput, groups: PodGroups, removed: Collection[str]) -> ParkingChoice:
-    """Decide about all pods but the ``removed`` ones, which `--protect` takes out of the copy or ends there."""
+    """Decide about all pods but the ``removed`` ones, which `--protect` deletes from the copy of the snapshot."""
     chooser = _Chooser(forecast_input, groups)
     for workload, group in groups.by_workload.items():
         for name in chooser.candidates(group):
@@ -101,12 +101,12 @@ def choose_parking(forecast_input: ForecastInput, groups: PodGroups, removed: Co
         chooser.report_duplicates(workload, group)
     chooser.consider_unknown_pods()
     chooser.report_unscheduled_pods(removed)
-    chooser.name_unprotected_workloads()
+    chooser.report_unprotected_workloads()
     return chooser.choice
 
 
 def unseen_replacements(snapshot: OutlineStore, created: Collection[str], host_pods: Iterable[HostPod]) -> list[str]:
-    """Return the created pods that no host runs, and that may be rivals. Only their objects show where they are."""
+    """Return the possible replacement pods that no host reports. Only their objects show where they are."""
     running = {f"{pod.namespace}/{pod.name}" for pod in host_pods if pod.containers}
     unseen = [name for name in created if name not in running]
     if not unseen:
@@ -129,13 +129,13 @@ def _is_exclusive(deployment: Outline) -> bool:
 
 
 class _NewerPods:
-    """The newer pods, by what makes them rivals. The hosts know most of them, and today's objects know the rest."""
+    """The newer pods, by name, workload and volume. The hosts report most of them, and the live objects the rest."""
 
     def __init__(self, forecast_input: ForecastInput, groups: PodGroups) -> None:
         self.by_name: dict[str, set[_NewerPod]] = defaultdict(set)
         self.by_workload: dict[Workload, set[_NewerPod]] = defaultdict(set)
         self.by_volume: dict[str, set[_NewerPod]] = defaultdict(set)
-        # A pod that only restored objects show may have ended long ago.
+        # A pod that only restored objects show may have terminated long ago.
         self.confirmed = {*_on_hosts(forecast_input, groups), *_inherited(forecast_input, groups)}
         for pod in (*self.confirmed, *_in_live_data(forecast_input, groups)):
             self.by_name[pod.name].add(pod)
@@ -196,7 +196,7 @@ def _is_released(forecast_input: ForecastInput, parked: ParkedPod) -> bool:
 
 
 def _in_live_data(forecast_input: ForecastInput, groups: PodGroups) -> Iterator[_NewerPod]:
-    """Yield the newer pods that no host runs: they are on a host that has not answered, or are yet to start."""
+    """Yield the newer pods that no host runs: they are on an unreachable host, or have not started yet."""
     live = forecast_input.live
     if live is None:
         return
@@ -237,7 +237,7 @@ class _Chooser:
         self._volume_by_pvc = _volumes_by_pvc(self._snapshot)
         self._on_hosts = {pod.uid for pods in forecast_input.pods_by_node.values() for pod in pods}
         self._omitted_nodes = forecast_input.omitted_nodes()
-        self._silent_workers = sorted(set(forecast_input.workers).difference(forecast_input.pods_by_node))
+        self._unreachable_workers = sorted(set(forecast_input.workers).difference(forecast_input.pods_by_node))
         self._exposed: dict[Workload, set[str]] = defaultdict(set)  # the Nodes on which the run must stop its pods
         self._parked_before = {pod.uid for pod in forecast_input.parked_before}
         self.choice = ParkingChoice(
@@ -287,11 +287,11 @@ class _Chooser:
         self._stop(replacements, suspects)
         self._exposed[workload].update(suspects)
         if is_parked(pod):
-            what = "stays parked, as it was when the backup was taken: delete it to have it made anew"
+            what = "will stay Pending, because it is parked in the snapshot; delete it so that it is recreated"
             self.choice.harms.append(Harm(EffectKind.ALL_REPLICAS_STOP, f"Pod {name}", what))
 
     def consider_missing(self, workload: Workload, group: PodGroup) -> None:
-        """Stop the rivals of the pods that a controller will make at once, because the snapshot has too few."""
+        """Stop the replacements of pods that the snapshot lacks, and that a controller will create immediately."""
         newer = self._newer.by_workload.get(workload)
         if not newer or workload.kind not in ("Deployment", "StatefulSet"):
             return
@@ -341,21 +341,21 @@ class _Chooser:
         parked = {pod.name for pod in self.choice.pods}
         self.choice.unscheduled = (self._groups.unbound & active).difference(parked, removed)
 
-    def name_unprotected_workloads(self) -> None:
-        """Record the pods that only a worker which has not answered could have kept from running twice."""
-        if not self._silent_workers:
+    def report_unprotected_workloads(self) -> None:
+        """Report the workloads that may run twice because a worker is unreachable."""
+        if not self._unreachable_workers:
             return
         for workload, group in self._groups.by_workload.items():
-            nodes = self._exposed[workload].intersection(self._silent_workers)
-            if any(self._may_have_unseen_successor(name, workload) for name in group.unknown):
-                nodes.update(self._silent_workers)
+            nodes = self._exposed[workload].intersection(self._unreachable_workers)
+            if any(self._may_have_unseen_replacement(name, workload) for name in group.unknown):
+                nodes.update(self._unreachable_workers)
             if nodes:
                 hosts = join_names(sorted(map(self._host, nodes)))
-                what = f"may run twice: a newer pod may be on {hosts} (no answer), and the older pod is not parked"
+                what = f"may run twice; a replacement pod may be on {hosts} (unreachable), and its pod is not parked"
                 self.choice.harms.append(Harm(EffectKind.RUNS_TWICE, str(workload), what))
 
-    def _may_have_unseen_successor(self, name: str, workload: Workload) -> bool:
-        """Return whether nothing shows if this pod, which must not run twice, was replaced on a silent worker."""
+    def _may_have_unseen_replacement(self, name: str, workload: Workload) -> bool:
+        """Return whether this pod must not run twice, and may have been replaced on an unreachable worker."""
         pod = self._snapshot.get("Pod", name)
         if pod is None or name in self._newer.by_name or pod.spec.nodeName in self._omitted_nodes:
             return False
@@ -370,7 +370,7 @@ class _Chooser:
     def _must_not_run_twice(self, pod: Outline, workload: Workload) -> bool:
         if has_identity(pod) or has_lasting_volume(pod) or self._is_recreated(workload):
             return True
-        # Only a host recognizes the other disks that a pod can name directly.
+        # Only a host recognizes the other types of inline volume.
         return any(newer.volumes for newer in self._newer.by_workload.get(workload, ()))
 
     def _find_replacements(self, name: str, pod: Outline, workload: Workload, volumes: Iterable[str]) -> set[_NewerPod]:
@@ -382,13 +382,13 @@ class _Chooser:
         return replacements
 
     def _reachable(self, workload: Workload, replacements: Iterable[_NewerPod]) -> list[_NewerPod]:
-        """Return the rivals whose end the run can see, and record the others."""
+        """Return the replacements whose termination the run can observe, and record the others."""
         reachable = []
         for replacement in sorted(replacements, key=lambda pod: (pod.uid, pod.node, sorted(pod.volumes))):
             if not replacement.node:
                 self.choice.unplaced.add(replacement.uid)
             elif replacement.node in self._omitted_nodes:
-                what = f"may run twice: its newer pod is on {replacement.node}, which the inventory omits"
+                what = f"may run twice; its replacement pod is on {replacement.node}, which is not in the inventory"
                 harm = Harm(EffectKind.RUNS_TWICE, str(workload), what)
                 if harm not in self.choice.harms:
                     self.choice.harms.append(harm)
@@ -400,7 +400,7 @@ class _Chooser:
         return node in self._forecast_input.hosts_by_node or node in self._forecast_input.pods_by_node
 
     def _suspected_workers(self, pod: Outline, replacements: Collection[_NewerPod]) -> list[str]:
-        """Return the silent workers, if nothing else shows where the pod's successor is."""
+        """Return the unreachable workers, if nothing else shows where the pod's replacement is."""
         forecast_input = self._forecast_input
         if not self._newer.confirmed.isdisjoint(replacements):
             return []
@@ -408,18 +408,18 @@ class _Chooser:
             return []
         if pod.metadata.uid in self._parked_before:  # a completed run leaves a pod parked only for a skipped worker
             skipped = filter(self._is_listed, forecast_input.lost_nodes)
-            return sorted({*self._silent_workers, *skipped})
+            return sorted({*self._unreachable_workers, *skipped})
         may_be_crashing = pod.metadata.uid in self._on_hosts
         if may_be_crashing or runs_once(pod):
             return []
-        return self._silent_workers
+        return self._unreachable_workers
 
     def _can_park(self, name: str, pod: Outline, workload: Workload) -> bool:
         if not self._forecast_input.can_park:
             return False
         if self._snapshot.value("Pod", name).startswith(ENCRYPTED_PREFIX):  # its plaintext must not reach the masters
             return False
-        # The pod collector deletes an unbound pod that is terminating, and a DaemonSet's controller may replace one.
+        # The pod GC deletes an unbound pod that is terminating, and a DaemonSet's controller may replace one.
         if is_terminating(pod) or workload.kind == "DaemonSet":
             return False
         # From the container that is left, kubelet reports that such a pod has finished. Parked, it would run again.
@@ -440,9 +440,9 @@ class _Chooser:
         self.choice.pods.append(ParkedPod(name=name, uid=uid, node=node, rivals=tuple(dict.fromkeys(awaited))))
 
     def _next_node(self, pod: Outline, replacements: list[_NewerPod]) -> str:
-        """Return the pod's old Node, or nothing if its controller has to make it anew."""
+        """Return the pod's old Node, or an empty string if its controller must recreate the pod."""
         running = [replacement.node for replacement in replacements if replacement.uid == pod.metadata.uid]
-        if running:  # it was placed after the backup, and need not stop
+        if running:  # it was scheduled after the backup, and need not stop
             return running[0]
         node = str(pod.spec.nodeName or pod.status.nominatedNodeName)
         has_controller = any(owner.controller for owner in pod.metadata.ownerReferences)

@@ -1,4 +1,4 @@
-"""Sort the pods of the snapshot and of the hosts by the workload to which they belong."""
+"""Group the pods of the snapshot and of the hosts by the workload to which they belong."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ _POD_NAMES = (
 class Workload(NamedTuple):
     """The controller of some pods, or a pod that has none.
 
-    A controller that was made again under its name is the same workload: its pods have the same names and claims.
+    A controller that was recreated under its name is the same workload: its pods have the same names and PVCs.
 
     Attributes:
         kind: `KIND.GROUP` for a custom resource.
@@ -48,7 +48,7 @@ class Workload(NamedTuple):
 
 @dataclass(slots=True)
 class PodGroup:
-    """The pods of one workload. Those that have not ended in the snapshot are kept, gone or unknown today.
+    """The pods of one workload. Each active pod of the snapshot is kept, gone or unknown in the live cluster.
 
     A pod that cannot be read is unknown, and belongs to the workload that its name suggests.
     """
@@ -69,7 +69,7 @@ class PodGroups:
     Attributes:
         known_by_node: The UIDs that the snapshot binds to each Node.
         doubtful_by_node: The running pods that have the name of an unreadable pod. They are neither known nor newer.
-        running: The Node of each pod that runs on a host which has answered, by UID.
+        running: The Node of each pod that runs on a reachable host, by UID.
         unbound: The pods that have no Node in the snapshot.
         idle: The pods that do not run on their host, which has responded.
     """
@@ -140,19 +140,19 @@ class PodGroups:
     def _still_exists(self, name: str, uid: str, node: str) -> bool | None:
         live = self._forecast_input.live
         if uid in self.running:
-            return bool(node)  # a pod that was placed after the snapshot is placed again
+            return bool(node)  # a pod that was scheduled after the snapshot is scheduled again
         if uid in self._parked_before:
             return False
-        has_answered = node in self._forecast_input.pods_by_node
+        has_responded = node in self._forecast_input.pods_by_node
         if live is None:
-            return False if has_answered else None
-        if has_answered and uid not in self._on_hosts and not self._forecast_input.has_current_objects:
+            return False if has_responded else None
+        if has_responded and uid not in self._on_hosts and not self._forecast_input.has_current_objects:
             return False
         if not live.shares(self._forecast_input.snapshot, "Pod", name):
             live_object = live.get("Pod", name)
             if live_object is None or live_object.metadata.uid != uid:
                 return False
-        is_unobserved = bool(node) and not has_answered
+        is_unobserved = bool(node) and not has_responded
         if is_unobserved and self._forecast_input.may_be_restored:  # that restore may have recreated only the object
             return None
         return True
@@ -172,9 +172,8 @@ class PodGroups:
 
     def _workload_of_replica_set(self, name: str) -> Workload:
         forecast_input = self._forecast_input
-        if replica_set := forecast_input.snapshot.get("ReplicaSet", name) or forecast_input.live_object(
-            "ReplicaSet", name
-        ):
+        replica_set = forecast_input.snapshot.get("ReplicaSet", name) or forecast_input.live_object("ReplicaSet", name)
+        if replica_set:
             return self._controller("ReplicaSet", name, replica_set)
         deployment = name.rpartition("-")[0]
         if deployment in forecast_input.snapshot.names("Deployment"):

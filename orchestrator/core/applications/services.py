@@ -138,6 +138,6 @@ def service_harms(services: Sequence[ChangedService]) -> Iterator[Harm]:
         if not (service.loses_all and service.may_be_serving):
             continue
         if service.is_dns:
-            yield Harm(EffectKind.DNS_DOWN, f"Service {service.name}", f"{what}: DNS will fail for every application")
+            yield Harm(EffectKind.DNS_DOWN, f"Service {service.name}", f"{what}; DNS will fail for every application")
         else:
             yield Harm(EffectKind.SERVICE_DOWN, f"Service {service.name}", what)

@@ -1,7 +1,7 @@
 """What happens to the disks behind PersistentVolumes.
 
-Source: kubernetes/kubernetes pkg/controller/volume/persistentvolume/pv_controller.go. A volume whose claim is missing,
-or has another UID, is reclaimed. A reference without a UID reserves the volume for a claim of that name.
+Source: kubernetes/kubernetes pkg/controller/volume/persistentvolume/pv_controller.go. A PV whose PVC is missing,
+or has another UID, is reclaimed. A reference without a UID reserves the PV for a PVC of that name.
 """
 
 from __future__ import annotations
@@ -46,7 +46,7 @@ def newer_volumes(forecast_input: ForecastInput) -> Iterator[Volume]:
 def _stored_volume_harms(
     forecast_input: ForecastInput, name: str, volume: Outline, release: str | None
 ) -> Iterator[Harm]:
-    subject = f"volume {name}"
+    subject = f"PV {name}"
     pvc = _pvc_name(volume)
     live_object = forecast_input.live_object(VOLUME, name)
     writes = _retain(name, volume)
@@ -56,20 +56,25 @@ def _stored_volume_harms(
         binding = _keep_binding(forecast_input, name, live_object)
         if binding and is_free:
             writes = (binding,)
-            what = f"loses its claim {new_pvc}" if pvc else f"of {new_pvc} is offered to any claim, with its data"
+            if pvc:
+                what = f"will be unbound from PVC {new_pvc}"
+            else:
+                what = f"will become available to any PVC, with the data of PVC {new_pvc}"
             yield Harm(EffectKind.DISK_UNRESERVED, subject, what, writes)
         elif binding and new_pvc != pvc:
-            what = f"goes back to claim {pvc}, with the data of {new_pvc}"
+            what = f"will be bound to PVC {pvc} again, but holds the data of PVC {new_pvc}"
             yield Harm(EffectKind.DISK_UNRESERVED, subject, what, writes, remains=True)
     elif release is None and _has_other_volume(forecast_input, volume):
-        what = f"was made again since, and goes back to its older volume {name}"
-        yield Harm(EffectKind.EMPTY_DISK, f"claim {pvc}", what, writes, remains=True)
+        what = f"was recreated after the snapshot, and will be bound to its older PV {name}"
+        yield Harm(EffectKind.EMPTY_DISK, f"PVC {pvc}", what, writes, remains=True)
     if release and _is_reclaimed(volume):
-        yield Harm(EffectKind.DISK_DELETED, subject, f"of {pvc} is deleted with its data: {release}", writes)
+        what = f"will be deleted with the data of PVC {pvc}, because {release}"
+        yield Harm(EffectKind.DISK_DELETED, subject, what, writes)
     elif live_object and _is_reclaimed(volume) and not _is_reclaimed(live_object):
-        yield Harm(EffectKind.DISK_DELETED, subject, "loses `Retain`, so its data is deleted with its claim", writes)
+        what = "will lose its `Retain` policy, so deleting its PVC will delete its data"
+        yield Harm(EffectKind.DISK_DELETED, subject, what, writes)
     elif pvc and (forecast_input.is_deleted(VOLUME, name) or _has_other_disk(forecast_input, name)):
-        what = f"of {pvc} comes back, but {_describe_disk(forecast_input.snapshot, name)} may be gone"
+        what = f"will be restored for PVC {pvc}, but {_describe_disk(forecast_input.snapshot, name)} may be gone"
         yield Harm(EffectKind.DISK_MISSING, subject, what)
 
 
@@ -100,17 +105,17 @@ def _describe_disk(store: OutlineStore, name: str) -> str:
 
 def _newer_volume_harm(forecast_input: ForecastInput, pvc: str, write: ProtectiveWrite) -> Harm:
     if write.kind is WriteKind.RETAIN_VOLUME:
-        what = f"is forgotten, but its disk remains, with the data of {pvc}"
-        return Harm(EffectKind.REMOVED, f"volume {write.name}", what, (write,))
+        what = f"is not in the snapshot; its disk will be orphaned, with the data of PVC {pvc}"
+        return Harm(EffectKind.REMOVED, f"PV {write.name}", what, (write,))
     if pvc in forecast_input.snapshot.names(CLAIM):
-        what = f"loses its disk: volume {write.name} is forgotten"
+        what = f"will lose its volume, because PV {write.name} is not in the snapshot"
     else:
-        what = f"gets an empty disk if it is made again: volume {write.name} is forgotten"
-    return Harm(EffectKind.EMPTY_DISK, f"claim {pvc}", what, (write,))
+        what = f"will get an empty volume if it is recreated, because PV {write.name} is not in the snapshot"
+    return Harm(EffectKind.EMPTY_DISK, f"PVC {pvc}", what, (write,))
 
 
 def _mounted_volume_harms(forecast_input: ForecastInput) -> Iterator[Harm]:
-    """Find what the objects lack: the hosts show which volumes are in use, but not by which claim."""
+    """Find the PVs whose use the objects do not record. The hosts show which PVs are mounted, but not their PVCs."""
     newest = forecast_input.live or forecast_input.snapshot
     users = {name: f"{pod.namespace}/{pod.name}" for pod in forecast_input.running_pods() for name in pod.volumes}
     unknown = users.keys() - {*newest.names(VOLUME), *forecast_input.snapshot.names(VOLUME)}
@@ -119,15 +124,15 @@ def _mounted_volume_harms(forecast_input: ForecastInput) -> Iterator[Harm]:
     for name, pod in users.items():
         versions = [forecast_input.snapshot.get(VOLUME, name), newest.get(VOLUME, name)]
         if name in unknown:
-            what = f"is forgotten, so pod {pod} gets an empty disk if it is made again"
-            yield Harm(EffectKind.EMPTY_DISK, f"volume {name}", what)
+            what = f"is not in the snapshot, so pod {pod} will get an empty volume if it is recreated"
+            yield Harm(EffectKind.EMPTY_DISK, f"PV {name}", what)
         elif all(volume and not _pvc_name(volume) for volume in versions):
-            what = f"is offered to any claim, with the data of {pod}"
-            yield Harm(EffectKind.DISK_UNRESERVED, f"volume {name}", what, _retain(name, versions[0]), remains=True)
+            what = f"will become available to any PVC, with the data of pod {pod}"
+            yield Harm(EffectKind.DISK_UNRESERVED, f"PV {name}", what, _retain(name, versions[0]), remains=True)
 
 
 def _keep_binding(forecast_input: ForecastInput, name: str, live_object: Outline) -> ProtectiveWrite | None:
-    """Return the write that carries a live volume over, or None if it has no data that anybody wants."""
+    """Return the write that copies a live PV into the restored data, or None if its data is not needed."""
     assert forecast_input.live is not None
     pvc = _pvc_name(live_object)
     if not pvc:
@@ -135,27 +140,27 @@ def _keep_binding(forecast_input: ForecastInput, name: str, live_object: Outline
     write = ProtectiveWrite(kind=WriteKind.RETAIN_VOLUME, name=name, is_from_live=True, old_policy=_policy(live_object))
     if not _has_lost_pvc(forecast_input.live, live_object):
         return write.model_copy(update={"kind": WriteKind.RESERVE_VOLUME, "argument": pvc})
-    # A released volume stays released. Its claim's name may belong to another volume by now.
+    # A released volume stays released. Its PVC's name may belong to another volume by now.
     return None if _is_reclaimed(live_object) else write
 
 
 def _release_reason(store: OutlineStore, volume: Outline, terminating: Collection[str]) -> str | None:
-    """Return why a bound volume will lose its claim without anybody asking, or None if it will not."""
+    """Return why a bound PV will be released automatically, or None if it will not."""
     reference = volume.spec.claimRef
     if _has_lost_pvc(store, volume):
-        return "the claim is gone"
+        return "the PVC is gone"
     pvc = store.get(CLAIM, _pvc_name(volume))
     if pvc is None:
         return None
     if _is_leaving(store, "Namespace", reference.namespace):
         return "the namespace is being deleted"
     if is_terminating(pvc):
-        return "the claim is being deleted"
+        return "the PVC is being deleted"
     for owner in pvc.metadata.ownerReferences:
         kind = qualified_kind(owner.kind, owner.apiVersion)
         name = owner.name if kind in _CLUSTER_KINDS else f"{reference.namespace}/{owner.name}"
         if owner.uid in terminating or _is_leaving(store, kind, name, owner.uid):
-            return f"the claim goes with {short_kind(kind)} {owner.name}"
+            return f"the PVC will be garbage-collected with {short_kind(kind)} {owner.name}"
     return None
 
 

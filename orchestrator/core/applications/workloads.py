@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator, Mapping
 
-from orchestrator.core.applications.forecast_input import MADE_AGAIN, ForecastInput, Harm
+from orchestrator.core.applications.forecast_input import RECREATED, ForecastInput, Harm
 from orchestrator.core.applications.images import describe_images
 from orchestrator.core.applications.jobs import describe_cut
 from orchestrator.core.applications.pod_groups import PodGroup, PodGroups, Workload
@@ -17,7 +17,7 @@ from orchestrator.kubernetes.outlines import Outline, is_terminating, qualified_
 SERVING_KINDS = ("Deployment", "StatefulSet", "DaemonSet")
 Readiness = Mapping[tuple[str, str], ReadyWorkload]
 """Ready workloads by kind and `NAMESPACE/NAME`."""
-_REMOVED = "stops and is removed: the snapshot does not have it"
+_REMOVED = "will be deleted, because it is not in the snapshot"
 
 
 def ready_workloads(store: OutlineStore, known: Readiness | None = None) -> Readiness:
@@ -104,18 +104,18 @@ def _changed_workload_harms(forecast_input: ForecastInput, groups: PodGroups, wo
     pod = forecast_input.snapshot.get("Pod", names[0]) if names else None
     if pod and pod.spec.restartPolicy in ("Never", "OnFailure"):
         if group.gone:
-            yield Harm(EffectKind.RUNS_AGAIN, subject, "may run again: it had not ended in the snapshot")
+            yield Harm(EffectKind.RUNS_AGAIN, subject, "may run again, because it had not finished in the snapshot")
         if group.newer:
             yield Harm(EffectKind.CUT_OFF, subject, describe_cut(group))
         return
     images = describe_images(forecast_input, groups, workload)
     change = _describe_replicas(forecast_input, workload, group)
     if change is None and workload.kind in SERVING_KINDS and forecast_input.is_replaced(*workload):
-        change = EffectKind.RETURNS, MADE_AGAIN
+        change = EffectKind.RETURNS, RECREATED
     sources = _volume_sources(pod, group)
     if images and sources:
-        images += ", on today's files"
-    # Agents mount a host's directory for its logs or sockets, so that alone does not rank with a database.
+        images += ", but its volumes will keep their current data"
+    # Agents mount a host's directory for its logs or sockets, so that alone is less serious than a database's volume.
     if not workload.is_stateful_set:
         sources.discard("hostPath")
     if images and sources:
@@ -133,20 +133,20 @@ def _describe_replicas(
     stopping = len(group.newer)
     if workload.kind in SERVING_KINDS:
         if forecast_input.is_deleted(*workload):
-            return EffectKind.RETURNS, "comes back"
-        # This also counts the pods on hosts that have not answered.
+            return EffectKind.RETURNS, "will be recreated"
+        # This also counts the pods on unreachable hosts.
         stopping = max(stopping, _ready_count(workload.kind, forecast_input.live_object(*workload)) - staying)
     if not stopping:
-        return (EffectKind.RETURNS, f"starts {pluralize(len(group.gone), 'pod')} again") if group.gone else None
+        return (EffectKind.RETURNS, f"will have {pluralize(len(group.gone), 'pod')} recreated") if group.gone else None
     if group.kept:
-        return EffectKind.SOME_REPLICAS_STOP, f"loses {pluralize(stopping, 'newer pod')}, and keeps {len(group.kept)}"
+        return EffectKind.SOME_REPLICAS_STOP, f"will lose {pluralize(stopping, 'newer pod')} and keep {len(group.kept)}"
     if group.unknown:
-        return EffectKind.ALL_REPLICAS_STOP, "may lose all its pods at once: only newer ones are known to run"
+        return EffectKind.ALL_REPLICAS_STOP, "may lose all its pods at once; only newer pods are known to run"
     if not group.gone:
-        return EffectKind.ALL_REPLICAS_STOP, "stops: it has no pod in the snapshot"
+        return EffectKind.ALL_REPLICAS_STOP, "will stop, because it has no pods in the snapshot"
     if stopping == 1:
-        return EffectKind.ALL_REPLICAS_STOP, "loses its only pod, until the older one is ready"
-    return EffectKind.ALL_REPLICAS_STOP, f"loses all {stopping} pods at once, until the older ones are ready"
+        return EffectKind.ALL_REPLICAS_STOP, "will have its only pod replaced; expect a short outage"
+    return EffectKind.ALL_REPLICAS_STOP, f"will have all {stopping} pods replaced at once; expect a short outage"
 
 
 def _volume_sources(pod: Outline | None, group: PodGroup) -> set[str]:

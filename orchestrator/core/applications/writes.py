@@ -42,7 +42,7 @@ _CARRIED_OVER = {
     "metadata": dict.fromkeys(("managedFields", "ownerReferences", "deletionTimestamp", "deletionGracePeriodSeconds")),
     "status": None,
 }
-"""A live object loses what keeps changing, and what could get it deleted in a cluster that lacks its owner."""
+"""The fields dropped from a live object: they keep changing, or could get it garbage-collected after the restore."""
 
 
 def patch_write(kind: WriteKind, outline: str, name: str, patch: Patch) -> ProtectiveWrite:
@@ -72,7 +72,7 @@ def new_values(
 ) -> dict[bytes, bytes | None]:
     """Return the values by etcd's key, with None for a deletion. Raises ObjectError if an object is gone.
 
-    Several writes to one object add up, in their order.
+    Several writes to one object are applied in order.
     """
     values: dict[bytes, bytes | None] = {}
     for write in writes:

@@ -203,7 +203,7 @@ def lost_history_s(contents: Contents, end_s: float) -> int | None:
 
 
 def deleted_volumes(rows: Iterable[ResourceCost], contents: Contents) -> tuple[str, ...]:
-    """List the PersistentVolumes that were deleted after the snapshot, which a restore would bring back.
+    """List the PersistentVolumes that were deleted after the snapshot, which a restore would recreate.
 
     Their disks may be gone, so each name is followed by the driver and the volume handle, if they are known.
     """
@@ -230,10 +230,10 @@ def last_database_write(facts_by_host: Mapping[str, HostFacts]) -> tuple[int, st
 
 
 def stopped_at_latest(masters: Mapping[str, HostFacts], master_count: int, now_s: float) -> float | None:
-    """Return the time after which the cluster has certainly taken no write, or None if it still has a quorum."""
+    """Return the latest time at which the cluster may have accepted a write, or None if it still has a quorum."""
     if any(facts.member.has_quorum for facts in masters.values()):
         return None
     with_data = [facts for facts in masters.values() if facts.volume.data_written_s]
-    if 2 * len(with_data) <= master_count:  # the others may have gone on without these
+    if 2 * len(with_data) <= master_count:  # the others may have continued without these
         return now_s
     return last_database_write(masters)[0]

@@ -87,7 +87,7 @@ def _stem(name: str) -> str:
 
 
 def compare_leader(leader: Leader, restored: LeaderRecord | None, evidence: LeaderEvidence) -> Leader:
-    """Return the leader with its state. ``restored`` is the record that the run puts in place."""
+    """Return the leader with its state. ``restored`` is the record that the run restores."""
     restored = restored or LeaderRecord("")
     live = read_record(evidence.live, leader)
     servers = evidence.servers_of(leader)

@@ -1,7 +1,7 @@
 """Patroni records its leader in annotations, on the Endpoints `SCOPE` or on the ConfigMap `SCOPE-leader`.
 
 Each member times the lock from when it first sees it (dcs/kubernetes.py), so a restored lock is valid, and its holder
-promotes itself. An election is no remedy: it ignores the members that have not started yet, and by default it compares
+promotes itself. An election does not help: it ignores the members that have not started yet, and by default it compares
 WAL positions without their timelines (ha.py).
 """
 
@@ -143,7 +143,7 @@ def _hand_lock_over(
     if leader.kind == "Endpoints" and lock["leader"] != leader.restored:  # it has the old leader's address
         patch["subsets"] = None
     yield patch_write(write, f"{leader.kind}Metadata", name, patch)
-    # If the lock expires, the members that this object names are trusted to have every commit.
+    # If the lock expires, the members that this object lists are trusted to have every commit.
     sync = f"{leader.name}-sync"
     if "leader" in (_annotations(snapshot, leader.kind, sync) or {}):
         standbys = {**dict.fromkeys(_STANDBY_KEYS), **(synchronous or {})}

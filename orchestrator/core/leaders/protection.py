@@ -141,7 +141,7 @@ def check_leaders(leaders: Sequence[Leader]) -> Iterator[Finding]:
     for leader in at_risk[:MAX_LISTED]:
         remedy = "use a later snapshot, or switch back first; --override leader-changed accepts the risk"
         if is_preventable(leader):
-            remedy = "--protect prevents that"
+            remedy = "--protect prevents this"
         yield block(Check.LEADER_CHANGED, "", f"{leader.subject} {describe_leader(leader)}", remedy, can_override=True)
 
 
@@ -166,7 +166,7 @@ def changed_since_plan(leaders: Sequence[Leader], live: OutlineStore) -> list[Le
 
 
 def leaders_after_rollback(leaders: Sequence[Leader], evidence: LeaderEvidence) -> Iterator[Leader]:
-    """Compare with the records from before the restore, which a rollback puts in place as they are."""
+    """Compare with the records from before the restore, which a rollback restores unchanged."""
     for leader in leaders:
         compared = compare_leader(leader, LeaderRecord(leader.recorded or ""), evidence)
         action = leader.action if leader.action is LeaderAction.REVERTED else LeaderAction.NONE

@@ -11,7 +11,7 @@ from orchestrator.core.model.leaders import Leader, SystemName
 from orchestrator.kubernetes.outline_store import OutlineStore
 
 FAILOVER_DELAY_S = 600
-"""How long no replica is promoted while the leader's pod is recreated. It covers kubelet's relist and the shutdown."""
+"""How long failover is delayed while the leader's pod is recreated. It covers kubelet's relist and the shutdown."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,7 +58,7 @@ class System(ABC):
 
 
 class PostgresSystem(System):
-    """A system that `--protect` writes for. Add one only after it has run in the lab."""
+    """A system that `--protect` supports. Add one only after it has run in the lab."""
 
     @abstractmethod
     def keep(self, snapshot: OutlineStore, leader: Leader, record: LeaderRecord) -> Iterator[ProtectiveWrite]:

@@ -19,7 +19,7 @@ EFFECT_KINDS = {
 }
 _ACTIONS = {
     LeaderAction.KEPT: "--protect will keep {actual}",
-    LeaderAction.FENCED: "it will be fenced, and accept no writes until you run the commands in the result",
+    LeaderAction.FENCED: "it will be fenced, and will reject writes until you run the commands in the result",
     LeaderAction.REVERTED: "the record will be reverted, so revert all of its volumes too",
 }
 
@@ -36,7 +36,7 @@ def describe_leader(leader: Leader) -> str:
         state = f"has an unchanged {system.noun}"
         if leader.action is not LeaderAction.FENCED:
             return state
-        state += ", which is on no reachable host"
+        state += ", which is not on any reachable host"
     elif leader.state is LeaderState.UNKNOWN:
         state = f"may have changed its {system.noun} (unknown)"
     elif leader.actual == leader.restored:
@@ -47,8 +47,8 @@ def describe_leader(leader: Leader) -> str:
         state = f"has changed its {system.noun}, and the current one is unknown"
     outcome = _ACTIONS.get(leader.action, system.risk).format(actual=leader.actual)
     if leader.obstacle:
-        return f"{state}: {outcome}; --protect cannot keep the {system.noun}, because {leader.obstacle}"
-    return f"{state}: {outcome}"
+        return f"{state}; {outcome}; --protect cannot keep the {system.noun}, because {leader.obstacle}"
+    return f"{state}; {outcome}"
 
 
 def with_leaders(applications: Applications, leaders: Sequence[Leader], *, is_rollback: bool = False) -> Applications:
@@ -59,7 +59,7 @@ def with_leaders(applications: Applications, leaders: Sequence[Leader], *, is_ro
     effects = []
     for (system, description), group in groups.items():
         first = group[0]
-        what = description if len(group) == 1 else f"- each {description}"
+        what = description if len(group) == 1 else f"each {description}"
         if is_rollback and is_preventable(first) and first.state is LeaderState.CHANGED:
             what += "; switch it back before the rollback"
         subject = f"{system} {join_names([leader.name for leader in group])}"

@@ -1,1 +1,1 @@
-"""The settings that run a master's data: versions, flags and the files that the flags name."""
+"""The settings of a master's control plane: versions, flags and the files that the flags refer to."""

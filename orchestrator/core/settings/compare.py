@@ -35,7 +35,7 @@ class Comparison:
 
 
 def compare(first: MasterSettings, second: MasterSettings) -> Comparison:
-    """Return how the settings differ, apart from what is each master's own. The result holds no secret."""
+    """Return how the settings differ, apart from host-specific values. The result does not contain secrets."""
     differences: list[Difference] = []
     uncompared: list[tuple[str, Aspect]] = []
     for component in COMPONENTS:
@@ -49,7 +49,7 @@ def compare(first: MasterSettings, second: MasterSettings) -> Comparison:
 
 
 def compare_over_time(first: MasterSettings, second: MasterSettings) -> Iterator[Difference]:
-    """Yield how the programs and flags of one master differ at two times. Its own names count too."""
+    """Yield how the programs and flags of one master differ at two times. Host names are compared too."""
     for component in COMPONENTS:
         yield from _compare_programs(component, first, second)
         yield from _unequal_flags(component, first, second)
@@ -114,7 +114,7 @@ def _shown(flag: str, values: Sequence[str]) -> str | None:
 
 
 def _compare_files(component: str, first: MasterSettings, second: MasterSettings) -> Iterator[Difference]:
-    """Compare by content. No hash is shown, because that of a file with a short password would give it away."""
+    """Compare by content. Hashes are not shown, because a file's hash could reveal a short password in it."""
     other_files = _shared_files(component, second)
     for flag, paths in _shared_files(component, first).items():
         other_paths = other_files.get(flag, [])

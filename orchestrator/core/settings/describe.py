@@ -1,4 +1,4 @@
-"""Word the result of a comparison of settings."""
+"""Describe the result of a comparison of settings."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ def describe_origin(change: ManifestChange) -> str:
 
 
 def describe_difference(difference: Difference, first: str, second: str) -> str:
-    """Describe a difference. ``first`` and ``second`` place its sides, as `on master-1` or `in the snapshot` do."""
+    """Describe a difference. ``first`` and ``second`` label its sides, such as `on master-1` or `in the snapshot`."""
     component = difference.component
     if difference.aspect in (Aspect.VERSION, Aspect.IMAGE):
         return f"{component} is {difference.first} {first}, but {difference.second} {second}"
@@ -31,7 +31,7 @@ def describe_difference(difference: Difference, first: str, second: str) -> str:
     if difference.first is None:
         return f"{component} has --{difference.flag}={difference.second} {second}, but not {first}"
     if difference.first == difference.second:  # they differ in a secret
-        return f"{component} has another --{difference.flag} {first} than {second}"
+        return f"{component} has a different --{difference.flag} {first} than {second}"
     return f"{component} has --{difference.flag}={difference.first} {first}, but {difference.second} {second}"
 
 
@@ -41,7 +41,7 @@ def _describe_file(difference: Difference, first: str, second: str) -> str:
         return f"{file} exists {second}, but not {first}"
     if difference.second is None:
         return f"{file} exists {first}, but not {second}"
-    return f"{file} has other content {first} than {second}"
+    return f"{file} has different content {first} than {second}"
 
 
 def describe_uncompared(uncompared: Iterable[tuple[str, Aspect]]) -> str:

@@ -42,7 +42,7 @@ def _leaves(value: object, path: _Path) -> Iterator[tuple[_Path, str]]:
 
 
 def _item_leaves(item: object, path: _Path) -> Iterator[tuple[_Path, str]]:
-    """Go by an item's name, because one added item shifts the positions of the rest."""
+    """Identify an item by its name, because one added item shifts the positions of the rest."""
     match item:
         case {"name": str(name), **rest}:
             yield from list(_leaves(rest, (*path, name))) or [((*path, name), "empty")]

@@ -28,7 +28,7 @@ class Candidate:
 
 
 def sole_pod(pods: Sequence[StaticPod], component: ControlPlaneComponent) -> StaticPod | None:
-    """Return the component's pod. Of several, as beside an etcd for Events, only one with the usual name counts."""
+    """Return the component's pod. If there are several, as with a separate etcd for Events, use the standard name."""
     found = [pod for pod in pods if pod.component is component]
     if len(found) == 1:
         return found[0]
@@ -49,7 +49,7 @@ def old_image(present: str, recorded: str, running: str) -> str:
     """Return the image that ran. A webhook may have given the ``recorded`` one another registry, or a digest."""
     if running and qualified_image_name(running) == qualified_image_name(recorded):
         return recorded
-    # A runtime reports any one of an image's names, so its answer may differ without a webhook too.
+    # A runtime reports any one of an image's names, so the reported name may differ without a webhook too.
     if present == recorded:
         return present
     if not image_version(recorded):

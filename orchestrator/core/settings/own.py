@@ -1,4 +1,4 @@
-"""What rightly differs between the masters of a cluster: their names, addresses and own certificates.
+"""What is expected to differ between the masters of a cluster: their names, addresses and own certificates.
 
 Source: the command line references of Kubernetes and etcd, and kubeadm's app/phases/{controlplane,etcd,kubelet}.
 """
@@ -12,7 +12,7 @@ from orchestrator.core.hosts.flags import names_input_file
 from orchestrator.core.settings.value import API_SERVER, ETCD, KUBELET, MasterSettings
 
 _OWN_FLAGS = {
-    # etcd reads its `initial-cluster` flags only when it has no data. They list the members of the day it joined.
+    # etcd reads its `initial-cluster` flags only when it has no data. They list the members from when it joined.
     ETCD: ("name", "initial-cluster", "initial-cluster-state", "initial-cluster-token"),
     # kubelet reads labels and taints only when it creates its Node. Its root cgroup must exist on the machine.
     KUBELET: ("hostname-override", "node-ip", "provider-id", "node-labels", "register-with-taints", "cgroup-root"),
@@ -41,7 +41,7 @@ def is_own_flag(component: str, flag: str) -> bool:
 
 
 def is_literal_flag(flag: str) -> bool:
-    """Return whether the value must be the same text on all masters, even if it names one. Tokens contain these."""
+    """Return whether the value must be the same text on all masters, even if it is a host name. Tokens embed it."""
     return flag in ("service-account-issuer", "api-audiences", "oidc-issuer-url")
 
 
@@ -57,7 +57,7 @@ def own_files(settings: MasterSettings) -> set[str]:
 
 
 def identifying_flags(settings: MasterSettings) -> Iterator[tuple[str, str, str]]:
-    """Yield the component, name and value of each flag that must not name another master."""
+    """Yield the component, name and value of each flag that must not refer to another master."""
     for component, flag in (*_NAMING_FLAGS, *_ADDRESS_FLAGS):
         for value in settings.component(component).values(flag):
             yield component, flag, value

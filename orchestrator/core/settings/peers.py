@@ -32,7 +32,7 @@ def _without_installer_flags(settings: MasterSettings) -> MasterSettings:
     kubelet = settings.component(KUBELET)
     if kubelet.flags is None:
         return settings
-    # A flag comes twice if it was carried over to a machine that has it in /etc/default/kubelet.
+    # A flag appears twice if it was carried over to a machine that has it in /etc/default/kubelet.
     flags = tuple((name, value) for name, value in dict.fromkeys(kubelet.flags) if name not in INSTALLER_FLAGS)
     return replace(settings, components={**settings.components, KUBELET: replace(kubelet, flags=flags)})
 
@@ -44,8 +44,8 @@ def describe_between(differences: Iterable[Difference], first_host: str, second_
 def evaluate_new_master(new_master: NewMasterSettings, facts_by_host: Mapping[str, HostFacts]) -> tuple[bool, str]:
     """Return whether a joined machine has the planned settings, and words that complete "its settings are"."""
     hosts = (new_master.sponsor, new_master.host)
-    if silent := [host for host in hosts if host not in facts_by_host]:
-        return False, f"not compared: {silent[0]} does not respond"
+    if unreachable := [host for host in hosts if host not in facts_by_host]:
+        return False, f"not compared: {unreachable[0]} does not respond"
     comparison = compare_peers(*(host_settings(facts_by_host[host]) for host in hosts))
     accepted = {(one.component, one.aspect, one.flag) for one in new_master.accepted}
     if unplanned := [one for one in comparison.differences if (one.component, one.aspect, one.flag) not in accepted]:

@@ -1,6 +1,6 @@
-"""Give a manifest what must go back from a mirror pod: the images, the commands, and what those depend on.
+"""Revert a manifest to a mirror pod's images and commands, and to the fields that they depend on.
 
-The rest, such as limits and the pull policy, may be the work of admission, and may never have run.
+The rest, such as limits and the pull policy, may have been set by admission controllers, and may never have run.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ _PROBED_FLAG = re.compile(r"secure-port|(bind|advertise)-address|listen-\w+-urls
 
 
 def revert_manifest(manifest: Tree | None, mirror: MirrorPod, main: str) -> Tree:
-    """Without a ``manifest``, make one. ``main`` is the name of the mirror pod's container that runs the component."""
+    """Create the manifest if it is None. ``main`` is the name of the container that runs the component."""
     manifest = manifest or _bare_manifest(mirror)
     recorded = (mirror.sent or mirror.manifest)["spec"]
     present = _by_name(manifest["spec"], "containers")
@@ -69,7 +69,7 @@ def _revert_container(container: Tree, old: Tree, mirror: MirrorPod) -> Tree:
     changes = {"image": image, "command": old.get("command"), "args": old.get("args")}
     changes |= {"env": variables, "volumeMounts": mounts}
     changed_words = set(_words(old)) ^ set(_words(container))
-    # kubelet kills a container that does not answer its probe, and an older etcd has no /livez.
+    # kubelet kills a container that fails its probe, and an older etcd has no /livez.
     if image != present or any(map(_PROBED_FLAG.search, changed_words)):
         changes |= {probe: _revert_probe(container.get(probe), old.get(probe)) for probe in _PROBES}
         changes["ports"] = old.get("ports")  # a probe may refer to a port by name

@@ -8,14 +8,14 @@ from orchestrator.core.hosts.flags import names_input_file
 from orchestrator.core.text import printable
 
 HIDDEN = "(hidden)"
-_TELLING_WORDS = r"pass|secret|token|credential|key|discovery"
-_SECRET_FLAG = re.compile(_TELLING_WORDS, re.IGNORECASE)
+_SENSITIVE_WORDS = r"pass|secret|token|credential|key|discovery"
+_SECRET_FLAG = re.compile(_SENSITIVE_WORDS, re.IGNORECASE)
 _HARMLESS_VALUE = re.compile(r"true|false|([0-9]{1,4}(ms|[smh]))+")
 _SECRET_PARTS = (
     re.compile(r"(://)[^\s,]*(?=@)"),  # the user and password of a URL
     re.compile(r"(\?)\S+"),  # its query
-    re.compile(rf"((?:{_TELLING_WORDS})\w*[=:])(?!true\b|false\b)[^\s,]+", re.IGNORECASE),
-    re.compile(r"()(?=[A-Za-z+]*[0-9])[0-9A-Za-z+]{32,}"),  # random text, as a key is
+    re.compile(rf"((?:{_SENSITIVE_WORDS})\w*[=:])(?!true\b|false\b)[^\s,]+", re.IGNORECASE),
+    re.compile(r"()(?=[A-Za-z+]*[0-9])[0-9A-Za-z+]{32,}"),  # random text, such as a key
 )
 _MAX_LENGTH = 2000
 

@@ -19,7 +19,7 @@ from orchestrator.core.text import join_names
 from orchestrator.etcd.versions import format_version, minor_version
 
 _NEVER_RECORDED = "a snapshot has neither kubelet's flags nor the content of files"
-_ETCD_CHANGE = "the snapshot has no manifest for this etcd: to return to its old version, install that first"
+_ETCD_CHANGE = "the snapshot has no manifest for this etcd: to revert it, install the old version first"
 
 
 def compare_with_snapshot(
@@ -104,7 +104,7 @@ def _describe_gaps(snapshot: SnapshotSettings, comparisons: Mapping[str, Compari
     if not snapshot.pods:
         return f"{everything}: the snapshot has no readable mirror pods"
     if not any(comparison.has_flags for comparison in comparisons.values()):
-        return f"{everything}: no host has both a mirror pod in the snapshot and readable settings today"
+        return f"{everything}: no host has both a mirror pod in the snapshot and readable current settings"
     hosts_by_gap: dict[str, list[str]] = {}
     for host, comparison in comparisons.items():
         if gap := describe_uncompared(filter(_is_usually_recorded, comparison.uncompared)):

@@ -32,7 +32,7 @@ class SnapshotSettings:
     grants: frozenset[Grant] = frozenset()
 
     def is_external_etcd(self, node: str, facts: HostFacts) -> bool:
-        """Return whether the host runs only etcd and is no Node. Its kubelet, if any, publishes no mirror pods."""
+        """Return whether the host runs only etcd and is not a Node, so it does not publish mirror pods."""
         was_node = node in self.nodes or node in self.pods
         return facts.member.config is not None and not facts.api.is_installed and not was_node
 

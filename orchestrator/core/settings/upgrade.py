@@ -1,6 +1,6 @@
 """Tell whether an upgrade has begun since a snapshot was taken.
 
-If one has, no command suggests an `--at` for that snapshot. The replay would bring back the upgrade's own writes, and
+If one has, `--at` is not suggested for that snapshot. The replay would reapply the upgrade's own writes, and
 with them the mirror pods from which `--with-settings` takes the manifests.
 """
 
@@ -63,13 +63,13 @@ class Versions:
 
 
 def has_upgrade_begun(recorded: Versions, hosts: Iterable[HostFacts], wal_images: Sequence[str] = ()) -> bool:
-    """Return whether a version is shown to have risen. That the masters differ from one another shows nothing.
+    """Return whether there is evidence of a newer version. A difference between the masters is not evidence.
 
-    In doubt there is no upgrade, because the advice to undo one gives up writes. The WALs still show an upgrade if its
-    manifests are back, or if the only upgraded master is lost.
+    If in doubt, return False, because following the advice to undo an upgrade loses writes. The WALs still show an
+    upgrade if its manifests were reverted, or if the only upgraded master is lost.
     """
     masters = [host_settings(facts) for facts in hosts]
-    if any(_has_master_risen(recorded, master) for master in masters):
+    if any(_is_master_upgraded(recorded, master) for master in masters):
         return True
     installed = Versions.of_settings(masters)
     logged = Versions.of_images(wal_images)
@@ -91,7 +91,7 @@ def has_newer_manifests(recorded: Versions, hosts: Collection[HostFacts]) -> boo
     return has_upgrade_begun(recorded, hosts) or _any_newer(installed.etcd, recorded.etcd[-1:])
 
 
-def _has_master_risen(recorded: Versions, master: MasterSettings) -> bool:
+def _is_master_upgraded(recorded: Versions, master: MasterSettings) -> bool:
     current = Versions.of_settings([master])
     own = (versions for node, versions in recorded.by_node.items() if node in master.own_names)
     then = next(own, Versions())

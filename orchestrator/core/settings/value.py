@@ -1,6 +1,6 @@
 """A master's settings as one value, whether they come from a host, a snapshot or a manifest that is yet to run.
 
-The value may hold secrets, because flags can. Only the results of `compare` are fit to be shown or stored.
+The value may hold secrets, because flags can. Only the results of `compare` are safe to show or store.
 """
 
 from __future__ import annotations
@@ -44,8 +44,8 @@ class MasterSettings:
 
     Attributes:
         components: By their names in ``COMPONENTS``.
-        hashes: The sha256 of each file that a flag names, or ``MISSING``, by path. A snapshot has none.
-        own_names: The master's host names and addresses, which rightly differ from another master's.
+        hashes: The sha256 of each file that a flag refers to, or ``MISSING``, by path. A snapshot has none.
+        own_names: The master's host names and addresses, which are expected to differ from another master's.
     """
 
     components: Mapping[str, ComponentSettings] = field(default_factory=dict)

@@ -25,8 +25,8 @@ from tests.e2e.real.new_worker import assert_node_is_kept, new_worker
 from tests.e2e.real.verdict import Verdict
 
 PREVENTABLE = {
-    ("disk-deleted", "volume archive-disk"),
-    ("disk-unreserved", "volume spare-disk"),
+    ("disk-deleted", "PV archive-disk"),
+    ("disk-unreserved", "PV spare-disk"),
     ("runs-again", "Job office/invoice"),
     ("runs-again", "CronJob office/report"),
     ("node-forgotten", "Node worker-2"),
@@ -110,9 +110,9 @@ def test_protected_restore_and_its_rollback_are_resumed_from_fresh_laptops(scene
             evaluators = Evaluators(apps, timeline, mounts, effects(planned))
             evaluators.evaluate(verdict)
         evaluate_protection(verdict, scene, apps, timeline.began_s)
-        with verdict.requires("the result names what is not back"):
+        with verdict.requires("the result lists what is not ready"):
             screen = " ".join(restored.out.split())
-            assert "but 1 workload is not back and 1 webhook refuses writes" in screen, restored
+            assert "but 1 workload is not ready and 1 webhook blocks writes" in screen, restored
             assert "Deployment office/wiki, 0 of 1 ready" in screen, restored
         with verdict.requires("the printed commands work, and repeat no Job"):
             assert_printed_commands_work(apps, restored.out)
@@ -144,7 +144,7 @@ def test_the_survivors_data_protects_without_a_quorum(scene, apps, laptop, tmp_p
         with verdict.requires("the database is away little longer than it needs"):
             evaluators.database_is_away_little_longer_than_it_needs()
         evaluate_protection(verdict, scene, apps, timeline.began_s)
-        with verdict.requires("the result names what is not back"):
+        with verdict.requires("the result lists what is not ready"):
             result = json.loads(restored.out)
             assert [workload["name"] for workload in result["applications"]["not_back"]] == ["wiki"]
             assert [webhook["name"] for webhook in result["applications"]["failing_webhooks"]] == ["doorman.office.lab"]

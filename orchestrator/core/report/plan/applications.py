@@ -1,14 +1,15 @@
-"""Sentences about what a restore does to the applications, and about what `--protect` holds back."""
+"""Sentences about what a restore does to the applications, and about what `--protect` changes."""
 
 from __future__ import annotations
 
 import json
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 
 from orchestrator.core.applications.writes import written_kind
 from orchestrator.core.leaders.wording import EFFECT_KINDS, leader_commands
 from orchestrator.core.model.applications import Applications, Effect, EffectKind, ProtectiveWrite, WriteKind
+from orchestrator.core.model.leaders import LeaderAction, LeaderState
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.report.output import Lines
 from orchestrator.core.runs.timeline import to_unix_time
@@ -26,24 +27,24 @@ _TO_CHECK = (
     EffectKind.NODE_RESTRICTIONS,
 )
 _WRITES = {
-    WriteKind.KEEP_LEADER: "{kind} {name} is updated for the current primary",
-    WriteKind.DELAY_FAILOVER: "{kind} {name} delays a failover, so that the primary's pod can start",
-    WriteKind.FENCE_DATABASE: "{kind} {name} is updated, so that no instance becomes the primary",
-    WriteKind.RETAIN_VOLUME: "volume {name} is kept, with `Retain`",
-    WriteKind.RESERVE_VOLUME: "volume {name} is reserved for claim {argument}, with `Retain`",
-    WriteKind.KEEP_ATTACHMENT: "volume {argument} gets today's attachment",
-    WriteKind.REMOVE_ATTACHMENT: "volume {argument} loses an attachment that has ended since",
-    WriteKind.MARK_ATTACHED: "Node {name} records that it uses the disk {argument}",
-    WriteKind.MARK_DETACHED: "Node {name} records that it does not have the disk {argument}",
-    WriteKind.SKIP_RUNS: "CronJob {name} counts as run up to {argument}",
-    WriteKind.SUSPEND_CRON_JOB: "CronJob {name} stays suspended",
-    WriteKind.FORGET_RUN: "CronJob {name} does not wait for that Job",
-    WriteKind.FINISH_JOB: "Job {name} gets today's final status",
-    WriteKind.REMOVE_JOB: "Job {name} is removed, as it is today",
-    WriteKind.SUSPEND_JOB: "Job {name} is suspended",
-    WriteKind.REMOVE_POD: "its pod {name} is removed, so that it does not start",
-    WriteKind.PARK_POD: "pod {name} is parked",
-    WriteKind.KEEP_NODE: "Node {name} is added, with its labels, taints and address range",
+    WriteKind.KEEP_LEADER: "{kind} {name} will be updated for the current primary",
+    WriteKind.DELAY_FAILOVER: "{kind} {name} will delay failover, so that the primary's pod can start",
+    WriteKind.FENCE_DATABASE: "{kind} {name} will be updated, so that no instance becomes the primary",
+    WriteKind.RETAIN_VOLUME: "PV {name} will be kept, with reclaim policy `Retain`",
+    WriteKind.RESERVE_VOLUME: "PV {name} will be reserved for PVC {argument}, with reclaim policy `Retain`",
+    WriteKind.KEEP_ATTACHMENT: "PV {argument} will keep its current VolumeAttachment",
+    WriteKind.REMOVE_ATTACHMENT: "PV {argument} will have its stale VolumeAttachment deleted",
+    WriteKind.MARK_ATTACHED: "Node {name} will list volume {argument} as attached and in use",
+    WriteKind.MARK_DETACHED: "Node {name} will not list volume {argument} as attached",
+    WriteKind.SKIP_RUNS: "CronJob {name} will skip the runs scheduled up to {argument}",
+    WriteKind.SUSPEND_CRON_JOB: "CronJob {name} will stay suspended",
+    WriteKind.FORGET_RUN: "CronJob {name} will not wait for its suspended Job",
+    WriteKind.FINISH_JOB: "Job {name} will keep its current status, so it stays finished",
+    WriteKind.REMOVE_JOB: "Job {name} will stay deleted",
+    WriteKind.SUSPEND_JOB: "Job {name} will be suspended",
+    WriteKind.REMOVE_POD: "the Job's pod {name} will be deleted, so that it does not start",
+    WriteKind.PARK_POD: "pod {name} will be parked (kept Pending)",
+    WriteKind.KEEP_NODE: "Node {name} will be kept, with its labels, taints and pod CIDR",
 }
 
 
@@ -75,19 +76,26 @@ def application_lines(plan: Plan, *, shows_all: bool) -> Lines:
     if plan.protection:
         count = len(plan.protection.writes)
         lines.append(
-            ("--protect", f"adds {pluralize(count, 'write')}, listed above" if count else "has nothing to write")
+            ("--protect", f"will make {pluralize(count, 'change')}, listed above" if count else "has nothing to change")
         )
         lines += [("", line) for line in _gap_lines(plan)]
     return tuple(lines)
 
 
 def _headline(applications: Applications) -> str:
-    workloads = pluralize(applications.unaffected, "workload")
-    if applications.effects:
-        return f"{pluralize(len(applications.effects), 'effect')}, worst first; none found on {workloads}"
-    if applications.unaffected:
-        return f"no effect found on {workloads}"
-    return "no workload was examined" if applications.unknown else "the snapshot has no workloads"
+    if not (applications.effects or applications.unaffected):
+        return "the workloads were not examined" if applications.unknown else "the snapshot has no workloads"
+    counts = f"{_count_affected(applications):,} affected, {applications.unaffected:,} unaffected"
+    return f"{counts}, as far as is known" if applications.unknown else counts
+
+
+def _count_affected(applications: Applications) -> int:
+    """Count leaders separately, because one effect may list several, or only report that they are unchanged."""
+    subjects = {effect.subject for effect in applications.effects if effect.kind not in EFFECT_KINDS.values()}
+    for leader in applications.leaders or ():
+        if leader.state is not LeaderState.UNCHANGED or leader.action is LeaderAction.FENCED:
+            subjects.add(leader.subject)
+    return len(subjects)
 
 
 def _worst(effects: Sequence[Effect]) -> list[Effect]:
@@ -104,8 +112,8 @@ def _worst(effects: Sequence[Effect]) -> list[Effect]:
 
 def _describe_effect(effect: Effect) -> str:
     if effect.is_preventable:
-        return f"{effect.subject} {effect.what} (--protect prevents that)"
-    return f"{effect.subject} {effect.what}"
+        return f"{effect.subject}: {effect.what} (--protect prevents this)"
+    return f"{effect.subject}: {effect.what}"
 
 
 def _gap_lines(plan: Plan) -> list[str]:
@@ -122,30 +130,38 @@ def write_lines(plan: Plan) -> tuple[str, ...]:
 
 def _describe_write(write: ProtectiveWrite) -> str:
     if write.kind is WriteKind.KEEP_NODE and write.argument:
-        return f"Node {write.name} is added, with its labels and taints"
+        return f"Node {write.name} will be kept, with its labels and taints"
     if write.kind is WriteKind.KEEP_INDEXES:
         count = json.loads(write.argument)["succeeded"]
-        return f"Job {write.name} gets today's completed indexes, {count:,} in all"
+        return f"Job {write.name} will keep its completed indexes ({count:,} in total)"
     return _WRITES[write.kind].format(kind=written_kind(write), name=write.name, argument=write.argument)
 
 
 def effects_to_check(plan: Plan) -> tuple[Effect, ...]:
-    """Return the effects that need the operator after the run, and that no workload's readiness would show."""
+    """Return the effects that the operator must check after the run, because readiness does not reveal them."""
     effects = plan.applications.effects if plan.applications else ()
     return tuple(effect for effect in effects if effect.kind in _TO_CHECK)
 
 
-def check_lines(plan: Plan) -> Lines:
-    effects = effects_to_check(plan)
+def effects_by_subject(effects: Sequence[Effect]) -> dict[str, str]:
+    grouped: dict[str, list[str]] = {}
+    for effect in effects:
+        grouped.setdefault(effect.subject, []).append(effect.what)
+    return {subject: "; it also ".join(texts) for subject, texts in grouped.items()}
+
+
+def check_lines(plan: Plan, listed: Collection[str] = ()) -> Lines:
+    """Return one line per object to check, except for the ``listed`` objects, which already have a line."""
+    effects = [effect for effect in effects_to_check(plan) if effect.subject not in listed]
     shown = _worst(effects)
-    texts = [f"{effect.subject} {effect.what}" for effect in shown]
+    texts = [f"{effect.subject} (from the plan): {effect.what}" for effect in shown]
     if len(effects) > len(shown):
         texts.append(f"and {len(effects) - len(shown):,} more, which the report lists")
     return tuple(("check", text) for text in texts)
 
 
 def release_lines(plan: Plan) -> tuple[tuple[str, str], ...]:
-    """Return a sentence and a command for each object that `--protect` has held back."""
+    """Return a sentence and a command for each object that `--protect` has suspended, retained or fenced."""
     releases = list(leader_commands(plan.leaders))
     if plan.protection and not plan.is_undo:
         releases += filter(None, map(_release, plan.protection.writes))
@@ -158,18 +174,19 @@ def _release(write: ProtectiveWrite) -> tuple[str, str] | None:
     if write.kind is WriteKind.SUSPEND_JOB:
         state = f"Job {write.name} is suspended"
         if write.argument:
-            state += f", and blocks CronJob {write.argument} if that has `Forbid`"
+            state += f", and blocks CronJob {write.argument} if its concurrencyPolicy is `Forbid`"
         command = [*kubectl, "patch", f"job/{name}", "-p", '{"spec":{"suspend":false}}']
-        choice = "Delete it if its work is done, or let it run, which repeats what it has done since the backup:"
+        choice = "Delete it if its work is done, or resume it, which repeats its work since the snapshot:"
         return f"{state}. {choice}", shell_line(command)
     if write.kind is WriteKind.SUSPEND_CRON_JOB:
         command = [*kubectl, "patch", f"cronjob/{name}", "-p", '{"spec":{"suspend":false}}']
-        return f"CronJob {write.name} stays suspended, as it was before the restore. If it may run:", shell_line(
-            command
-        )
+        sentence = f"CronJob {write.name} is still suspended, as it was before the restore. To resume it:"
+        return sentence, shell_line(command)
     if write.kind is WriteKind.SKIP_RUNS and not write.is_done:
         job = f"{name}-{int(to_unix_time(write.argument))}"
-        sentence = f"CronJob {write.name} skips its run of {write.argument}. If that run did not finish, start it:"
+        sentence = (
+            f"CronJob {write.name} will not repeat its run of {write.argument}. If that run did not finish, start it:"
+        )
         return sentence, shell_line([*kubectl, "create", "job", f"--from=cronjob/{name}", job])
     return _release_volume(write)
 
@@ -177,13 +194,13 @@ def _release(write: ProtectiveWrite) -> tuple[str, str] | None:
 def _release_volume(write: ProtectiveWrite) -> tuple[str, str] | None:
     name = write.name
     if write.kind is WriteKind.RESERVE_VOLUME and write.old_policy == "Retain":
-        sentence = f"Volume {name} waits for claim {write.argument}. Make that claim again, and see that it is bound:"
+        sentence = f"PV {name} is reserved for PVC {write.argument}. Recreate the PVC, then check that it is bound:"
         return sentence, shell_line(["kubectl", "get", f"pv/{name}"])
     if write.old_policy not in ("Delete", "Recycle"):
         return None
     patch = f'{{"spec":{{"persistentVolumeReclaimPolicy":"{write.old_policy}"}}}}'
     if write.kind is WriteKind.RESERVE_VOLUME:
-        sentence = f"Volume {name} waits for claim {write.argument}. Make that claim again, then end `Retain`:"
+        sentence = f"PV {name} is reserved for PVC {write.argument}. Recreate the PVC, then reset the reclaim policy:"
     else:
-        sentence = f"Volume {name} is kept. Only if its data may be DELETED, end `Retain`:"
+        sentence = f"PV {name} was retained. Only if its data may be DELETED, reset its reclaim policy:"
     return sentence, shell_line(["kubectl", "patch", f"pv/{name}", "-p", patch])

@@ -24,15 +24,15 @@ CHANGE_MARKS = {ChangeKind.CREATED: "+", ChangeKind.CHANGED: "~", ChangeKind.DEL
 _CHANGE_EFFECTS = {
     ChangeKind.CREATED: "created after the snapshot will be deleted",
     ChangeKind.CHANGED: "changed after the snapshot will be reverted",
-    ChangeKind.DELETED: "deleted after the snapshot will be restored",
+    ChangeKind.DELETED: "deleted after the snapshot will be recreated",
 }
 _OTHER_HISTORY = (
     "the live cluster is not a later state of this snapshot: it has since been restored from another snapshot, or the "
     "snapshot belongs to another cluster. Only the names of objects are compared, not their contents"
 )
 _NOTABLE_CHANGES = (
-    (ATTACHMENTS, ChangeKind.CREATED, "Kubernetes will not detach these disks; detach them at the storage provider"),
-    (ATTACHMENTS, ChangeKind.DELETED, "detached disks will count as attached; delete these VolumeAttachments"),
+    (ATTACHMENTS, ChangeKind.CREATED, "Kubernetes will not detach these volumes; detach them at the storage provider"),
+    (ATTACHMENTS, ChangeKind.DELETED, "detached volumes will be recorded as attached; delete these VolumeAttachments"),
     (NODES, ChangeKind.DELETED, "nodes that left after the snapshot will reappear"),
     (MASTER_LEASES, ChangeKind.CREATED, "API servers that joined after the snapshot"),
     (MASTER_LEASES, ChangeKind.DELETED, "removed API servers will be Service endpoints until their leases expire"),
@@ -50,12 +50,12 @@ def cost_lines(cost: Cost) -> tuple[tuple[str, str], ...]:
         lines.append(("time lost", format_duration(cost.lost_s)))
     if ephemeral_count := summarize_losses(cost).ephemeral:
         counted = pluralize(ephemeral_count, "change")
-        lines.append(("not counted", f"{counted} of events and leases: Kubernetes recreates them"))
+        lines.append(("not counted", f"{counted} to events and leases: Kubernetes recreates them"))
     return tuple((label, printable(text)) for label, text in lines)
 
 
 def cost_warnings(cost: Cost) -> tuple[tuple[str, str], ...]:
-    """Return labelled lines about another history, and about the disks and hosts that change."""
+    """Return labelled lines about a diverged history, and about the volumes and hosts that change."""
     lines = [] if cost.one_history else [("mismatch", _OTHER_HISTORY)]
     lines += [
         ("note", f"{description}: {_format_names(changes)}")
@@ -74,7 +74,7 @@ def change_heading(cost: Cost, change: ChangeKind) -> str:
 def change_rows(cost: Cost, change: ChangeKind) -> Iterator[tuple[str, str, str]]:
     """Yield a row for each resource with this kind of change: the object count, the resource and the first few names.
 
-    Events and leases are left out, because Kubernetes recreates them.
+    Events and leases are omitted, because Kubernetes recreates them.
     """
     for row in durable_resources(cost):
         changes = row.changes(change)

@@ -13,25 +13,25 @@ from orchestrator.core.text import agree, pluralize, printable
 from orchestrator.kubernetes.registry import OTHER_KEYS, singular_resource
 
 MAX_WORST_LOSSES = 3
-"""The most losses that the summary describes."""
+"""The maximum number of losses that the summary describes."""
 _NAMESPACES = "namespaces"
 """Deleted namespaces are listed first, because an operator who deleted one by mistake looks for its name."""
 _IRREPLACEABLE = ("secrets", VOLUMES, "persistentvolumeclaims", "namespaces")
 """Resources that applying a file cannot recreate, worst loss first. Custom resources rank right after these."""
 EPHEMERAL = frozenset(("events", "leases", "masterleases"))
 """Resources that Kubernetes itself rewrites every few seconds."""
-_TOLD_AS_EFFECTS = frozenset(
+_REPORTED_AS_EFFECTS = frozenset(
     "certificatesigningrequests controllerrevisions cronjobs csinodes daemonsets deployments endpoints endpointslices "  # noqa: SIM905
     "ipaddresses jobs nodes persistentvolumeclaims persistentvolumes pods ranges replicasets statefulsets".split()
 ) | {OTHER_KEYS}
 """Workloads and their bookkeeping. The plan says what happens to the applications instead of counting these."""
 _CHANGE_LABELS = {
-    ChangeKind.CREATED: "created since",
-    ChangeKind.CHANGED: "changed since",
-    ChangeKind.DELETED: "will come back",
+    ChangeKind.CREATED: "will be deleted",
+    ChangeKind.CHANGED: "will be reverted",
+    ChangeKind.DELETED: "will be recreated",
 }
 MAX_RETURNING = 2
-"""The most resources whose deleted objects the summary lists. The restore brings these objects back."""
+"""The maximum number of resources whose deleted objects the summary lists. The restore recreates these objects."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,7 +44,7 @@ class LossSummary:
         deleted: The number of objects deleted since the snapshot, without events and leases.
         ephemeral: The number of changes to events and leases, which Kubernetes recreates anyway.
         worst: Descriptions of the worst losses.
-        returning: Descriptions of the deleted objects that the restore brings back.
+        returning: Descriptions of the deleted objects that the restore recreates.
     """
 
     created: int
@@ -68,7 +68,7 @@ def summarize_losses(cost: Cost) -> LossSummary:
         row.changes(change).total for row in cost.resources if row.resource in EPHEMERAL for change in ChangeKind
     )
     created, changed, deleted = (sum(row.changes(change).total for row in durable) for change in ChangeKind)
-    named = [row for row in durable if row.resource not in _TOLD_AS_EFFECTS]
+    named = [row for row in durable if row.resource not in _REPORTED_AS_EFFECTS]
     lost = [
         (row, change)
         for row in named
@@ -106,20 +106,20 @@ def _describe_changes(row: ResourceCost, change: ChangeKind) -> str:
 
 
 def format_loss_counts(cost: Cost) -> str:
-    """Return one sentence with the numbers of objects that the restore deletes, reverts and brings back."""
+    """Return one sentence with the numbers of objects that the restore deletes, reverts and recreates."""
     if not cost.compared_with:
         return printable(f"the objects were not compared: {cost.reason}")
     summary = summarize_losses(cost)
     if not cost.one_history:  # only the names of the keys could be compared
         return (
-            f"{pluralize(summary.created, 'object')} will be deleted and {summary.deleted:,} brought back; "
+            f"{pluralize(summary.created, 'object')} will be deleted and {summary.deleted:,} recreated; "
             "how many will change is unknown"
         )
     if not summary.created + summary.changed + summary.deleted:
         return "nothing was created, changed or deleted after the snapshot"
     return (
         f"{pluralize(summary.created, 'object')} will be deleted, {summary.changed:,} reverted and "
-        f"{summary.deleted:,} brought back"
+        f"{summary.deleted:,} recreated"
     )
 
 

@@ -46,13 +46,13 @@ BACKUP_SCOPE_NOTE = (
     "A backup of a cluster has four parts: its specification, its secrets, the content of etcd and the persistent "
     "volumes. This restores one of them, the content of etcd."
 )
-NO_BUMP_NOTE = "The restore does not bump the revision, so watchers remember a newer revision than the cluster has."
+NO_BUMP_NOTE = "The restore will not bump etcd's revision, so clients that watch the API will keep stale caches."
 MAX_LISTED_VOLUMES = 10
-"""The most persistent volumes that are listed by name when a plan is shown."""
+"""The maximum number of persistent volumes that are listed by name when a plan is shown."""
 NO_RETURN_LABEL = "point of no return"
 NO_RETURN_NOTE = (
-    "Until here the run can be aborted. From here on the cluster runs on the snapshot; `rollback` puts back the "
-    "data from before the restore."
+    "Up to this point, `abort` cancels the run. After it, the cluster runs on the snapshot's data, and `rollback` "
+    "reverts to the data from before the restore."
 )
 
 
@@ -62,21 +62,22 @@ NO_RETURN_NOTE = (
 PLAN_TITLES = {
     PlanKind.RESTORE: "Restore etcd on",
     PlanKind.WORKERS: "Restart the workers of",
-    PlanKind.JOIN: "Let one etcd member join",
+    PlanKind.JOIN: "Join one etcd member to",
     PlanKind.SCHEDULE: "Schedule backups of etcd on",
-    PlanKind.PUT_BACK: "Write the files of the masters of",
+    PlanKind.PUT_BACK: "Restore files on the masters of",
     PlanKind.ABORT: "Abort a run on",
     PlanKind.ROLLBACK: "Roll back a restore on",
     PlanKind.FINISH: "Finish a run on",
     PlanKind.UNLOCK: "Unlock the masters of",
 }
 """The title for each kind of plan. The cluster's name is appended to it."""
+_STRATEGY_NOTES = {"aided": "its agent will restore the data", "manual": "etcd's tool will restore the data"}
 
 
 def subject_lines(plan: Plan) -> Lines:
-    """Return the lines that name the plan's cluster and hosts, and say how its snapshot was rolled forward."""
+    """Return the lines that list the plan's cluster and hosts, and say how its snapshot was rolled forward."""
     inventory = plan.inventory
-    strategy = f", {plan.strategy} strategy" if plan.snapshot else ""
+    strategy = f", {plan.strategy} strategy: {_STRATEGY_NOTES[plan.strategy]}" if plan.snapshot else ""
     lines = [
         ("cluster", with_alias(inventory.cluster, inventory.distribution) + strategy),
         ("masters", describe_masters(plan)),
@@ -89,12 +90,12 @@ def subject_lines(plan: Plan) -> Lines:
 def _describe_workers(plan: Plan) -> str:
     names = join_names([host.name for host in plan.inventory.workers])
     if skipped := join_names([host.name for host in plan.inventory.skipped]):
-        return f"{names or 'none'}, without {skipped}"
+        return f"{names or 'none'}, excluding {skipped}"
     return names or "none in the inventory"
 
 
 def summary_lines(plan: Plan, *, names_objects: bool = True) -> Lines:
-    """Return what the operator decides on: the snapshot, the loss, the outage, the reboots and the way back."""
+    """Return what the operator decides on: the snapshot, the loss, the outage, the reboots and how to undo it."""
     lines = [*(cost_warnings(plan.cost) if plan.cost else ()), *snapshot_lines(plan), *_rebuild_lines(plan)]
     losses = describe_losses(plan, names_objects=names_objects)
     lines += [("" if number else "lost", text) for number, text in enumerate(losses)]
@@ -103,7 +104,7 @@ def summary_lines(plan: Plan, *, names_objects: bool = True) -> Lines:
     total = format_duration(plan.estimate.total_s)
     if plan.estimate.outage_s:
         outage = format_duration(plan.estimate.outage_s)
-        lines.append(("downtime", f"control plane outage of about {outage}; the run takes about {total}"))
+        lines.append(("downtime", f"control plane outage of about {outage}; the run will take about {total}"))
     else:
         lines.append(("time", f"about {total}"))
     if plan.estimate.pods_s:
@@ -138,7 +139,7 @@ def _upload_lines(plan: Plan) -> Lines:
     if not isinstance(location, HostLocation):
         return ()
     return (
-        ("upload", f"{location.host} has the snapshot, but this laptop must send its copy, with {_additions(plan)}"),
+        ("upload", f"{location.host} has the snapshot, but this laptop must upload a copy, with {_additions(plan)}"),
     )
 
 
@@ -148,38 +149,41 @@ def _rebuild_lines(plan: Plan) -> Lines:
     changes = plan.rebuild.move.summary if plan.rebuild.move else ()
     machines = [("" if number else "machines", text) for number, text in enumerate(changes)]
     if not plan.rebuilt_hosts:
-        return (*machines, ("files", "none are written: every master has its own"))
+        return (*machines, ("files", "none will be written: every master already has its files"))
     paths = {path for host in plan.rebuilt_hosts.values() for path in host.paths}
     directories = sorted({"/".join(path.split("/")[:3]) for path in paths})
     return (
         *machines,
         ("files", f"for {join_names(list(plan.rebuilt_hosts))}, as saved at {plan.rebuild.taken_at_utc}"),
-        ("", f"{pluralize(len(paths), 'path')}, written as root in {', '.join(directories)}"),
+        ("", f"{pluralize(len(paths), 'path')} will be written as root in {', '.join(directories)}"),
     )
 
 
 def _describe_age(plan: Plan) -> str:
     """Date the snapshot by its last Lease renewal, because a file's own date changes when it is copied."""
     if not (plan.cost and plan.cost.snapshot_clock_utc):
-        return "unknown: the snapshot has no Lease that dates it"
+        return "unknown: the snapshot has no Lease to take the time from"
     taken_utc = f"{plan.cost.snapshot_clock_utc[:19]}Z"
     age_s = to_unix_time(plan.made_at_utc) - to_unix_time(taken_utc)
     age = f"{format_duration(age_s)} when planned" if age_s >= 0 else "ahead of this laptop's clock"
-    return f"{age}; it dates from about {taken_utc}"
+    return f"{age}; taken at about {taken_utc}"
 
 
 def _describe_undo(plan: Plan, no_return: Phase) -> str:
-    abort = "no `abort` once a service is stopped" if plan.undoes else f"`abort` before {phase_number(plan, no_return)}"
+    if plan.undoes:
+        abort = "`abort` only until a service is stopped"
+    else:
+        abort = f"`abort` before {phase_number(plan, no_return)}"
     if plan.had_quorum:
-        return f"{abort}; then `rollback` puts back the data from before the restore"
-    return f"{abort}; then `rollback` needs an override, because the current data has no quorum"
+        return f"{abort}; after that, `rollback` reverts to the data from before the restore"
+    return f"{abort}; after that, `rollback` needs an override, because etcd currently has no quorum"
 
 
 def identity_lines(plan: Plan) -> Lines:
     """Return the lines that identify the run, the plan and the snapshot, and say how the restore will be verified."""
     lines = [
         ("run", f"{plan.run}, {_describe_relation(plan)}" if plan.undoes else plan.run),
-        ("plan", f"{plan.sha256[:12]}, made at {plan.made_at_utc} by {plan.made_by}"),
+        ("plan", f"{plan.sha256[:12]}, created at {plan.made_at_utc} by {plan.made_by}"),
     ]
     if plan.rebuild and not plan.is_undo:
         lines.append(("archive", plan.rebuild.archive))
@@ -206,7 +210,7 @@ def _describe_relation(plan: Plan) -> str:
 def _copy_lines(plan: Plan) -> Lines:
     if plan.snapshot is None or not plan.has_copy:
         return ()
-    return (("copy", f"the masters get a copy with {_additions(plan)}"), ("", f"sha256 {plan.snapshot.sha256}"))
+    return (("copy", f"the masters will get a copy with {_additions(plan)}"), ("", f"sha256 {plan.snapshot.sha256}"))
 
 
 def _additions(plan: Plan) -> str:
@@ -217,12 +221,12 @@ def _bump_lines(plan: Plan) -> Lines:
     if not plan.bump:
         return ()
     bump = plan.bump
-    return (("revisions", f"raised by {bump.amount:,} to {bump.revision}, older ones compacted: watchers list again"),)
+    return (("revisions", f"will be bumped by {bump.amount:,} to {bump.revision} and compacted, so watchers relist"),)
 
 
 def _verification_lines(plan: Plan) -> Lines:
     if restored := plan.restored:
-        return (("proof", f"every member must report HashKV {restored.hash_kv} at revision {restored.revision}"),)
+        return (("verify", f"every member must report HashKV {restored.hash_kv} at revision {restored.revision}"),)
     return ()
 
 
@@ -241,10 +245,10 @@ def _id_lines(plan: Plan) -> Lines:
 
 
 def describe_masters(plan: Plan) -> str:
-    """List the masters, each with the name of its etcd member, followed by the masters that are left out."""
+    """List the masters, each with the name of its etcd member, followed by the excluded masters."""
     members = {master.host: master.member for master in plan.facts}
     left_out = [host.name for host in plan.inventory.left_out]
-    without = f", without {join_names(left_out)}" if left_out else ""
+    without = f", excluding {join_names(left_out)}" if left_out else ""
     return join_names([with_alias(name, members.get(name, "")) for name in plan.masters]) + without
 
 
@@ -319,10 +323,10 @@ def _describe_volume_policy(plan: Plan) -> str:
     reason = "an etcd snapshot does not contain the data of persistent volumes"
     policy = plan.inventory.policies.volumes
     if policy is Volumes.PAUSE:
-        return f"{reason}. The run pauses before the point of no return, so that you can put them back"
+        return f"{reason}. The run will pause before the point of no return, so that you can restore them"
     if isinstance(policy, VolumesHook):
         where = "on every master" if policy.on is HookPlace.MASTERS else "on this laptop"
-        return f"{reason}. Your hook puts them back before the point of no return, {where}: {shell_line(policy.hook)}"
+        return f"{reason}. Your hook will restore them {where} before the point of no return: {shell_line(policy.hook)}"
     return reason
 
 
@@ -332,7 +336,7 @@ def _volume_lines(plan: Plan) -> Lines:
     if not volumes:
         return ()
     shown = [
-        f"{volume.name} ({volume.driver} {volume.handle}{f', for {volume.claim}' if volume.claim else ''})"
+        f"{volume.name} ({volume.driver} {volume.handle}{f', PVC {volume.claim}' if volume.claim else ''})"
         for volume in volumes
     ]
     more = f" and {len(shown) - MAX_LISTED_VOLUMES:,} more" if len(shown) > MAX_LISTED_VOLUMES else ""
@@ -341,8 +345,8 @@ def _volume_lines(plan: Plan) -> Lines:
 
 
 def restarted_workers(plan: Plan) -> tuple[str, ...]:
-    """Return the names of the workers that the run restarts."""
-    phase, workers = plan.phase(PhaseName.WORKERS), {host.name for host in plan.inventory.workers}
+    phase = plan.phase(PhaseName.WORKERS)
+    workers = {host.name for host in plan.inventory.workers}
     return tuple(step.host for step in phase.steps if step.host in workers) if phase else ()
 
 
@@ -351,7 +355,6 @@ def sets_timers(plan: Plan) -> bool:
 
 
 def reboots_workers(plan: Plan) -> bool:
-    """Return whether the run reboots the workers' machines."""
     phase = plan.phase(PhaseName.WORKERS)
     return phase is not None and any(isinstance(step.act, Reboot) for step in phase.steps)
 
@@ -360,12 +363,12 @@ def _reboot_lines(plan: Plan) -> Lines:
     """Return lines that warn if the run reboots workers. With a revision bump, they also suggest a gentler policy."""
     phase = plan.phase(PhaseName.WORKERS)
     if plan.snapshot and phase and any(map(_restarts_containers, phase.steps)):
-        return (("reboots", "none, but every container on the workers restarts"),)
+        return (("reboots", "none, but every container on the workers will restart"),)
     if phase is None or not reboots_workers(plan):
         return (("reboots", "none"),) if plan.snapshot else ()
     workers = pluralize(len(restarted_workers(plan)), "worker")
-    warning = ("reboots", f"{workers}, without a drain, {phase.batch} at a time: their pods stop")
-    gentler = "this restore needs no reboot: `policies.workers.restart: services` is enough"
+    warning = ("reboots", f"{workers}, without a drain, {phase.batch} at a time: their pods will stop")
+    gentler = "this restore does not need a reboot: `policies.workers.restart: services` is enough"
     return (warning, ("", gentler)) if plan.bump else (warning,)
 
 
@@ -389,10 +392,13 @@ def _describe_restarts(plan: Plan) -> str:
     "Disaster recovery", "Restoring with revision bump".
     """
     restarted = restarted_workers(plan)
-    ours = f"every master's services and {pluralize(len(restarted), 'worker') if restarted else 'NO worker'}"
+    if restarted:
+        ours = f"every master's services and {pluralize(len(restarted), 'worker')}"
+    else:
+        ours = "every master's services, but NOT the workers"
     if plan.bump:
-        return f"{ours}; other clients catch up"
-    return f"{ours}. Restart whatever else watches the cluster, such as GitOps tools, or it will miss changes"
+        return f"{ours}; other API clients will relist automatically"
+    return f"{ours}. Restart other clients that watch the API, such as GitOps tools, or they will miss changes"
 
 
 def plan_headline(plan: Plan) -> str:
@@ -424,7 +430,7 @@ class PlanPreview(Suggesting):
         saving_step: The same restore with `--at end` or `--protect`, if one of them is recommended.
         verbose: With 1, the text has every command that the hosts would run. With 2, it also has the scripts.
         shows_steps: Whether the text has the steps of each phase. It always has them with ``verbose``.
-        lists_objects: Whether the text names every object of ``rows`` instead of a summary.
+        lists_objects: Whether the text lists every object of ``rows`` instead of a summary.
     """
 
     plan: Plan
@@ -483,14 +489,13 @@ def long_restart_lines(plan: Plan, *, stops_pods: bool) -> Lines:
     total_s = rolling_restart_s(workers, phase.batch, restart_s)
     if total_s <= LONG_RESTART_S:
         return ()
-    duration = (
-        f"restarting {pluralize(workers, 'worker')}, {phase.batch} at a time, takes about {format_duration(total_s)}"
-    )
+    total = format_duration(total_s)
+    duration = f"restarting {pluralize(workers, 'worker')}, {phase.batch} at a time, will take about {total}"
     batch = better_batch(workers, phase.batch, restart_s)
     if batch is None:
         return (("slow", duration), ("", "a higher `policies.workers.batch` is faster, but stops more pods at once"))
     shorter = format_duration(rolling_restart_s(workers, batch, restart_s))
-    advice = f"with `policies.workers.batch: {batch}` it takes about {shorter}"
+    advice = f"with `policies.workers.batch: {batch}` it would take about {shorter}"
     if stops_pods:
-        advice += f", but the pods of {batch} workers stop at once"
+        advice += f", but the pods of {batch} workers would stop at once"
     return (("slow", duration), ("", advice))

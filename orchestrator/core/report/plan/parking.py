@@ -23,7 +23,7 @@ def planned_lines(plan: Plan, *, shows_all: bool) -> Lines:
         risk = "they may take a parked pod's resources on its Node, and kubelet would then reject the parked pod"
         lines.append(("", f"warning: the snapshot has unscheduled pods ({names}); {risk}"))
     if left := [entry.pod.name for entry in left_parked(plan)]:
-        lines.append(("parked", f"{join_names(left)} will stay parked; the result will list the release commands"))
+        lines.append(("parked", f"{join_names(left)} will stay Pending; the result will list the release commands"))
     return tuple(lines)
 
 
@@ -49,18 +49,20 @@ def _parked_lines(pods: Sequence[ParkedPod], *, shows_all: bool) -> Lines:
         return tuple(("" if number else "parked", describe_parking(pod)) for number, pod in enumerate(pods))
     names = join_names([pod.name for pod in pods])
     each = agree(len(pods), "it", "each")
-    return (("parked", f"{names}: {each} starts only when the newer pod in its place has ended"),)
+    return (("parked", f"{names}: {each} will stay Pending until its replacement pod has terminated"),)
 
 
 def describe_parking(pod: ParkedPod) -> str:
-    release = f"starts on {pod.node}" if pod.node else "is made anew, because its Node has left,"
+    condition = "the API is ready"
     if hosts := sorted({replacement.host for replacement in pod.rivals}):
-        return f"pod {pod.name} {release} when its newer pod on {join_names(hosts)} has ended"
-    return f"pod {pod.name} {release} when the API is back"
+        condition = f"its replacement pod on {join_names(hosts)} has terminated"
+    if pod.node:
+        return f"pod {pod.name} will stay Pending until {condition}, then start on {pod.node}"
+    return f"pod {pod.name} will stay Pending until {condition}, then be recreated, because its Node is gone"
 
 
 def still_parked_lines(parked: Sequence[StillParked]) -> Lines:
-    """Name each pod with its command. The others are only named, because `--json` has every command."""
+    """List the first few pods with their release commands, and the rest by name. `--json` has every command."""
     lines = []
     for entry in parked[:MAX_LISTED]:
         lines += [("parked", printable(f"pod {entry.pod.name}: {entry.reason}")), ("", release_command(entry.pod))]
@@ -68,7 +70,7 @@ def still_parked_lines(parked: Sequence[StillParked]) -> Lines:
         names = ", ".join(entry.pod.name for entry in rest)
         lines.append(("parked", printable(f"{names}; `status --json` has the command for each")))
     if parked:
-        lines.append(("", "Run such a command only if the newer pod has ended, or its host is off."))
+        lines.append(("", "Release a pod only if its replacement pod has terminated, or that pod's host is off."))
     return tuple(lines)
 
 
@@ -82,7 +84,7 @@ def parked_entries(parked: Sequence[StillParked]) -> tuple[ParkedPodEntry, ...]:
 
 
 def release_command(pod: ParkedPod) -> str:
-    """Return a shell line. It names the pod's UID, so it cannot reach another pod of that name."""
+    """Return a shell line. It includes the pod's UID, so it cannot affect another pod of that name."""
     namespace, _, name = pod.name.partition("/")
     path = f"/api/v1/namespaces/{namespace}/pods/{name}"
     if pod.node:

@@ -24,25 +24,25 @@ def differences_by_hosts(settings: PlannedSettings) -> dict[tuple[str, ...], lis
             hosts_by_difference.setdefault(difference, []).append(host)
     groups: dict[tuple[str, ...], list[str]] = {}
     for difference in sorted(hosts_by_difference, key=lambda difference: list(Aspect).index(difference.aspect)):
-        text = describe_difference(difference, "in the snapshot", "today")
+        text = describe_difference(difference, "in the snapshot", "now")
         groups.setdefault(tuple(hosts_by_difference[difference]), []).append(text)
     return groups
 
 
 def settings_lines(settings: PlannedSettings) -> Lines:
-    """Return the lines below the differences: the manifests that go back, and what was not compared."""
+    """Return the lines below the differences: the manifests to revert, and what was not compared."""
     files: dict[tuple[str, Origin], list[str]] = {}
     for change in settings.manifests:
         files.setdefault((change.host, change.origin), []).append(change.file)
     lines = [
-        ("goes back", f"{host}: {join_names(names)}, {ORIGIN_PHRASES[origin]}")
+        ("will revert", f"{host}: {join_names(names)}, {ORIGIN_PHRASES[origin]}")
         for (host, origin), names in files.items()
     ]
     lines += _edit_lines(settings)
     if settings.manifests:
-        lines.append(("stays", "certificates, keys, kubelet and all other packages"))
+        lines.append(("unchanged", "certificates, keys, kubelet and all other packages"))
     if settings.versions_differ and settings.manual_change:
-        lines.append(("to go back", settings.manual_change))
+        lines.append(("to revert", settings.manual_change))
     lines.append(("not compared", settings.uncompared))
     return tuple(lines)
 
@@ -63,13 +63,13 @@ def _edit_lines(settings: PlannedSettings) -> Lines:
 
 
 def version_lines(settings: PlannedSettings | None) -> Lines:
-    """Say which Kubernetes serves the restored data, and whether the snapshot is from that version."""
+    """Say which Kubernetes version will run on the restored data, and whether the snapshot is from that version."""
     if settings is None or not (settings.snapshot_versions or settings.serving_versions):
         return ()
     serving = " and ".join(settings.serving_versions) or "an unknown version"
     recorded = " and ".join(settings.snapshot_versions) or "an unknown version"
     if settings.manifests:
-        text = f"{serving}, with the manifests of the snapshot's time"
+        text = f"{serving}, with the manifests that match the snapshot"
     elif serving != recorded:
         text = f"{serving} on the hosts, but the snapshot is from {recorded}"
     elif settings.versions_differ:

@@ -27,17 +27,20 @@ def condition_lines(plan: Plan, phase: Phase) -> Lines:
     """Return labelled lines with the order of a phase's steps, and the conditions before, during and after them."""
     lines = []
     if phase.requires:
-        lines.append(("needs", describe_probe(plan, phase.requires)))
+        lines.append(("requires", describe_probe(plan, phase.requires)))
     if order := _describe_order(phase):
         lines.append(("order", order))
     if phase.order is Order.ROLLING and any(step.requires for step in phase.steps):
         lines.append(("first", "each host's kubelet must reach a ready API server"))
     step_probes = (step.done_if for step in phase.steps if step.done_if)
     if node_probe := next((probe for probe in step_probes if probe.judge is Evaluator.NODE), None):
-        lines.append(("each", describe_probe(plan, node_probe)))
+        lines.append(("each host", describe_probe(plan, node_probe)))
     if awaited := next((step.awaits for step in phase.steps if step.awaits), None):
         lines.append(
-            ("then", f"the next batch waits until their pods are ready, for up to {format_duration(awaited.wait_s)}")
+            (
+                "then",
+                f"the next batch waits until this batch's pods are ready, for up to {format_duration(awaited.wait_s)}",
+            )
         )
     lines += hosts_diff(plan, phase)
     if phase.note:
@@ -106,19 +109,19 @@ def describe_action(plan: Plan, step: Step) -> str:
         case Script() as script:
             return shell_line(plan.command(script).words)
         case Push() as push if plan.pushed_manifest(push):
-            return f"push the old manifest to {shell_line((push.path,))}"
+            return f"upload the old manifest to {shell_line((push.path,))}"
         case Push(source_host="") as push if plan.newcomer:
-            return f"push kubeadm's configuration and patches to {shell_line((push.path,))}"
+            return f"upload kubeadm's configuration and patches to {shell_line((push.path,))}"
         case Push() as push if any(push.sha256 == host.sha256 for host in plan.rebuilt_hosts.values()):
-            return f"push its files from the secrets archive to {shell_line((push.path,))}"
+            return f"upload its files from the secrets archive to {shell_line((push.path,))}"
         case Push() as push:
             source = plan.snapshot_address or plan.archive_address
             if push.source_host:
                 source = f"{push.source_host}:{push.source_path}"
             amount = f" ({format_size(push.size_bytes)})" if push.size_bytes else ""
-            return f"push {shell_line((source,))} to {shell_line((push.path,))}{amount}"
+            return f"upload {shell_line((source,))} to {shell_line((push.path,))}{amount}"
         case Pause(question=question, answer_flag=flag):
-            return f"ask: {question} (or resume with {flag})"
+            return f"prompt: {question} (or resume with {flag})"
 
 
 def describe_probe(plan: Plan, probe: Probe) -> str:
@@ -131,9 +134,11 @@ def describe_probe(plan: Plan, probe: Probe) -> str:
                 f"{describe_hosts(plan, hosts)}"
             )
             if probe.judge is Evaluator.AGREE:
-                description += "; one cluster id, a quorum, and no restore scheduled"
+                description += "; the same cluster id, a quorum, and no restore scheduled"
         case Evaluator.EQUAL:
-            description = f"one HashKV at one revision on {describe_hosts(plan, hosts)}; one cluster id, a quorum"
+            description = (
+                f"the same HashKV at the same revision on {describe_hosts(plan, hosts)}; the same cluster id, a quorum"
+            )
             if cluster_id := probe.expect.get("cluster_id"):
                 description += f"; the cluster id is {cluster_id}, as before"
         case Evaluator.NODE:
@@ -150,7 +155,7 @@ def describe_probe(plan: Plan, probe: Probe) -> str:
 def command_rows(plan: Plan, phase: Phase) -> tuple[tuple[str, str, str], ...]:
     """Return a (verb, hosts, command) row for every command in a phase.
 
-    The verb is `run` for an action and `look` for a query.
+    The verb is `run` for an action and `test` for a query.
     """
     probes = [phase.requires]
     if phase.order is Order.ROLLING:
@@ -159,7 +164,7 @@ def command_rows(plan: Plan, phase: Phase) -> tuple[tuple[str, str, str], ...]:
     probes.append(phase.barrier)
     calls = [("run", describe_action(plan, step), _step_host(step)) for step in phase.all_steps]
     calls += [
-        ("look", shell_line(plan.command(query.call).words), query.host)
+        ("test", shell_line(plan.command(query.call).words), query.host)
         for probe in probes
         if probe
         for query in probe.looks

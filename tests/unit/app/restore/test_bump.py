@@ -51,7 +51,7 @@ async def test_plan_says_that_a_snapshot_on_a_master_is_uploaded(session):
     planned = (await make_plan(REQUEST, source, session)).preview.plan
 
     assert {step.act.source_host for step in planned.steps_named(StepName.STAGE_PUSH)} == {""}
-    assert dict(summary_lines(planned))["upload"].startswith("master-2 has the snapshot, but this laptop must send")
+    assert dict(summary_lines(planned))["upload"].startswith("master-2 has the snapshot, but this laptop must upload")
 
 
 async def test_apply_without_the_snapshot_does_not_suggest_to_resume(session, monkeypatch):

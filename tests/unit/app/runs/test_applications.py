@@ -180,10 +180,10 @@ def test_untouched_pod_needs_no_wait(world):
 @pytest.mark.parametrize(
     ("pods", "reason", "waited_s"),
     [
-        ([pod(containerID="containerd://old")], "has an old status", LIMIT_S),
-        ([pod(is_ready=False)], "runs, but is not ready", LIMIT_S),
-        ([pod(node="dead")], "kubelet does not report", 0),
-        ([pod(node="")], "has no Node", GRACE_PERIOD_S),
+        ([pod(containerID="containerd://old")], "has a stale status", LIMIT_S),
+        ([pod(is_ready=False)], "is running, but not ready", LIMIT_S),
+        ([pod(node="dead")], "kubelet does not renew", 0),
+        ([pod(node="")], "is Pending", GRACE_PERIOD_S),
         ([pod() | {"spec": {"schedulerName": "orchestrator-parked"}}], "is parked", 0),
         ([pod(state={"waiting": {"reason": "ErrImagePull", "message": "gone"}})], "ErrImagePull: gone", GRACE_PERIOD_S),
         ([], "has not created 1 pod", GRACE_PERIOD_S),
@@ -214,7 +214,7 @@ def test_application_may_crash_until_its_database_is_ready(world):
 
 def test_pod_on_an_unknown_host_counts_only_with_a_new_status(world):
     health = world.wait(lambda _: [pod(node="foreign")])
-    assert "foreign could not be asked" in health.unconfirmed[0].reason
+    assert "foreign could not be queried" in health.unconfirmed[0].reason
     assert health.waited_s == 0
     assert unhealthy_error(health)
     assert world.wait(lambda _: [pod(node="foreign", started_s=1)]).is_healthy
@@ -279,15 +279,15 @@ def test_result_and_report_name_what_needs_attention(world):
     plan = plan_with(effects=(effect,)).model_copy(update={"protection": protection})
     run = CompletedRun(plan, RunResult(), 0, health=world.wait(lambda _: [pod(node="dead")]))
     lines = dict(replace(run, render=lambda step: " ".join(step.arguments)).lines())
-    assert lines["result"].endswith("; but 1 workload is not back")
-    assert lines["not back"].startswith("Deployment shop/web, 0 of 1 ready")
+    assert lines["result"].endswith("; but 1 workload is not ready")
+    assert lines["not ready"].startswith("Deployment shop/web, 0 of 1 ready")
     assert lines["next"] == "describe -n shop pod/web-5d-x"
     assert "shop/pay" in lines["held back"]
     assert run.document().healthy is False
     assert "pay" in run.document().held_back[0].command
     page = render_report(read_templates(), HTML_TEMPLATE, make_report(plan, (), at(0), 0, end=run))
     assert 'class="verdict open"' in page
-    assert "Job shop/&lt;mail&gt; runs again" in page
+    assert "Job shop/&lt;mail&gt;: runs again" in page
 
 
 def database_health(world, others_at, system="CloudNativePG", kind="PostgresCluster"):

@@ -48,7 +48,7 @@ def test_a_moved_disk_gets_todays_attachment_with_both_nodes_lists(source, known
     assert disks_of(restored, "w1") == [OTHER_DISK]
     assert disks_of(restored, "w2") == [DISK]
     assert forecast.applications.effects == ()
-    assert effects(snapshot, live)[0].startswith("volume pv is attached to w2")
+    assert effects(snapshot, live)[0].startswith("PV pv is attached to w2")
 
 
 @pytest.mark.parametrize(("current", "devices"), [([], []), ([attachment("w1", "/dev/b")], ["/dev/b"])])
@@ -77,4 +77,4 @@ def test_an_attachment_is_never_written_without_its_node():
 def test_the_hosts_alone_show_a_moved_disk(attached_to, has_moved):
     found = effects([*disk(), attachment(attached_to)], None, [running("db-0", volumes=("pv",))])
 
-    assert found[0].startswith("volume pv is mounted on w1") == has_moved
+    assert found[0].startswith("PV pv is mounted on w1") == has_moved

@@ -5,7 +5,7 @@ import pytest
 from orchestrator.core.applications.forecast import forecast_applications
 from tests.unit.core.applications.objects import effects, forecast_input, pod, stored, workload
 
-OLDER = "gets older data from Secret shop/login"
+OLDER = "uses Secret shop/login, which the restore reverts"
 
 
 def secret(password="old", **metadata):
@@ -70,12 +70,12 @@ def test_a_secret_that_cannot_be_read_may_have_changed():
 
     (effect,) = effects([user, ("Secret", "shop/login", b"k8s:enc:1")], [user, ("Secret", "shop/login", b"k8s:enc:2")])
 
-    assert effect.startswith("Deployment shop/web may get older data")
+    assert effect.startswith("Deployment shop/web uses Secret shop/login, which the restore may revert")
 
 
 def test_a_template_may_go_back_to_another_secret():
     replica = pod("web-bbbbb", "Deployment web")
 
     assert effects([web(variable("password", "v1")), replica], [web(variable("password", "v2")), replica]) == [
-        "Deployment shop/web goes back from Secret shop/v2 to Secret shop/v1"
+        "Deployment shop/web reverts from Secret shop/v2 to Secret shop/v1"
     ]

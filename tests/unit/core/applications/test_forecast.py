@@ -31,7 +31,7 @@ WEB = [
 OLD_WEB = [running("web-5d8-bbbbb"), running("web-5d8-ccccc")]
 NEW_WEB = [running("web-7f9-xxxxx", image="app:2"), running("web-7f9-zzzzz", image="app:2")]
 JOB = [stored("Job", "shop/pay"), pod("pay-bbbbb", "Job pay", restartPolicy="Never")]
-CUT_OFF = "is cut off: the snapshot does not have 1 pod that it runs"
+CUT_OFF = "will be interrupted, because the snapshot lacks 1 running pod"
 FINISHED_JOB = stored("Job", "shop/pay", status={"conditions": [{"type": "Complete", "status": "True"}]})
 
 
@@ -42,7 +42,7 @@ def screen(*arguments, shows_all=False, **fields):
 
 
 def test_an_unchanged_cluster_takes_one_line():
-    assert screen(WEB, WEB, OLD_WEB) == ["no effect found on 1 workload"]
+    assert screen(WEB, WEB, OLD_WEB) == ["0 affected, 1 unaffected"]
 
 
 def test_many_effects_of_one_kind_do_not_hide_another_kind():
@@ -50,7 +50,7 @@ def test_many_effects_of_one_kind_do_not_hide_another_kind():
 
     lines = screen(snapshot, WEB[:2], NEW_WEB)
 
-    assert lines[10].startswith("Deployment shop/web loses all 2 pods")
+    assert lines[10].startswith("Deployment shop/web: will have all 2 pods replaced")
     assert lines[11] == "and 41 more, which --diff lists"
     assert len(screen(snapshot, WEB[:2], NEW_WEB, shows_all=True)) == 52
 
@@ -58,13 +58,14 @@ def test_many_effects_of_one_kind_do_not_hide_another_kind():
 @pytest.mark.parametrize(("live", "pods"), [(None, NEW_WEB), ([workload("Deployment", "web", 2, "app:2")], None)])
 def test_either_the_hosts_or_the_live_data_show_a_rollout(live, pods):
     assert effects(WEB, live, pods) == [
-        "Deployment shop/web loses all 2 pods at once, until the older ones are ready; it goes back from app:2 to app:1"
+        "Deployment shop/web will have all 2 pods replaced at once; expect a short outage; "
+        "it will revert from image app:2 to app:1"
     ]
 
 
 def test_a_workload_that_was_scaled_up_keeps_serving():
     assert effects(WEB, None, [*OLD_WEB, running("web-5d8-ddddd")]) == [
-        "Deployment shop/web loses 1 newer pod, and keeps 2"
+        "Deployment shop/web will lose 1 newer pod and keep 2"
     ]
 
 
@@ -78,19 +79,19 @@ def test_an_image_goes_back_on_newer_files(owner, image, is_newer):
 
     worst = effects(snapshot, None, [running("db-0", "another", image)])[0]
 
-    assert worst.endswith("shop/db goes back from pg:17 to pg:16, on today's files") == is_newer
+    assert ("shop/db will revert from image pg:17 to pg:16, but its volumes" in worst) == is_newer
 
 
 @pytest.mark.parametrize(
     ("live", "pods", "expected"),
     [
-        ([FINISHED_JOB], None, ["runs again: it has finished since"]),
-        ([], [], ["runs again: it has finished or was deleted since"]),
-        (None, [], ["may run again: it had not finished in the snapshot"]),
-        (None, None, ["may run again: it had not finished in the snapshot"]),
-        (None, [running("pay-3-ccccc")], ["may run again: it had not finished in the snapshot", CUT_OFF]),
+        ([FINISHED_JOB], None, ["will run again, although it has finished"]),
+        ([], [], ["will run again, although it has finished or was deleted"]),
+        (None, [], ["may run again, because it had not finished in the snapshot"]),
+        (None, None, ["may run again, because it had not finished in the snapshot"]),
+        (None, [running("pay-3-ccccc")], ["may run again, because it had not finished in the snapshot", CUT_OFF]),
         (JOB, [running("pay-3-ccccc")], [CUT_OFF]),
-        ([stored("Job", "shop/pay", {"suspend": True})], [], ["runs again: it was suspended since"]),
+        ([stored("Job", "shop/pay", {"suspend": True})], [], ["will run again, although it is currently suspended"]),
         (None, [running("pay-bbbbb")], []),
         (JOB, None, []),
     ],
@@ -104,7 +105,9 @@ def test_a_directory_of_the_host_does_not_rank_with_a_database():
 
     (effect,) = effects(snapshot, None, [running("agent", "another", "app:2")])
 
-    assert effect.endswith("is ready; it goes back from app:2 to app:1, on today's files")
+    assert effect.endswith(
+        "outage; it will revert from image app:2 to app:1, but its volumes will keep their current data"
+    )
 
 
 def cron_job(day, schedule="0 2 * * *", **spec):
@@ -115,13 +118,13 @@ def cron_job(day, schedule="0 2 * * *", **spec):
 @pytest.mark.parametrize(
     ("snapshot", "live", "stopped_s", "expected"),
     [
-        (cron_job(1), cron_job(2), None, ["runs again: it last ran at 2030-01-02T02:00:00Z"]),
-        (cron_job(1), None, NOW_S, ["may run again: it was due at 2030-01-02T02:00:00Z"]),
+        (cron_job(1), cron_job(2), None, ["will repeat its run of 2030-01-02T02:00:00Z"]),
+        (cron_job(1), None, NOW_S, ["may repeat the run that was due at 2030-01-02T02:00:00Z"]),
         (
             cron_job(2, "1 3 * * *"),
             cron_job(2, "1 3 * * *"),
             None,
-            ["may run twice: it is due at 2030-01-02T03:01:00Z"],
+            ["may repeat the run that is due at 2030-01-02T03:01:00Z"],
         ),
         (cron_job(1), None, NOW_S - 7200, []),  # it fell due during the outage
         (cron_job(1), cron_job(1), NOW_S, []),
@@ -155,30 +158,31 @@ def test_schedules_are_read_as_kubernetes_reads_them(schedule, zone, expected):
 @pytest.mark.parametrize(
     ("objects", "reason"),
     [
-        ([], "the claim is gone"),
-        ([pvc("data", uid="another")], "the claim is gone"),
-        ([pvc("data", **DELETING)], "the claim is being deleted"),
+        ([], "the PVC is gone"),
+        ([pvc("data", uid="another")], "the PVC is gone"),
+        ([pvc("data", **DELETING)], "the PVC is being deleted"),
         ([pvc("data"), stored("Namespace", "shop", **DELETING)], "the namespace is being deleted"),
-        ([pvc("data", owner="StatefulSet db")], "the claim goes with StatefulSet db"),
+        ([pvc("data", owner="StatefulSet db")], "the PVC will be garbage-collected with StatefulSet db"),
         (
             [pvc("data", owner="Cluster db"), stored("Custom", "shop/db", **DELETING)],
-            "the claim goes with Cluster db",
+            "the PVC will be garbage-collected with Cluster db",
         ),
     ],
 )
 def test_the_snapshot_alone_shows_which_disks_are_deleted(objects, reason):
-    assert effects([volume("pv", "data"), *objects])[0] == f"volume pv of shop/data is deleted with its data: {reason}"
+    worst = effects([volume("pv", "data"), *objects])[0]
+    assert worst == f"PV pv will be deleted with the data of PVC shop/data, because {reason}"
 
 
 def test_the_hosts_alone_show_newer_volumes_and_nodes():
     pods = [running("new-0", volumes=("spare", "made"))]
 
     assert effects([volume("spare")], None, pods, workers=["w1"], changed_resources=["/calico"]) == [
-        "volume spare is offered to any claim, with the data of shop/new-0",
-        "volume made is forgotten, so pod shop/new-0 gets an empty disk if it is made again",
-        "Node w1 joined since, and loses its labels, taints and address range",
-        "Pod shop/new-0 stops and is removed: the snapshot does not have it",
-        "network plugin Calico goes back to its older records, and may give out an address that is in use",
+        "PV spare will become available to any PVC, with the data of pod shop/new-0",
+        "PV made is not in the snapshot, so pod shop/new-0 will get an empty volume if it is recreated",
+        "Node w1 joined after the snapshot, and will lose its labels, taints and pod CIDR",
+        "Pod shop/new-0 will be deleted, because it is not in the snapshot",
+        "network plugin Calico will revert to older IP allocations, and may assign an address that is in use",
     ]
 
 
@@ -194,7 +198,7 @@ def test_a_webhook_whose_pods_are_gone_refuses_writes(policy, pods, refuses):
         ("Endpoints", "shop/web", {"subsets": [{"addresses": [address]}]}),
     ]
 
-    assert any("webhook guard refuses writes" in line for line in effects(snapshot, None, pods)) == refuses
+    assert any("webhook guard will reject writes" in line for line in effects(snapshot, None, pods)) == refuses
 
 
 def test_what_cannot_be_read_is_unknown_and_not_missing():
@@ -225,7 +229,7 @@ def test_the_hosts_overrule_a_member_that_has_fallen_behind():
     found = effects(snapshot, snapshot, pods, live_note="it has no quorum", workers=["w1"])
 
     assert found == effects(snapshot, None, pods, workers=["w1"])
-    assert found[0] == "CronJob shop/night runs again: it last ran at 2030-01-02T02:00:00Z"
+    assert found[0] == "CronJob shop/night will repeat its run of 2030-01-02T02:00:00Z"
 
 
 def test_a_share_that_a_pod_mounts_directly_is_no_newer_volume():
@@ -240,8 +244,8 @@ def test_work_that_is_interrupted_or_suspended_again_is_named():
     found = effects(snapshot, [*JOB, *cron_job(1)], [running("pay-bbbbb")], restarted_nodes=["w1"])
 
     assert found == [
-        "Job shop/pay is interrupted by this run, and may then count as Complete without having finished",
-        "CronJob shop/night is suspended again",
+        "Job shop/pay will be interrupted by the restore, and may then be marked Complete without having finished",
+        "CronJob shop/night will be suspended again",
     ]
 
 
@@ -306,4 +310,4 @@ def test_a_runtimes_other_tag_for_an_image_is_no_change(evidence):
 
     (effect,) = effects(snapshot, live, [running("db-0", "another", "pause:3.10.1")])
 
-    assert ("goes back" in effect) == (evidence is None)
+    assert ("will revert" in effect) == (evidence is None)

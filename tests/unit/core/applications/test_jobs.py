@@ -100,7 +100,7 @@ def test_a_cron_job_stays_suspended_and_keeps_its_last_run():
     ("live", "pods", "what"),
     [
         ([job(uid="another")], None, "the snapshot has an older Job of that name"),
-        (None, [running("pay-ccccc")], "the snapshot does not have 1 pod that it runs"),
+        (None, [running("pay-ccccc")], "the snapshot lacks 1 running pod"),
     ],
 )
 def test_a_running_job_under_an_old_jobs_name_is_named(live, pods, what):
@@ -127,7 +127,7 @@ def test_the_result_names_a_job_that_the_run_signals(policy, is_signalled):
 
     forecast, _ = protect(forecast_input(snapshot, snapshot, [running("pay-0-bbbbb")], **policy))
 
-    assert any("may then count as Complete" in text for _, text in check_lines(plan_of(forecast))) == is_signalled
+    assert any("Complete without having" in text for _, text in check_lines(plan_of(forecast))) == is_signalled
 
 
 def test_a_rollback_names_the_jobs_that_the_restore_has_cut_off():

@@ -17,15 +17,15 @@ def database(node):
 def test_a_node_that_has_left_is_named_with_its_pods(live, pods, lost, has_left):
     found = effects([*database("w1"), pod("agent-bbbbb", "DaemonSet agent")], live, pods, lost_nodes=lost)
 
-    assert any(line.startswith("Node w1 has left, but comes back with shop/db-0:") for line in found) == has_left
+    assert any("w1 has left the cluster, but will be restored with shop/db-0;" in line for line in found) == has_left
 
 
 def test_a_cordon_or_taint_is_named_unless_a_controller_keeps_it():
     taints = [{"key": "gpu", "value": "a", "effect": "NoSchedule"}, {"key": "node.kubernetes.io/unschedulable"}]
     restricted = [stored("Node", "w1", {"unschedulable": True, "taints": taints})]
 
-    assert effects(NODES[:1], restricted) == ["Node w1 loses its cordon, its taint gpu=a:NoSchedule"]
-    assert effects(restricted, NODES[:1]) == ["Node w1 gets its cordon, its taint gpu=a:NoSchedule back"]
+    assert effects(NODES[:1], restricted) == ["Node w1 will lose its cordon, its taint gpu=a:NoSchedule"]
+    assert effects(restricted, NODES[:1]) == ["Node w1 will regain its cordon, its taint gpu=a:NoSchedule"]
 
 
 @pytest.mark.parametrize(
@@ -35,7 +35,7 @@ def test_a_cordon_or_taint_is_named_unless_a_controller_keeps_it():
 def test_without_todays_objects_a_namesake_may_be_on_an_omitted_node(node, pods, may_run_twice):
     found = effects(database(node), None, pods, listed_nodes=["w1"])
 
-    assert any("may run shop/db-0 twice: a newer pod may be on w2" in line for line in found) == may_run_twice
+    assert any("may run shop/db-0 twice; a replacement may be on w2" in line for line in found) == may_run_twice
 
 
 def test_an_unchanged_stateful_set_on_an_omitted_node_is_named_as_unknown():

@@ -120,7 +120,7 @@ def test_a_successor_on_a_node_that_the_inventory_omits_is_named():
     result = forecast(DB, {"w1": [], "w2": []}, live, listed_nodes=list(HOSTS))
 
     assert result.parking.pods == ()
-    assert "may run twice: its newer pod is on w3" in result.applications.effects[0].what
+    assert "may run twice; its replacement pod is on w3" in result.applications.effects[0].what
 
 
 def test_a_pod_whose_node_has_left_is_made_anew():
@@ -230,8 +230,8 @@ def test_sidecars_come_from_the_older_pod_and_from_todays_template():
 def test_the_plan_names_a_pod_that_a_silent_worker_leaves_unprotected(pods_by_node, live, can_park, host):
     effects = forecast(DB, pods_by_node, live, can_park=can_park).applications.effects
 
-    warnings = [effect.what for effect in effects if "(no answer)" in effect.what]
-    expected = f"may run twice: a newer pod may be on {host} (no answer), and the older pod is not parked"
+    warnings = [effect.what for effect in effects if "(unreachable)" in effect.what]
+    expected = f"may run twice; a replacement pod may be on {host} (unreachable), and its pod is not parked"
     assert warnings == ([expected] if host else [])
 
 

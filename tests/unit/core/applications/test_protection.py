@@ -70,7 +70,7 @@ def test_an_encrypted_object_is_read_but_never_written():
     forecast, _ = protect(given)
 
     assert forecast.writes == ()
-    assert forecast.gaps == ("what is encrypted at rest: Job shop/pay",)
+    assert forecast.gaps == ("objects that are encrypted at rest: Job shop/pay",)
     assert [effect.is_preventable for effect in forecast.applications.effects] == [False]
 
 
@@ -81,4 +81,4 @@ def test_a_claim_that_was_made_again_keeps_both_disks_and_is_still_named():
 
     assert [pv.spec.persistentVolumeReclaimPolicy for _, pv in restored.items("PersistentVolume")] == ["Retain"] * 2
     (effect,) = forecast.applications.effects
-    assert effect.what.endswith("goes back to its older volume old")
+    assert effect.what.endswith("will be bound to its older PV old")

@@ -40,8 +40,10 @@ def test_aided_outage_is_longer_by_the_copies_and_the_restore(members, restore_s
 
 def test_long_restart_names_the_key_its_value_and_the_shorter_time():
     text = "\n".join(line for _, line in summary_lines(plan(inventory(workers=100))))
-    assert "restarting 100 workers, 1 at a time, takes about 1h28m" in text
-    assert "`policies.workers.batch: 4` it takes about 22m05s, but the pods of 4 workers stop at once" in text
+    assert "restarting 100 workers, 1 at a time, will take about 1h28m" in text
+    assert (
+        "`policies.workers.batch: 4` it would take about 22m05s, but the pods of 4 workers would stop at once" in text
+    )
 
 
 @pytest.mark.parametrize("cluster", [inventory(workers=100, batch=4), inventory(workers=100, restart=Restart.SERVICES)])

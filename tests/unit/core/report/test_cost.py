@@ -48,7 +48,7 @@ def plan(cost: Cost) -> Plan:
 
 def cost_section(text: str) -> str:
     """Return the section of a printed plan that describes the data loss."""
-    return text[re.search("What it costs|Plan: ", text).start() :]
+    return text[re.search("Changes since the snapshot|Plan: ", text).start() :]
 
 
 def test_cost_matches_golden_file(printed: Printed) -> None:
@@ -57,8 +57,8 @@ def test_cost_matches_golden_file(printed: Printed) -> None:
 
 def test_summary_names_the_lost_objects_that_are_not_workloads() -> None:
     assert summarize_losses(COST).worst == (
-        "13 configmaps created since: shop/cart, shop/prices, shop/rates and 10 more",
-        "1 configmap changed since: shop/flags",
+        "13 configmaps will be deleted: shop/cart, shop/prices, shop/rates and 10 more",
+        "1 configmap will be reverted: shop/flags",
     )
 
 
@@ -96,7 +96,7 @@ def test_changed_volume_attachments_are_listed(printed: Printed) -> None:
     moved = (ResourceCost(resource="volumeattachments", created=new, deleted=old),)
     text = cost_section(printed(print_plan, PlanPreview(plan(COST.model_copy(update={"resources": moved}))), width=200))
     assert "detach them at the storage provider: csi-new" in text
-    assert "count as attached; delete these VolumeAttachments: csi-old" in text
+    assert "recorded as attached; delete these VolumeAttachments: csi-old" in text
 
 
 def test_diverged_history_is_reported(printed: Printed) -> None:

@@ -42,8 +42,8 @@ def test_verbose_plan_shows_similar_commands_once(printed: Printed) -> None:
         printed(print_plan, PlanPreview(shown_plan, verbose=1), width=200) for shown_plan in (plan, small_plan)
     )
     assert len(text.splitlines()) <= len(short.splitlines()) + 2
-    assert "look master-1: workers/is_node_ready.sh " in text
-    assert "look master-1: (199 more, each with another worker's name)" in text
+    assert "test master-1: workers/is_node_ready.sh " in text
+    assert "test master-1: (199 more, each with another worker's name)" in text
     assert "node=worker-1 " in short and "node=worker-2 " in short
 
 

@@ -38,7 +38,7 @@ def test_smallest_plan(printed: Printed) -> None:
     text = printed(print_plan, PlanPreview(plan.model_copy(update={"findings": ()})))
     assert "Plan: 1 member to restore, 0 workers to restart, 412.0 MiB to send." in text
     assert "none in the inventory" in text
-    assert "so that you can put them back" in " ".join(text.split())
+    assert "so that you can restore them" in " ".join(text.split())
     assert "What the checks found" not in text
 
 
@@ -73,7 +73,7 @@ def test_double_verbose_shows_scripts(printed: Printed, full_plan: Plan) -> None
 
 
 def test_point_of_no_return_precedes_start_phase(printed: Printed, full_plan: Plan) -> None:
-    steps = printed(print_plan, PlanPreview(full_plan)).partition("What happens")[2]
+    steps = printed(print_plan, PlanPreview(full_plan)).partition("What will happen")[2]
     assert steps.index("9/13 volumes") < steps.index(NO_RETURN_LABEL) < steps.index("10/13 start")
 
 
@@ -192,7 +192,7 @@ def test_hook_is_shown_with_its_environment(printed: Printed, location: HookPlac
         printed(print_plan, PlanPreview(plan, shows_steps=True), width=120),
         printed(print_plan, PlanPreview(plan, verbose=1), width=120),
     )
-    steps = text.partition("What happens")[2]
+    steps = text.partition("What will happen")[2]
     phase = " ".join(steps[steps.index("9/13 volumes") : steps.index(NO_RETURN_LABEL)].split())
     assert f"{where} run /opt/put 'all of it'" in phase
     assert "ORCHESTRATOR_SNAPSHOT_SHA256" in phase

@@ -92,7 +92,7 @@ def test_shared_files_are_compared_by_content():
     first = master(1, flags, hashes={"/own": "a", "/policy": "a", "/ca": "a"})
     second = master(2, flags, hashes={"/own": "b", "/policy": "b", "/ca": MISSING})
     assert described(first, second) == [
-        "/policy (kube-apiserver --audit-policy-file) has other content here than there",
+        "/policy (kube-apiserver --audit-policy-file) has different content here than there",
         "/ca (kube-apiserver --client-ca-file) exists here, but not there",
     ]
 

@@ -157,7 +157,7 @@ def test_plan_shows_the_differences_and_the_way_back(distro, advice, printed):
     settings = compare_with_snapshot(BEFORE, INVENTORY, running("1.34.3", "--token=SECRET"), distro)
     plan = builders.plan().model_copy(update={"settings": settings})
     text = printed(print_plan, PlanPreview(plan, render=render_after("plan -i c.yml a.db")))
-    assert text.index("kube-apiserver is 1.33.4 in the snapshot, but 1.34.3 today") < text.index("--token=(hidden)")
+    assert text.index("kube-apiserver is 1.33.4 in the snapshot, but 1.34.3 now") < text.index("--token=(hidden)")
     assert "1.34.3 on the hosts, but the snapshot is from 1.33.4" in text
     assert advice in text
     assert ("--with-settings" in text) == (distro is KUBEADM)
@@ -186,7 +186,7 @@ def test_pod_of_an_external_etcd_blocks_nothing_and_is_left_to_the_operator():
     assert not list(check_mirror_pods(snapshot, host(), facts))
     assert not list(checks.check_kubelet_versions(snapshot, INVENTORY, {"cp-2": facts}, "1.33.4"))
     settings = compare_with_snapshot(snapshot, INVENTORY, {"cp-2": facts}, KUBEADM)
-    assert "install that first" in settings.manual_change
+    assert "install the old version first" in settings.manual_change
     assert not settings.offers_restore
 
 
