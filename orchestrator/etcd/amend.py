@@ -4,8 +4,8 @@ The transaction may also carry a revision bump. It then has the raised revision,
 value, and the revision before it is marked as compacted. That differs from `etcdutl --bump-revision --mark-compacted`
 in two ways:
 
-- The compacted revision is one below the newest. etcd 3.4 refuses to hash a compacted revision, which the proof needs
-  even if the API servers have already written.
+- The compacted revision is one below the newest. etcd 3.4 refuses to hash a compacted revision, which verification
+  needs even if the API servers have already written.
 - The compaction is marked as finished, although the older entries are still there. Clients cannot read them, HashKV
   skips them, and the next compaction removes them. An unfinished compaction would run at the start, and can deadlock
   an old follower that receives a snapshot meanwhile (etcd issues 10079 and 11817).

@@ -1,14 +1,14 @@
 """How etcd 3.2, 3.3 and 3.4.0 to 3.4.3 differ from later versions.
 
-Python code asks the functions here. Host scripts go by the responses of the member or the tool instead, because the
+Python code calls the functions here. Host scripts go by the responses of the member or the tool instead, because the
 version of a member that is down may be unknown when the plan is made.
 
 | before | difference                                   | handled in                                     |
 | ------ | -------------------------------------------- | ---------------------------------------------- |
-| 3.4.4  | no `/members/hashkv` on the peer port        | `hashkv.sh`, `core/verification/snapshot_hashes.py`   |
+| 3.4.4  | no `/members/hashkv` on the peer port        | `hashkv.sh`, `snapshot_hashes.py`              |
 | 3.4    | the gateway's prefix is `/v3alpha`           | `query_client.sh`, `stream_snapshot.sh`        |
 | 3.4    | the status lists no alarms                   | `query_client.sh`                              |
-| 3.4    | no learners                                  | `core/plans/join/rejoin.py`                         |
+| 3.4    | no learners                                  | `core/plans/join/rejoin.py`                    |
 | 3.4    | etcdctl needs `ETCDCTL_API=3`                | every call of etcdctl                          |
 | 3.3    | `snapshot restore` has no `--wal-dir`        | `stage/restore.sh`                             |
 | 3.2.10 | a database must list its free pages          | `core/checks/bump.py`                          |

@@ -92,7 +92,7 @@ class SnapshotFacts(_Model):
             `max(last_entry_revision, compacted_revision, 1)`.
         hash_kv: The HashKV that a restored member reports at ``revision``. It is valid until the member compacts past
             ``compacted_revision``. etcd refuses to hash a compacted revision. If ``revision`` is compacted, a member
-            reports this hash only when it is asked for its current revision (written as 0).
+            reports this hash only when it is queried for its current revision (written as 0).
         live_keys: The number of keys that are not deleted.
         term: The Raft term; None if an etcd before 3.5 saved the snapshot.
         consistent_index: The index of the last Raft entry that was applied to the database.

@@ -155,7 +155,7 @@ class StateMachine:
             if isinstance(operation, Put) and not self._is_valid(operation):
                 return False
             if isinstance(operation, Read) and operation.revision and not self._is_readable(operation.revision):
-                # Before etcd 3.7, this fails on the member that the client asked, and succeeds on the others.
+                # Before etcd 3.7, this fails on the member that received the request, and succeeds on the others.
                 raise UnsupportedError("a writing transaction that also reads a compacted or future revision")
         for write in writes:
             if isinstance(write, Put):

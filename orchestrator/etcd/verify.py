@@ -59,7 +59,7 @@ class Verification(BaseModel):
     @computed_field  # type: ignore[prop-decorator]
     @property
     def is_sound(self) -> bool:
-        """Whether no damage was found. A copied `member/snap/db` can be sound, but has no sha256 to prove it whole."""
+        """Whether no damage was found. A copied `member/snap/db` can pass, but has no sha256 to verify its contents."""
         return not self.damage_count
 
     @computed_field  # type: ignore[prop-decorator]

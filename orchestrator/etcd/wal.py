@@ -89,7 +89,7 @@ def read_wal_end(name: str, pieces: Iterable[bytes]) -> WalEnd:
         end = following
     end = replace(end, is_damaged=has_data_after_tear(unread, pieces))
     if not end.state_term:
-        raise WalError(f"{name} has no state of a member")
+        raise WalError(f"{name} has no Raft state record")
     return end if end.term else replace(end, term=end.state_term)  # a new file, without an entry yet
 
 

@@ -28,7 +28,7 @@ MAX_SEGMENT_BYTES = 128 << 20
 _MAX_PENDING_BYTES, _ENTRY_OVERHEAD_BYTES = 128 << 20, 256
 _SECTOR_BYTES, _PAGE_BYTES = 512, 4096
 _MAX_FALSE_STARTS = 64
-"""How many times ``read_last_position`` may mistake data for a record before it gives up. Each costs another pass."""
+"""How many times ``read_last_position`` may mistake data for a record before it stops. Each costs another pass."""
 
 
 class RaftEntry(NamedTuple):
@@ -159,7 +159,7 @@ def find_damage(last_segment: memoryview) -> int | None:
 
 
 def without_growth(second_read: memoryview, first_damage: int) -> memoryview:
-    """Return what to judge of an open segment that was read again, because it looked damaged at ``first_damage``.
+    """Return the part to check of an open segment that was reread because it looked damaged at ``first_damage``.
 
     A reader that etcd overtakes gets the preallocated zeros, and then records that were written meanwhile. Real damage
     stays where it is. So a bad frame further on is the place where etcd has overtaken the second read.

@@ -1,6 +1,6 @@
 """Find the entries that write certain keys in a segment of the WAL, without decoding or checksumming the others.
 
-To notice damage all the same, an entry is passed over only if its condition and its write name the same unwanted key,
+To still detect damage, an entry is skipped only if its condition and its write name the same unwanted key,
 and the number of entries must match their first and last index.
 """
 

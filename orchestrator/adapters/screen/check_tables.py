@@ -57,7 +57,7 @@ def print_diagnosis(console: Console, diagnosis: Diagnosis, render: Render) -> N
         _print_step(console, diagnosis.next_step, render, "next: ")
     if diagnosis.evidence:
         console.print()
-        print_text(console, "Evidence, most telling first:", style="bold")
+        print_text(console, "Evidence, most relevant first:", style="bold")
     for evidence in diagnosis.evidence:
         print_text(console, printable(evidence.what), "- ")
         if undo := diagnosis.undo(evidence):

@@ -24,7 +24,7 @@ from orchestrator.etcd.snapshot import SnapshotError
 async def read_candidates(
     candidates: Sequence[Source], observations: Observations, identity: Path | None, session: Session
 ) -> dict[str, DataSummary | Flaw]:
-    """Leave out a candidate that cannot be fetched: that says nothing against it."""
+    """Skip a candidate that cannot be fetched. A failed download does not mean that its data is unusable."""
     readings: dict[str, DataSummary | Flaw] = {}
     # The size of a copy is not known, and the members' databases may be empty.
     sizes = [observations.membership.database_bytes, *(backup.size_bytes for backup in observations.backups.values())]

@@ -106,7 +106,7 @@ async def check_cluster(request: CheckRequest, session: Session) -> CheckResult:
 async def _prepare_advice(
     observations: Observations, draft: Diagnosis, request: CheckRequest, session: Session
 ) -> Observations:
-    """Add the clues that only some verdicts need."""
+    """Add the observations that only some verdicts need."""
     if draft.candidates:
         from orchestrator.app.check.candidates import read_candidates
 
@@ -126,7 +126,7 @@ async def _prepare_advice(
 def _failure(
     inventory: Inventory, observation: Observation, request: CheckRequest, diagnosis: Diagnosis
 ) -> OrchestratorError | None:
-    # The error's own advice for a silent host, to restore without it, might contradict the verdict.
+    # The error's own advice for an unreachable host, to restore without it, might contradict the verdict.
     is_silent = any(output.failure is Failure.UNREACHABLE for output in observation.unreachable.values())
     remedy = "" if is_silent and observation.facts_by_host else None
     try:

@@ -33,7 +33,7 @@ from orchestrator.kubernetes.fields import without_keys
 _TIMEOUT_S = 20
 """How long the verdict waits for the WAL, and for a backup."""
 _ACTION_WINDOWS_S = (3600, 24 * 3600)
-"""The WAL is read further back only if nobody has done anything lately."""
+"""The WAL is read further back only if it has no recent changes by users."""
 _MAX_BACKUP_BYTES = 256 << 20
 
 
@@ -45,7 +45,7 @@ async def gather_evidence(
     if not queries.needs_evidence(traces, diagnosis.verdict):
         return ()
     cluster = await session.cluster(needs=())
-    cluster.reporter.note("looking for what differs and what has changed")
+    cluster.reporter.note("looking for differences and recent changes")
     files, mirrored = await asyncio.gather(
         ask(cluster, queries.file_queries(traces), read_file_states),
         ask(cluster, queries.mirror_queries(traces), read_mirrored_pods),
@@ -94,13 +94,13 @@ async def _with_actions(traces: Traces, session: Session) -> Traces:
         async with asyncio.timeout(_TIMEOUT_S):
             return replace(traces, actions=await _read_actions(session, traces.observations.now_s))
     except TimeoutError:
-        return traces.with_gap("The WAL took too long to read; `changes` lists what people have last done.")
+        return traces.with_gap("The WAL took too long to read; `changes` lists recent API changes.")
     except OrchestratorError as error:
-        return traces.with_gap(f"What people have last done is not known: {error.message}.")
+        return traces.with_gap(f"Recent API changes could not be read: {error.message}.")
 
 
 async def _read_actions(session: Session, now_s: float) -> list[Lead]:
-    """Unlike `changes`, take no snapshot for the earlier values: the cluster is already in trouble."""
+    """Unlike `changes`, do not take a snapshot for the earlier values: the cluster is already in trouble."""
     wal = await open_wal((), None, session.reporter, await session.cluster(needs=()))
     for window_s in _ACTION_WINDOWS_S:
         async with infer_writes(wal, key_filter(), session.new_spool(), now_s - window_s) as writes:

@@ -1,1 +1,1 @@
-"""Gather the clues for a diagnosis, for every command that needs one."""
+"""Gather the observations for a diagnosis, for every command that needs one."""

@@ -1,4 +1,4 @@
-"""Gather the clues from which every command draws its diagnosis. This changes nothing on the hosts."""
+"""Gather the observations for a diagnosis. This does not change anything on the hosts."""
 
 from __future__ import annotations
 
@@ -50,7 +50,7 @@ def first_observations(
 
 
 async def examine(cluster: Cluster, observations: Observations, *, tests_api: bool = True) -> Observations:
-    """Test what works, and read the logs of the members that do not serve."""
+    """Test what works, and read the logs of the unhealthy members."""
     if observations.open_run:  # a run stops services on purpose
         return observations
     host_health, symptoms, earlier, stray_data = await asyncio.gather(
@@ -131,7 +131,7 @@ async def _with_files_read(cluster: Cluster, observations: Observations, host: s
 async def ask(
     cluster: Cluster, queries: Mapping[_Key, Script], read: Callable[[Mapping[str, str]], _Answer]
 ) -> dict[_Key, _Answer]:
-    """Run each query on the host that its key starts with. What a failed one would have shown stays unknown."""
+    """Run each query on the host that its key starts with. A failed query does not produce a result."""
     hosts = [key if isinstance(key, str) else key[0] for key in queries]
     outputs = await asyncio.gather(*map(cluster.query, hosts, queries.values()))
     answers = {}
@@ -139,7 +139,7 @@ async def ask(
         if output.exit_code == 0:
             answers[key] = read(parse_facts(output.text))
         else:
-            cluster.reporter.note(f"{host} is not fully examined: {output.reason}")
+            cluster.reporter.note(f"{host} was not fully examined: {output.reason}")
     return answers
 
 

@@ -1,4 +1,4 @@
-"""Read the database and the WAL of a member that does not serve, to see whether they are damaged."""
+"""Read the database and the WAL of an unhealthy member, to see whether they are damaged."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ async def read_member_files(cluster: Cluster, host: str, etcd: EtcdConfig, wal: 
         if with_wal.wal_damage:  # a segment looks damaged if etcd writes while it is read
             with_wal = await _read_wal(cluster, host, paths, reading)
     except (HostReadError, OrchestratorError, WalError) as error:
-        cluster.reporter.note(f"{host} is not fully examined: {printable(str(error))}")
+        cluster.reporter.note(f"{host} was not fully examined: {printable(str(error))}")
         return None
     return with_wal
 

@@ -1,4 +1,4 @@
-"""Ask whether the masters are one cluster, for the commands that must not choose between several."""
+"""Detect a split brain, for the commands that must not choose between its sides."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from orchestrator.core.timeouts import reading_s
 
 
 async def confirm_split_brain(cluster: Cluster, membership: Membership) -> Groups:
-    """Return the rivals as `check` sees them, which reads the logs of those that are down."""
+    """Return the sides of a split brain as `check` sees them, after reading the logs of stopped members."""
     if not (membership.split_sides() and membership.dropped):
         return membership.split_sides()
     from orchestrator.app.diagnosis.gather import diagnose_control_plane

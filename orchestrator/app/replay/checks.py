@@ -75,7 +75,7 @@ async def _check_live_hash(replay: Replay, sequence: WalSequence, wal: WalAccess
     if facts.member.cluster_id != replay.cluster_id:
         return not_checked(f"{facts.host} does not respond")
     if facts.volume.database_bytes > MAX_AUTO_COMPARE_BYTES:
-        return not_checked("hashing so large a database would block its writes")
+        return not_checked("hashing such a large database would block its writes")
     live = await query_hash_kv(wal.cluster, facts, revision)
     if isinstance(live, ResponseError):
         return not_checked(f"{facts.host}: {live}")

@@ -1,7 +1,7 @@
 """Say in a plan what `--at end` would save.
 
 Usually the listing of the WALs settles that, at no cost. If a restore may lie between the snapshot and a WAL, only the
-entries can tell, so the replay itself is asked.
+entries can tell, so a trial replay is run.
 """
 
 from __future__ import annotations

@@ -22,7 +22,7 @@ from orchestrator.kubernetes.fields import Decrypt
 
 @dataclass(frozen=True, slots=True)
 class _Search:
-    """What one history says about a point.
+    """The result of searching one history for a point.
 
     Attributes:
         revision: The point's revision, or the one at which its deletion began; None if it was not seen.
@@ -76,8 +76,8 @@ async def require_newest_history(
 def _later_history_error(point: AtRevision | BeforeDeletion, revision: int | None, copy: WalSource) -> RefusedError:
     if isinstance(point, AtRevision):
         return RefusedError(
-            f"revision {point.revision} is in {copy}, after a restore, but the backups before it precede that "
-            "restore; use `recover` without --snapshot, or name a backup's file for the revision of its own history"
+            f"revision {point.revision} is in {copy}, after a restore, but all earlier backups predate that "
+            "restore; use `recover` without --snapshot, or specify a backup file to use its own revisions"
         )
     earlier = (
         f"; the deletion before the restore needs this backup's file name and --at {revision - 1}" if revision else ""
@@ -129,7 +129,7 @@ def _search_history(point: AtRevision | BeforeDeletion, history: WalHistory, dec
         return _Search(history.copies, find_deletion(writes, point, history.writes.prefix, decrypt), missing, log.clock)
     if log.first_revision <= point.revision <= log.last_revision:
         return _Search(history.copies, point.revision, "", log.clock)
-    # An entry makes at most one revision, so the skipped entries cannot span a revision bump.
+    # An entry creates at most one revision, so the skipped entries cannot span a revision bump.
     may_be_skipped = log.first_revision - history.skipped_entries <= point.revision < log.first_revision
     is_hidden = may_be_skipped or bool(history.writes.gap and point.revision > log.last_revision)
     return _Search(history.copies, None, missing if is_hidden else "", log.clock)

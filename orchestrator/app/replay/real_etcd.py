@@ -70,7 +70,7 @@ class RealEtcd:
             return await self._replay_on_any_master(directory)
         except (SnapshotJobError, ResponseError) as error:
             raise OrchestratorError(
-                f"no real etcd could confirm the replay: {error}; name another binary with --etcd FILE"
+                f"etcd could not confirm the replay: {error}; specify another binary with --etcd FILE"
             ) from error
         finally:
             shutil.rmtree(directory, ignore_errors=True)
@@ -90,7 +90,7 @@ class RealEtcd:
 def find_real_etcd(base: ParsedSnapshot, wal: WalAccess, binary: Path | None) -> RealEtcd | None:
     """Choose the operator's binary, or an etcd of the snapshot's minor version on the PATH, or the masters' own.
 
-    Return None if there is none. Raises UsageError if the operator's binary can run nowhere.
+    Return None if there is none. Raises UsageError if the operator's binary cannot run anywhere.
     """
     if binary:
         try:

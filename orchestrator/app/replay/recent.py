@@ -61,7 +61,7 @@ class SegmentSearch:
         """Return the index of an entry that was written before a time; 0 if none is known to be."""
         number, step = len(self.places), 1
         while (number := max(0, number - step)) and not await self._begins_before(number, time_s):
-            step *= 2  # the question is usually about the last segments
+            step *= 2  # the time is usually in the last segments
         later = number + step
         while later - number > 1:
             middle = (number + later) // 2
@@ -114,7 +114,7 @@ class SegmentSearch:
         while high - low > 1:
             middle = (low + high) // 2
             if not (head := await self.head(middle)).first_revision:
-                raise WalError("the beginning of a segment reveals no revision")
+                raise WalError("cannot determine the first revision of a segment")
             begins = head.first_revision + lean * (head.last_revision - head.first_revision + 1)
             low, high = (middle, high) if begins <= revision else (low, middle)
         return low

@@ -1,4 +1,4 @@
-"""What the operator asks of a replay."""
+"""The options of a replay."""
 
 from __future__ import annotations
 

@@ -56,7 +56,7 @@ async def roll_forward(
                 choice.narrow(await find_latest_time(replay.point, wal, spool))
                 if not choice.has_candidate:
                     raise
-        session.reporter.note(f"{base.address} does not lead to the point: trying an older backup")
+        session.reporter.note(f"{base.address} cannot be replayed to that point: trying an older backup")
         is_first = False
         if base.spool:
             base.path.unlink()

@@ -45,7 +45,7 @@ async def replay_snapshot(
 ) -> ReadableSnapshot:
     """Write the snapshot of the requested moment into the spool. Raises RefusedError unless the replay is exact.
 
-    Revisions can repeat after a restore. If the operator has named the base's file, they are those of its history.
+    Revisions can repeat after a restore. If the operator specified the base's file, they refer to its history.
     """
     base, prefix = _open_base(source, wal.reporter, allow_unhashed=request.allow_unhashed)
     point = request.point
@@ -97,7 +97,7 @@ async def write_replayed(
     else:
         facts = await writing
         if request.confirmation is not Confirmation.SKIP:
-            detail = "a real etcd's own replay: none of this version was found; name one with --etcd FILE"
+            detail = "replay by a real etcd: no binary of this version was found; specify one with --etcd FILE"
             checks.append(ReplayCheck(name="real-etcd", has_passed=False, detail=detail))
     replay_facts = ReplayFacts(
         base=source.address,
@@ -211,7 +211,7 @@ def _choose_real_etcd(base: ParsedSnapshot, wal: WalAccess, request: ReplayReque
         return None
     real_etcd = find_real_etcd(base, wal, request.etcd)
     if real_etcd is None and request.confirmation is Confirmation.REQUIRED:
-        raise UsageError("no real etcd can confirm the replay: name a binary that runs on this laptop with --etcd FILE")
+        raise UsageError("no etcd can confirm the replay: specify a binary that runs on this laptop with --etcd FILE")
     return real_etcd
 
 
@@ -230,7 +230,7 @@ def _require_same_result(description: str, real: HashKv, written: SnapshotFacts)
             f"here, revision {real.revision} with HashKV {real.hash_kv} there; choose an earlier point, and report this"
         )
     return ReplayCheck(
-        name="real-etcd", has_passed=True, detail=f"{description} has replayed to the same HashKV, {real.hash_kv}"
+        name="real-etcd", has_passed=True, detail=f"{description} replayed to the same HashKV, {real.hash_kv}"
     )
 
 

@@ -42,7 +42,7 @@ class WalAccess:
         facts_by_host: The facts of the masters that responded.
         unread: For each master whose WALs could not be listed, the reason.
         decrypt: For values that are encrypted at rest.
-        deadline_s: The event loop's time after which ``read`` fetches no more, and raises TimeoutError.
+        deadline_s: The event loop's time after which ``read`` stops fetching and raises TimeoutError.
     """
 
     sources: Sequence[WalSource]

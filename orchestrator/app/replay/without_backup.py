@@ -34,7 +34,7 @@ _PAGE_BYTES = 4096
 
 @dataclass(frozen=True, slots=True)
 class HistoryRequest:
-    """The moments that the operator means, if there is no backup. Without directories, the masters' WALs are read."""
+    """The moments to recover, if there is no backup. Without directories, the masters' WALs are read."""
 
     points: Sequence[Point]
     wal_directories: Sequence[Path] = ()
@@ -60,7 +60,7 @@ async def reconstruct_objects(request: HistoryRequest, keys: KeySource, session:
         if writes.gap:
             raise RefusedError(
                 f"the deletion is older than the members' history, and the WAL is incomplete: {writes.gap}"
-                "; name a backup with --snapshot"
+                "; specify a backup with --snapshot"
             )
         if writes.start_note:
             session.warn(writes.start_note)
@@ -82,7 +82,7 @@ async def take_present_snapshot(cluster: Cluster, spool: Spool) -> Path:
             reasons.append(f"{facts.host}: {error}")
         else:
             return spool.part_path("present")
-    reason = "; ".join(reasons) or "the members have no quorum, or are not one cluster"
+    reason = "; ".join(reasons) or "the members have no quorum, or form separate clusters"
     raise RefusedError(f"cannot read the members' history: {reason}", suggest_command("check"))
 
 

@@ -1,4 +1,4 @@
-"""Why a salvage gives no snapshot, and which command comes next."""
+"""Why a salvage failed, and which command comes next."""
 
 from __future__ import annotations
 
@@ -22,9 +22,9 @@ async def refuse_if_started_empty(
     own_wal = next(iter(in_order_of_preference(search.wanted_wals)), None)
     if old and old.revision > best.revision and own_wal and await search.read_founding(own_wal):
         raise RefusedError(
-            f"the members' data is of a cluster that started empty, and has revision {best.revision}; "
+            f"the members' data is from a cluster that started empty, and has revision {best.revision}; "
             f"{old.base.selector or old.reach.base} has other data, up to revision {old.revision}; "
-            f"for the former, use --from {own_wal}",
+            f"to keep the members' data, use --from {own_wal}",
             _suggest_other(old, request, observation),
         )
 
@@ -61,7 +61,7 @@ def nothing_salvaged_error(
     if observation.reasons or request.only_host:
         return OrchestratorError(f"{message}; the masters that were not read may have usable data")
     return OrchestratorError(
-        f"{message}; no other remedy is known, unless you have a copy to name with --snapshot or --from HOST:DIR"
+        f"{message}; no other remedy is known, unless you have a copy to pass with --snapshot or --from HOST:DIR"
     )
 
 

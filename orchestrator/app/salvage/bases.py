@@ -104,7 +104,7 @@ class Bases:
         return self.surviving_data.is_own(database)
 
     def _may_get_further(self, database: StoredDatabase) -> bool:
-        """Rule out what needs no download: a database is never ahead of its own intact WAL."""
+        """Avoid needless downloads: a database is never ahead of its own intact WAL."""
         if not (self.search.is_complete and self.search.best):
             return True
         if self.request.directory:
@@ -151,7 +151,7 @@ class Bases:
         facts = self.surviving_data.masters[database.host]
         # A busy member changes a large file faster than it can be copied.
         if self.surviving_data.is_own(database) and facts.member.has_quorum and not facts.volume.is_unused:
-            with suppress(SnapshotJobError):  # a copy may still work, as it needs no login to etcd
+            with suppress(SnapshotJobError):  # a copy may still work, as it does not need etcd credentials
                 await take_snapshot(self.cluster, facts, spool, "base", new_run_id(self.cluster.clock))
                 return
         script = Script(file=step_script(DATABASE_STEP), values={"database": database.path}, timeout_s=timeouts.COPY_S)

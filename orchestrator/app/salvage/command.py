@@ -1,6 +1,6 @@
 """The `salvage` command: build a snapshot from the best surviving data when there is no quorum.
 
-`remains` lists the masters' data, `bases` fetches each database or backup that may help,
+`surviving_data` lists the masters' data, `bases` fetches each database or backup that may help,
 `search` checks it against the WALs and rolls it forward, and `core.replay.salvage_choice` chooses.
 """
 
@@ -50,7 +50,7 @@ async def salvage(request: SalvageRequest, session: Session) -> SalvageResult:
     OrchestratorError if no base is intact.
     """
     if request.only_host:
-        session.inventory.master(request.only_host)  # refuses another name before the first login
+        session.inventory.master(request.only_host)  # rejects an unknown name before connecting
     cluster = await session.cluster()
     observation = await _observe_masters(cluster, request)
     named = observation.facts_by_host.get(request.only_host)
@@ -106,8 +106,8 @@ async def salvage(request: SalvageRequest, session: Session) -> SalvageResult:
 async def _observe_masters(cluster: Cluster, request: SalvageRequest) -> Observation:
     """Gather facts from the masters, some of which may be unreachable.
 
-    Raises LockedError if an unfinished run has reserved a master, and RefusedError if the cluster has a quorum or
-    a rival, and no other data is named.
+    Raises LockedError if an unfinished run has locked a master, and RefusedError if the cluster has a quorum or
+    a split brain, and no other data was specified.
     """
     observation = await cluster.observe([host.name for host in cluster.inventory.masters], all_must_answer=False)
     refusals.refuse_locked(observation)

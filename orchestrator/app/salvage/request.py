@@ -1,4 +1,4 @@
-"""What the operator asks of `salvage`."""
+"""The options of `salvage`."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ class SalvageRequest:
 
     def __post_init__(self) -> None:
         if self.path.suffix != ".db":
-            raise UsageError(f"the name of the file must end in .db: {self.path}")
+            raise UsageError(f"the file name must end in .db: {self.path}")
         if self.path.exists():
             raise UsageError(f"{self.path} already exists: choose another name")
         if self.etcd and not self.etcd.is_file():

@@ -50,7 +50,7 @@ class Base:
         host: The master that it came from; empty for a backup from elsewhere.
         written_s: When it was written, in seconds since 1970; 0 if that is unknown.
         selector: The value of `--from` that makes its history the wanted one; empty if there is none.
-        is_wanted: Whether it is a member's own database, or one that the operator has named with `--from`.
+        is_wanted: Whether it is a member's own database, or one that the operator has chosen with `--from`.
         is_replaced: Whether a run has replaced it on purpose, so that it counts only as part of the wanted history.
     """
 
@@ -66,7 +66,7 @@ class Base:
 
 @dataclass(frozen=True, slots=True)
 class Salvaged:
-    """A verified snapshot in a spool, and how it was made. ``foreign_wals`` were found to be of another history."""
+    """A verified snapshot in a spool, and how it was made. ``foreign_wals`` were found to belong to another history."""
 
     base: Base
     path: Path
@@ -84,8 +84,8 @@ class Search:
     """The states that were reached so far.
 
     Attributes:
-        wanted_wals: The members' own WALs, or those that the operator has named with `--from`.
-        rejected: For each base that gave no state, the reason.
+        wanted_wals: The members' own WALs, or those that the operator has chosen with `--from`.
+        rejected: For each base that could not be used, the reason.
     """
 
     wal: WalAccess
@@ -105,7 +105,7 @@ class Search:
 
     @property
     def unused(self) -> dict[str, str]:
-        """Why each base but the best was not taken."""
+        """Why each of the other bases was not chosen."""
         behind = {reach.base: _describe_behind(reach.index) for reach in self.choice.behind}
         others = {other.reach.base: _describe_other_history(other) for other in self.other_histories}
         return self.rejected | behind | others
@@ -185,7 +185,7 @@ class Search:
         return "" if replay.has_unknown_entry else sequence.stop_reason
 
     def add_replayed_by_etcd(self, base: Base, index: int) -> None:
-        """Add what etcd has made of a member's database and WAL, in which ``find_mismatch`` found nothing."""
+        """Add the snapshot that etcd built from a member's database and WAL, which passed ``find_mismatch``."""
         if snapshot := self.open(base):
             reach = Reach(base.file.address, snapshot, index, base.written_s, Standing.WANTED)
             self._add(Salvaged(base, base.file.path, reach))
@@ -256,7 +256,7 @@ class Search:
         request = ReplayRequest(point, (), Confirmation.REQUIRED, self.etcd)
         try:
             if (real_etcd := find_real_etcd(replay.base, self.wal, self.etcd)) is None:
-                raise RefusedError("no real etcd can confirm the replay: name a binary with --etcd FILE")
+                raise RefusedError("no etcd is available to confirm the replay: specify a binary with --etcd FILE")
             written = await write_replayed(base.file, replayed, position, request, real_etcd, self.wal, spool)
         except OrchestratorError as error:
             self.rejected[f"the WAL after {alone.reach.base}, to entry {position.raft_index}"] = error.message
@@ -282,12 +282,12 @@ def _seconds(time_utc: str | None) -> float:
 
 
 def _describe_behind(index: int) -> str:
-    return f"it gets no further than entry {index}"
+    return f"it only reaches entry {index}"
 
 
 def _describe_other_history(other: Salvaged) -> str:
-    advice = f"; `--from {other.base.selector}` takes it" if other.base.selector else ""
+    advice = f"; `--from {other.base.selector}` selects it" if other.base.selector else ""
     return (
-        "it is of another cluster, or from before or after a restore or an empty start "
+        "it is from another cluster, or from before or after a restore or an empty start "
         f"(revision {other.revision}){advice}"
     )

@@ -34,13 +34,13 @@ _MAX_WAL_READS = 3
 
 @dataclass(slots=True)
 class SurvivingData:
-    """What the masters have.
+    """The databases and WALs found on the masters.
 
     Attributes:
         masters: The masters whose data counts.
         candidates: The members whose own WAL has an intact end, starting with the most advanced.
         databases: In the order of those members, and then starting with the newest.
-        failed: For each master, why its own data gives no snapshot.
+        failed: For each master, why its own data cannot be salvaged.
     """
 
     masters: dict[str, HostFacts] = field(default_factory=dict)
@@ -90,7 +90,7 @@ async def find_surviving_data(
         *(source.directory for source in surviving_data.wals),
     )
     if request.directory and surviving_data.masters and not any(is_within(path, request.directory) for path in paths):
-        raise UsageError(f"{request.only_host}:{request.directory} has no database and no WAL of etcd")
+        raise UsageError(f"{request.only_host}:{request.directory} has no etcd database or WAL")
     return surviving_data
 
 
@@ -112,7 +112,7 @@ async def _list_surviving_data(
         own = await read_wal_end(cluster, facts)
         if isinstance(own, SalvageCandidate):
             surviving_data.candidates += (own,)
-            # The listing finds no end in a new segment, but finds entries after damage that passes for a torn write.
+            # The listing finds no end in a new segment, but finds entries after damage that looks like a torn write.
             end = own.end.term, own.end.index
             for index, wal in enumerate(wals):
                 if wal.kind is WalPlace.LIVE:
@@ -155,4 +155,4 @@ async def read_wal_end(cluster: Cluster, facts: HostFacts) -> SalvageCandidate |
             if str(error) == fault:
                 return SnapshotJobError(fault)
             fault = str(error)
-    return SnapshotJobError("its WAL changes while it is read: an etcd writes to it")
+    return SnapshotJobError("its WAL changed while it was read: etcd is still writing to it")

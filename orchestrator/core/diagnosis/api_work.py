@@ -1,4 +1,4 @@
-"""Judge whether an API server reads and writes. A refusal is a symptom, so most of these causes stay unknown."""
+"""Evaluate an API server's reads and writes. A failed request is only a symptom, so the cause is often unknown."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ def evaluate_reads(server: Subject, trial: ApiTrial, all_trials: Sequence[ApiTri
 
 
 def evaluate_writes(host: str, trial: ApiTrial, is_lease_held: Answer) -> Service:
-    """Tell an outage from a policy or a role that only refuses us: then the cluster still renews its leases."""
+    """Distinguish an outage from a policy or role that denies only our request, in which case leases still renew."""
     if failures := list(filter(_is_failure, trial.writes)):
         return _failed_write(host, failures[0])
     if any(reply.is_success for reply in trial.writes):
@@ -54,7 +54,7 @@ def find_unreadable(trial: ApiTrial) -> Cause | None:
 
 
 def _is_denial(reply: Reply) -> bool:
-    """Recognise the verdict of a webhook or an admission policy, which may come with any status."""
+    """Recognise a denial by a webhook or an admission policy, which may come with any status."""
     if _UNFIT_PATCH.search(reply.message):  # the webhook works, but expects other objects than ours
         return True
     return " denied the request" in reply.message or " denied request" in reply.message
@@ -67,13 +67,13 @@ def _is_failure(reply: Reply) -> bool:
 
 
 def _is_failed_cache(reply: Reply) -> bool:
-    """Tell a cache that has met an error from one that is being filled, whose message ends before the colon."""
+    """Distinguish a failed cache from an initializing cache, whose message ends before the colon."""
     return reply.message.startswith("storage is (re)initializing: ")
 
 
 def _failed_write(host: str, reply: Reply) -> Service:
     summary = f'the API server fails a dry-run write of {reply.kind}: "{reply.message}"'
-    cause = Cause(summary, "repair or undo what stops the write", outlook=Outlook.UNKNOWN)
+    cause = Cause(summary, "fix or revert whatever blocks the write", outlook=Outlook.UNKNOWN)
     return Service(ServiceKind.WRITES, host, False, cause)
 
 
@@ -82,7 +82,7 @@ def _failed_login(trial: ApiTrial, all_trials: Sequence[ApiTrial]) -> Cause | No
         return None
     remedy = "compare that kubeconfig with the API server's certificate and its client CA"
     if trial.login.status == HTTPStatus.UNAUTHORIZED:
-        return Cause("the API server rejects the login of the host's kubeconfig", remedy, outlook=Outlook.UNKNOWN)
+        return Cause("the API server rejects the credentials in the host's kubeconfig", remedy, outlook=Outlook.UNKNOWN)
     # If all fail alike, the kubeconfigs may be for a proxy that has a certificate of its own.
     should_work = trial.distrusts_endpoint or any(other.reads for other in all_trials)
     if trial.login.status == 0 and should_work:
@@ -99,4 +99,4 @@ def _stale_cache(server: Subject, trial: ApiTrial) -> Cause | None:
     is_of_other_history = cached.revision > stored.revision and cached.at_s < stored.at_s
     if not is_of_other_history and abs(cached.at_s - stored.at_s) <= _MAX_CACHE_LAG_S:
         return None
-    return server.restart("the API server serves outdated data: its cache does not follow etcd", "restart it")
+    return server.restart("the API server returns stale data: its watch cache lags behind etcd", "restart it")

@@ -36,7 +36,7 @@ def assemble_state(observations: Observations, findings: Sequence[Finding] = ())
     serving = membership.serving
     members = read_members(observations, membership)
     copies = [replace(copy, way_back=_way_back(copy, observations)) for copy in copy_sources(observations)]
-    # If no master has its settings, the restore rebuilds all that answer.
+    # If no master has its settings, the restore rebuilds all that respond.
     restorable = sum(member.can_be_restored for member in members) or len(observations.masters)
     state = ClusterState(
         members,
@@ -102,7 +102,7 @@ def _way_back(copy: Source, observations: Observations) -> Cause | None:
         return None
     path = facts.member.config.member_path
     return Cause(
-        f"{directory} has this cluster's data, of {format_utc(copy.written_s)}",
+        f"{directory} has this cluster's data from{format_utc(copy.written_s)}",
         "move it back, unless you have a newer backup elsewhere; then check again",
         (shell_line(("mkdir", "-p", posixpath.dirname(path))), shell_line(("mv", "-T", directory, path))),
     )

@@ -14,7 +14,7 @@ from orchestrator.core.diagnosis.state import ClusterState, Flaw, Source, Source
 from orchestrator.core.model.check_name import Check
 
 _MAX_COPIES = 6
-"""Each takes a download. This allows for a restored and a moved directory on each of three masters."""
+"""Each candidate is downloaded. This allows for a restored and a moved directory on each of three masters."""
 
 
 def find_candidates(state: ClusterState, observations: Observations) -> tuple[Source, ...]:
@@ -34,7 +34,7 @@ def find_candidates(state: ClusterState, observations: Observations) -> tuple[So
 
 
 def _split_side_members(state: ClusterState, observations: Observations) -> Iterator[Source]:
-    """Members that run together have one history. Nothing shows that of stopped ones, so each of them counts."""
+    """Members that run together share one history. Stopped members may not, so each is a separate candidate."""
     for group in state.split_sides:
         masters = [observations.facts[host] for host in group]
         if masters[0].member.live:
@@ -61,7 +61,7 @@ def _has_applied_its_wal(host: str, observations: Observations) -> bool:
 
 
 def _newest_backups(newest_first: list[Source], observations: Observations) -> list[Source]:
-    """Keep one of each Kubernetes cluster, because a schedule also backs up a cluster that has started empty."""
+    """Keep one backup per Kubernetes cluster, because a schedule also backs up a cluster that has started empty."""
     by_uid: dict[str, Source] = {}
     for source in newest_first:
         if source.kind is SourceKind.BACKUP:
@@ -91,7 +91,7 @@ def _has_whole_wal(source: Source, observations: Observations) -> bool:
 
 
 def _is_empty(data_summary: DataSummary, observations: Observations) -> bool:
-    """Judge by the Nodes, because an API server fills an empty etcd with hundreds of other objects."""
+    """Count the Nodes, because an API server fills an empty etcd with hundreds of other objects."""
     if data_summary.facts.nodes:
         return False
     others = [other for other in observations.readings.values() if isinstance(other, DataSummary)]

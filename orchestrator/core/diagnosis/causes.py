@@ -1,6 +1,6 @@
 """Say why a component does not work on a host, and how to repair that with the least loss.
 
-What the host shows outranks a log. A log outranks circumstances that need not be fatal, such as a nearly full disk.
+The host's own state takes priority over a log, and a log over conditions that may be harmless, like low disk space.
 """
 
 from __future__ import annotations
@@ -43,14 +43,14 @@ def find_etcd_cause(host: Host, facts: HostFacts, symptoms: Symptoms, earlier: E
 
 
 def find_unserving_cause(host: Host, facts: HostFacts, symptoms: Symptoms, slow_sync_s: float = 0) -> Cause:
-    """Return why a member that runs and has enough peers does not serve."""
+    """Return why a member is unhealthy although it is running and has enough peers."""
     subject = Subject(ControlPlaneComponent.ETCD, host, facts, symptoms)
     if slow_sync_s:
         return slow_disk(subject, slow_sync_s)
     if cause := _first(subject, lost_address, full_disk, find_damage, _slow_disk, _from_error_messages):
         return cause
-    summary = "etcd runs, but does not serve" if facts.member.live else "etcd runs, but does not respond"
-    remedy = "nothing shows that its data is damaged, and the cause is not known"
+    summary = "etcd is running but unhealthy" if facts.member.live else "etcd is running but not responding"
+    remedy = "the cause is not known, and there is no sign of data damage"
     quote = facts.member.refusal or "".join(subject.log.error_messages[:1])
     return Cause(summary, remedy, (subject.show_settings,), Outlook.UNKNOWN, quote)
 
@@ -58,12 +58,12 @@ def find_unserving_cause(host: Host, facts: HostFacts, symptoms: Symptoms, slow_
 def find_cause(
     component: ControlPlaneComponent, host: Host, facts: HostFacts, symptoms: Symptoms, response: str = ""
 ) -> Cause:
-    """Return why a component of Kubernetes does not work. One that gives a ``response`` has outlived its last crash."""
+    """Return why a Kubernetes component does not work. A ``response`` means that it recovered from its last crash."""
     subject = Subject(component, host, facts, symptoms)
     if not response:
         return _why_down(subject)
-    summary = f'{component} runs, but is not ready: "{response}"'
-    remedy = "the cause is not known; a start can take a minute"
+    summary = f'{component} is running but not ready: "{response}"'
+    remedy = "the cause is not known; startup can take a minute"
     return _from_error_messages(subject) or Cause(summary, remedy, (subject.show_settings,), Outlook.UNKNOWN)
 
 
@@ -137,16 +137,16 @@ def _without_error(subject: Subject) -> Cause:
     pod = pod_of(subject.facts, name)
     refusals = _kubelet_refusals(subject, pod.name) if pod else []
     if refusals and not subject.log.last:
-        remedy = f"correct what kubelet names, in {subject.settings} or on the host"
+        remedy = f"fix the error that kubelet reports, in {subject.settings} or on the host"
         return Cause(f"kubelet cannot start {name}", remedy, (subject.show_settings,), quote=refusals[0])
     if subject.symptoms.is_log_outdated:
         return subject.restart(f"{name} has not started since its files were changed", "wait, or restart it")
     if subject.log.was_stopped:
-        suspects = "kubelet and the runtime, at their probes and cgroup drivers" if pod else "its journal"
+        suspects = "the probes, and the cgroup drivers of kubelet and the runtime" if pod else "its journal"
         remedy = f"find out what stops it: look at {suspects}"
-        return Cause(f"{name} was told to stop, and has not failed", remedy, (subject.show_journal,), Outlook.UNKNOWN)
+        return Cause(f"{name} did not crash, but was told to stop", remedy, (subject.show_journal,), Outlook.UNKNOWN)
     quote = next(iter((*subject.log.error_messages, subject.log.last)))
     state = "does not work" if name in CONTROLLERS else "is down"
-    summary = f"{name} {state}, and " + ("has logged no fatal error" if subject.log.last else "no log was found")
-    remedy = f"the cause is not known: a start can take a minute; if it lasts, read the journal of {subject.unit}"
+    summary = f"{name} {state}, and " + ("has not logged a fatal error" if subject.log.last else "no log was found")
+    remedy = f"the cause is not known: startup can take a minute; if this persists, read the journal of {subject.unit}"
     return _slow_disk(subject) or Cause(summary, remedy, (subject.show_journal,), Outlook.UNKNOWN, quote)

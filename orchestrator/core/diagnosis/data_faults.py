@@ -1,4 +1,4 @@
-"""The faults that a member's files show. Only these, and never a log, make its database or its WAL "damaged"."""
+"""The faults found in a member's files. A log message alone never marks a database or WAL as damaged."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from orchestrator.core.diagnosis.subject import Subject
 
 
 def find_obvious_damage(subject: Subject) -> Cause | None:
-    """Return the damage that shows without reading the files."""
+    """Return the damage that is visible without reading the files."""
     if subject.symptoms.is_headless:
         return _damaged_database(subject, "it has no header")
     if subject.symptoms.has_database and subject.symptoms.wal is None:
@@ -24,12 +24,12 @@ def find_damage(subject: Subject) -> Cause | None:
     if reading.wal_damage:
         return Cause(f"etcd's WAL is damaged ({reading.wal_damage})", outlook=Outlook.REJECTED)
     if subject.symptoms.has_new_wal:
-        return _lost_wal(subject, f"was lost and begun again, after the database's entry {reading.applied_index}")
+        return _lost_wal(subject, f"was lost and recreated, after the database's entry {reading.applied_index}")
     return None
 
 
 def evaluate_blamed_data(subject: Subject) -> Cause:
-    """Test a log's claim that etcd cannot use its files."""
+    """Check the files after a log has reported that etcd cannot use them."""
     if cause := find_damage(subject):
         return cause
     if subject.symptoms.reading is None:
@@ -55,7 +55,7 @@ def _find_mismatch(subject: Subject) -> str | None:
     if reading.wal_index < reading.applied_index:
         return f"the WAL ends at entry {reading.wal_index}, the database at {reading.applied_index}"
     if snapshot_index < wal.first_index:
-        return "no .snap file belongs to the WAL"
+        return "no .snap file matches the WAL"
     return None
 
 

@@ -21,7 +21,7 @@ _SELF_RENEWING = (
     "services/endpoints/default/kubernetes/",
     "endpointslices/default/kubernetes/",
 )
-"""What every running control plane writes by itself. Clusters that began with the same data differ in it at once."""
+"""The keys that a control plane rewrites constantly. They differ even between copies of the same cluster."""
 _WITH_STATUS = ("minions/", "pods/", "deployments/", "replicasets/", "daemonsets/", "statefulsets/")
 _COMPACTION_KEY = b"compact_rev_key"
 _MANAGED_FIELDS = 17  # of ObjectMeta
@@ -67,7 +67,7 @@ class DataSummaryReader:
 
 
 def _without_status(value: bytes) -> bytes:
-    """Also drop the managed fields, which date the status. A value that cannot be decoded counts as a whole."""
+    """Also drop managedFields, which timestamp the status. A value that cannot be decoded is kept whole."""
     if not value.startswith(PROTOBUF_PREFIX):
         return value
     try:

@@ -1,4 +1,4 @@
-"""Find the addresses of former API servers that the Service `kubernetes` goes on listing."""
+"""Find the addresses of former API servers that the Service `kubernetes` still lists."""
 
 from __future__ import annotations
 
@@ -26,10 +26,10 @@ def find_dead_addresses(observations: Observations) -> Iterator[Defect]:
         directory = f"{observations.etcd_prefix}/masterleases"
         what = (
             f"the Service `kubernetes` lists {join_names(dead)}, which no API server renews: its key in "
-            f"etcd's {directory} has no lease that ends, so some connections of pods to the API fail"
+            f"etcd's {directory} never expires, so some connections from pods to the API fail"
         )
         facts = observations.facts[host]
-        remedy = "delete the key, and the Service follows within 10 s"
+        remedy = "delete the key, and the Service will be updated within 10 s"
         if not has_etcdctl(facts):
             remedy = f"install etcdctl; then {remedy}"
         commands = tuple(etcdctl_command(facts, "del", f"{directory}/{address}") for address in dead)
@@ -43,7 +43,7 @@ def check_master_leases(observations: Observations) -> Iterator[Finding]:
         yield defect.finding
     for host, lasting in _lasting_by_host(observations).items():
         if lasting is None:
-            what = "whether the Service `kubernetes` lists a former master: etcd did not show the keys"
+            what = "whether the Service `kubernetes` lists a former master: etcd did not return the keys"
             directory = f"{observations.etcd_prefix}/masterleases/"
             advice = etcdctl_advice([observations.facts[host]], "get", "--prefix", "--keys-only", directory)
             yield unchecked(Check.MASTER_LEASE, "", what, f"to see the addresses, {advice}")

@@ -1,4 +1,4 @@
-"""Choose the findings of the checks that bear on whether the cluster works.
+"""Choose the findings of the checks that affect whether the cluster works.
 
 The other checks are about a restore or about the inventory, or say what the members and services already show.
 """
@@ -25,7 +25,7 @@ class _Meaning:
     Attributes:
         remedy: Replaces a remedy that is worded for a restore.
         compares_masters: Whether the finding is about a difference, which is to be expected between two clusters.
-        as_warning: The weight if the finding is no blocker, for example because the operator has overridden it.
+        as_warning: The weight if the finding is not a blocker, for example because the operator has overridden it.
     """
 
     weight: Weight
@@ -39,7 +39,7 @@ class _Meaning:
 _OWN_CERTIFICATES = "give etcd certificates for this host from the cluster's CA, or correct its URLs"
 _WITH_KUBEADM = (
     "; `kubeadm init phase certs etcd-peer` and `kubeadm init phase certs etcd-server` "
-    "make new ones once you have moved the old ones and their keys away"
+    "create new ones once you have moved the old ones and their keys away"
 )
 _API_SERVERS_DIFFER = _Meaning(Weight.HARMFUL, breaks_etcd=False, compares_masters=True)
 MEANINGS: dict[str, _Meaning] = {
@@ -56,10 +56,10 @@ MEANINGS: dict[str, _Meaning] = {
         breaks_etcd=False,
     ),
     Check.STATIC_POD_MISSING: _Meaning(
-        Weight.HARMFUL, "correct that manifest, or put it back", breaks_etcd=False, as_warning=Weight.HARMFUL
+        Weight.HARMFUL, "correct or restore that manifest", breaks_etcd=False, as_warning=Weight.HARMFUL
     ),
     Check.CERTIFICATES: _Meaning(
-        Weight.HARMFUL, "bring those files back; if they are elsewhere, set `paths.certificates` in the inventory"
+        Weight.HARMFUL, "restore those files; if they are elsewhere, set `paths.certificates` in the inventory"
     ),
     Check.CLOCK: _Meaning(Weight.HARMFUL, as_warning=None),
     Check.CERTIFICATE_NAMES: _Meaning(
@@ -108,7 +108,7 @@ def read_defects(
 
 
 def _affected(finding: Finding, hosts: Sequence[str]) -> tuple[str, ...]:
-    """Return the hosts that the finding names, or all if it names none."""
+    """Return the hosts that the finding lists, or all hosts if it does not list any."""
     named = {finding.host, *finding.hosts} - {""}
     if not named:
         return tuple(hosts)
@@ -140,7 +140,7 @@ def _remedy(finding: Finding, host: str, observations: Observations) -> str:
 
 
 def _commands(finding: Finding, host: str, observations: Observations) -> tuple[str, ...]:
-    """Only show the defect: which file is the right one is for the operator to say."""
+    """Only show the defect. The operator must decide which file is correct."""
     facts = observations.facts[host]
     etcd = facts.member.config
     if files := api_server_files(facts, _FLAGS.get(finding.name, ())):

@@ -1,4 +1,4 @@
-"""The findings that a diagnosis adds to those of the checks, and the findings that it makes needless to print."""
+"""The findings that a diagnosis adds to those of the checks, and the findings that it makes redundant."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ def cause_findings(state: ClusterState) -> Iterator[Finding]:
 
 
 def told_findings(diagnosis: Diagnosis) -> Iterator[Finding]:
-    """Yield the findings that the diagnosis spells out itself."""
+    """Yield the findings that the diagnosis already describes."""
     state = diagnosis.state
     if state.open_run:
         return

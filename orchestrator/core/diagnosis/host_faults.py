@@ -1,4 +1,4 @@
-"""The faults that a host shows by itself, without a log."""
+"""The faults that can be detected from a host's state, without a log."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from orchestrator.core.hosts.network import is_address, is_loopback, url_host
 from orchestrator.core.text import format_size, join_names, shell_line
 
 _COMM_CHARS = 15
-"""The kernel cuts the name of a process to this length."""
+"""The kernel truncates the name of a process to this length."""
 
 
 def slow_disk(subject: Subject, sync_s: float = 0) -> Cause:
@@ -24,7 +24,7 @@ def slow_disk(subject: Subject, sync_s: float = 0) -> Cause:
     summary = f"the disk under {directory} is too slow for etcd"
     if sync_s:
         summary += f": each fdatasync takes {sync_s:.1f} s"
-    return Cause(summary, "stop what else uses that disk, or give etcd a faster one", ("vmstat 1 5",))
+    return Cause(summary, "stop other I/O on that disk, or move etcd to a faster disk", ("vmstat 1 5",))
 
 
 def read_only(subject: Subject) -> Cause:
@@ -52,13 +52,13 @@ def address_cause(subject: Subject, address: str) -> Cause:
     remedy = f"give the host {address} again; or else change it in {subject.settings} and in the certificates"
     if subject.facts.renewal:
         remedy += " (`kubeadm init phase certs`)"
-    remedy += ", and run `check` again for the command that tells the other members"
+    remedy += ", and run `check` again for the command that updates the member list"
     summary = f"the host no longer has {address}, which {subject.component} uses" + (f" (it has {own})" if own else "")
     return subject.repair(summary, remedy, subject.show_settings)
 
 
 def full_disk(subject: Subject, *, is_logged: bool = False) -> Cause | None:
-    """Report a full disk, even if no log does: the fatal line often finds no space either."""
+    """Report a full disk even if no log does, because there is often no space left to log the error."""
     volume, etcd = subject.facts.volume, subject.facts.member.config
     disks = [(subject.host.paths.state, subject.facts.machine.state_disk)]
     if etcd and subject.is_etcd:
@@ -68,14 +68,14 @@ def full_disk(subject: Subject, *, is_logged: bool = False) -> Cause | None:
         if disk and disk.free_bytes < needed:
             mount_point = shlex.quote(disk.device.partition(" ")[2] or path)
             summary = f"the disk is full: {path} has {format_size(disk.free_bytes)} free"
-            remedy = f"free at least {format_size(WAL_BYTES)} there, but delete none of etcd's files"
+            remedy = f"free at least {format_size(WAL_BYTES)} there, but do not delete etcd's files"
             return subject.repair(summary, remedy, f"du -xk -d 3 {mount_point} | sort -n | tail -n 20")
     needed_inodes = 100 if is_logged else 1
     lacks_inodes = volume.free_inodes is not None and volume.free_inodes < needed_inodes
     if subject.is_etcd and lacks_inodes:
         summary = f"the disk is out of inodes: {subject.directory} has {volume.free_inodes} free"
         command = shell_line(("df", "-i", subject.directory))
-        return subject.repair(summary, "delete unneeded files there, but none of etcd's", command)
+        return subject.repair(summary, "delete unneeded files there, but not etcd's files", command)
     return None
 
 
@@ -96,8 +96,8 @@ def missing_file(subject: Subject) -> Cause | None:
 
 
 def file_remedy(subject: Subject, *, is_certificate: bool) -> str:
-    tool = "; `kubeadm init phase certs` makes new certificates" if subject.facts.renewal and is_certificate else ""
-    return f"correct the path in {subject.settings}, or bring the file back, for example with `put-back`{tool}"
+    tool = "; `kubeadm init phase certs` creates new certificates" if subject.facts.renewal and is_certificate else ""
+    return f"correct the path in {subject.settings}, or restore the file, for example with `put-back`{tool}"
 
 
 def oom_kill(subject: Subject) -> Cause | None:
@@ -124,9 +124,7 @@ def not_started(subject: Subject) -> Cause | None:
     if log.fatal or state == "activating":
         command = shell_line(("journalctl", "--no-pager", "-n", "50", "-u", unit))
         outlook = Outlook.REPAIRABLE if is_pod else Outlook.UNKNOWN
-        return Cause(
-            f"{unit} does not stay up", "correct what its log names", (command,), outlook, log.fatal or log.last
-        )
+        return Cause(f"{unit} does not stay up", "fix the error in its log", (command,), outlook, log.fatal or log.last)
     commands = [shell_line(("systemctl", "restart", unit))]
     if state == "masked":
         commands.insert(0, shell_line(("systemctl", "unmask", unit)))

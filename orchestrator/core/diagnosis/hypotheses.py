@@ -41,7 +41,7 @@ def explain_message(subject: Subject, message: str) -> Cause | None:
 
 def _refuted(subject: Subject, past: str, otherwise: str) -> Cause:
     """Advise a restart. The test may have missed something, so also say where to look if that does not help."""
-    summary = f"{subject.component} has failed because {past}, which is no longer so"
+    summary = f"{subject.component} failed because {past}, which is no longer the case"
     return subject.restart(summary, f"wait, or restart it; if it fails in the same way, {otherwise}")
 
 
@@ -79,11 +79,11 @@ def _host_fault(subject: Subject, message: str) -> Cause | None:
     if _says(message, "address already in use|file already locked|flocked by another"):
         return _occupied(subject, message)
     if _says(message, "permission denied|operation not permitted|error listing data dir"):
-        remedy = "give that path back to its user with `chown` and `chmod`, or with `restorecon` under SELinux"
+        remedy = "fix that path's permissions with `chown` and `chmod`, or with `restorecon` under SELinux"
         command = shell_line(("ls", "-lR", subject.directory)) if subject.is_etcd else subject.show_settings
         return subject.repair(f"{name} lacks a permission", remedy, command)
     if _says(message, "too many open files"):
-        return subject.repair(f"{name} may open too few files", "raise LimitNOFILE", subject.show_settings)
+        return subject.repair(f"{name} has reached its open file limit", "raise LimitNOFILE", subject.show_settings)
     if _says(message, "input/output error|structure needs cleaning"):
         remedy = "copy what is readable, then repair or replace the disk"
         return Cause(f"the disk of {name} is failing", remedy, ("dmesg | tail -n 40",), Outlook.UNKNOWN)
@@ -95,10 +95,10 @@ def _occupied(subject: Subject, message: str) -> Cause:
     own = [url_port(etcd.peer_url), url_port(etcd.client_url)] if etcd and subject.is_etcd else [subject.facts.api.port]
     ports = [*map(int, re.findall(r":(\d{1,5}): bind", message))] or own
     if subject.facts.machine.listens.isdisjoint(ports) and not subject.symptoms.is_locked:
-        return _refuted(subject, "another process had its port or files", "look for a second manifest or unit")
+        return _refuted(subject, "another process was using its port or files", "look for a second manifest or unit")
     command = shell_line(("ss", "-ltnp", " or ".join(f"sport = :{port}" for port in ports)))
     return subject.repair(
-        f"another process has the port or the files of {subject.component}", "stop that process", command
+        f"another process is using the port or files of {subject.component}", "stop that process", command
     )
 
 
@@ -127,7 +127,7 @@ def _data_fault(subject: Subject, message: str) -> Cause | None:
 
 
 def _file_fault(subject: Subject, message: str) -> Cause | None:
-    """Take a file that exists to be hidden from the pod: had it appeared later, the message would be outdated."""
+    """If the file exists, assume that the pod cannot see it. A file created later would make the log outdated."""
     name = subject.component
     if not _says(message, "no such file|Failed (at step|to locate|to exec)"):
         return None
@@ -144,13 +144,13 @@ def _connection_fault(subject: Subject, message: str) -> Cause | None:
     name = subject.component
     if name in CONTROLLERS and _says(message, "Unauthorized|provide credentials"):
         remedy = "restart it, so that it reads its kubeconfig again; if that does not help, renew that file"
-        return subject.restart(f"the API server rejects the login with which {name} has started", remedy)
+        return subject.restart(f"the API server rejects the credentials that {name} loaded at startup", remedy)
     if _says(message, "has expired|expired certificate|not yet valid"):
         if expired_certificates(subject.facts) or "openssl" in subject.facts.machine.missing_tools:
             return subject.repair("a certificate is not valid", "check the clock, or renew it", subject.show_settings)
         return _refuted(subject, "a certificate was not valid", "check the clocks, and the certificates of its peers")
     if name in CONTROLLERS and _says(message, "leaderelection lost|connection refused"):
-        return _refuted(subject, "the API server was away", "check the address in its kubeconfig")
+        return _refuted(subject, "the API server was unreachable", "check the address in its kubeconfig")
     if subject.is_etcd:
         return None
     if _says(message, "storage factory|creating leases|storage backend|^(Error: )?context deadline exceeded$"):
@@ -158,7 +158,7 @@ def _connection_fault(subject: Subject, message: str) -> Cause | None:
             remedy = f"correct its certificates for etcd in {subject.settings}"
             return subject.repair(f"etcd and {name} do not trust each other", remedy, subject.show_settings)
         if _names_serving_etcd(subject.facts):
-            return _refuted(subject, "etcd was away", "look for a firewall between them")
+            return _refuted(subject, "etcd was unreachable", "look for a firewall between them")
         remedy = f"correct its --etcd-servers in {subject.settings}"
         return subject.repair(f"{name} cannot reach etcd", remedy, subject.show_settings)
     return None
@@ -187,7 +187,7 @@ def _settings_fault(subject: Subject, message: str) -> Cause | None:
         (
             "downgrade|storage schema|v2store content|incompatible with current",
             f"this version of {name} cannot run on the data",
-            f"go back to the version that ran before, in {settings}",
+            f"revert to the previous version, in {settings}",
         ),
         (
             r"encryption|transformer|\.providers\[",

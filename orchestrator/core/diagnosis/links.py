@@ -33,7 +33,7 @@ def is_running(observations: Observations, host: str) -> bool:
 
 
 def peers_of(host: str, observations: Observations, membership: Membership) -> list[Peer]:
-    """Return the members that a master is to try. Those that are known to be down would only cost time."""
+    """Return the peers that a master should probe. Skip those that are known to be down, to save time."""
     etcd = observations.facts[host].member.config
     if etcd is None:
         return []
@@ -46,7 +46,7 @@ def peers_of(host: str, observations: Observations, membership: Membership) -> l
 
 
 class Links:
-    """The results of those tries."""
+    """The results of probing the peer ports."""
 
     def __init__(self, observations: Observations, membership: Membership) -> None:
         self._observations = observations
@@ -71,7 +71,7 @@ class Links:
         return True if host in self._running and all(answers) else None
 
     def fault_of(self, host: str) -> Cause | None:
-        """Blame each broken link on the end that has more of them, or else on the one that is called."""
+        """Blame each broken link on the end with more broken links or, in a tie, on the destination."""
         broken = [pair for pair, answer in self._answers.items() if answer is False]
         counts = Counter(name for pair in broken for name in pair)
         origins = []
@@ -90,5 +90,5 @@ class Links:
             clauses.append(f"etcd cannot reach port {url_port(self._urls[targets[0]])} of {join_names(targets)}")
         if not clauses:
             return None
-        remedy = "open that port in the firewalls and security groups, or repair the route or the name's address"
+        remedy = "open that port in the firewalls and security groups, or fix routing or name resolution"
         return Cause(", and ".join(clauses), remedy, _SHOW_FIREWALL)

@@ -26,7 +26,7 @@ _BEFORE_DELETION = "before:namespace/kube-system"
 
 
 def may_be_new(facts: HostFacts, now_s: float) -> bool:
-    """Return whether a serving member has no kube-system namespace, or one that is not known to be old."""
+    """Return whether a healthy member has no kube-system namespace, or one that is not known to be old."""
     live = facts.member.live
     if live is None or not facts.member.has_quorum:
         return False
@@ -76,7 +76,7 @@ def find_data_loss(
     is_late = (live.kube_system_revision or live.revision) > _LATE_REVISION
     is_late = is_late and 0 < started_s < (live.kube_system_created_s or observations.now_s) - _LATE_S
     if backups or (is_late and facts.api.is_installed):
-        state = "is missing" if live.lacks_kube_system else f"was created anew at revision {live.kube_system_revision}"
+        state = "is missing" if live.lacks_kube_system else f"was recreated at revision {live.kube_system_revision}"
         return _deletion(f"etcd's keys were deleted: the namespace kube-system {state}", _BEFORE_DELETION), backups
     return None
 
@@ -91,7 +91,7 @@ def _before_deletion(
 ) -> tuple[str, list[Source]]:
     """Return the point before the deletion, and the backups from which it can be reached.
 
-    In a backup from before a restore, the deletion's revision may be another moment, or none.
+    In a backup from before a restore, the deletion's revision may refer to another moment, or may not exist.
     """
     members = list(serving.values())
 
@@ -111,8 +111,8 @@ def _backups_before(
 ) -> list[Source]:
     """Return the cluster's backups from before the loss.
 
-    A schedule goes on to back up the empty cluster. Once the real one is back, those backups are of another cluster
-    too, but are younger than its kube-system.
+    Scheduled backups continue on the empty cluster. After the real cluster is restored, those backups also look
+    foreign, but they are newer than its kube-system.
     """
 
     def is_earlier(source: Source) -> bool:

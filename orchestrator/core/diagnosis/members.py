@@ -1,4 +1,4 @@
-"""The state of each member, from its own host's answers and from those of its peers."""
+"""The state of each member, as reported by its own host and by its peers."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ from orchestrator.core.model.outcome import Failure
 from orchestrator.core.text import printable, shell_line
 
 SETTINGS_CHECKS = (Check.STATIC_POD_IGNORED, Check.ETCD_AMBIGUOUS, Check.STATIC_POD_PATH, Check.MANIFEST)
-"""The checks that explain why a member's settings cannot be read, starting with the most telling."""
+"""The checks that explain why a member's settings cannot be read, starting with the most specific."""
 
 
 def read_members(observations: Observations, membership: Membership) -> tuple[Member, ...]:
@@ -40,7 +40,7 @@ def read_members(observations: Observations, membership: Membership) -> tuple[Me
 
 
 def _as_listed(name: str, membership: Membership) -> Member:
-    """Without a list, every master is taken to vote."""
+    """Without a member list, assume that every master is a voter."""
     if membership.view is None:
         return Member(name)
     if name not in membership.keys:
@@ -109,25 +109,25 @@ def _copied_settings(facts: HostFacts, observations: Observations) -> Cause:
     summary = (
         f"{subject.settings} has the initial-advertise-peer-urls of {observations.membership.copied_from[facts.host]}"
     )
-    return Cause(summary, "give etcd this master's own name and addresses again", (subject.show_settings,))
+    return Cause(summary, "configure etcd with this master's own name and addresses", (subject.show_settings,))
 
 
 def _outdated_peer_url(member: Member, observations: Observations, membership: Membership) -> Cause | None:
-    """Notice a new address in a member's settings, which does not change the one in the cluster's list."""
+    """Detect a peer URL that was changed in a member's settings, but not in the cluster's member list."""
     etcd = observations.facts[member.host].member.config
     listed = membership.peer_urls[member.host]
     if etcd is None or listed in etcd.peer_urls.split(","):
         return None
-    summary = f"etcd has the peer URL {etcd.peer_url}, but the others look for it at {listed}"
+    summary = f"etcd has the peer URL {etcd.peer_url}, but the member list has {listed}"
     serving = [facts.member.config.client_url for facts in membership.serving.values() if facts.member.config]
     if not serving:
-        return Cause(summary, "give it the old address again: etcd needs a quorum to accept a new one")
+        return Cause(summary, "revert to the old address: etcd needs a quorum to accept a new one")
     update = ("member", "update", member.id, f"--peer-urls={etcd.peer_urls}")
     if etcd.image and observations.facts[member.host].member.live is None:  # its container, and so its etcdctl, is gone
-        return Cause(summary, f"tell them the new one: {etcdctl_advice(list(membership.serving.values()), *update)}")
+        return Cause(summary, f"update the member list: {etcdctl_advice(list(membership.serving.values()), *update)}")
     return Cause(
         summary,
-        "tell them the new one",
+        "update the member list",
         (etcdctl_command(observations.facts[member.host], *update, endpoints=serving),),
     )
 
@@ -143,7 +143,7 @@ def _obstacle_to_first_start(member: Member, observations: Observations) -> Caus
 
 
 def _without_settings(facts: HostFacts, observations: Observations, *, is_running: bool) -> tuple[Data, Cause]:
-    """Tell an empty machine from one whose manifest is broken or was moved away."""
+    """Distinguish an empty machine from one whose manifest is broken or was moved away."""
     symptoms = observations.etcd_symptoms(facts.host)
     faults = [fault for fault in facts.faults if fault.name in SETTINGS_CHECKS]
     faults.sort(key=lambda fault: SETTINGS_CHECKS.index(fault.name))
@@ -154,15 +154,15 @@ def _without_settings(facts: HostFacts, observations: Observations, *, is_runnin
     if symptoms:
         lacks_data = not (symptoms.has_database or symptoms.wal)
     if lacks_data and not has_traces:
-        return Data.ABSENT, Cause("there are neither settings nor data of etcd", outlook=Outlook.LOST)
+        return Data.ABSENT, Cause("etcd has no settings and no data", outlook=Outlook.LOST)
     if stray and not has_traces:
-        remedy = "keep that data, and bring only the files back from a backup, with `put-back --from BACKUP`"
-        return Data.UNKNOWN, Cause(f"the settings of etcd are gone, but {printable(stray[0])} has data", remedy)
+        remedy = "keep that data, and restore only the configuration files, with `put-back --from BACKUP`"
+        return Data.UNKNOWN, Cause(f"etcd's settings are missing, but {printable(stray[0])} has data", remedy)
     reason = f": {faults[0].what}" if faults else ""
     command = shell_line(("ls", "-la", observations.inventory.host(facts.host).paths.manifests))
-    remedy = "correct them, or put them back"
+    remedy = "correct or restore them"
     if not (has_traces or symptoms):
-        remedy += "; if the host was reset, `restore --with-secrets` brings its files and its data from a backup"
+        remedy += "; if the host was reset, `restore --with-secrets` restores its files and data from a backup"
     return Data.UNKNOWN, Cause(f"the settings of etcd cannot be read{reason}", remedy, (command,))
 
 
@@ -172,12 +172,12 @@ def _why_foreign(facts: HostFacts, membership: Membership) -> str:
     if facts.host in membership.outsiders:
         return "etcd runs as a separate cluster"
     if membership.view and facts.host not in membership.keys and facts.volume.members_on_disk:
-        return "the data is of a member that the cluster does not list"
+        return "the data belongs to a member that is not in the member list"
     return ""
 
 
 def _other_installation(facts: HostFacts, membership: Membership) -> Cause | None:
-    """Notice a master on which `kubeadm init` has made a new CA. New data alone would not let it join."""
+    """Detect a master on which `kubeadm init` has created a new CA. New data alone would not let it join."""
     sponsors = list(filter(can_sponsor, membership.serving.values()))
     authorities = {sponsor.member.trust.files.get(sponsor.api.client_ca) for sponsor in sponsors} - {None}
     own = facts.member.trust.files.get(facts.api.client_ca)
@@ -188,7 +188,7 @@ def _other_installation(facts: HostFacts, membership: Membership) -> Cause | Non
     copies = (shell_line(("cp", "-aT", "--backup=numbered", path, f"{path}.before-reset")) for path in directories)
     return Cause(
         "another cluster was installed, with its own certificate authority",
-        "copy its files aside and reset it, so that `join` can set it up again",
+        "back up its files and reset it, so that `join` can set it up again",
         (*copies, "kubeadm reset --force"),
     )
 
@@ -198,18 +198,18 @@ def _while_running(member: Member, observations: Observations, membership: Membe
     assert facts.member.config is not None
     comparison = observations.comparison or ()
     if any(finding.checked and finding.host == member.host for finding in comparison):
-        return Data.DIVERGED, Cause("the data differs from that of the others", outlook=Outlook.REJECTED)
+        return Data.DIVERGED, Cause("the data differs from the other members' data", outlook=Outlook.REJECTED)
     # With `paths.data`, it is more likely that this path is wrong.
     if member.serves and not (facts.volume.members_on_disk or observations.inventory.host(member.host).paths.data):
         summary = f"etcd runs on files that are no longer in {facts.member.config.member_path}"
-        return Data.ABSENT, Cause(f"{summary}, and would start again without its data", outlook=Outlook.LOST)
+        return Data.ABSENT, Cause(f"{summary}, and would lose its data on restart", outlook=Outlook.LOST)
     host_health = observations.host_health.get(member.host, HostHealth())
     if member.serves and facts.volume.members_on_disk and host_health.has_wal is False:
-        summary = "etcd runs on a WAL that was deleted, and would not start again on its data"
+        summary = "etcd is running on a deleted WAL, and could not restart with its data"
         return Data.ABSENT, Cause(summary, outlook=Outlook.REJECTED)
     symptoms = observations.etcd_symptoms(member.host)
     if member.serves and symptoms and symptoms.has_new_wal:
-        summary = "etcd has lost its WAL and begun a new one, so that it ignores every write"
+        summary = "etcd has lost its WAL and created a new one, so it ignores every write"
         return Data.ABSENT, Cause(summary, outlook=Outlook.REJECTED)
     if facts.member.is_learner and facts.member.live and membership.serving:
         voters = [url for url in facts.member.live.client_urls if url != facts.member.config.client_url]
@@ -232,7 +232,7 @@ def _while_down(facts: HostFacts, observations: Observations) -> tuple[Data, Cau
 
 
 def _explain_unserving(member: Member, members: list[Member], observations: Observations) -> Member:
-    """Find the fault of a member that runs but does not serve, unless it only waits for its peers."""
+    """Find the fault of a member that is running but unhealthy, unless it is only waiting for its peers."""
     is_seen_running = member.reachable and member.running
     if member.serves or member.fault or not is_seen_running:
         return member
@@ -250,7 +250,7 @@ def _explain_unserving(member: Member, members: list[Member], observations: Obse
 
 
 def find_split_sides(observations: Observations, membership: Membership) -> Groups:
-    """Return the roster's rivals, without those whose data has turned out to be damaged."""
+    """Return the sides of a split brain, except those whose data turned out to be damaged."""
     # Even damaged data may be worth more than that of a cluster which has started empty.
     if any(may_be_new(facts, observations.now_s) or facts.member.is_disputed for facts in membership.serving.values()):
         return membership.split_sides()

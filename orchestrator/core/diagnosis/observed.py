@@ -25,7 +25,7 @@ from orchestrator.etcd.snapshot import SnapshotFacts
 
 @dataclass(frozen=True)
 class Observations:
-    """The answers to all queries, by host. A query that has failed leaves no entry.
+    """The responses to all queries, by host. A query that has failed leaves no entry.
 
     Attributes:
         unreachable: The failure of each host that has no facts.
@@ -38,7 +38,7 @@ class Observations:
         snapshot_facts: Its facts, which show whether a WAL can continue it.
         can_restore_settings: Whether `--with-settings` works on the distribution.
         is_aided: Whether the distribution's agent restores by default.
-        schedules: None if the masters were not asked for them.
+        schedules: None if the masters were not queried for them.
     """
 
     inventory: Inventory

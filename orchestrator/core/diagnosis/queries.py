@@ -61,7 +61,7 @@ def stray_data_queries(observations: Observations) -> dict[str, Script]:
 
 
 def idle_member_queries(observations: Observations) -> ComponentQueries:
-    """Also ask about a serving member if it has no renewed lease: etcd's health check only reads."""
+    """Also query a healthy member if no lease is being renewed, because etcd's health check does not test writes."""
     etcd = ControlPlaneComponent.ETCD
     queries: ComponentQueries = {}
     for name, facts in observations.membership.serving.items():
@@ -99,7 +99,7 @@ def service_queries(observations: Observations, state: ClusterState) -> Componen
 
 
 def members_to_read(observations: Observations, state: ClusterState) -> list[str]:
-    """Return the hosts whose files may explain what nothing else does. Reading them takes a download."""
+    """Return the hosts whose files may explain an otherwise unexplained fault. Reading them requires a download."""
     hosts = []
     for member in state.members:
         symptoms = observations.etcd_symptoms(member.host)
@@ -108,7 +108,7 @@ def members_to_read(observations: Observations, state: ClusterState) -> list[str
         is_unexplained = member.fault is not None and member.fault.outlook is Outlook.UNKNOWN
         is_suspect = symptoms.may_have_new_wal or not member.running
         may_explain = is_suspect and (is_unexplained or member.serves)
-        # Only its WAL shows whether a stopped rival has more than its database does.
+        # On a stopped side of a split brain, the WAL may hold writes that the database lacks.
         is_stopped_split_side = not member.running and any(member.host in group for group in state.split_sides)
         if may_explain or is_stopped_split_side:
             hosts.append(member.host)

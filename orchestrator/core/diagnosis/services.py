@@ -40,7 +40,7 @@ _SERVERS = (ControlPlaneComponent.ETCD, ControlPlaneComponent.API_SERVER)
 _MANIFEST_CHECKS = (Check.STATIC_POD_IGNORED, Check.STATIC_POD_MISSING)
 
 _START_S = 45
-"""A sound pod is not Ready at first either: kubeadm's probes begin after 10 to 20 s, and the status follows later."""
+"""Even a healthy pod is not Ready at first: kubeadm's probes begin after 10 to 20 s, and the status follows later."""
 _ONGOING_S = 20
 """kubelet repeats a probe every 10 s, so an older failure is over."""
 _MIN_FATAL_FAILURES = 3
@@ -48,7 +48,7 @@ _MIN_FATAL_FAILURES = 3
 
 
 def read_services(observations: Observations, serving: Mapping[str, HostFacts]) -> tuple[Service, ...]:
-    """Return the services in the order of their kinds. One gets a fault only if what it depends on works."""
+    """Return the services, ordered by kind. A service gets a fault only if its dependencies work."""
     services: list[Service] = []
     for host in observations.inventory.hosts_to_stop:
         if host.name in observations.facts:
@@ -171,7 +171,7 @@ class _HostServices:
         return self._component(ServiceKind.API_SERVER, self.host_health.is_api_ready, self.host_health.api_response)
 
     def _writes(self) -> Service:
-        if not self.host_health.api.reads:  # the login has failed
+        if not self.host_health.api.reads:  # authentication failed
             return Service(ServiceKind.WRITES, self.host.name, None)
         is_lease_held = self._is_lease_held(ControlPlaneComponent.CONTROLLER_MANAGER)
         return evaluate_writes(self.host.name, self.host_health.api, is_lease_held)
@@ -187,7 +187,7 @@ class _HostServices:
             for name, host_health in self.observations.host_health.items()
             if name in self.serving
         ]
-        # A lease is judged by each master's clock, and one of those may be ahead.
+        # A lease is evaluated against each master's clock, and one of those may be ahead.
         return max((lease for lease in leases if lease is not None), default=None)
 
     def _controller_works(self, controller: ControlPlaneComponent) -> Answer:
@@ -213,12 +213,12 @@ class _HostServices:
         return Service(kind, self.host.name, False, cause)
 
     def _missing_manifest(self, component: ControlPlaneComponent) -> Cause:
-        summary = f"no {component} runs"
+        summary = f"no {component} is running"
         faults = [fault for fault in self.facts.faults if fault.name in _MANIFEST_CHECKS]
         if faults:
             summary += f": {min(faults, key=lambda fault: _MANIFEST_CHECKS.index(fault.name)).what}"
         command = shell_line(("ls", "-la", self.host.paths.manifests))
-        return Cause(summary, "correct its manifest, or put it back", (command,))
+        return Cause(summary, "correct or restore its manifest", (command,))
 
     def _endpoint(self) -> Service:
         dead = next(filter(self._is_dead, self.host_health.endpoints), None)
@@ -258,7 +258,7 @@ class _HostServices:
         return Service(ServiceKind.NODE, self.host.name, False, cause)
 
     def _pods(self, wanted: Sequence[ControlPlaneComponent]) -> Service:
-        """Ignore a missing mirror pod: a policy may refuse it, and kubelet runs the pod all the same."""
+        """Ignore a missing mirror pod: a policy may refuse it, and kubelet runs the pod anyway."""
         if self.host_health.api.pods is None:
             return Service(ServiceKind.PODS, self.host.name, None)
         components = {mirror_name(self.host, pod): pod.component for pod in self.facts.pods if pod.component in wanted}
@@ -292,11 +292,11 @@ def find_pod_fault(subject: Subject, pod: PodReport) -> Cause | None:
             return None
         # After 25 Events about a pod, kubelet sends only one in five minutes, so older ones count too.
         reasons = [warning for warning in pod.warnings if warning.age_s <= pod.unready_s]
-        summary = f"{subject.component} runs, but its pod is not Ready"
+        summary = f"{subject.component} is running, but its pod is not Ready"
     if reasons:
         commonest = max(reasons, key=lambda warning: warning.count)
         summary += f': "{commonest.message}"'
-    remedy = f"a start can take a minute; if it lasts, compare the probes with the flags in {subject.settings}"
+    remedy = f"startup can take a minute; if this persists, compare the probes with the flags in {subject.settings}"
     return Cause(summary, remedy, (subject.show_settings,), Outlook.UNKNOWN)
 
 
@@ -308,7 +308,7 @@ def find_api_fault(apis: Sequence[UnavailableApi], kubectl: Sequence[str]) -> Ca
     first, *others = overdue
     summary = f"the APIService {first.name} is not available ({first.reason})"
     if others:
-        summary += f", like {pluralize(len(others), 'other')}"
-    remedy = f"repair what answers for the Service {first.service}; if that was uninstalled, delete the APIService"
+        summary += f", along with {pluralize(len(others), 'other')}"
+    remedy = f"repair the backend of the Service {first.service}; if that was uninstalled, delete the APIService"
     commands = (shell_line((*kubectl, "describe", f"apiservice/{first.name}")),) if kubectl else ()
-    return Cause(f"{summary}, so no namespace can be deleted", remedy, commands, Outlook.UNKNOWN)
+    return Cause(f"{summary}, so namespaces cannot be deleted", remedy, commands, Outlook.UNKNOWN)

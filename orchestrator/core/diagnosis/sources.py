@@ -30,7 +30,7 @@ def member_sources(observations: Observations, members: Sequence[Member]) -> Ite
         symptoms = observations.etcd_symptoms(member.host)
         is_unreadable = member.fault is not None and member.fault.outlook is Outlook.LOST
         if facts.member.config.member_path in facts.volume.members_on_disk and not is_unreadable:
-            # etcd touches even a database that it rejects, so that one's time says nothing.
+            # etcd touches even a database that it rejects, so that file's mtime is meaningless.
             written_s = 0 if member.needs_new_data else _written_s(member, observations)
             yield Source(SourceKind.MEMBER, address, True, written_s, wal_until_s or member.written_s)
         elif symptoms and symptoms.wal and symptoms.wal.is_whole:
@@ -38,7 +38,7 @@ def member_sources(observations: Observations, members: Sequence[Member]) -> Ite
 
 
 def _written_s(member: Member, observations: Observations) -> float:
-    """Whatever its host's clock says, a member is as new as each backup of its history that it has reached."""
+    """Date a member no earlier than any backup whose revision it has reached, in case its clock is wrong."""
     written_s: float = member.written_s
     for backup in observations.backups.values():
         is_reached = (
@@ -52,7 +52,7 @@ def _written_s(member: Member, observations: Observations) -> float:
 def copy_sources(observations: Observations) -> Iterator[Source]:
     for host, earlier in observations.earlier.items():
         for copy in earlier.copies:
-            # What a run has replaced is of an abandoned history, and perhaps damaged.
+            # Data that a run replaced belongs to an abandoned history, and may be damaged.
             is_ours = None if ".kr-" in copy.directory else copy.is_ours
             source = Source(SourceKind.COPY, f"{host}:{copy.directory}", is_ours, copy.written_s)
             yield replace(source, is_in_volume=copy.directory in observations.facts[host].volume.members_on_disk)
@@ -86,7 +86,7 @@ def _stop_before_upgrade(
 
 
 def _may_be_of_emptied_cluster(observations: Observations, backup: StoredBackup) -> bool:
-    """Return whether the backup's data has only lately taken the place of other data: a schedule goes on regardless."""
+    """Return whether the backup's data recently replaced other data. Scheduled backups continue after a data loss."""
     uid = cluster_uid(backup.metadata)
     ours = [other for other in observations.backups.values() if is_our_backup(observations, other)]
     alike = (other.taken_at_s for other in ours if cluster_uid(other.metadata) == uid)
@@ -110,7 +110,7 @@ def named_source(observations: Observations, members: Sequence[Member]) -> Sourc
 
 
 def is_our_backup(observations: Observations, backup: StoredBackup) -> Answer:
-    """Trust the cluster's name in a backup, unless another CA shows that the cluster was installed anew."""
+    """Trust the cluster's name in a backup, unless another CA shows that the cluster was reinstalled."""
     recorded = backup.metadata.shared_files if backup.metadata else {}
     matches = []
     for facts in observations.facts.values():
@@ -127,7 +127,7 @@ def _wals(observations: Observations, members: Sequence[Member]) -> list[WalFile
 
 
 def _has_lost_wal(symptoms: Symptoms) -> bool:
-    """Return whether the WAL ends before the intact database. It then continues nothing, however new its files are."""
+    """Return whether the WAL ends before the intact database. Such a WAL is useless, however new its files are."""
     reading = symptoms.reading
     if reading is None or reading.database_damage or reading.wal_damage:
         return False
@@ -147,7 +147,7 @@ def _wal_until(
         return 0  # these WALs lead to the very state that is to be replaced
     wals = _wals(observations, members)
     if is_archived:
-        # The archive makes up for purged segments, but does not lead to a WAL that has begun anew.
+        # The archive makes up for purged segments, but does not lead to a WAL that was recreated.
         continuing = [wal for wal in wals if not (wal.is_whole and began_later(wal.begun_s, taken_s))]
         return max((wal.written_s for wal in continuing), default=taken_s)
     if facts and facts.consistent_index:

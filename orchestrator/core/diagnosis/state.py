@@ -14,9 +14,9 @@ Answer = bool | None
 
 
 class Outlook(Enum):
-    """What it takes to remove a cause."""
+    """What is needed to fix a cause."""
 
-    STOPPED = auto()  # a start, which a restore includes
+    STOPPED = auto()  # it only needs to be started, which a restore also does
     REPAIRABLE = auto()
     UNKNOWN = auto()
     REJECTED = auto()  # etcd cannot start on the data, but the database may be readable
@@ -83,7 +83,7 @@ class Member:
 
     Attributes:
         host: The name in the inventory, or else in etcd's list.
-        reachable: Whether the host could be examined. Null if it answered, but was too slow or refused the login.
+        reachable: Whether the host could be examined. Null if it responded, but was too slow or refused the login.
         is_lost: The operator has declared the machine lost, and nothing contradicts that.
         votes: Whether it counts towards this cluster's quorum.
         has_started: False if it was added to the cluster, but has never run.
@@ -140,7 +140,7 @@ class Member:
 
     @property
     def is_silent(self) -> bool:
-        """Whether neither the laptop nor its peers hear from it, so that it may be off."""
+        """Whether it is unreachable from both the laptop and its peers, so it may be powered off."""
         return self.reachable is False and not self.running and not self.is_lost
 
 
@@ -172,10 +172,10 @@ class Service:
 
 
 class Weight(Enum):
-    """What a defect proves."""
+    """How strongly a defect points to the cause of an outage."""
 
-    HARMFUL = auto()  # it needs a repair, even while everything answers
-    ISOLATING = auto()  # it is the cause if the host's member runs, but does not serve
+    HARMFUL = auto()  # it needs a repair, even while everything responds
+    ISOLATING = auto()  # it is the cause if the host's member is running but unhealthy
     SUSPECT = auto()  # healthy clusters have it too, so it is only evidence
 
 
@@ -205,9 +205,9 @@ class SourceKind(StrEnum):
 
 
 class Flaw(StrEnum):
-    """Why data is of no use for a restore.
+    """Why data cannot be used for a restore.
 
-    `new` data is of a cluster that has started empty. `detached` data is only in the deleted files of a running etcd.
+    `new` data is from a cluster that started empty. `detached` data is only in the deleted files of a running etcd.
     """
 
     ABSENT = "absent"
@@ -223,13 +223,13 @@ class Source:
 
     Attributes:
         address: The value of `--snapshot` for a backup, and otherwise `HOST:DIRECTORY`.
-        is_ours: Whether it is shown to be this cluster's.
+        is_ours: Whether it is confirmed to belong to this cluster.
         written_s: When its database was written.
         wal_until_s: When the WAL that continues it was last written; 0 if there is none.
         precedes_upgrade: Whether an upgrade has begun since this backup, so that it is not rolled forward.
         needs_settings: Whether it is to be restored with `--with-settings`.
         way_back: For a copy, the repair that moves it to its host's data directory, if that is vacant.
-        holdings: What its database holds, if that was read.
+        data_summary: What its database holds, if that was read.
         seems_foreign: Whether a restore would take it for another cluster's, as after a member has started empty.
         is_in_volume: For a copy, whether it is inside its host's data volume.
         may_hold_more: Whether its WAL may have writes that ``data_summary`` lacks.
@@ -259,7 +259,7 @@ class Source:
 
     @property
     def reach_s(self) -> float:
-        """Up to when it has the cluster's writes. Its contents tell that better than the time of its file."""
+        """The time of its last write. The contents are more reliable for this than the file's mtime."""
         date_s = self.data_summary.date_s if self.data_summary else 0
         return max(date_s or self.written_s, self.wal_until_s)
 
@@ -277,11 +277,11 @@ class Source:
 
 @dataclass(frozen=True, slots=True)
 class DataLoss:
-    """The evidence that a serving etcd no longer has the cluster's data.
+    """The evidence that a healthy etcd no longer has the cluster's data.
 
     Attributes:
         at: The value of `--at` for the last moment before a deletion; empty if the data was not deleted through etcd.
-        repair: What brings the data back without a restore, on the host of ``finding``.
+        repair: How to recover the data without a restore, on the host of ``finding``.
     """
 
     finding: Finding
@@ -296,13 +296,13 @@ class ClusterState:
     Attributes:
         sources: Empty unless they may be needed. After a ``loss``, only those from before it.
         candidates: The data to compare before a restore, if the times of the files do not settle the choice.
-        named: The snapshot that the operator has named.
-        rivals: The masters of each cluster, if there are several and nothing shows which one is meant.
+        named: The snapshot given with `--snapshot`.
+        split_sides: The masters on each side of a split brain, if the right side cannot be determined.
         alarms: None if they could not be read.
-        data_agrees: Whether the serving members have the same data.
-        has_fresh_backup: Whether the serving cluster was backed up a moment ago.
+        data_agrees: Whether the healthy members have the same data.
+        has_fresh_backup: Whether the running cluster was backed up a moment ago.
         young_s: The cluster's age, if it is so young that it may have started empty by mistake.
-        blockers: The findings that refuse a restore of all masters.
+        blockers: The findings that block a restore of all masters.
         can_set_up_masters: Whether `join` can make a master of an empty machine.
         auth_blocks_join: Whether etcd's authentication is on, and would refuse the requests of `join`.
         has_tried_comparison: Whether comparing the members' data was considered. Only `check` does that.
@@ -351,7 +351,7 @@ class ClusterState:
 
     @property
     def has_quorum(self) -> Answer:
-        """Members that nobody has seen might have a quorum among themselves."""
+        """Members that could not be examined might have a quorum among themselves."""
         if self.serving:
             return True
         return None if sum(member.serves is None for member in self.voters) >= self.majority else False

@@ -2,7 +2,7 @@
 
 These rules hold for every state:
 
-1. "Fine" needs a yes from every observation, and no harmful defect.
+1. A cluster is healthy only if every observation confirms it, and there is no harmful defect.
 2. Replacing data needs evidence that it is damaged, that it is not part of the cluster, or that its machine is lost.
 3. The smallest remedy wins: a repair, then `join`, then a restore.
 4. The newest data of this cluster wins. The operator chooses only between usable data that differs.
@@ -64,7 +64,7 @@ class Question(StrEnum):
 
 
 class FollowUp(Enum):
-    """What to run after a verdict that is no command itself."""
+    """What to run after a verdict that is not a command itself."""
 
     CHECK_AGAIN = auto()
     CHECK_ANEW = auto()  # without the options of the typed command
@@ -79,12 +79,12 @@ class FollowUp(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Restore:
-    """A restore, as it would have to be asked for.
+    """A restore, with the options that it needs.
 
     Attributes:
         at: The point to which a backup is rolled forward, if it is.
-        overrides: The checks that object to what the verdict has already weighed.
-        blockers: The findings that would still refuse it.
+        overrides: The checks to override, because the verdict has already taken their findings into account.
+        blockers: The findings that would still block it.
         with_secrets: Whether the masters are empty, and get their files from the backup too.
         is_manual: Whether it must do without the distribution's agent.
         names_data: Whether a salvage must be told where the data is.
@@ -105,15 +105,15 @@ class Verdict:
     """The next step.
 
     Attributes:
-        hosts: The hosts that the step is about. For a restore, those that it leaves out.
+        hosts: The hosts that the step is about. For a restore, those that it excludes.
         if_lost: The verdict if the operator answers that the machines are lost.
         suspects: The defects that may be behind a fault whose cause is not known.
         replaces: The dead member, outside the inventory, whose place the host takes.
         disables_auth: Whether etcd's authentication must be turned off first.
         restore: The restore that is advised.
-        on_request: The restore of the snapshot that the operator has named, although none is advised.
+        on_request: The restore of the snapshot given with `--snapshot`, although none is advised.
         offers: The restores between which the operator must choose, each of different data.
-        overrides: The checks that object to the `join` that is advised.
+        overrides: The checks to override for the advised `join`.
     """
 
     step: Remedy | Question
@@ -144,7 +144,7 @@ class Verdict:
 
     @property
     def blockers(self) -> tuple[Finding, ...]:
-        """What refuses the restore that would be the next step."""
+        """The findings that block the advised restore."""
         final = self.if_lost or self
         if final.offers:
             return final.offers[0].blockers
@@ -162,7 +162,7 @@ def decide(state: ClusterState) -> Verdict:
     # Every other step may restart a member, which then loses what it serves from deleted files.
     if _detached(state) and not state.has_fresh_backup:
         return Verdict(Remedy.BACK_UP, _detached(state))
-    # Expired certificates make sound members look dead, and a restore does not renew them.
+    # Expired certificates make intact members look dead, and a restore does not renew them.
     certificates = [service for service in state.own_services if service.kind is ServiceKind.CERTIFICATES]
     if renewal := next(_repairs(certificates), None):
         return renewal
@@ -170,7 +170,7 @@ def decide(state: ClusterState) -> Verdict:
 
 
 def is_healthy(state: ClusterState) -> bool:
-    """Return whether the cluster is fine, apart from data that was not compared, as that of large clusters never is."""
+    """Return whether the cluster is healthy. The data comparison is optional, because large clusters skip it."""
     return decide(replace(state, data_agrees=state.data_agrees is not False)).step is Remedy.NONE
 
 
@@ -215,7 +215,7 @@ def _follow_up_without_fault(state: ClusterState, step: Remedy | Question) -> Fo
 
 
 def _ask_for_new_machines(state: ClusterState, lost: tuple[str, ...]) -> Verdict:
-    """Etcd adds no member while it lists another lost one. `check` has that one removed once a machine is there."""
+    """Etcd cannot add a member while another is lost. `check` advises removing it once a new machine exists."""
     lists_another = any(state.member(host).is_listed for host in lost[1:])
     return Verdict(Question.WHICH_NEW_MACHINE, lost, follow_up=FollowUp.CHECK_ANEW if lists_another else FollowUp.JOIN)
 
@@ -262,12 +262,12 @@ def _repair_defects_behind(state: ClusterState, parts: Sequence[Member | Service
 
 
 def _is_behind(defect: Defect, part: Member | Service) -> bool:
-    """Rank a defect above a restart, which it would spoil, but below a cause that the part itself shows."""
+    """Rank a defect above a restart, which would fail because of it, but below a cause found in the part itself."""
     if part.fault is None or not defect.bears_on(part):
         return False
     has_own_cause = part.fault.outlook is Outlook.REPAIRABLE
     if defect.weight is Weight.ISOLATING and isinstance(part, Member):
-        is_from_log = bool(part.fault.quote)  # a running member's complaint says less than its files do
+        is_from_log = bool(part.fault.quote)  # a running member's error message is weaker evidence than its files
         return bool(part.running) and (is_from_log or not has_own_cause)
     return defect.weight is Weight.HARMFUL and not has_own_cause
 
@@ -325,7 +325,7 @@ def has_no_agreed_data(state: ClusterState) -> bool:
 
 
 def _replace_members(state: ClusterState) -> Iterator[Verdict]:
-    """Etcd adds a member only if it hears every voter and has no learner, so other broken ones must leave first."""
+    """Remove other broken members first: etcd adds a member only if all voters are connected and it has no learner."""
     broken = [member for member in state.members if member.needs_new_data]
     yield from (_remove_stranger(state, member) for member in broken if not member.in_inventory)
     listed = [member for member in state.members if member.is_listed]
@@ -357,7 +357,7 @@ def _successor(state: ClusterState, stranger: Member) -> str | None:
 
 
 def _move_data_back(state: ClusterState) -> Iterator[Verdict]:
-    """Repair only a member without peers so: on an outdated copy, a member would break its promises to them."""
+    """Advise this only for a member without peers. Otherwise, an outdated copy would violate Raft's guarantees."""
     member, *peers = state.members
     if peers or member.data is not Data.ABSENT:
         return
@@ -372,7 +372,7 @@ def _resolve_corruption(state: ClusterState) -> Iterator[Verdict]:
 
 
 def _restore(state: ClusterState) -> Verdict:
-    """Advise a restore, but first ask about unseen masters: they may have the newest data."""
+    """Advise a restore, but first ask the operator about unreachable masters, which may have the newest data."""
     if question := next(_ask_about_unseen(state), None):
         return question
     masters = [member for member in state.members if member.in_inventory]
@@ -404,7 +404,7 @@ def _choose_data(state: ClusterState, left_out: tuple[str, ...]) -> Verdict:
 
 
 def _favourite(state: ClusterState, usable: Sequence[Source]) -> Source | None:
-    """Return the newest data. Rivals have separate histories, so there is no newest unless they all agree."""
+    """Return the newest data. In a split brain the histories are separate, so there is no newest unless all agree."""
     if not state.split_sides:
         return max(usable, key=lambda source: source.newness)
     members = [source for source in state.candidates if source.is_of_member]
@@ -414,7 +414,7 @@ def _favourite(state: ClusterState, usable: Sequence[Source]) -> Source | None:
 
 
 def _may_be_newer(source: Source, favourite: Source, state: ClusterState) -> bool:
-    # A cluster that has run since a restore has today's date, however old its snapshot was.
+    # A cluster that has run since a restore has current timestamps, however old its snapshot was.
     if state.split_sides and source.data_summary and not source.has_same_objects(favourite):
         return True
     # A directory that was restored a minute ago has the newest files, however old its contents are.
@@ -453,7 +453,7 @@ def _restore_from(source: Source, left_out: tuple[str, ...], state: ClusterState
     overridable = [finding for finding in state.blockers if finding.can_override]
     with_subfolder = {finding.host for finding in overridable if finding.name == Check.DATA_VOLUME} - set(left_out)
     if with_subfolder and all(_was_subfolder_read(host, state) for host in with_subfolder):
-        overrides.append(Check.DATA_VOLUME)  # the data in the subfolder was compared, and stays where it is
+        overrides.append(Check.DATA_VOLUME)  # the data in the subdirectory was compared, and stays where it is
     overridden = [finding for finding in overridable if finding.name in overrides]
     standing = [finding for finding in state.blockers if finding not in overridden]
     blockers = tuple(finding for finding in standing if _still_blocks(finding, source, left_out))
@@ -469,7 +469,7 @@ def _was_subfolder_read(host: str, state: ClusterState) -> bool:
 def _still_blocks(finding: Finding, source: Source, left_out: tuple[str, ...]) -> bool:
     if source.needs_settings and finding.name in CURED_BY_SETTINGS:
         return False
-    if finding.name == Check.LEFT_OUT:  # without a host, it only asks for the manual strategy
+    if finding.name == Check.LEFT_OUT:  # without a host, it only requires the manual strategy
         return bool(finding.host)
     return finding.host not in left_out
 

@@ -19,7 +19,7 @@ from orchestrator.core.diagnosis.verdict import Question, Remedy, Verdict, has_n
 from orchestrator.core.text import agree, format_duration, format_utc, join_names, pluralize
 
 _MAX_CAUSES = 3
-"""How many different causes are spelled out. The findings have them all."""
+"""How many different causes are described. The findings have them all."""
 _SERVICE_NAMES = {
     ServiceKind.CERTIFICATES: "the certificates",
     ServiceKind.KUBELET: "kubelet",
@@ -39,12 +39,12 @@ _SERVICE_NAMES = {
 def describe(state: ClusterState, verdict: Verdict) -> tuple[str, ...]:
     """Return the conclusion, its causes, and what to do."""
     if verdict.step is Remedy.CONTINUE_RUN:
-        return (f"Run {state.open_run} is open: continue or undo it first.",)
+        return (f"Run {state.open_run} is unfinished: resume or undo it first.",)
     return (
         conclusion(state, verdict),
         *_remarks(state, verdict),
         *_causes(state, verdict),
-        *(f"Also found there, and perhaps the cause: {suspect.cause.summary}." for suspect in verdict.suspects),
+        *(f"Possible cause: {suspect.cause.summary}." for suspect in verdict.suspects),
         instruction(state, verdict),
         *_conditions(state, verdict),
     )
@@ -66,13 +66,13 @@ def candidate_labels(state: ClusterState) -> dict[str, str]:
 def _conditions(state: ClusterState, verdict: Verdict) -> Iterator[str]:
     source = (verdict.if_lost or verdict).source
     if verdict.restore and verdict.restore.with_secrets:
-        yield "The masters are empty, so they get their files from the backup's secrets archive."
+        yield "The masters are empty, so their files will come from the backup's secrets archive."
     elif source and source is not state.named and source.is_encrypted:
         yield "The backup is encrypted, and needs --identity FILE."
     elif any(offer.source.is_encrypted and not offer.source.data_summary for offer in verdict.offers):
         yield "To compare or restore the encrypted backup, add --identity FILE."
     if verdict.blockers and verdict.on_request:
-        yield "To restore the named snapshot, resolve the blockers first."
+        yield "To restore the given snapshot, resolve the blockers first."
     elif verdict.blockers:
         yield "Resolve the blockers first."
     if verdict.disables_auth:
@@ -81,7 +81,7 @@ def _conditions(state: ClusterState, verdict: Verdict) -> Iterator[str]:
 
 def conclusion(state: ClusterState, verdict: Verdict) -> str:
     if state.split_sides:
-        return f"The masters are not one cluster: {' | '.join(map(join_names, state.split_sides))}."
+        return f"The masters form separate clusters (split brain): {' | '.join(map(join_names, state.split_sides))}."
     if state.loss:
         return f"The data is gone: {state.loss.finding.what}."
     if has_no_agreed_data(state):
@@ -90,7 +90,7 @@ def conclusion(state: ClusterState, verdict: Verdict) -> str:
         return _conclusion_without_quorum(state, verdict)
     count = len(state.serving)
     share = "" if count == len(state.members) else f"{count} of "
-    serving = f"{share}{pluralize(len(state.members), 'member')} {agree(count, 'serves', 'serve')}"
+    serving = f"{share}{pluralize(len(state.members), 'member')} {agree(count, 'is', 'are')} healthy"
     may_be_corrupt = state.has_alarm("CORRUPT") and isinstance(verdict.step, Question)
     if may_be_corrupt or verdict.step in (Remedy.BACK_UP, Remedy.RESTORE, Remedy.COMPARE_DATA):
         return f"The data is at risk, although {serving}."
@@ -99,13 +99,13 @@ def conclusion(state: ClusterState, verdict: Verdict) -> str:
     if len(unseen) >= count:
         return f"{serving}, but etcd does not list {join_names(unseen)}, which may have other data."
     if verdict.step is Remedy.NONE:
-        return f"No restore is needed: {serving}, and the control plane is fine."
+        return f"No restore is needed: {serving}, and so is the control plane."
     return f"No restore is needed: {serving}."
 
 
 def _conclusion_without_quorum(state: ClusterState, verdict: Verdict) -> str:
     if state.has_quorum is None:
-        return "Whether etcd has a quorum is not known."
+        return "Cannot determine whether etcd has a quorum."
     if verdict.cause and any(verdict.cause == source.way_back for source in state.sources):
         return "etcd has no quorum. No restore is needed."
     kept = [member for member in state.voters if not member.needs_new_data]
@@ -121,7 +121,7 @@ def _will_serve(member: Member) -> bool:
 
 
 def told_causes(state: ClusterState, verdict: Verdict) -> list[dict[str, Cause]]:
-    """Return the causes to spell out, each by the hosts that share it. The verdict's own is last, by its remedy."""
+    """Return the causes to print, grouped by the hosts that share them. The verdict's is last, next to its remedy."""
     members = list(state.members)
     if state.split_sides:  # nothing shows which side is the foreign one
         members = [member for member in members if member.data is not Data.FOREIGN]
@@ -137,13 +137,13 @@ def told_causes(state: ClusterState, verdict: Verdict) -> list[dict[str, Cause]]
         for defect in state.defects:  # a check may report the same on several hosts
             if defect.cause == cause:
                 own |= dict.fromkeys(defect.hosts, cause)
-        if not (state.loss and cause == state.loss.repair):  # the conclusion has said that one
+        if not (state.loss and cause == state.loss.repair):  # the conclusion already reports this cause
             groups[cause.summary] = own
     return list(groups.values())[-_MAX_CAUSES:]
 
 
 def _causes(state: ClusterState, verdict: Verdict) -> Iterator[str]:
-    """Only the last cause that has a line of a log quotes it, to fit a screen."""
+    """Quote a log line only for the last cause that has one, so that the output fits on a screen."""
     told = [(list(group), next(iter(group.values()))) for group in told_causes(state, verdict)]
     quoted = [cause for _, cause in told if cause.quote][-1:]
     for hosts, cause in told:
@@ -164,7 +164,7 @@ def _remarks(state: ClusterState, verdict: Verdict) -> Iterator[str]:
     if others and other_data_matters:
         other = max(others, key=lambda source: source.newness)
         more = f" (and {len(others) - 1} more)" if len(others) > 1 else ""
-        yield f"Found, but not shown to be this cluster's current data: {other.address}{more}."
+        yield f"Also found, but not confirmed as this cluster's current data: {other.address}{more}."
     if may_be_emptied:
         age = format_duration(state.young_s)
         yield f"The cluster is only {age} old. If you installed it earlier, etcd has lost its data: restore a backup."
@@ -181,22 +181,22 @@ def instruction(state: ClusterState, verdict: Verdict) -> str:
         return _restore(state, verdict.source)
     hosts = join_names(verdict.hosts)
     sentences = {
-        Remedy.NONE: "`recover` brings back single objects.",
-        Remedy.CONTINUE_RUN: f"Continue or undo run {state.open_run}.",
-        Remedy.FREE_SPACE: "etcd is out of space. Compact, defragment and disarm it.",
-        Remedy.DISARM: "etcd reports corruption, but its members agree: clear the alarm.",
+        Remedy.NONE: "To restore individual objects, use `recover`.",
+        Remedy.CONTINUE_RUN: f"Resume or undo run {state.open_run}.",
+        Remedy.FREE_SPACE: "etcd is out of space. Compact and defragment it, then disarm the alarm.",
+        Remedy.DISARM: "etcd reports corruption, but the members' data matches: clear the alarm.",
         Remedy.COMPARE_DATA: "etcd reports corruption: find the divergent member.",
         Remedy.BACK_UP: "Do not restart etcd. Take a backup; then move the files back, or check again.",
-        Remedy.REMOVE_MEMBER: f"Remove the member {hosts}: etcd accepts no new member while one is down.",
-        Remedy.JOIN: f"Give {hosts} a copy of the others' data.",
+        Remedy.REMOVE_MEMBER: f"Remove the member {hosts}: etcd cannot add a member while another is down.",
+        Remedy.JOIN: f"Rejoin {hosts} with the other members' data.",
     }
     if verdict.step is Remedy.JOIN and _runs_other_cluster(state.member(verdict.hosts[0])):
-        return f"{sentences[verdict.step]} If a backup was restored there on purpose, `restore` it on all instead."
+        return f"{sentences[verdict.step]} To keep a backup restored there, `restore` it on all masters instead."
     return sentences[verdict.step]
 
 
 def _remedy(state: ClusterState, verdict: Verdict, cause: Cause) -> str:
-    """Name all hosts with the same fault: one working controller would hide the others from the next check."""
+    """List all hosts with the same fault: one working controller would hide the others from the next check."""
     sentence = _capitalized(f"{cause.remedy}.")
     faults = [(service.host, service.fault.summary) for service in state.own_services if service.fault]
     alike = [host for host, summary in faults if summary == cause.summary]
@@ -212,15 +212,15 @@ def _runs_other_cluster(member: Member) -> bool:
 
 def _restore(state: ClusterState, source: Source) -> str:
     if state.split_sides and source.kind is not SourceKind.BACKUP:
-        return f"All other data is the same, older or of no use. Restore {source.address} on all masters."
+        return f"All other data is the same, older or unusable. Restore {source.address} on all masters."
     if source.kind is not SourceKind.BACKUP:
-        date = f" of {format_utc(source.reach_s)}" if source.reach_s else ""
+        date = f" from {format_utc(source.reach_s)}" if source.reach_s else ""
         return f"Continue from the newest data, {source.address}{date}."
-    name = "the named snapshot" if source is state.named else f"the backup of {format_utc(source.written_s)}"
+    name = "the given snapshot" if source is state.named else f"the backup of {format_utc(source.written_s)}"
     if source.needs_settings:
-        return f"Restore {name} with its settings. That undoes the upgrade since then, and all later writes."
+        return f"Restore {name} with its settings. This will revert the upgrade since then, and all later writes."
     if source.precedes_upgrade:
-        return f"Restore {name}. An upgrade has begun since then, so the WAL's later writes are left out."
+        return f"Restore {name}. An upgrade started after it, so later writes will not be replayed."
     if state.loss and state.loss.at:
         return f"Restore {name}, with the writes up to the deletion."
     if source.wal_until_s:
@@ -236,11 +236,11 @@ def _question(state: ClusterState, verdict: Verdict) -> str:
         case Question.WHICH_CLUSTER if verdict.offers:
             return "Choose the data to restore on all masters. A restore shows its plan, and asks before it starts."
         case Question.WHICH_CLUSTER:
-            return "Nothing shows which data is the right one. Choose it, and restore it on all masters."
+            return "Cannot determine which data is correct. Choose the data to keep, and restore it on all masters."
         case Question.WHICH_HOST:
             has_started = any(state.member(host).has_started for host in verdict.hosts)
             which = "which etcd also lists" if has_started else "which was added to etcd but has never started"
-            return f"Find {hosts}, {which}. Add the host to the inventory; if it is gone for good, say so with --gone."
+            return f"Find {hosts}, {which}. Add the host to the inventory; if it is gone for good, pass --gone."
         case Question.WHICH_NEW_MACHINE if state.has_quorum:
             return f"Set up a machine for {hosts}, and add it with `join`."
         case Question.WHICH_NEW_MACHINE:
@@ -248,23 +248,23 @@ def _question(state: ClusterState, verdict: Verdict) -> str:
         case Question.WHERE_IS_A_BACKUP if not any(member.configured for member in state.members):
             return (
                 "The masters are empty, and no backup was found here. `restore --with-secrets` needs a backup with its "
-                "secrets archive: name it with --snapshot, and its key with --identity."
+                "secrets archive: specify it with --snapshot, and its key with --identity."
             )
         case Question.WHERE_IS_A_BACKUP:
             point = f", for `restore --at {state.loss.at}`" if state.loss and state.loss.at else ""
-            return f"Name a backup with --snapshot{point}: no usable data was found here or on the masters."
+            return f"Specify a backup with --snapshot{point}: no usable data was found here or on the masters."
         case Question.HOW_TO_LOG_IN:
-            return f"Repair the access to {hosts}, which shows signs of life, and check again."
+            return f"Fix SSH access to {hosts}, which appears to be up, and check again."
         case Question.DOES_THE_REST_WORK:
             return f"Not confirmed: {'; '.join(dict.fromkeys(_unconfirmed(state)))}."
         case _:
-            return f"The cause is not known, and nothing shows that data is damaged. Read etcd's log on {hosts}."
+            return f"The cause is not known, and there is no sign of data damage. Read etcd's log on {hosts}."
 
 
 def _is_machine_lost(state: ClusterState, verdict: Verdict) -> str:
     assert verdict.if_lost is not None
     count = len(verdict.hosts)
-    first = f"Power on or reconnect {join_names(verdict.hosts)} if you can, and check again: that loses nothing."
+    first = f"Power on or reconnect {join_names(verdict.hosts)} if you can, and check again: no data is lost."
     otherwise = instruction(state, verdict.if_lost)
     return f"{first} If {agree(count, 'it is', 'they are')} lost for good, {otherwise[:1].lower()}{otherwise[1:]}"
 
@@ -272,11 +272,11 @@ def _is_machine_lost(state: ClusterState, verdict: Verdict) -> str:
 def _unconfirmed(state: ClusterState) -> Iterator[str]:
     yield from (f"the member on {member.host}" for member in state.members if not member.serves)
     if not all(member.reaches_peers for member in state.serving):
-        yield "the links between the members"
+        yield "connectivity between the members"
     if state.alarms != frozenset():
         yield "that there is no alarm"
     if not state.data_agrees:
-        yield "equal data, which was not compared"
+        yield "that the members' data matches (not compared)"
     yield from (_SERVICE_NAMES[service.kind] for service in state.services if not service.works)
 
 

@@ -15,7 +15,7 @@ from orchestrator.errors import NextStep
 
 
 class BaseChoice:
-    """The state of that search. ``chosen`` stays None if the operator has named the file."""
+    """The state of the search for a base. ``chosen`` stays None if the operator specified the file."""
 
     def __init__(self, point: Point) -> None:
         self.chosen: StoredBackup | None = None
@@ -43,7 +43,7 @@ class BaseChoice:
     def narrow(self, passed_s: float | None) -> None:
         """Rule out the backups after the time by which the point had passed, or all if no WAL has the point.
 
-        The oldest one keeps its chance, because the clock that dated the backups may be ahead.
+        The oldest backup is still tried, because the clock that dated the backups may be ahead.
         """
         oldest_s = min(backup.taken_at_s for backup in self._backups if backup.good)
         self._latest_s = -math.inf if passed_s is None else min(self._latest_s, max(passed_s, oldest_s))

@@ -1,4 +1,4 @@
-"""Decide which renewals of Leases tell the right time.
+"""Decide which Lease renewals have a reliable timestamp.
 
 A renewal is dated by the machine that wrote it, or by whoever edited the Lease. Only the order of the renewals is
 certain. So Leases that are renewed side by side vote on the time, and what remains must not run backwards.
@@ -44,11 +44,11 @@ class _Clock:
 
 @dataclass(frozen=True, slots=True)
 class TrustedRenewals:
-    """The renewals whose times can be believed.
+    """The renewals whose times can be trusted.
 
     Attributes:
         ordinals: Their numbers, in order. Their times ascend, except within the periods of ``set_back``.
-        set_back: The periods that cannot be placed, because all clocks were set back and either time may be right.
+        set_back: The periods that are ambiguous, because all clocks were set back and either time may be right.
     """
 
     ordinals: Sequence[int]
@@ -140,7 +140,7 @@ def _split_at_jumps(ordinals: Sequence[int], times_s: Sequence[float]) -> list[l
 
 
 def _without_excursions(stretches: Sequence[list[int]], times_s: Sequence[float]) -> list[list[int]]:
-    """Where time runs backwards, drop the shorter side if it is one renewal, or if the time came back after it."""
+    """Where time runs backwards, drop the shorter side if it is one renewal, or if the time recovered after it."""
     kept, later = list(stretches), 1
 
     def is_excursion(number: int) -> bool:

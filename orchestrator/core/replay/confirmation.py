@@ -1,7 +1,7 @@
 """Prepare a real etcd to replay the same entries, so that its HashKV confirms the result of our own replay.
 
 This etcd is configured as one of two members, and the other member is never started. It needs no quorum to apply the
-committed entries in its WAL. But it never becomes the leader, so it expires no lease and writes nothing of its own.
+committed entries in its WAL. But it never becomes the leader, so it does not expire leases or write on its own.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Foresee from a listing of the WALs, without reading them, how far `--at end` gets."""
+"""Predict from a listing of the WALs, without reading them, how far `--at end` gets."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ def _was_in_use(source: WalSource, taken_s: float | None) -> bool | None:
 
 
 def forecast_end(snapshot: SnapshotFacts, sources: Sequence[WalSource], live_revision: int | None) -> str | None:
-    """Describe what `--at end` would save; empty if nothing. Return None if the replay has to be asked."""
+    """Describe what `--at end` would save; empty if nothing. Return None if a trial replay is needed."""
     candidates = _candidates(snapshot, sources)
     if not candidates:
         return ""

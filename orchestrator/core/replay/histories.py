@@ -1,4 +1,4 @@
-"""Tell which copies of the WAL belong to one history, and which histories came later.
+"""Determine which copies of the WAL belong to one history, and which histories came later.
 
 A restore begins a new history. It counts its entries from 1 again, and may repeat the ids and the revisions of the old
 one. So only the entries themselves can show that one copy continues another.
@@ -117,7 +117,7 @@ class SegmentEnd:
         return next(iter(copy.segments_from(self.entry.raft_index)), None)
 
     def is_continued_by(self, segment: Segment, content: memoryview) -> bool:
-        """Compare with the segment that ``segment_to_compare`` has named. Raises WalError."""
+        """Compare with the segment that ``segment_to_compare`` returned. Raises WalError."""
         owner = read_owner(content[:256].tobytes())
         if not owner or owner.cluster_id != self.owner.cluster_id:
             return False

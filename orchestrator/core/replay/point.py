@@ -1,4 +1,4 @@
-"""Parse the value of `--at`, which names the moment to recover."""
+"""Parse the value of `--at`, which specifies the moment to recover."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ class AtTime:
 
 @dataclass(frozen=True, slots=True)
 class BeforeDeletion:
-    """The moment before an object's latest deletion began. ``namespace`` is empty if the operator named none."""
+    """The moment before an object's latest deletion began. ``namespace`` is empty if none was given."""
 
     resource: str
     name: str
@@ -84,4 +84,4 @@ def deletion_points(objects: Sequence[str], namespaces: Sequence[str]) -> list[P
     ]
     if points := named or [BeforeDeletion("namespace", name) for name in namespaces]:
         return [*points]
-    raise UsageError("name a backup with --snapshot, a moment with --at, a deleted KIND/NAME, or a deleted namespace")
+    raise UsageError("specify a backup with --snapshot, a moment with --at, or a deleted KIND/NAME or namespace")

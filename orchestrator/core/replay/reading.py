@@ -1,6 +1,6 @@
 """Read one unbroken sequence of committed entries from several copies of the WAL.
 
-The caller fetches each segment that ``next_segment`` names and passes it to ``feed``, or calls ``fail`` if the fetch
+The caller fetches each segment that ``next_segment`` returns and passes it to ``feed``, or calls ``fail`` if the fetch
 fails. A copy is read until it ends or is damaged. Reading then continues with another copy that has later entries.
 """
 
@@ -64,7 +64,7 @@ class WalSequence:
     Attributes:
         used: The copies that have supplied or confirmed an entry, in order.
         problems: For each copy that could not be read to its end, the reason.
-        has_enough: Whether ``is_enough`` has ended the reading. It is asked after each entry, with that entry's copy.
+        has_enough: Whether ``is_enough`` has ended the reading. It is called after each entry, with that entry's copy.
     """
 
     def __init__(
@@ -98,7 +98,7 @@ class WalSequence:
         return (self._source, self._segments[0]) if self._source and self._segments else None
 
     def feed(self, content: memoryview) -> None:
-        """Pass the entries of the segment that ``next_segment`` has named to the consumer."""
+        """Pass the entries of the segment that ``next_segment`` returned to the consumer."""
         source, is_last = self._source, len(self._segments) == 1
         assert source is not None
         try:
@@ -123,7 +123,7 @@ class WalSequence:
             self._last_read[source] = self._segments.pop(0)
 
     def fail(self, reason: str) -> None:
-        """Stop reading the current copy at the segment that ``next_segment`` has named."""
+        """Stop reading the current copy at the segment that ``next_segment`` returned."""
         assert self._source is not None
         self.problems[self._source], self._last_read[self._source] = reason, self._segments[0]
         self._segments = []
@@ -144,7 +144,7 @@ class WalSequence:
     def end_note(self) -> str:
         """Why there may be writes after the end of the sequence; empty if there are none."""
         if self.has_enough:
-            return "whatever was written after that: the WAL was read only far enough to confirm the point"
+            return "any later writes: the WAL was read only far enough to confirm the point"
         if self._finished_source and self._finished_source.kind is WalPlace.ARCHIVE:
             return "the archive ends here, and no member's own WAL continues it"
         notes = [self.stop_reason]

@@ -269,7 +269,7 @@ class Replay:
         if self.base.facts.auth_enabled and isinstance(request, Txn | Put | DeleteRange | LeaseRevoke):
             user, auth_revision = decode_sender(entry.data)
             if user not in self._root_users or auth_revision < self._auth_revision:
-                raise UnsupportedError("a request with an outdated login, or by a user without the role root")
+                raise UnsupportedError("a request with an outdated auth token, or by a user without the role root")
         if isinstance(request, Txn):
             self._check_expected_revision(request, entry.raft_index)
         changes = self.machine.apply(request, entry.raft_index)

@@ -82,7 +82,7 @@ def empty_database(founding: Sequence[RaftEntry], etcd_version: str) -> dict[byt
         texts = [context.tobytes() for context in contexts if isinstance(context, memoryview)]
         members = {hex_id(json.loads(text)["id"]).encode(): text for text in texts}
     except (ValueError, KeyError, TypeError, RecursionError) as error:
-        raise WalError("its first entries name no members") from error
+        raise WalError("its first entries do not list any members") from error
     minor = minor_version(etcd_version)
     return {
         **dict.fromkeys(_EMPTY_BUCKETS, ()),

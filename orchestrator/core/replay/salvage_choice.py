@@ -2,7 +2,7 @@
 
 A restore or an empty start begins a new history, which counts its Raft entries from 1 again, and may even have the old
 ids. So indexes are compared only within one history. The wanted history is that of the members' own data, or of the
-data that the operator has named.
+data that the operator has specified.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ class Ancestry:
         is_continued: A wanted WAL leads to the base, and goes on from there.
         is_contradicted: A wanted WAL has other members or other writes.
         lacks_last_puts: The wanted WALs end before the base, yet their last writes were not found in it.
-        is_in_wanted_place: It is a member's own database, or one that the operator has named.
+        is_in_wanted_place: It is a member's own database, or one that the operator has specified.
         is_replaced: A run has replaced it on purpose.
     """
 
@@ -51,7 +51,7 @@ class Ancestry:
 
     @property
     def standing(self) -> Standing:
-        """The WALs count for more than the place, because anyone can copy a file there."""
+        """The WALs are better evidence than the file's location, because anyone can copy a file there."""
         if self.is_continued:
             return Standing.WANTED
         if self.is_contradicted:
@@ -82,7 +82,7 @@ class Reach:
 
 @dataclass(frozen=True, slots=True)
 class Choice:
-    """The state to take, if there is one, and what the others are.
+    """The chosen state, if there is one, and how the others relate to it.
 
     Attributes:
         is_wanted: Whether the best state is known to be of the wanted history.
@@ -197,9 +197,9 @@ def measure_loss(reach: Reach, wals: Sequence[WalSource]) -> SalvageLoss:
     from_utc = format_utc(reach.time_s) if reach.time_s else None
     until_utc = format_utc(until_s) if until_s else None
     if not any(source.kind is WalPlace.LIVE for source in wals) and entries == 0:
-        entries, description = None, f"nothing that this data has, but whatever was written elsewhere after {until_utc}"
+        entries, description = None, f"only writes made elsewhere after {until_utc}"
     elif entries == 0:
-        description = f"nothing that the WALs have: they end with entry {end}, written {until_utc}"
+        description = f"nothing that is in the WALs: they end with entry {end}, written {until_utc}"
     else:
         description = f"{_describe_entries(reach.index, entries)}; {_describe_period(reach.time_s, until_s)}"
     return SalvageLoss(
@@ -217,5 +217,5 @@ def _describe_period(from_s: float, until_s: float) -> str:
     if 0 < from_s <= until_s:
         return f"up to {format_duration(until_s - from_s)}, from {format_utc(from_s)} to {format_utc(until_s)}"
     if from_s:
-        return f"the snapshot is of about {format_utc(from_s)}"
+        return f"the snapshot dates from about {format_utc(from_s)}"
     return f"the last write was at {format_utc(until_s)}" if until_s else "the time is unknown"

@@ -55,7 +55,7 @@ class WalSource:
         owner: The member that wrote the last segment; None if unknown, as when the segment is encrypted.
         end: The term and index of the last entry; None if they are unknown.
         written_s: When the last segment was last written, in seconds since 1970.
-        images: The images of the control plane's mirror pods in it, if they were asked for.
+        images: The images of the control plane's mirror pods in it, if they were requested.
         begun_s: When the first segment was created; 0 if the filesystem does not say.
     """
 

@@ -126,7 +126,7 @@ def _deletion_start(replay: Replay, point: BeforeDeletion, prefix: bytes, decryp
         )
     if revision <= first:  # no revision is suggested, because every one that is in reach is too late
         raise OutOfReachError(
-            f"the deletion began at revision {revision}, before the snapshot was taken: name an older backup"
+            f"the deletion began at revision {revision}, before the snapshot was taken: use an older backup"
         )
     return revision
 

@@ -17,7 +17,7 @@ from orchestrator.core.replay.sources import WalPlace, WalSource
 
 ENTRIES_AFTER_POINT = 5000
 _SETTLED_S = 4 * MAX_PAUSE_S
-"""By this long after a time, every Lease has voted on it."""
+"""This long after a given time, every Lease has been renewed, so its clock can be compared with the others."""
 
 
 @dataclass(frozen=True, slots=True)

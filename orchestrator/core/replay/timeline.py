@@ -40,7 +40,7 @@ class _Timetable:
 
 
 class RevisionClock:
-    """Maps revisions to times and back. Call ``add`` with all writes in the order of their revisions, and then ask.
+    """Maps revisions to times and back. Call ``add`` with all writes in the order of their revisions, and then query.
 
     Only the renewals that `core.replay.clocks` trusts count. So the ``times_around`` a revision can be far apart.
     """
@@ -125,14 +125,14 @@ class RevisionClock:
         revision = revisions[count - 1]
         if not is_close and revisions[count] > revision + 1:
             raise RefusedError(
-                f"{point} cannot be placed: no Lease tells the time reliably from {format_utc(times_s[count - 1])} "
-                f"(revision {revision}) to {format_utc(times_s[count])} (revision {revisions[count]}); name a revision",
+                f"{point} cannot be mapped to a revision: no reliable timestamp from {format_utc(times_s[count - 1])} "
+                f"(revision {revision}) to {format_utc(times_s[count])} (revision {revisions[count]}); use a revision",
                 suggest_point(min(revision, last_revision)),
             )
         return revision
 
     def _require_known_time(self, time_s: float, first_revision: int, last_revision: int) -> None:
-        advice = f"name a revision from {first_revision} to {last_revision}"
+        advice = f"use a revision from {first_revision} to {last_revision}"
         if not self._revisions:
             raise RefusedError(
                 f"the WAL has no readable Lease of kube-system, so the time of its writes is unknown; {advice}",
@@ -142,7 +142,7 @@ class RevisionClock:
         if is_set_back or not self._table.times_s:
             reason = "were set back" if is_set_back else "disagree"
             raise RefusedError(
-                f"{format_utc(time_s)} cannot be placed: the masters' clocks {reason}; {advice}",
+                f"{format_utc(time_s)} cannot be mapped to a revision: the masters' clocks {reason}; {advice}",
                 suggest_command("changes"),
             )
 
@@ -188,7 +188,7 @@ class DeletionIndex:
         return self.began[key] if key else None
 
     def find_key(self, point: BeforeDeletion) -> ObjectKey | None:
-        """Return the deleted object that the point names.
+        """Return the deleted object that the point refers to.
 
         Raises UsageError if the name is ambiguous, and RefusedError if encryption hides when the deletion began.
         """
@@ -197,11 +197,11 @@ class DeletionIndex:
             return None
         if len(matches) > 1:
             points = (BeforeDeletion(kubectl_resource(key), key.name, key.namespace) for key in sorted(matches))
-            raise UsageError(f"{point} may mean {' or '.join(map(str, points))}: name one of them")
+            raise UsageError(f"{point} may mean {' or '.join(map(str, points))}: specify one of them")
         (key,) = matches
         if key.resource == "namespaces" and key in self.encrypted:
             raise RefusedError(
-                f"the namespace {key.name} is encrypted at rest, so the beginning of its deletion cannot be seen; name "
+                f"the namespace {key.name} is encrypted at rest, so the start of its deletion is not visible; specify "
                 "a time, or the revision before the first deletion in it that `changes` lists"
             )
         return key
@@ -214,7 +214,7 @@ def _matching_keys(point: BeforeDeletion, keys: Iterable[ObjectKey]) -> list[Obj
 
 
 def find_resource(word: str, resources: set[str]) -> str:
-    """Return the resource that the operator's word names, or "" if it names none of these.
+    """Return the resource that matches what the operator typed, or "" if none does.
 
     Raises UsageError if the word is ambiguous.
     """

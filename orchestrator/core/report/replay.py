@@ -58,7 +58,7 @@ def unchecked_lines(replay: ReplayFacts) -> Lines:
     texts = [check.detail for check in replay.checks if not check.has_passed]
     is_confirmed = any(check.name == "real-etcd" and check.has_passed for check in replay.checks)
     if texts and is_confirmed:
-        texts.append("no action is needed: a real etcd has confirmed the replay")
+        texts.append("no action is needed: a real etcd confirmed the replay")
     elif texts:
         texts.append("no fault was found; these are extra comparisons, and `restore --at` adds one with a real etcd")
     return tuple(_labelled("not checked", texts))

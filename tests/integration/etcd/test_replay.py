@@ -172,7 +172,7 @@ def test_real_etcd_confirms_a_revision_in_the_middle(crashed, tmp_path):
     result = replay_command(
         crashed, revision, tmp_path / "middle.db", "--etcd", str(crashed.tools.etcd), members=["m3"]
     )
-    assert f"has replayed to the same HashKV, {crashed.hashes[revision][1]}" in result.out, result.err
+    assert f"replayed to the same HashKV, {crashed.hashes[revision][1]}" in result.out, result.err
 
 
 def test_wal_from_after_a_restore_is_refused(crashed, tmp_path):

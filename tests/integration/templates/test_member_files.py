@@ -113,4 +113,4 @@ def test_deleted_wal_is_found_before_and_after_etcd_begins_a_new_one(host, writt
     assert "/wal is missing" in find_etcd_cause(*examine(host), EarlierData()).summary
     with snapshots.running(snapshots.members("a")[0], host.member.parent):
         pass
-    assert "begun again" in find_unserving_cause(*examine(host, database_born="1000")).summary
+    assert "lost and recreated" in find_unserving_cause(*examine(host, database_born="1000")).summary

@@ -59,7 +59,7 @@ async def test_replay_reads_an_open_segment_again(reads, index, is_damaged):
 
 
 @pytest.mark.parametrize(
-    ("holes", "result"), [([12, 0], "index=19"), ([12, 12], "is damaged"), ([12, 14, 16], "an etcd writes to it")]
+    ("holes", "result"), [([12, 0], "index=19"), ([12, 12], "is damaged"), ([12, 14, 16], "still writing to it")]
 )
 async def test_salvage_reads_an_open_segment_again(holes, result):
     cluster = master_that_prints(*(f"{wal.segment_name()}\n".encode() + segment(19, hole) for hole in holes))

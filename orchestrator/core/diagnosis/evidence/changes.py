@@ -1,4 +1,4 @@
-"""What has changed lately: files, a reboot, and the objects that people have written."""
+"""Find recent changes: to files, by a reboot, and to the objects that users have written."""
 
 from __future__ import annotations
 
@@ -41,7 +41,10 @@ def find_host_changes(host: str, traces: Traces) -> Iterator[Lead]:
 
 
 def _has_lost_file(directory: str, states: FileStates) -> bool:
-    """Adding a file changes a directory too, but then that file is as new. An editor's own file goes a moment later."""
+    """Adding a file also changes a directory's mtime, but then that file is equally new.
+
+    An editor removes its temporary file a moment after saving.
+    """
     ages_s = [states.age_s(path) for path in states.files if posixpath.dirname(path) == directory]
     return states.age_s(directory) + 5 < min(ages_s, default=math.inf)
 
@@ -51,7 +54,7 @@ def find_actions(actions: Sequence[Action], now_s: float) -> list[Lead]:
     last_verbs = {edit.key: edit.verb for action in actions for edit in action.edits}
     series: dict[object, list[Action]] = {}
     for action in actions:
-        # An action no longer matters if somebody has since deleted what it wrote, or brought back what it deleted.
+        # An action no longer matters if somebody has since deleted what it wrote, or recreated what it deleted.
         if any(edit.verb.is_deletion == last_verbs[edit.key].is_deletion for edit in action.edits):
             objects = frozenset(edit.key for edit in action.edits)
             series.setdefault((action.author, objects), []).append(action)

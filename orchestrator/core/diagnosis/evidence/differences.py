@@ -1,4 +1,4 @@
-"""What differs on a host: from a peer, from its own past, or from what any such file must be."""
+"""Compare a host with a peer and with its own earlier state, and find invalid files."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ def _flawed_files(host: str, traces: Traces) -> Iterator[Lead]:
             continue
         lead = traces.difference(host, f"{path} {_FLAWS[file.condition]}", path, _how_to_replace(host, path, traces))
         if file.condition is Condition.MISSING and not file.changed_s:
-            # Its directory is missing too, so the flag that names it is the better suspect.
+            # Its directory is missing too, so the flag that refers to it is the better suspect.
             yield replace(lead, rank=Rank.DIFFERENCE, advice="")
         elif file.condition is not Condition.EMPTY or path in traces.named_files(host):
             yield replace(lead, rank=Rank.DIFFERENCE)
@@ -49,7 +49,7 @@ def _flawed_files(host: str, traces: Traces) -> Iterator[Lead]:
 
 def _how_to_replace(host: str, path: str, traces: Traces) -> str:
     if path in own_files(traces.settings[host]):
-        return "Put back this master's own file, or issue a new one."
+        return "Restore this master's own file, or issue a new one."
     reference = traces.reference_for(host)
     if reference not in traces.working or not _agree_on(path, traces.peers_of(host), traces):
         return ""
@@ -60,7 +60,7 @@ def _how_to_replace(host: str, path: str, traces: Traces) -> str:
 
 
 def _agree_on(path: str, hosts: list[str], traces: Traces) -> bool:
-    """Return whether several hosts have the same file, which shows that it is not each master's own."""
+    """Return whether several hosts have the same file, which shows that it is not specific to one master."""
     hashes = {traces.files_of(host).sha256(path) for host in hosts}
     return len(hosts) > 1 and len(hashes) == 1 and "" not in hashes
 
@@ -83,7 +83,7 @@ def _mismatched_keys(host: str, traces: Traces) -> Iterator[Lead]:
     states = traces.files_of(host)
     for pair in states.mismatches:
         newer, older = sorted(pair, key=states.age_s)
-        lead = traces.difference(host, f"{newer} does not belong to {older}", newer)
+        lead = traces.difference(host, f"{newer} does not match {older}", newer)
         yield replace(lead, rank=Rank.DIFFERENCE)
 
 
@@ -112,7 +112,7 @@ def _borrowed_flags(host: str, traces: Traces) -> Iterator[Lead]:
 
 
 def _names_host(value: str, settings: MasterSettings) -> bool:
-    """Only the machine's names count here, and not those that its flags claim."""
+    """Only the machine's names count here, and not those in its flags."""
     return without_names(value, own_names(MasterSettings(own_names=settings.own_names))) != value
 
 
@@ -167,7 +167,7 @@ def _describe_setting(difference: Difference, source: str) -> str:
     if difference.second is None:
         return f"has --{difference.flag}={difference.first}, but {source} no such flag"
     if difference.first == difference.second:  # they differ in a secret
-        return f"has another --{difference.flag} than {source}"
+        return f"has a different --{difference.flag} than {source}"
     return f"has --{difference.flag}={difference.first}, but {source} {difference.second}"
 
 
@@ -176,7 +176,7 @@ def _content_lead(host: str, path: str, reference: str, traces: Traces) -> Lead:
     lead = replace(traces.difference(host, what, path, _how_to_replace(host, path, traces)), setting=path)
     if reference in traces.working:
         return lead
-    # The other file does not work either, so only the age of the difference speaks for it.
+    # The other file does not work either, so only the age of the difference makes it a suspect.
     return replace(lead, rank=max(lead.rank, Rank.CHANGE))
 
 
@@ -231,7 +231,7 @@ def _first_difference(lines: dict[int, str], other_lines: dict[int, str]) -> str
 
 
 def _other_files(host: str, traces: Traces) -> Iterator[Lead]:
-    """Compare the files that no flag names, such as those of kubelet and the runtime."""
+    """Compare the files that no flag refers to, such as those of kubelet and the runtime."""
     reference = traces.reference_for(host)
     if reference is None or host not in traces.files:
         return

@@ -22,7 +22,7 @@ _KEY_FLAGS = {
     "proxy-client-cert-file": "proxy-client-key-file",
     "cluster-signing-cert-file": "cluster-signing-key-file",
 }
-"""The flag that names the key, by the flag that names its certificate."""
+"""Maps each certificate flag to the flag for its key."""
 _SELF_EXPLAINING = (Remedy.CONTINUE_RUN, Remedy.DISARM, Remedy.COMPARE_DATA)
 
 
@@ -33,7 +33,7 @@ def needs_evidence(traces: Traces, verdict: Verdict) -> bool:
 
 
 def has_confirmed_cause(state: ClusterState, verdict: Verdict) -> bool:
-    """Return whether the verdict explains the fault. A check's finding may only stand beside the real cause."""
+    """Return whether the verdict explains the fault. A check's finding may be unrelated to the real cause."""
     is_only_a_finding = any(defect.cause == verdict.cause for defect in state.defects)
     has_unexplained = any(service.fault and not service.fault.has_repair for service in state.services)
     if is_only_a_finding and has_unexplained:
@@ -72,6 +72,6 @@ def needs_backup(traces: Traces) -> bool:
 
 
 def needs_actions(traces: Traces) -> bool:
-    """No object keeps a member from running, and none can be put back without a quorum."""
+    """API objects cannot keep a member from running, and cannot be restored without a quorum."""
     down = {member.host for member in traces.state.members if not member.serves}
     return bool(traces.state.has_quorum) and not down.issuperset(traces.suffering)

@@ -1,4 +1,4 @@
-"""Choose the most telling leads, few enough for one screen, and word them."""
+"""Choose the most relevant leads, few enough for one screen, and describe them."""
 
 from __future__ import annotations
 
@@ -21,9 +21,9 @@ _DAY_S = 24 * 3600
 
 
 def weigh_evidence(traces: Traces, said: str, *, has_cause: bool) -> tuple[Indication, ...]:
-    """Return the evidence, the most telling first. ``said`` is what the diagnosis says, which is not repeated.
+    """Return the evidence, the most relevant first. ``said`` is what the diagnosis says, which is not repeated.
 
-    A proven cause, such as an unusable certificate, seldom says which file or flag it is. So it gets a few leads too.
+    A known cause, such as an unusable certificate, seldom says which file or flag it is. So it gets a few leads too.
     """
     groups = _merge_hosts(sorted(_all_leads(traces), key=lambda lead: (lead.rank, lead.age_s)))
     if has_cause and "NOSPACE" in (traces.state.alarms or ()):
@@ -59,7 +59,7 @@ def _error_messages(traces: Traces, said: str) -> Iterator[Lead]:
         if message and message in said:
             return
         if message:
-            yield Lead(Rank.ERROR_MESSAGE, host, f'{component} last complained: "{message}"')
+            yield Lead(Rank.ERROR_MESSAGE, host, f'{component} last logged: "{message}"')
 
 
 def _merge_hosts(leads: Iterable[Lead]) -> list[list[Lead]]:

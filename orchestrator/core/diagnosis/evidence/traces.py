@@ -23,7 +23,7 @@ RECENT_S = 7 * 24 * 3600
 
 
 class Rank(IntEnum):
-    """How telling a lead is, the most telling first."""
+    """How relevant a lead is, the most relevant first."""
 
     DIFFERENCE = auto()
     GATEKEEPER_CHANGE = auto()  # of what the API server consults on requests, such as a webhook
@@ -38,9 +38,9 @@ class Lead:
     """A candidate for the evidence.
 
     Attributes:
-        what: A clause that does not name ``host``, so that equal leads of several hosts can be merged.
+        what: A clause that does not mention ``host``, so that equal leads of several hosts can be merged.
         path: The file that it is about.
-        age_s: How long ago it came about; infinite if that is unknown.
+        age_s: How long ago it happened; infinite if that is unknown.
         advice: How to undo it, as a sentence, if no command does.
         setting: Identifies the flag or version that it is about.
     """
@@ -69,12 +69,12 @@ class MirroredPod(NamedTuple):
 
 @dataclass(frozen=True)
 class Traces:
-    """The answers to the queries for evidence, by host.
+    """The responses to the queries for evidence, by host.
 
     Attributes:
         mirrored: The last versions of each master's mirror pods, the oldest first.
         backup: The settings in the named or the newest backup.
-        actions: What people have last done through the API.
+        actions: Recent changes that users made through the API.
         gaps: A sentence for each source that could not be read.
     """
 
@@ -88,7 +88,7 @@ class Traces:
 
     @cached_property
     def settings(self) -> dict[str, MasterSettings]:
-        """The settings of each host of the control plane that has answered, except for empty machines."""
+        """The settings of each host of the control plane that has responded, except for empty machines."""
         names = [host.name for host in self.observations.inventory.hosts_to_stop]
         examined = self.observations.facts.keys() - {member.host for member in self.state.members if member.is_empty}
         return {name: host_settings(self.observations.facts[name]) for name in names if name in examined}
@@ -116,7 +116,7 @@ class Traces:
         return self.files.get(host, FileStates())
 
     def named_files(self, host: str) -> set[str]:
-        """Return the files that a host's flags name. kubelet's are left out: it needs one of them only to join."""
+        """Return the files that a host's flags refer to. Skip kubelet's, because one is needed only for bootstrap."""
         components = [component for name, component in self.settings[host].components.items() if name != KUBELET]
         return {path for component in components for path in input_files(component.flags or ())}
 
@@ -127,7 +127,7 @@ class Traces:
         return [name for name in alike if name != host]
 
     def reference_for(self, host: str) -> str | None:
-        """Return the peer to compare a host with: one that works, or else one that has been left alone for longer."""
+        """Return the peer to compare a host with: one that works, or else one that has been unchanged for longer."""
         candidates = sorted((host, *self.peers_of(host)))
         best = max(candidates, key=lambda name: (name in self.working, self._untouched_s(name)))
         return None if best == host else best

@@ -1,1 +1,1 @@
-"""The queries that only a diagnosis sends, and the parsers of their answers."""
+"""The queries that only a diagnosis sends, and the parsers of their responses."""

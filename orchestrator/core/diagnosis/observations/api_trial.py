@@ -1,8 +1,8 @@
-"""The trial of whether an API server does its work, which `/readyz` does not show.
+"""Test whether an API server can read and write objects, which `/readyz` does not show.
 
 To fill its watch cache, an API server decodes every object of a kind, and an unreadable one empties that cache. So a
-list from the cache that selects nothing vouches for all objects, and costs etcd nothing. A list with `limit=1` would
-vouch for one. To show that the cache is current, one Lease is read both from it and from etcd.
+list from the cache that selects nothing verifies all objects, and costs etcd nothing. A list with `limit=1` would
+verify only one. To show that the cache is current, one Lease is read both from it and from etcd.
 
 A filled cache retries a newly written, unreadable object for 30 seconds, and responds as usual until then.
 
@@ -58,7 +58,7 @@ class Renewal:
 
 @dataclass(frozen=True, slots=True)
 class ApiTrial:
-    """What one API server has responded.
+    """The responses of one API server.
 
     Attributes:
         login: The reply to the first request; None if the host has no usable kubeconfig.
@@ -68,7 +68,7 @@ class ApiTrial:
         node: The status of the host's Node, as kubectl shows it. Empty if there is no such Node; None if unknown.
         pods: The mirror pods of the host's control plane; None if unknown.
         unavailable_apis: None if unknown.
-        distrusts_endpoint: Whether the login has failed, and the kubeconfig refuses the certificate at its own address.
+        distrusts_endpoint: Whether the first request failed, and the kubeconfig rejects its endpoint's certificate.
     """
 
     login: Reply | None = None
@@ -101,7 +101,7 @@ def mirror_name(host: Host, pod: StaticPod) -> str:
 
 
 def _mirror_list(host: Host, pod: StaticPod) -> str:
-    """Return the path of a list with one pod. The controller-manager's login may list pods, but not get one."""
+    """Return the path of a list with one pod. The controller-manager is allowed to list pods, but not get one."""
     namespace = quote(pod.namespace or "default", safe="")
     name = quote(mirror_name(host, pod), safe="")
     return f"/api/v1/namespaces/{namespace}/pods?resourceVersion=0&fieldSelector=metadata.name%3D{name}"

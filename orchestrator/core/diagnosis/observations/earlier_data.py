@@ -19,7 +19,7 @@ _IS_OURS = {"ours": True, "other": False, "unknown": None}
 
 @dataclass(frozen=True, slots=True)
 class DataCopy:
-    """A `member` directory that no etcd uses. ``is_ours`` is None if nothing shows whose it is."""
+    """A `member` directory that no etcd uses. ``is_ours`` is None if its cluster is unknown."""
 
     directory: str
     written_s: int

@@ -50,7 +50,7 @@ class FileStates:
     """The files of one host, by path. Times are in seconds since 1970 by that host's clock, or 0 if unknown.
 
     Attributes:
-        mismatches: Each certificate that does not belong to its key, with that key.
+        mismatches: Each certificate that does not match its key, with that key.
         set_up_s: When the host's installation ended.
     """
 
@@ -102,7 +102,7 @@ def read_file_states(facts: Mapping[str, str]) -> FileStates:
 
 
 def _last_foreign_change_s(changed_s: int, written_s: int, steps: Sequence[range]) -> int:
-    """Look past a run's own steps. They move each manifest away and back, which keeps the time of its last write."""
+    """Ignore a run's own steps. They move each manifest away and back, which preserves its mtime."""
     for time_s in (changed_s, written_s):
         if not any(time_s in step for step in steps):
             return time_s

@@ -1,4 +1,4 @@
-"""The query for what works on a control plane host, besides its member, and its parser."""
+"""The query for the health of a control plane host, apart from its etcd member, and its parser."""
 
 from __future__ import annotations
 
@@ -50,14 +50,14 @@ class ApiEndpoint:
 
 @dataclass(frozen=True, slots=True)
 class HostHealth:
-    """What is None or has no entry could not be found out.
+    """The health of one host. None, or a missing entry, means unknown.
 
     Attributes:
         peers: Whether the host reaches each peer URL.
         api_response: What the API server responds instead of `ok`; empty if it does not respond.
         leases: Whether each controller holds its lease.
         login_certificates: The certificate in the administrator's kubeconfig.
-        etcdctl: The path of an etcdctl, if one was asked for.
+        etcdctl: The path of an etcdctl, if one was requested.
         processes: The components of Kubernetes that run on the host, except controllers without a connection.
         unelected: The controllers that run on the host without leader election.
         has_wal: Whether the running member's WAL is still on its disk.

@@ -27,7 +27,7 @@ class MasterLeases:
 
 
 def read_master_leases(facts: Mapping[str, str]) -> MasterLeases | None:
-    """Parse the output of `lib/etcd/master_leases.sh`. Return None if the host was not asked."""
+    """Parse the output of `lib/etcd/master_leases.sh`. Return None if the host was not queried."""
     if "master_leases" not in facts:
         return None
     try:
@@ -48,5 +48,5 @@ def read_master_leases(facts: Mapping[str, str]) -> MasterLeases | None:
 
 def _will_not_expire(lease: LeaseTime) -> bool:
     is_unknown_to_etcd = not lease.granted_s
-    # During an election, the remaining time of any lease can be endless. So only the granted time counts as long.
+    # During an election, any lease can report an infinite remaining TTL, so only the granted TTL is reliable.
     return is_unknown_to_etcd or lease.granted_s > _LONG_S or lease.remaining_s < -_OVERDUE_S

@@ -18,7 +18,7 @@ _MALFORMED = (LookupError, TypeError, AttributeError, ValueError, OverflowError)
 
 @dataclass(frozen=True, slots=True)
 class PodWarning:
-    """An Event that has occurred ``count`` times, last of all ``age_s`` ago."""
+    """An Event that has occurred ``count`` times, most recently ``age_s`` ago."""
 
     message: str
     count: int
@@ -37,7 +37,7 @@ class PodReport:
 
 @dataclass(frozen=True, slots=True)
 class UnavailableApi:
-    """An APIService. ``service`` is the `NAMESPACE/NAME` of the Service that should answer for it."""
+    """An APIService. ``service`` is the `NAMESPACE/NAME` of the Service that backs it."""
 
     name: str
     service: str
@@ -66,7 +66,7 @@ def _pod_report(pod: Any, event_lists: Sequence[str], now_s: int) -> PodReport:
     if ready.get("status") != "True":
         unready_s = _age_s(ready.get("lastTransitionTime") or metadata["creationTimestamp"], now_s)
     restarts = sum(int(container["restartCount"]) for container in pod["status"].get("containerStatuses", ()))
-    # kubelet's Events name a static pod by the hash of its manifest, and not by the uid of its mirror pod.
+    # kubelet's Events identify a static pod by the hash of its manifest, and not by the uid of its mirror pod.
     uid = metadata.get("annotations", {}).get("kubernetes.io/config.mirror")
     return PodReport(str(metadata["name"]), unready_s, restarts, tuple(_warnings(uid, event_lists, now_s)))
 

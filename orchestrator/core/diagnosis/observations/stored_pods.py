@@ -1,4 +1,4 @@
-"""The query that cuts a master's mirror pods out of its member's files, and its parser."""
+"""The query that extracts a master's mirror pods from its member's files, and its parser."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ def stored_pods_query(host: Host, configs: Iterable[EtcdConfig]) -> Script:
 
 
 def read_stored_pods(facts: Mapping[str, str]) -> list[StoredPod]:
-    """Return the pods, the oldest first. One whose page etcd has reused in part is left out."""
+    """Return the pods, oldest first. Skip a pod if etcd has partly overwritten its page."""
     pods = []
     for line in facts.get("mirror_pods", "").split()[:_MAX_PODS]:
         with suppress(ValueError):

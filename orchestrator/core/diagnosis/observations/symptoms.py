@@ -48,7 +48,7 @@ class WalFiles:
 
 @dataclass(frozen=True, slots=True)
 class FileReading:
-    """What reading all of a member's database and WAL has shown. The reading stops at the first damage.
+    """The result of reading a member's whole database and WAL. Reading stops at the first damage.
 
     Attributes:
         applied_index: The last Raft entry that the database has applied.
@@ -68,10 +68,10 @@ class Symptoms:
     Attributes:
         log: What it has logged since its settings and files were last changed.
         is_log_outdated: Whether it has only logged before that change.
-        existing_files: The files that the log misses, although the host has them.
+        existing_files: The files that the log reports as missing, although the host has them.
         oom_kills: The kernel's recent messages about killing a process.
         read_only: The mount point of the data or the WAL, if it is read-only.
-        is_headless: Whether the database lacks the header of one.
+        is_headless: Whether the database file lacks a bbolt header.
         is_locked: Whether a process holds the database.
         database_born_s: When the database's file was created; 0 if the filesystem does not say.
         snapshot_index: The Raft entry of the newest `.snap` file.
@@ -102,7 +102,7 @@ class Symptoms:
 
     @property
     def has_new_wal(self) -> bool:
-        """Whether etcd has found no WAL and begun a new one. It then skips each write, as one that it has applied."""
+        """Whether etcd created a new WAL because the old one was missing. It then skips writes as already applied."""
         reading = self.reading
         if reading is None or reading.wal_damage:
             return False

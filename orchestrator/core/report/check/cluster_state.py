@@ -36,19 +36,19 @@ def state_rows(state: ClusterState) -> Iterator[tuple[str, ...]]:
 def _access(member: Member) -> str:
     if member.is_lost:
         return "lost"
-    return {True: "ok", False: "no answer", None: "failed"}[member.reachable] if member.in_inventory else "no host"
+    return {True: "ok", False: "unreachable", None: "failed"}[member.reachable] if member.in_inventory else "no host"
 
 
 def _etcd(member: Member, state: ClusterState) -> str:
     if member.serves:
-        return "serves"
+        return "healthy"
     if not member.running:
         return {True: "down", False: "not set up", None: _UNKNOWN}[member.configured]
     if member.data is Data.FOREIGN:
         return "separate"
     if member.reaches_peers is False:
-        return "cut off"
-    return "no quorum" if state.has_quorum is False else "runs"
+        return "isolated"
+    return "no quorum" if state.has_quorum is False else "running"
 
 
 def _data(member: Member, state: ClusterState) -> str:
@@ -56,6 +56,8 @@ def _data(member: Member, state: ClusterState) -> str:
         word = "present" if member.written_s else _UNKNOWN
     elif state.loss and member.serves:
         word = "emptied" if state.loss.at else _FLAWS[Flaw.NEW]
+    elif member.data is Data.SOUND:
+        word = "intact"
     else:
         word = member.data
     return f"{word}, rev {member.revision}" if member.revision else word
@@ -72,7 +74,7 @@ def candidate_rows(state: ClusterState) -> Iterator[tuple[str, ...]]:
 
 def _note(entry: CandidateEntry, labels: dict[str, str]) -> str:
     if entry.flaw:
-        return f"of no use: {_FLAWS[entry.flaw]}"
+        return f"unusable: {_FLAWS[entry.flaw]}"
     if entry.same_as:
         return f"same as {labels[entry.same_as]}"
     return entry.address
@@ -82,8 +84,8 @@ class MemberEntry(Frozen):
     """A master, or a member that only etcd lists.
 
     Attributes:
-        reachable: Null if the host answered, but was too slow or refused the login.
-        is_lost: Whether `--without` or `--gone` names it, and nothing contradicts that.
+        reachable: Null if the host responded, but was too slow or refused the login.
+        is_lost: Whether `--without` or `--gone` lists it, and nothing contradicts that.
         serves: Whether it is part of this cluster's working quorum.
     """
 
@@ -123,7 +125,7 @@ class CandidateEntry(Frozen):
     """Data that was compared for a restore. The counts are null if it was not read.
 
     Attributes:
-        objects: Without Events, Leases and what else a control plane renews by itself.
+        objects: Excludes Events, Leases and other objects that a control plane renews by itself.
         same_as: The address of an earlier candidate that has the same objects.
     """
 
@@ -141,7 +143,7 @@ class StateEntry(Frozen):
 
     Attributes:
         sources: Searched for only if a restore may be needed.
-        verdict: `none` if all is fine; otherwise a remedy, or a question that only the operator can answer.
+        verdict: `none` if the cluster is healthy; otherwise a remedy, or a question that only the operator can answer.
     """
 
     members: tuple[MemberEntry, ...]

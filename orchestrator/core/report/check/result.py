@@ -32,7 +32,7 @@ _IN_TABLE = (
 )
 _IN_ERROR = (Check.NO_ANSWER, Check.SLOW_HOST)
 _OF_TWO_CLUSTERS = (Check.CLIENT_CA, Check.SERVICE_ACCOUNT_KEYS, Check.SETTINGS_DIFFER)
-"""A master that was installed anew fails these checks. Their remedy, to copy files, would contradict the verdict."""
+"""A reinstalled master fails these checks. Their remedy, to copy files, would contradict the verdict."""
 _ONLY_FOR_A_RESTORE = (
     Check.BLIND_PODS,
     Check.CLUSTER_API,
@@ -51,7 +51,7 @@ _ONLY_FOR_A_RESTORE = (
     Check.SUDO_LOG,
     Check.UNKNOWN_API_SERVER,
 )
-"""The checks whose warnings say nothing about a cluster that is left running."""
+"""The checks whose warnings are irrelevant to a cluster that is left running."""
 
 
 def is_restore_in_view(diagnosis: Diagnosis) -> bool:
@@ -63,16 +63,16 @@ def is_restore_in_view(diagnosis: Diagnosis) -> bool:
 
 
 def blocker_error(diagnosis: Diagnosis) -> RefusedError | None:
-    """Name the blockers, in words that agree with the verdict. The findings describe them."""
+    """List the blockers, in words that agree with the verdict. The findings describe them."""
     names = ", ".join(dict.fromkeys(finding.name for finding in diagnosis.state.blockers))
     if not names:
         return None
     if is_restore_in_view(diagnosis):
         message = f"{names}: a restore is blocked"
     elif diagnosis.verdict.step in (Remedy.NONE, Question.DOES_THE_REST_WORK):
-        message = f"{names}: no restore is needed today, but a later one would be blocked"
+        message = f"{names}: no restore is needed now, but a later one would be blocked"
     else:
-        message = f"{names}: the cluster is not healthy; follow the verdict first"
+        message = f"{names}: the cluster is not healthy; follow the diagnosis first"
     return RefusedError(message, diagnosis.next_step)
 
 
@@ -142,7 +142,7 @@ class CheckResult(Suggesting):
 
     @property
     def footer(self) -> str:
-        """Counts every blocker, and the other further findings. Hosts are called fine only in a cluster that is."""
+        """Counts all blockers and the remaining findings. Hosts are reported as fine only if the cluster is healthy."""
         counted = (*blockers(self.findings), *self.further_findings)
         return findings_footer(counted, self.hosts if self.diagnosis.verdict.step is Remedy.NONE else ())
 
@@ -180,7 +180,7 @@ class CheckDocument(Document):
         hosts: The hosts that were checked.
         diagnosis: The verdict in words.
         healthy: Whether the cluster meets `--require-healthy`.
-        evidence: What may explain a fault whose cause is not proven, most telling first.
+        evidence: What may explain a fault whose cause is not confirmed, most relevant first.
     """
 
     kind: Literal["check"] = "check"

@@ -32,8 +32,8 @@ def test_no_acknowledged_write_is_lost_when_all_databases_are_destroyed(scene, l
             start_s = time.time()
             restored = process.end()
         assert restored.code == 0, restored
-        assert "has replayed to the same HashKV" in restored.err + restored.out
-        assert "until the controllers lead" in " ".join(restored.out.split())
+        assert "replayed to the same HashKV" in restored.err + restored.out
+        assert "until the controllers elected their leaders" in " ".join(restored.out.split())
         assert scene.released_leases("*") == {"kube-controller-manager", "kube-scheduler"}
         assert unsettled(informer) == []
     assert probed.summary.outlived(start_s - probed.summary.zero) == (), probed.summary.text()

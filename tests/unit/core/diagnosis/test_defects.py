@@ -73,7 +73,7 @@ def test_suspect_is_evidence_only_on_the_broken_host(host, is_mentioned):
     facts = masters(quorum=True) | {"master-2": masters()["master-2"]}
     result = diagnose(observations(facts), [blocker("static-pod-port", host)])
     assert result.verdict.step is Question.WHAT_IS_THE_CAUSE
-    assert ("perhaps the cause: static-pod-port" in result.text) == is_mentioned
+    assert ("Possible cause: static-pod-port" in result.text) == is_mentioned
 
 
 def test_defect_that_would_refuse_a_join_is_repaired_first():

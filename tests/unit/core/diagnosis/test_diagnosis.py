@@ -52,7 +52,7 @@ def with_alarm(alarm):
 
 
 def test_healthy_cluster_needs_no_restore():
-    assert diagnosis(masters(quorum=True))[0].startswith("No restore is needed: 3 members serve, and the")
+    assert diagnosis(masters(quorum=True))[0].startswith("No restore is needed: 3 members are healthy, and so")
 
 
 @pytest.mark.parametrize("log", ["", "stopped", "panic: something new"])
@@ -202,7 +202,7 @@ def test_one_master_that_is_off_needs_no_restore():
     facts = masters(quorum=True)
     del facts["master-2"]
     sentence, command, _ = diagnosis(facts, cluster=inventory())
-    assert sentence.startswith("No restore is needed: 2 of 3 members serve. Power on or reconnect master-2")
+    assert sentence.startswith("No restore is needed: 2 of 3 members are healthy. Power on or reconnect master-2")
     assert command == "orchestrator check -i i.yml"
 
 
@@ -219,7 +219,7 @@ def test_master_that_its_peers_hear_is_not_taken_for_lost():
     facts = masters(quorum=True)
     heard = host_health(facts)
     del facts["master-2"]
-    assert "signs of life" in diagnosis(facts, cluster=inventory().leave_out(["master-2"]), host_health=heard)[0]
+    assert "Fix SSH access" in diagnosis(facts, cluster=inventory().leave_out(["master-2"]), host_health=heard)[0]
 
 
 def test_firewall_is_named_with_its_port():
@@ -241,7 +241,7 @@ def test_master_that_was_restored_alone_joins_the_others(changes):
 def test_masters_that_return_after_a_restore_do_not_outvote_it():
     facts = masters(quorum=True)
     facts["master-1"] = altered(alone(facts["master-1"], cluster_id="1", revision=10**9 + 5), bumped_to=10**9)
-    assert diagnosis(facts)[0].startswith("The masters are not one cluster")
+    assert diagnosis(facts)[0].startswith("The masters form separate clusters (split brain)")
 
 
 def test_controllers_with_an_old_login_are_restarted():
@@ -261,7 +261,8 @@ def test_lost_virtual_address_is_not_blamed_on_the_controllers():
 
 def test_failed_queries_are_not_fine():
     sentence = diagnosis(masters(quorum=True), host_health={})[0]
-    assert ("fine" in sentence, "Not confirmed: the links" in sentence) == (False, True)
+    assert "so is the control plane" not in sentence
+    assert "Not confirmed: connectivity" in sentence
 
 
 @pytest.mark.parametrize(
@@ -282,7 +283,8 @@ def test_copy_is_not_moved_back_under_a_member_with_peers():
 def test_another_clusters_data_is_only_mentioned():
     earlier = EarlierData(created_s=NOW_S - 250, copies=(DataCopy("/tmp/x/member", NOW_S, False),))
     sentence = diagnosis(new_cluster(), earlier={"master-1": earlier})[0]
-    assert ("is fine" in sentence, "/tmp/x/member" in sentence) == (True, True)
+    assert "so is the control plane" in sentence
+    assert "/tmp/x/member" in sentence
 
 
 def test_expired_kubelet_kubeconfig_has_its_own_remedy():
@@ -348,14 +350,14 @@ def test_separate_clusters_are_not_diagnosed_as_healthy():
         name: altered(host_facts, live=replace(host_facts.member.live, cluster_id=name))
         for name, host_facts in facts.items()
     }
-    assert diagnosis(facts)[0].startswith("The masters are not one cluster")
+    assert diagnosis(facts)[0].startswith("The masters form separate clusters (split brain)")
 
 
 def test_empty_new_cluster_is_not_copied_to_the_others():
     facts = masters()
     single_member = replace(masters(quorum=True)["master-1"].member.live, members={"etcd0": ("https://etcd0:2380",)})
     facts["master-1"] = altered(facts["master-1"], live=single_member)
-    assert diagnosis(facts)[0].startswith("The masters are not one cluster")
+    assert diagnosis(facts)[0].startswith("The masters form separate clusters (split brain)")
     assert (
         "may be a new, empty cluster"
         in next(guard_join(membership(facts), membership(facts).split_sides(), "master-2")).what
@@ -363,12 +365,14 @@ def test_empty_new_cluster_is_not_copied_to_the_others():
 
 
 def test_members_that_run_without_a_quorum_keep_their_data():
-    assert "Nothing shows that its data is damaged" in diagnosis(without_quorum())[0]
+    assert "no sign of data damage" in diagnosis(without_quorum())[0]
 
 
 def test_damaged_members_do_not_join_a_cluster_that_has_just_started():
     facts = masters() | new_cluster()
-    assert diagnosis(facts, symptoms=logged("damaged-wal"))[0].startswith("The masters are not one cluster")
+    assert diagnosis(facts, symptoms=logged("damaged-wal"))[0].startswith(
+        "The masters form separate clusters (split brain)"
+    )
 
 
 @pytest.mark.parametrize(("revision", "is_gone"), [(1, True), (500, False)])

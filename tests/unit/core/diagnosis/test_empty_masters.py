@@ -21,7 +21,7 @@ def test_empty_masters_are_rebuilt_from_the_named_backup():
 
 def test_without_a_backup_it_says_what_is_needed():
     diagnosis = diagnose(Observations(inventory(), FACTS, stray_data=NO_DATA))
-    assert "name it with --snapshot" in diagnosis.text
+    assert "specify it with --snapshot" in diagnosis.text
     assert render_after()(diagnosis.next_step) == "find ~ -name 'prod-1-*.db*'"
 
 

@@ -1,4 +1,4 @@
-"""The evidence names what differs and what has changed, the most telling first."""
+"""The evidence names what differs and what has changed, the most relevant first."""
 
 from dataclasses import replace
 
@@ -118,7 +118,7 @@ def test_manifest_is_compared_beyond_shared_flags(old, new, words):
     ("path", "condition", "sha256", "words"),
     [
         (CERTIFICATE, Condition.PRESENT, "master-3", "is a copy of the file on master-3"),
-        (CERTIFICATE, Condition.MISSING, "", "is missing (changed 1m ago). Put back this master's own file"),
+        (CERTIFICATE, Condition.MISSING, "", "is missing (changed 1m ago). Restore this master's own file"),
         (CERTIFICATE, Condition.PRESENT, "new", "was changed 1m ago"),
         (CONFIG, Condition.PRESENT, "new", "differs from the file on master-1 (changed 1m ago). To undo that, copy"),
     ],

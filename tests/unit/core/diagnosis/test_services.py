@@ -155,7 +155,9 @@ def test_unavailable_api_service_is_a_fault():
     rows = [{"cells": ["v1.apps", "Local", "True"]}, {"cells": ["v1.a.io", "ops/a", "False (MissingEndpoints)"]}]
     apis = read_api_trial({"api_services": f"200 /apis {json.dumps({'rows': rows})}"}).unavailable_apis
     fault = services(api=replace(TRIAL, unavailable_apis=apis))[ServiceKind.API_SERVICES].fault
-    assert fault.summary == "the APIService v1.a.io is not available (MissingEndpoints), so no namespace can be deleted"
+    assert (
+        fault.summary == "the APIService v1.a.io is not available (MissingEndpoints), so namespaces cannot be deleted"
+    )
 
 
 @pytest.mark.parametrize(("since_s", "blamed"), [(10, []), (60, ["api-services"])])

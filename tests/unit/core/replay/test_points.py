@@ -129,7 +129,7 @@ def test_description_shows_how_a_point_was_read():
 def test_points_of_recover_without_at():
     assert deletion_points(["secrets", "cm/a"], ["shop"]) == [BeforeDeletion("cm", "a", "shop")]
     assert deletion_points(["secrets"], ["shop"]) == [BeforeDeletion("namespace", "shop")]
-    with pytest.raises(UsageError, match="name a backup"):
+    with pytest.raises(UsageError, match="specify a backup"):
         deletion_points(["secrets"], [])
 
 
@@ -171,7 +171,9 @@ def test_refusal_names_the_nearest_point(text, stop_reason, reason, nearest):
 
 
 def test_time_that_no_renewal_is_close_to_is_refused():
-    with pytest.raises(RefusedError, match=r"cannot be placed: .* \(revision 8\) to .* \(revision 10\)") as raised:
+    with pytest.raises(
+        RefusedError, match=r"cannot be mapped to a revision: .* \(revision 8\) to .* \(revision 10\)"
+    ) as raised:
         revision_of(deleted_shop(), "15:01:16")
     assert raised.value.next_step == suggest_point(8)
 
@@ -234,7 +236,7 @@ def test_no_such_deletion(text):
 def test_deletion_that_began_before_the_snapshot_is_refused():
     server = ApiServer([(b"/registry/namespaces/shop", sample_object("namespaces/shop", is_marked=True))])
     server.delete("namespaces/shop")
-    with pytest.raises(RefusedError, match="before the snapshot was taken: name an older backup"):
+    with pytest.raises(RefusedError, match="before the snapshot was taken: use an older backup"):
         revision_of(server, "before:ns/shop")
 
 
