@@ -93,7 +93,7 @@ def test_object_with_reason_gets_own_line(printed: Printed) -> None:
     assert "configmaps shop/flags: data.tea; written at 2026-11-22T09:00:00Z by kubectl-edit\n" in text
     assert "secrets shop/login: the object is encrypted at rest: aescbc key1\n" in text
     assert text.count("ingresses shop/web: exceeded?[31m quota\n") == 1
-    assert "recovered   0 of 2 objects\n" in text
+    assert "recovered     0 of 2 objects\n" in text
 
 
 def test_json_lists_every_object_without_values() -> None:
