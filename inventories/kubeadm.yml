@@ -8,7 +8,7 @@ distribution: kubeadm
 policies:
   volumes: none
   workers:
-    restart: if-needed     # restarts kubelet unless it has caught up; `reboot` reboots each machine, without a drain
+    restart: if-needed     # restarts kubelet if its state is stale; `reboot` reboots each machine, without a drain
 
 defaults:
   user: ops
@@ -27,7 +27,7 @@ masters:
     cp-2: {address: 10.30.0.12}
     cp-3:
       address: 10.30.0.13
-      # advertise_address: 10.31.0.13          # for `join` of an empty machine; default: by its route to the others
+      # advertise_address: 10.31.0.13          # for `join` of an empty machine; default: from its route to the masters
 
 workers:
   hosts:

@@ -16,7 +16,7 @@ distribution: kublr
 policies:
   # A restore of etcd does not change persistent volumes. `none` leaves them as they are. `pause` waits for you while
   # all masters are down, so that you can restore the volumes. A restore requires this key; `init` writes `none`.
-  # Alternatively, name a hook, which is a program that restores the volumes:
+  # Alternatively, specify a hook, which is a program that restores the volumes:
   #   volumes:
   #     hook: [/opt/storage/put-back, --all]  # runs without a shell; shown in the plan, so include no secrets
   #     on: masters                           # `masters`: as root on all masters at once; `laptop`: once, locally
@@ -26,7 +26,7 @@ policies:
   volumes: pause
   # API servers and controllers are stopped before etcd. One that hangs gets SIGTERM again after this many seconds.
   stop_timeout: 3
-  # If a master is unreachable during the outage, `wait` waits for it, and `quorum` lets the others serve if they are
+  # If a master is unreachable during the outage, `wait` waits for it, and `quorum` continues if the others form
   # a quorum.
   late_master: wait        # applies only to a manual restore, which uses etcd's own tool instead of Kublr's agent
   # The run restarts the workers after the restore, because they still cache state from the old etcd.
@@ -35,12 +35,13 @@ policies:
     restart: reboot        # the default: reboots each machine, without a drain; also: pods, services (kubelet), none
     max_failures: 0        # after more failures than this, no new batch starts
     ready_timeout_s: 600   # how long a worker may take until its Node is Ready
-  # Pods that the snapshot does not know are stopped, each with its grace period.
+  # Pods that are not in the snapshot are terminated, each with its grace period.
   pods:
     grace_limit_s: 600       # a stopping pod is killed after this many seconds, whatever its grace period
-    ready_timeout_s: 120     # how long the next batch of workers waits for the pods of the last one
-    park: true               # false edits no pod in the snapshot's copy; replacement pods then stop in the outage
-    stop_for_volumes: false  # true stops every pod with a persistent volume before the volumes' pause or hook
+    ready_timeout_s: 120     # how long the next batch of workers waits for the pods of the previous batch
+    park: true               # a restored pod stays Pending until its replacement pod terminates; with false, the
+                             # snapshot's pods are not edited, and replacement pods stop during the outage
+    stop_for_volumes: false  # true stops every pod with a persistent volume before the volumes are restored
   # A restore raises the revision, so that every watching client relists. `auto` raises it by 1000000000, or past an
   # earlier bump. You can also set a number, or `off`.
   bump_revision: auto

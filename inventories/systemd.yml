@@ -8,7 +8,7 @@ distribution: systemd
 policies:
   volumes: none
   workers:
-    restart: if-needed     # restarts kubelet unless it has caught up; `reboot` reboots each machine, without a drain
+    restart: if-needed     # restarts kubelet if its state is stale; `reboot` reboots each machine, without a drain
 
 defaults:
   user: ops

@@ -7,7 +7,7 @@ OrchestratorError                      1   failed, nothing changed on any host
 ├── HaltedError                       10   partly applied; `resume` continues
 ├── LockedError                       11   another run has locked the cluster, or a newer attempt took over this run
 ├── LoginError                        12   login or sudo refused
-├── UnprovenError                     20   applied, but the result could not be verified
+├── UnverifiedError                   20   applied, but the result could not be verified
 ├── UsageError                        64   invalid options or inventory, or a missing file
 └── InterruptedRunError    129, 130, 143   a signal interrupted the command
 """
@@ -27,24 +27,24 @@ class Exactly:
 
 
 Change = str | bool | Sequence[str] | Exactly | None
-"""A text sets an option, True sets a flag, and a list adds to the typed values. None, False or "" removes it."""
+"""A string sets an option, True sets a flag, and a list adds to the typed values. None, False or "" removes it."""
 
 
 @dataclass(frozen=True, slots=True)
 class NextStep:
-    """A suggestion: a command, and a change to the operator's choices. `cli/choices.py` makes a shell line of it.
+    """A suggestion: a command, and a change to the operator's choices. `cli/choices.py` renders it as a shell line.
 
     Attributes:
-        kind: Which of the choices it keeps. See the `suggest_` functions.
+        kind: Which of the typed options carry over. See the `suggest_` functions.
         options: The changes, by the option's long name: `take_over` for `--take-over`, `from_` for `--from`.
-        commands: For `ssh`: what to run on the host, already quoted. Each command makes a call of its own.
+        commands: For `ssh`: what to run on the host, already quoted. Each command gets its own `ssh` call.
     """
 
     kind: Literal["program", "ours", "variant", "again"]
     command: str = ""
     arguments: tuple[str, ...] = ()
     options: Mapping[str, Change] = field(default_factory=dict, hash=False)
-    replaced_value: tuple[str, str] = ("", "")  # a retry has the second value wherever the first was typed
+    replaced_value: tuple[str, str] = ("", "")  # a retry replaces the first value with the second
     commands: tuple[str, ...] = ()
 
     def with_options(self, **options: Change) -> NextStep:
@@ -58,7 +58,7 @@ Render = Callable[[NextStep], str]
 
 
 def render_nothing(step: NextStep) -> str:
-    """Return no line. This serves where no operator has typed a command: in a stored report or on a Dask worker."""
+    """Return an empty line, for contexts without a typed command: a stored report or a Dask worker."""
     return ""
 
 
@@ -68,12 +68,12 @@ def suggest_external(name: str, *words: str) -> NextStep:
 
 
 def suggest_command(command: str, /, *arguments: str, **options: Change) -> NextStep:
-    """Suggest a command, such as `backup status`, in the same situation: inventory, keys, timeout and lost hosts."""
+    """Suggest a command, such as `backup status`, with the same inventory, keys, timeout and excluded hosts."""
     return NextStep("ours", command, arguments, options)
 
 
 def suggest_variant(command: str, /, *arguments: str, **options: Change) -> NextStep:
-    """Suggest a command with every typed option that it has, except confirmations and those that shape the output."""
+    """Suggest a command with every typed option that it accepts, except confirmations and output options."""
     return NextStep("variant", command, arguments, options)
 
 

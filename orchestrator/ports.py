@@ -51,12 +51,12 @@ class BackupStore(Protocol):
 
     @property
     def is_write_only(self) -> bool:
-        """Whether the store has forbidden reading an upload back, which therefore is not verified."""
+        """Whether the store denied reading an upload back, so that the upload could not be verified."""
         ...
 
     @property
     def keeps_versions(self) -> bool:
-        """Whether an upload has shown that the store only hides a removed file."""
+        """Whether an upload has shown that the store is versioned, and so keeps deleted files."""
         ...
 
     async def store(self, name: str, part: Path, metadata: BackupMetadata, progress: Progress) -> str:
@@ -101,7 +101,7 @@ class StoredSnapshot(Protocol):
     """A snapshot file, wherever it is stored. Every method raises OrchestratorError if the file cannot be read."""
 
     async def size_bytes(self) -> int:
-        """Return the size of the file."""
+        """Return the size of the file as it is stored."""
 
     def chunks(self) -> AsyncIterator[bytes]: ...
 
@@ -126,9 +126,9 @@ class Remote(Protocol):
         """Whether a new login has failed while other hosts responded. It is kept current while a call is running."""
 
     async def query(self, command: Command) -> Output:
-        """Run a command that changes nothing on the host. It may be repeated after a broken connection.
+        """Run a read-only command on the host. It may be repeated after a broken connection.
 
-        Its time limit excludes sudo, and the time in which it waits for the laptop's link.
+        Its timeout excludes the time spent in sudo, and in waiting for the laptop's network connection.
         """
         ...
 
@@ -185,7 +185,7 @@ class Connections:
 
     Attributes:
         failures: The error of each host whose login failed, by host name.
-        silent: The hosts among the failures that have shown no sign of life, and are still being tried.
+        silent: The failed hosts that have not responded at all, and are still being retried.
     """
 
     remotes: dict[str, Remote] = field(default_factory=dict)
@@ -205,7 +205,7 @@ class Connections:
         return host in self.remotes or (host in self.failures and host not in self.silent)
 
     def give_up(self, host: str, failure: Output) -> None:
-        """Answer every query to the host with this failure, until a new login succeeds."""
+        """Return this failure for every query to the host, until a new login succeeds."""
         self.remotes.pop(host, None)
         self.silent.discard(host)
         self.failures[host] = failure
@@ -221,10 +221,10 @@ class Connections:
 
 
 class Workers(Protocol):
-    """Gives a run the workers that it is not connected to. Those that answer appear among its remotes."""
+    """Connects a run to workers on demand. Those that respond are added to the run's remotes."""
 
     async def connect(self, host: str, *, again: bool) -> None:
-        """Log in to the host, unless that has been tried. With ``again``, repeat one that got no answer."""
+        """Log in to the host, unless that has been tried. With ``again``, retry if it was unreachable."""
 
     async def examine(self, hosts: Collection[str]) -> Plan | None:
         """Log in again if necessary. Return a plan with new steps for these workers, or None if the old ones fit."""
@@ -238,7 +238,7 @@ class TransferJob:
         sha256: The hash that every copy must have.
         attempt: The attempt on whose behalf the file is copied.
         paths: The file's path on each host: the destination on a receiver, or the existing file on a sender.
-        is_urgent: Whether nothing serves, so that the copy need not give way to crashing services.
+        is_urgent: Whether the cluster is down, so that the copy need not yield to crashing services.
     """
 
     source: PushSource

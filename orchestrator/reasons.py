@@ -1,4 +1,4 @@
-"""Say why something failed in the operator's words. The text of Python's own exceptions is written for programmers."""
+"""Describe failures for the operator. The text of Python's own exceptions is written for programmers."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ def json_fault(error: ValueError) -> str:
 
 
 def model_fault(error: ValidationError) -> str:
-    """Name the first key whose value does not fit a model."""
+    """Describe the first key whose value fails a model's validation."""
     first = error.errors(include_url=False)[0]
     key = ".".join(str(part) for part in first["loc"])[:100] or "the document"
     return f"{key}: {'missing' if first['type'] == 'missing' else 'invalid value'}"

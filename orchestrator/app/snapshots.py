@@ -1,4 +1,4 @@
-"""The one way from what the operator has typed to a snapshot that a command can read."""
+"""Turn the operator's snapshot argument into a readable snapshot. Every command uses this module for that."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class SnapshotRequest:
-    """The snapshot that the operator means. ``typed`` is the argument that ``location`` was parsed from."""
+    """The snapshot that the operator requested. ``typed`` is the argument that ``location`` was parsed from."""
 
     location: Location | NewestInDirectory | LatestScheduled
     identity: Path | None = None
@@ -70,7 +70,7 @@ def parse_at(text: str, namespaces: Sequence[str]) -> Point:
 
 
 async def load_snapshot(request: SnapshotRequest, session: Session, keys: KeySource | None = None) -> ReadableSnapshot:
-    """Locate, fetch, decrypt, decompress and roll forward. The result lasts as long as the session.
+    """Locate, fetch, decrypt, decompress and roll forward a snapshot. It is valid until the session ends.
 
     The stored file is verified against its checksum file, and the base of a replay in full. The caller verifies the
     pages while it reads them, because that takes one pass, and because `snapshot get` must read a damaged file.

@@ -9,11 +9,12 @@ import typer
 from orchestrator.cli import options
 from orchestrator.cli.complete import one_of
 from orchestrator.cli.groups import CommandGroup
+from orchestrator.cli.option_groups import GroupedOptionsCommand
 from orchestrator.cli.schedule import schedule, status
 from orchestrator.errors import UsageError, suggest_external
 
 commands = typer.Typer(name="backup", cls=CommandGroup)
-commands.command("schedule")(schedule)
+commands.command("schedule", cls=GroupedOptionsCommand)(schedule)
 commands.command("status")(status)
 
 
@@ -32,10 +33,11 @@ def backup(
         int | None, typer.Option(metavar="N", min=1, help="Number of backups of this cluster to keep.")
     ] = None,
     keep_days: Annotated[
-        str | None, typer.Option(metavar="DAYS", help="Delete backups older than this: 14, 2w.")
+        str | None, typer.Option(metavar="DAYS", help="Delete backups older than this, such as 14 or 2w.")
     ] = None,
     compress: Annotated[
-        str, typer.Option(metavar=options.NAME, help="Compress: zstd or gzip.", autocompletion=one_of("zstd", "gzip"))
+        str,
+        typer.Option(metavar=options.NAME, help="Compress with zstd or gzip.", autocompletion=one_of("zstd", "gzip")),
     ] = "",
     encrypt_to: options.EncryptTo = None,
     with_secrets: Annotated[
@@ -63,10 +65,10 @@ def backup(
 
     help_step = suggest_external("orchestrator", "backup", "--help")
     if to is None:
-        raise UsageError("name the backup's destination with --to", help_step)
+        raise UsageError("specify the backup's destination with --to", help_step)
     if with_secrets and not encrypt_to:
         raise UsageError(
-            "--with-secrets stores every key of the cluster: name a public key with --encrypt-to", help_step
+            "--with-secrets stores every key of the cluster: specify a public key with --encrypt-to", help_step
         )
     packing = make_codec_options(compress, encrypt_to or ())
     days = None if keep_days is None else retention_days(keep_days)
@@ -85,7 +87,7 @@ def list_backups(
 ) -> None:
     """List the backups in a directory, newest first.
 
-    Shows each backup's cluster and revision, which checks it has passed, and how far archived WAL continues it.
+    Shows each backup's cluster and revision, which checks it has passed, and how far the archived WAL extends past it.
 
     Example: orchestrator backup list ~/backups
     """

@@ -1,6 +1,6 @@
-"""What the operator has chosen, as one value, and the shell line that a suggestion makes of it.
+"""The command line that the operator typed, as one value, and the suggested commands that are derived from it.
 
-Click has parsed the choices, and Click's commands say which options they have.
+Click does the parsing, and its command objects define which options each command accepts.
 """
 
 from __future__ import annotations
@@ -20,12 +20,12 @@ Value = tuple[str, ...] | int
 
 _ACCESS = {"inventory", "kubeconfig", "host_timeout", "identity", "encryption_config", "etcd"}
 _CLUSTER_OPTIONS = _ACCESS | {"without", "gone", "at", "wal"}
-"""The choices that hold for every command that has the option."""
+"""The options that carry over to every suggested command that accepts them."""
 _DISPLAY = {"json", "quiet", "verbose"}
 _CONFIRMATIONS = {"confirm", "destroyed", "volumes_done"}
 _PREVIEW = {"dry_run", "diff", "steps", "summary", "detailed_exitcode", "out", "runbook"}
 _THIS_TIME_ONLY = _DISPLAY | _CONFIRMATIONS | _PREVIEW
-"""The choices that only a retry keeps."""
+"""The options that carry over only to a retry."""
 _EXCLUSIVE = ({"at", "undo"},)
 _PIPE = re.compile(r"/(dev|proc/self)/fd/\d+|/.*/-")
 """The address of a snapshot that came through a pipe, which no later command can read."""
@@ -105,7 +105,7 @@ def render(step: NextStep, typed: Choices, inventory: str = "") -> str:
 
 
 def render_remedy(error: OrchestratorError, typed: Choices, inventory: str = "") -> str:
-    """Return the shell line that an error suggests, if any. A lasting error never suggests the typed command."""
+    """Return the shell line that an error suggests, if any. A persistent error never suggests a plain retry."""
     step = error.next_step
     if step is None:
         return ""
@@ -152,7 +152,7 @@ def _follow_up(step: NextStep, typed: Choices, inventory: str) -> Choices | None
 
 
 def _changed(choices: Choices, changes: Mapping[str, Change]) -> Choices:
-    """Apply the changes for which the command has an option. They come last, where the operator sees them."""
+    """Apply the changes to the options that the command accepts. They come last, where the operator sees them."""
     accepted = options_of(choices.command)
     options = dict(choices.options)
     for name, change in changes.items():
@@ -176,7 +176,7 @@ def _texts(value: Value) -> tuple[str, ...]:
 
 
 def _repeats(suggested: Choices, typed: Choices) -> bool:
-    """Return whether the suggestion does no more than the typed command, however it prints."""
+    """Return whether the suggestion does no more than the typed command, ignoring output options."""
     confirms = suggested.options.get("confirm") not in (None, typed.options.get("confirm"))
     return not confirms and _essentials(suggested) == _essentials(typed)
 

@@ -114,7 +114,7 @@ def show(
     """Print a result, and then fail with its error, if it has one. A `Summary` needs no ``print_text``."""
     printer: Callable[[Any, Any], None] = print_text or print_summary
     if isinstance(result, Suggesting):
-        result = replace(result, render=session.render)
+        result = replace(result, render=session.render, is_verbose=bool(session.verbose))
     try:
         if as_json:
             _print_result_json(result, session.suggested_inventory)

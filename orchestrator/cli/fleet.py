@@ -39,7 +39,7 @@ def fleet(
     ] = "",
     jobs: Annotated[int | None, typer.Option("--jobs", metavar="N", min=1, help="Clusters to process at once.")] = None,
     time_limit: Annotated[
-        str | None, typer.Option("--time-limit", metavar="PERIOD", help="Time limit per cluster; default: 1h.")
+        str | None, typer.Option("--time-limit", metavar="PERIOD", help="Timeout per cluster; default: 1h.")
     ] = None,
     etcd: Annotated[
         Path | None, typer.Option("--etcd", metavar="DIR", help="Directory with etcd and etcdutl, for rehearse.")
@@ -95,7 +95,7 @@ def fleet(
 
 
 def single_cluster_options() -> dict[str, str]:
-    """Map each option that a cluster's result may advise, but that `fleet` lacks, to a command that takes it."""
+    """Map each option that a cluster's result may suggest, but that `fleet` lacks, to a command that takes it."""
     from orchestrator.cli.choices import options_of
 
     command_by_option: dict[str, str] = {}

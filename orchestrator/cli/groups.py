@@ -37,24 +37,24 @@ SUMMARIES = {
     "Restore": {
         "restore": "Restore every master from one snapshot.",
         "apply": "Run a saved plan, unless it is stale or already used.",
-        "status": "Show the open run and what to do next, or the recent runs.",
+        "status": "Show the unfinished run and what to do next, or recent runs.",
         "resume": "Continue an interrupted run.",
         "restart-workers": "Restart the workers in batches.",
     },
     "Undo and clean up": {
         "abort": "Undo a restore before its point of no return.",
         "rollback": "Undo a restore after its point of no return.",
-        "finish": "Delete the data and files that a run has set aside.",
-        "unlock": "Release the masters from a run that has stopped nothing.",
+        "finish": "Delete the old data and files that a run has kept.",
+        "unlock": "Remove the lock of a run that has not stopped any service.",
     },
     "Repair without a snapshot": {
         "join": "Add one master's etcd to the running cluster.",
         "reinit": "Replace one failed etcd member.",
-        "salvage": "Make a snapshot from a master's data, without a quorum.",
+        "salvage": "Create a snapshot from a master's data, without a quorum.",
         "put-back": "Restore the masters' certificates and keys from an archive.",
     },
     "Recover objects": {
-        "changes": "Show what was done to the cluster, from etcd's WAL.",
+        "changes": "Show the cluster's change history, from etcd's WAL.",
         "recover": "Recover deleted objects, or undo an action.",
     },
     "Backups and snapshots": {
@@ -96,7 +96,7 @@ _MAX_SUMMARY_LENGTH = 200
 
 
 def _skip_conversion(parameters: Sequence[Any]) -> None:
-    """Leave the values as they are typed. To convert them, Typer imports pydantic, which doubles a Tab's delay."""
+    """Skip the conversion of values, for which Typer imports pydantic. That import doubles the time of a completion."""
     for parameter in parameters:
         parameter.process_value = lambda _context, value: value
 
@@ -133,7 +133,6 @@ class CommandGroup(TyperGroup):
         return found_name, command, rest
 
     def format_commands(self, ctx: Any, formatter: Any) -> None:
-        """List the commands with their full summaries."""
         with formatter.section("Commands"):
             formatter.write_dl(
                 [(name, sub.get_short_help_str(_MAX_SUMMARY_LENGTH)) for name, sub in self.commands.items()]
@@ -178,7 +177,7 @@ class LazyGroup(CommandGroup):
                 formatter.write_dl([(name.ljust(width), summary) for name, summary in summaries.items()])
 
     def shell_complete(self, ctx: Any, incomplete: str) -> Any:
-        """Complete a command's name from placeholders, which make the real commands unnecessary."""
+        """Complete a command's name from placeholders, to avoid importing the real commands."""
         summaries = {name: summary for group in SUMMARIES.values() for name, summary in group.items()}
         self.commands = {name: TyperCommand(name, help=summary) for name, summary in summaries.items()}
         return super().shell_complete(ctx, incomplete)

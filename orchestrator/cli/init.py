@@ -52,7 +52,7 @@ def init(
 ) -> None:
     """Discover a cluster from one master and write its inventory.
 
-    Changes nothing on any host.
+    Does not change any host.
 
     Example: orchestrator init ops@10.0.0.11
     """

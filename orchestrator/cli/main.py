@@ -23,14 +23,14 @@ from orchestrator.errors import InterruptedRunError, OrchestratorError, UsageErr
 app = typer.Typer(
     name="orchestrator",
     help="Restore etcd on every master of a Kubernetes cluster from one snapshot.\n\n"
-    "Start with `orchestrator init ops@10.0.0.11`, then `orchestrator check`. They change nothing on any host.",
+    "Start with `orchestrator init ops@10.0.0.11`, then `orchestrator check`. They do not change any host.",
     no_args_is_help=True,
     pretty_exceptions_enable=False,
     rich_markup_mode=None,  # rich's help formatter takes twice as long to import as all other modules together
     context_settings={"max_content_width": 120, "help_option_names": ["-h", "--help"]},
     add_completion=True,
     # Typer would suggest any command after a typo. `LazyGroup` inherits its own suggestions from `CommandGroup`,
-    # which offers only commands that change nothing.
+    # which offers only read-only commands.
     suggest_commands=False,
     cls=LazyGroup,
 )

@@ -69,7 +69,7 @@ def get(
         ),
     ] = "yaml",
     for_apply: Annotated[
-        bool, typer.Option("--for-apply", help="Omit what the cluster adds or recreates itself.")
+        bool, typer.Option("--for-apply", help="Omit the fields and objects that the cluster generates.")
     ] = False,
     show_secrets: Annotated[bool, typer.Option("--show-secrets", help="Show the values of Secrets.")] = False,
     encryption_config: options.EncryptionConfig = None,
@@ -98,14 +98,14 @@ def get(
 def _source(file: str, identity: Path | None, at: str, wal: list[Path] | None, namespace: str) -> SnapshotRequest:
     from orchestrator.app.snapshots import SnapshotRequest
 
-    # A copied database is accepted as the base, just as it is without `--at`: these commands write nothing.
+    # A copied database is accepted as the base, just as it is without `--at`: these commands are read-only.
     return SnapshotRequest.parse(file, identity, at, wal, namespaces=[namespace], overrides=["unhashed"])
 
 
 def _join_kind_and_name(kind: str, name: str) -> str:
     """Turn kubectl's `KIND NAME` into `KIND/NAME`. Raises UsageError."""
     if name and "/" in kind:
-        raise UsageError(f"{kind} already names an object: remove {name}, or use only the kind")
+        raise UsageError(f"{kind} already includes a name: remove {name}, or use only the kind")
     return f"{kind}/{name}" if name else kind
 
 

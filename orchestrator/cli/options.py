@@ -25,7 +25,7 @@ def _validate_overrides(names: list[str] | None) -> list[str] | None:
     """Reject a name that does not belong to an overridable check."""
     for name in names or ():
         if name not in OVERRIDABLE:
-            raise typer.BadParameter(f"no check {name!r} can be overridden; known: {', '.join(OVERRIDABLE)}")
+            raise typer.BadParameter(f"{name!r} is not a check that can be overridden; known: {', '.join(OVERRIDABLE)}")
     return names
 
 
@@ -54,17 +54,17 @@ def _parsed_by(parse: Callable[[str], object]) -> Callable[[str], str]:
 
 
 def optional_snapshot(option: str | None, argument: str | None) -> str | None:
-    """Return the snapshot that `--snapshot` or the positional argument names, or None if neither is given.
+    """Return the snapshot from `--snapshot` or the positional argument, or None if neither is given.
 
     Raises UsageError if the two differ.
     """
     if option and argument and option != argument:
-        raise UsageError(f"two snapshots are named: {argument} and --snapshot {option}")
+        raise UsageError(f"two snapshots were given: {argument} and --snapshot {option}")
     return option or argument
 
 
 def required_snapshot(command: str, option: str | None, argument: str | None) -> str:
-    """Return the snapshot that `--snapshot` or the positional argument names.
+    """Return the snapshot from `--snapshot` or the positional argument.
 
     Raises UsageError if both are missing, or if they differ.
     """
@@ -83,7 +83,7 @@ Inventory = Annotated[
         show_envvar=False,
         show_default=False,
         default_factory=lambda: Path(DEFAULT_INVENTORY),
-        help=f"Inventory of the cluster; default: {DEFAULT_INVENTORY}.",
+        help=f"File that lists the cluster's hosts, written by `init`; default: {DEFAULT_INVENTORY}.",
     ),
 ]
 InventoryOverride = Annotated[
@@ -97,40 +97,47 @@ OptionalInventory = Annotated[
         metavar=FILE,
         envvar=complete.INVENTORY_VARIABLE,
         show_envvar=False,
-        help="Inventory, for a file or the WAL on a master.",
+        help="Inventory; needed to read a file or the WAL on a master.",
     ),
 ]
 SnapshotFile = Annotated[str, typer.Argument(metavar=FILE, help="FILE, sftp://..., s3://... or, with -i, MASTER:PATH.")]
 SnapshotOption = Annotated[
-    str | None, typer.Option("--snapshot", metavar=LOCATION, help="FILE, DIR/, HOST:PATH, URL or latest.")
+    str | None,
+    typer.Option(
+        "--snapshot",
+        metavar=LOCATION,
+        help="etcd snapshot: FILE, HOST:PATH, an sftp:// or s3:// URL, DIR/ (its newest backup), "
+        "or `latest` (the newest scheduled backup).",
+    ),
 ]
-SnapshotArgument = Annotated[str | None, typer.Argument(metavar=f"[{LOCATION}]", help="The same as --snapshot.")]
+SnapshotArgument = Annotated[str | None, typer.Argument(metavar=LOCATION, help="The same as --snapshot.")]
 OptionalSnapshot = Annotated[
     str | None, typer.Option("--snapshot", metavar=LOCATION, help="Snapshot FILE, MASTER:PATH, DIR/ or latest.")
 ]
 Identity = Annotated[
     Path | None,
-    typer.Option("--identity", metavar=FILE, help="Secret key that decrypts the file."),
+    typer.Option("--identity", metavar=FILE, help="Private key (age or SSH) for an encrypted backup."),
 ]
 EncryptTo = Annotated[list[str] | None, typer.Option(metavar="KEY", help="Encrypt for this public key (age or SSH).")]
 Strategy = Annotated[
     str,
     typer.Option(
         metavar=NAME,
-        help="Strategy: aided (default for kublr) or manual.",
+        help="How to restore: `manual` runs etcdutl for you; `aided` uses Kublr's agent (the default on Kublr).",
         callback=choice_validator("aided", "manual"),
         autocompletion=complete.one_of("aided", "manual"),
     ),
 ]
 Etcdutl = Annotated[
-    Path | None, typer.Option("--etcdutl", metavar=FILE, help="etcdutl binary to send to the masters (manual).")
+    Path | None,
+    typer.Option("--etcdutl", metavar=FILE, help="etcdutl binary to upload to the masters, for the manual strategy."),
 ]
 Override = Annotated[
     list[str] | None,
     typer.Option(
         "--override",
         metavar=NAME,
-        help="Proceed although the named check fails.",
+        help="Continue even if this preflight check fails. The error shows the check's name.",
         callback=_validate_overrides,
         autocompletion=complete.override_names,
     ),
@@ -147,68 +154,81 @@ Unhashed = Annotated[
 ]
 EncryptionConfig = Annotated[
     str | None,
-    typer.Option("--encryption-config", metavar="FILE", help="The masters' encryption configuration."),
+    typer.Option("--encryption-config", metavar="FILE", help="The API server's EncryptionConfiguration."),
 ]
 HostTimeout = Annotated[
     str,
     typer.Option(
-        metavar="PERIOD", callback=_parsed_by(parse_host_timeout), help="Wait this long for a slow host; default: 60s."
+        metavar="PERIOD", callback=_parsed_by(parse_host_timeout), help="Timeout for queries to a host; default: 60s."
     ),
 ]
 SalvageFrom = Annotated[
-    str | None, typer.Option("--from", metavar="HOST[:DIR]", help="Salvage only this master's data, or its DIR.")
+    str | None, typer.Option("--from", metavar="HOST[:DIR]", help="Salvage only from this master, or from DIR on it.")
 ]
 TakeOver = Annotated[
     str,
-    typer.Option(metavar="RUN", help="Replace this open run if it cannot finish.", autocompletion=complete.run_ids),
+    typer.Option(
+        metavar="RUN",
+        help="Replace an earlier run that cannot finish. `status` shows its id.",
+        autocompletion=complete.run_ids,
+    ),
 ]
 Json = Annotated[bool, typer.Option("--json", help="Print JSON on standard output.")]
 Verbose = Annotated[
     int,
-    typer.Option("-v", "--verbose", count=True, show_default=False, help="Show steps and commands; -vv also scripts."),
+    typer.Option(
+        "-v",
+        "--verbose",
+        count=True,
+        show_default=False,
+        help="Show more detail, with the commands for each host; -vv adds the scripts.",
+    ),
 ]
 Steps = Annotated[bool, typer.Option("--steps", help="Show every step of the plan.")]
 RequireHealthy = Annotated[
     bool, typer.Option("--require-healthy", help="Fail the check unless the cluster is healthy.")
 ]
 RequireApplications = Annotated[
-    bool, typer.Option("--require-healthy", help="Exit 20 unless the applications run afterwards.")
+    bool, typer.Option("--require-healthy", help="Exit with 20 if the workloads are not ready afterwards.")
 ]
 Quiet = Annotated[bool, typer.Option("-q", "--quiet", help="Hide progress.")]
-Diff = Annotated[bool, typer.Option("--diff", help="List every object to be deleted, reverted, recreated.")]
+Diff = Annotated[bool, typer.Option("--diff", help="List every object that will be deleted, reverted or recreated.")]
 Confirm = Annotated[
     str | None,
     typer.Option(
         "--confirm",
         metavar="CLUSTER",
-        help="Confirm with the cluster's name, without a prompt.",
+        help="Skip the prompt by giving the cluster's name.",
         autocompletion=complete.cluster_name,
     ),
 ]
 DryRun = Annotated[bool, typer.Option("-n", "--dry-run", help="Show the plan and exit.")]
 Run = Annotated[
     str | None,
-    typer.Argument(help="Run id; default: the run that holds the masters.", autocompletion=complete.run_ids),
+    typer.Argument(help="Run id; default: the run that has locked the masters.", autocompletion=complete.run_ids),
 ]
 LimitRate = Annotated[
     str,
     typer.Option(
         "--limit-rate",
         metavar="RATE",
-        help="Maximum send rate: 800K, 2.5M or 1G bytes a second.",
+        help="Limit the upload rate, in bytes per second: 800K, 2.5M or 1G.",
         callback=_parsed_by(parse_rate),
     ),
 ]
 VolumesDone = Annotated[
     bool,
-    typer.Option("--volumes-done", help="Confirm that the persistent volumes are in place."),
+    typer.Option(
+        "--volumes-done",
+        help="Confirm that the data on the PVs is restored; skips the pause that the inventory sets for that.",
+    ),
 ]
 Late = Annotated[
     list[str] | None,
     typer.Option(
         "--late",
         metavar="HOST",
-        help="Continue without this master for now.",
+        help="Skip this master for now; a later `resume` restores it.",
         autocompletion=complete.master_names,
     ),
 ]
@@ -217,20 +237,22 @@ Without = Annotated[
     typer.Option(
         "--without",
         metavar="HOST",
-        help="Leave out this permanently lost host.",
+        help="Exclude a permanently lost master or worker.",
         autocompletion=complete.master_names,
     ),
 ]
 Gone = Annotated[
     list[str] | None,
-    typer.Option("--gone", metavar="MEMBER", help="Leave out this lost member (not in the inventory)."),
+    typer.Option(
+        "--gone", metavar="MEMBER", help="Exclude a lost etcd member that is not in the inventory, by name or peer URL."
+    ),
 ]
 Destroyed = Annotated[
     list[str] | None,
     typer.Option(
         "--destroyed",
         metavar="HOST",
-        help="Confirm that the old disk of --without HOST is gone.",
+        help="Confirm, without a prompt, that this excluded master will never boot from its old disk.",
         autocompletion=complete.master_names,
     ),
 ]
@@ -241,16 +263,22 @@ At = Annotated[
     typer.Option(
         "--at",
         metavar="POINT",
-        help="A revision, a time, end or before:KIND/NAME.",
+        help="Replay etcd's WAL (its log of writes) up to a revision, a time, `end`, "
+        "or just before an object's deletion (before:KIND/NAME).",
         autocompletion=complete.one_of("end", "before:namespace/"),
     ),
 ]
 Wal = Annotated[
-    list[Path] | None, typer.Option("--wal", metavar="DIR", help="Read etcd's WAL here, not on the masters.")
+    list[Path] | None,
+    typer.Option("--wal", metavar="DIR", help="Read the WAL from this local directory instead of the masters."),
 ]
 
 
 Etcd = Annotated[
     Path | None,
-    typer.Option("--etcd", metavar="FILE", help="etcd binary to use instead of the masters' own."),
+    typer.Option(
+        "--etcd",
+        metavar="FILE",
+        help="etcd binary for verifying a WAL replay or syncing a new member; default: the masters' own.",
+    ),
 ]

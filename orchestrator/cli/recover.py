@@ -11,6 +11,7 @@ import typer
 
 from orchestrator.cli import options
 from orchestrator.cli.complete import one_of
+from orchestrator.cli.option_groups import GroupedOptionsCommand
 from orchestrator.core.option_values import DEFAULT_INVENTORY, OVERRIDABLE
 from orchestrator.core.times import parse_time
 from orchestrator.errors import UsageError, suggest_retry
@@ -23,7 +24,7 @@ def _validate_overrides(names: list[str] | None) -> list[str] | None:
     """Reject unknown check names. The checks of `restore` are accepted too, so one list can serve both commands."""
     for name in names or ():
         if name not in (*_OVERRIDES, *OVERRIDABLE):
-            raise typer.BadParameter(f"no check {name!r} can be overridden; known: {', '.join(_OVERRIDES)}")
+            raise typer.BadParameter(f"{name!r} is not a check that can be overridden; known: {', '.join(_OVERRIDES)}")
     return names
 
 
@@ -32,7 +33,7 @@ Override = Annotated[
     typer.Option(
         "--override",
         metavar="NAME",
-        help="Proceed although the named check fails.",
+        help="Continue even if this preflight check fails. The error shows the check's name.",
         callback=_validate_overrides,
         autocompletion=one_of(*_OVERRIDES),
     ),
@@ -49,7 +50,7 @@ ExportFormat = Annotated[
 ]
 
 
-@commands.command()
+@commands.command(cls=GroupedOptionsCommand)
 def changes(
     what: Annotated[
         str, typer.Argument(metavar="WHAT", help="KIND or KIND/NAME; default: all but leases and events.")
@@ -59,15 +60,16 @@ def changes(
     ] = "",
     deleted: Annotated[bool, typer.Option("--deleted", help="Only deletions.")] = False,
     since: Annotated[
-        str, typer.Option("--since", metavar="TIME", help="Start at a time, or a period ago: 14:02, 2h.")
+        str, typer.Option("--since", metavar="TIME", help="Only changes since a time (14:02), or within a period (2h).")
     ] = "",
-    every_write: Annotated[bool, typer.Option("--all", help="List every write, also those of controllers.")] = False,
+    every_write: Annotated[bool, typer.Option("--all", help="List every write, including controllers'.")] = False,
     diff: Annotated[bool, typer.Option("--diff", help="Show each change as a diff of the object's YAML.")] = False,
     show_secrets: Annotated[bool, typer.Option("--show-secrets", help="Show the values of Secrets.")] = False,
     inventory: options.OptionalInventory = None,
     wal: options.Wal = None,
     snapshot: Annotated[
-        str | None, typer.Option("--snapshot", metavar="LOCATION", help="Backup with values from before the WAL.")
+        str | None,
+        typer.Option("--snapshot", metavar="LOCATION", help="Backup that supplies values older than the WAL."),
     ] = None,
     encryption_config: options.EncryptionConfig = None,
     identity: options.Identity = None,
@@ -75,7 +77,7 @@ def changes(
     as_json: options.Json = False,
     quiet: options.Quiet = False,
 ) -> None:
-    """Show what was done to the cluster, from etcd's WAL.
+    """Show the cluster's change history, from etcd's WAL.
 
     Groups the writes into actions, each with its author and the command that undoes it. For recent changes, it may
     take a temporary snapshot on a master to read the earlier values.
@@ -101,7 +103,7 @@ def changes(
     show(run_command(find_changes, request, session), session, as_json, print_changes)
 
 
-@commands.command()
+@commands.command(cls=GroupedOptionsCommand)
 def recover(
     inventory: options.Inventory,
     what: Annotated[
@@ -121,9 +123,11 @@ def recover(
         str,
         typer.Option("-l", "--selector", metavar="LABELS", help="Only objects with these labels: app=web,tier!=db."),
     ] = "",
-    replaces: Annotated[bool, typer.Option("--replace", help="Replace objects that differ, even newer ones.")] = False,
+    replaces: Annotated[
+        bool, typer.Option("--replace", help="Overwrite live objects that differ, even newer ones.")
+    ] = False,
     keeps_immutable: Annotated[
-        bool, typer.Option("--keep-immutable", help="With --replace or --undo: restore the fields that can change.")
+        bool, typer.Option("--keep-immutable", help="With --replace or --undo: revert only the mutable fields.")
     ] = False,
     empty_volumes: Annotated[
         bool, typer.Option("--empty-volumes", help="Give a PVC an empty volume if its PV is gone.")
@@ -164,7 +168,7 @@ def recover(
     namespaces = tuple(dict.fromkeys(name for names in namespace or () for name in names.split(",") if name))
     targets = _join_kind_and_names([word for word in what or () if word])
     if not (targets or namespaces or labels or undo):
-        raise UsageError("name an object, a kind, a namespace with -n, labels with -l, or an action with --undo")
+        raise UsageError("specify an object, a kind, a namespace with -n, labels with -l, or an action with --undo")
     if undo and (at or out):
         raise UsageError("--undo cannot be combined with --at or -o")
     if keeps_immutable and not (replaces or undo):
@@ -184,7 +188,7 @@ def recover(
         targets, namespaces, labels, replaces, empty_volumes, keeps_immutable, tuple(override or ())
     )
     request = RecoverRequest(source, selection, kubeconfig, encryption_config, confirm, dry_run, show_secrets)
-    if kubeconfig:  # the kubeconfig names the cluster to confirm, and the default inventory need not exist
+    if kubeconfig:  # the kubeconfig supplies the cluster name to confirm, and the default inventory need not exist
         path = inventory if inventory.exists() or str(inventory) != DEFAULT_INVENTORY else None
         session = Session.for_files(path, host_timeout=host_timeout, quiet=quiet)
     else:

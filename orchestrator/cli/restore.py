@@ -8,18 +8,42 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from orchestrator.cli import options
+from orchestrator.cli.option_groups import GroupedOptionsCommand
 from orchestrator.errors import UsageError
 
 if TYPE_CHECKING:
     from orchestrator.app.restore.request import PlanRequest
 
 commands = typer.Typer()
-Salvage = Annotated[bool, typer.Option("--salvage", help="Use the newest data that is left on the masters.")]
-Protect = Annotated[
-    bool, typer.Option("--protect", help="Keep PVs, newer Nodes and database primaries; do not rerun Jobs.")
+Salvage = Annotated[
+    bool,
+    typer.Option(
+        "--salvage", help="Restore from the newest etcd data that survives on the masters; no snapshot is needed."
+    ),
 ]
-WithSecrets = Annotated[bool, typer.Option("--with-secrets", help="Also rebuild masters that have lost their files.")]
-WithSettings = Annotated[bool, typer.Option("--with-settings", help="Also put back the manifests, to undo an upgrade.")]
+Protect = Annotated[
+    bool,
+    typer.Option(
+        "--protect",
+        help="Retain PVs that would be deleted, keep Nodes added since the snapshot, keep the current database "
+        "primaries, and do not rerun finished Jobs.",
+    ),
+]
+WithSecrets = Annotated[
+    bool,
+    typer.Option(
+        "--with-secrets",
+        help="Also rebuild masters that have lost their certificates, keys and manifests, "
+        "from the archive saved with the backup.",
+    ),
+]
+WithSettings = Annotated[
+    bool,
+    typer.Option(
+        "--with-settings",
+        help="Also revert the control plane's static pod manifests to the snapshot's, to undo an upgrade.",
+    ),
+]
 
 
 @commands.command()
@@ -33,7 +57,8 @@ def check(
     gone: options.Gone = None,
     take_over: options.TakeOver = "",
     compare_data: Annotated[
-        bool, typer.Option("--compare-data", help="Compare even large databases; pauses etcd's writes.")
+        bool,
+        typer.Option("--compare-data", help="Compare the members' data even if it is large; pauses etcd's writes."),
     ] = False,
     require_healthy: options.RequireHealthy = False,
     host_timeout: options.HostTimeout = "",
@@ -42,7 +67,7 @@ def check(
 ) -> None:
     """Report whether a restore is needed and what blocks it.
 
-    Changes nothing.
+    Does not change the cluster.
 
     Example: orchestrator check -i cluster.yml --snapshot backup.db
     """
@@ -63,7 +88,7 @@ def check(
         show(result, session, as_json, print_check)
 
 
-@commands.command()
+@commands.command(cls=GroupedOptionsCommand)
 def plan(
     inventory: options.Inventory,
     place: options.SnapshotArgument = None,
@@ -79,7 +104,7 @@ def plan(
     out: Annotated[Path | None, typer.Option("-o", "--out", metavar="FILE", help="Save the plan for `apply`.")] = None,
     runbook: Annotated[
         Path | None,
-        typer.Option("--runbook", metavar="FILE", help="Save the plan as commands to type by hand (Markdown)."),
+        typer.Option("--runbook", metavar="FILE", help="Save the plan as commands to run manually (Markdown)."),
     ] = None,
     strategy: options.Strategy = "",
     etcdutl: options.Etcdutl = None,
@@ -93,7 +118,7 @@ def plan(
         bool, typer.Option("--summary", help="Show the phases without their steps (the default).")
     ] = False,
     detailed_exitcode: Annotated[
-        bool, typer.Option("--detailed-exitcode", help="Exit 2 on success, as Terraform does for changes.")
+        bool, typer.Option("--detailed-exitcode", help="Exit with 2 on success, as Terraform does for changes.")
     ] = False,
     host_timeout: options.HostTimeout = "",
     as_json: options.Json = False,
@@ -145,7 +170,7 @@ def plan(
         raise typer.Exit(2)
 
 
-@commands.command()
+@commands.command(cls=GroupedOptionsCommand)
 def restore(
     inventory: options.Inventory,
     place: options.SnapshotArgument = None,
@@ -180,7 +205,8 @@ def restore(
 ) -> None:
     """Restore every master from one snapshot.
 
-    Shows the plan, asks you to confirm it, runs it and verifies the restored data.
+    Shows the plan and asks you to confirm it. Then stops the control plane, restores etcd on the masters (the hosts
+    that run etcd), verifies the data, and starts the control plane again. Changes since the snapshot are reverted.
 
     Example: orchestrator restore -i cluster.yml --snapshot backup.db
     """

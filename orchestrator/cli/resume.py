@@ -7,11 +7,12 @@ from typing import Annotated
 import typer
 
 from orchestrator.cli import complete, options
+from orchestrator.cli.option_groups import GroupedOptionsCommand
 
 commands = typer.Typer()
 
 
-@commands.command()
+@commands.command(cls=GroupedOptionsCommand)
 def resume(
     inventory: options.Inventory,
     run: options.Run = None,
@@ -113,7 +114,7 @@ def join(
     inventory: options.Inventory,
     gone: Annotated[
         list[str] | None,
-        typer.Option("--gone", metavar="MEMBER", help="The dead member that an empty machine replaces."),
+        typer.Option("--gone", metavar="MEMBER", help="Lost etcd member that the new machine replaces."),
     ] = None,
     dry_run: options.DryRun = False,
     etcd: options.Etcd = None,
@@ -127,8 +128,8 @@ def join(
 ) -> None:
     """Add one master's etcd to the running cluster.
 
-    Use it for a master that is new, was left out of a restore, or has failed. The other members need a quorum, and
-    they keep serving. On kubeadm, a new machine needs only the packages.
+    Use it for a master that is new, was excluded from a restore, or has failed. The other members need a quorum, and
+    they keep running. On kubeadm, a new machine needs only the packages.
 
     Example: orchestrator join master-2 -i cluster.yml
     """

@@ -28,10 +28,10 @@ def salvage(
     as_json: options.Json = False,
     quiet: options.Quiet = False,
 ) -> None:
-    """Make a snapshot from a master's data, without a quorum.
+    """Create a snapshot from a master's data, without a quorum.
 
-    Combines the databases, backups and WALs on the masters, takes the furthest state that can be verified, and says
-    what is lost. The data is only read.
+    Combines the databases, backups and WALs on the masters, takes the newest state that can be verified, and reports
+    what is lost. Does not change the masters' data.
 
     Example: orchestrator salvage -i cluster.yml --to salvaged.db
     """
@@ -52,7 +52,10 @@ def salvage(
 def put_back(
     inventory: options.Inventory,
     archive: Annotated[
-        str, typer.Option("--from", metavar=options.LOCATION, help="Secrets archive, or its backup or directory.")
+        str,
+        typer.Option(
+            "--from", metavar=options.LOCATION, help="Secrets archive, the backup that it belongs to, or its directory."
+        ),
     ],
     identity: options.Identity = None,
     dry_run: options.DryRun = False,

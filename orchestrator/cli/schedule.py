@@ -22,7 +22,8 @@ def schedule(
         int | None, typer.Option("--keep", metavar="N", min=1, help="Backups to keep on each master.")
     ] = 28,
     keep_days: Annotated[
-        str | None, typer.Option("--keep-days", metavar="DAYS", help="Delete backups older than this: 14, 2w.")
+        str | None,
+        typer.Option("--keep-days", metavar="DAYS", help="Delete backups older than this, such as 14 or 2w."),
     ] = None,
     folder: Annotated[
         str, typer.Option("--folder", metavar="PATH", help="Directory for the backups on the masters.")
@@ -34,7 +35,9 @@ def schedule(
     verify: Annotated[
         str, typer.Option("--verify", metavar="PERIOD", help="Test-restore the newest backup this often, e.g. 1w.")
     ] = "",
-    wal: Annotated[bool, typer.Option("--wal", help="Also archive the WAL, for points between backups.")] = False,
+    wal: Annotated[
+        bool, typer.Option("--wal", help="Also archive etcd's WAL, to restore to any time between backups.")
+    ] = False,
     upload: Annotated[
         str | None,
         typer.Option("--upload", metavar="COMMAND", help="Shell command that stores $FILE elsewhere as $NAME."),
@@ -43,7 +46,7 @@ def schedule(
         str, typer.Option("--on-failure", metavar="UNIT", help="systemd unit to start if a backup fails.")
     ] = "",
     remove: Annotated[
-        bool, typer.Option("--remove", help="Remove the schedule from all masters; backups stay.")
+        bool, typer.Option("--remove", help="Remove the schedule from all masters, but keep the backups.")
     ] = False,
     dry_run: options.DryRun = False,
     confirm: options.Confirm = None,
@@ -74,7 +77,7 @@ def schedule(
     if verify and encrypt_to:
         raise UsageError("--verify: masters cannot read encrypted backups; use `orchestrator fleet verify --identity`")
     if with_secrets and not encrypt_to:
-        raise UsageError("--with-secrets stores every key of the cluster: name a public key with --encrypt-to")
+        raise UsageError("--with-secrets stores every key of the cluster: specify a public key with --encrypt-to")
     period = timer_period(every)
     keys = read_public_keys(encrypt_to or ())
     verify_s = timer_period(verify, weekly=True) if verify else 0
@@ -96,10 +99,10 @@ def status(
     inventory: options.Inventory,
     nagios: Annotated[bool, typer.Option("--nagios", help="Print one line for Nagios; exit 0, 1, 2 or 3.")] = False,
     warn_after: Annotated[
-        str, typer.Option("--warn-after", metavar="PERIOD", help="Age for WARNING with --nagios.")
+        str, typer.Option("--warn-after", metavar="PERIOD", help="With --nagios: backup age for WARNING.")
     ] = "12h",
     critical_after: Annotated[
-        str, typer.Option("--critical-after", metavar="PERIOD", help="Age for CRITICAL with --nagios.")
+        str, typer.Option("--critical-after", metavar="PERIOD", help="With --nagios: backup age for CRITICAL.")
     ] = "1d",
     prometheus: Annotated[
         Path | None, typer.Option("--prometheus", metavar="FILE", help="Write metrics to a node_exporter textfile.")
@@ -110,7 +113,7 @@ def status(
 ) -> None:
     """Show the scheduled backups of every master.
 
-    Prints the last good backup with its age and size, the WAL archive's recoverable window, and any failures. Says
+    Prints the last good backup with its age and size, the WAL archive's recoverable window, and any failures. Shows
     whether the uploaded files could rebuild the masters.
 
     Example: orchestrator backup status -i cluster.yml --nagios --warn-after 12h

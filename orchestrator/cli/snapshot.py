@@ -13,7 +13,7 @@ from orchestrator.cli.groups import CommandGroup
 commands = typer.Typer(
     name="snapshot",
     cls=CommandGroup,
-    help="Verify, inspect or roll forward a snapshot. Changes no cluster.",
+    help="Verify, inspect or roll forward a snapshot. Does not change any cluster.",
     no_args_is_help=True,
 )
 DEFAULT_TOKEN = "etcd-cluster"  # noqa: S105 - etcd's default cluster token, not a secret
@@ -55,7 +55,7 @@ def inspect(
     ] = None,
     token: Annotated[str, typer.Option(metavar="TOKEN", help="Cluster token.")] = DEFAULT_TOKEN,
     bump_revision: Annotated[
-        int | None, typer.Option(metavar="N", min=1, help="Predict the HashKV after a bump of N.")
+        int | None, typer.Option(metavar="N", min=1, help="Predict the HashKV after a revision bump of N.")
     ] = None,
     as_json: options.Json = False,
     quiet: options.Quiet = False,
@@ -86,7 +86,9 @@ commands.add_typer(objects.commands)
 @commands.command("replay")
 def replay(
     base: Annotated[str, typer.Argument(metavar="BASE", help="The base snapshot, in any form that `restore` accepts.")],
-    at: Annotated[str, typer.Option("--at", metavar="POINT", help="Revision, time, end, before:KIND/NAME.")],
+    at: Annotated[
+        str, typer.Option("--at", metavar="POINT", help="Where to stop: a revision, a time, `end` or before:KIND/NAME.")
+    ],
     to: Annotated[Path, typer.Option("--to", metavar="FILE", help="File to create.")],
     inventory: options.OptionalInventory = None,
     wal: options.Wal = None,
@@ -99,7 +101,7 @@ def replay(
 ) -> None:
     """Roll a snapshot forward, as far as etcd's WAL reaches.
 
-    The result is exact, or the command refuses. If a real etcd is available here or on a master, it
+    Fails if it cannot produce an exact result. If a real etcd is available here or on a master, it
     replays the same log to confirm the result.
 
     Example: orchestrator snapshot replay backup.db --at 14:02 --to new.db

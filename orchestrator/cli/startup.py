@@ -1,4 +1,4 @@
-"""Keep the start of a command short."""
+"""Helpers that reduce the startup time."""
 
 from __future__ import annotations
 
@@ -12,11 +12,11 @@ def is_completing() -> bool:
 
 
 def pause_garbage_collection() -> None:
-    """Stop collecting while modules load. Searching all their new classes would take a fifth of the time."""
+    """Stop collecting while modules load. Scanning all their new classes would take a fifth of the time."""
     gc.disable()
 
 
 def resume_garbage_collection() -> None:
-    """Collect again, but never search the objects that exist by now."""
+    """Resume collecting, but never scan the objects that already exist."""
     gc.freeze()
     gc.enable()

@@ -24,9 +24,10 @@ def status(
     ] = 0,
     quiet: options.Quiet = False,
 ) -> None:
-    """Show the open run and what to do next, or the recent runs.
+    """Show the unfinished run and what to do next, or recent runs.
 
-    Reads the run's markers on the hosts, so it works from any laptop. Changes nothing.
+    A run is one execution of a plan, such as a restore. Its progress is read from the hosts, so this works from any
+    laptop. Does not change the cluster.
 
     Example: orchestrator status -i cluster.yml
     """

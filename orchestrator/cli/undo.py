@@ -14,18 +14,20 @@ if TYPE_CHECKING:
 
 commands = typer.Typer()
 
-OpenRun = Annotated[str | None, typer.Argument(help="Run id; default: the open run.", autocompletion=complete.run_ids)]
+OpenRun = Annotated[
+    str | None, typer.Argument(help="Run id; default: the unfinished run.", autocompletion=complete.run_ids)
+]
 RunToRollBack = Annotated[
     str | None,
     typer.Argument(
-        help="Run id; default: the open run, or else the newest put-back or restore not yet undone.",
+        help="Run id; default: the unfinished run, or else the newest put-back or restore not yet undone.",
         autocompletion=complete.run_ids,
     ),
 ]
 RunToFinish = Annotated[
     str | None,
     typer.Argument(
-        help="Run id; default: the open run, or else the newest that kept files.", autocompletion=complete.run_ids
+        help="Run id; default: the unfinished run, or else the newest that kept files.", autocompletion=complete.run_ids
     ),
 ]
 
@@ -86,7 +88,7 @@ def rollback(
     verbose: options.Verbose = 0,
     quiet: options.Quiet = False,
 ) -> None:
-    """Undo a restore after its point of no return. Puts back the data from before the restore.
+    """Undo a restore after its point of no return. Reverts etcd to its data from before the restore.
 
     Example: orchestrator rollback -i cluster.yml
     """
@@ -124,7 +126,7 @@ def finish(
     verbose: options.Verbose = 0,
     quiet: options.Quiet = False,
 ) -> None:
-    """Delete the data and files that a run has set aside. Afterwards, the run cannot be rolled back.
+    """Delete the old data and files that a run has kept. Afterwards, the run cannot be rolled back.
 
     Example: orchestrator finish -i cluster.yml
     """
@@ -161,7 +163,7 @@ def unlock(
     verbose: options.Verbose = 0,
     quiet: options.Quiet = False,
 ) -> None:
-    """Release the masters from a run that has stopped nothing. The run's heartbeat must be stale.
+    """Remove the lock of a run that has not stopped any service. The run's heartbeat must have expired.
 
     Example: orchestrator unlock -i cluster.yml
     """

@@ -56,7 +56,7 @@ OVERRIDABLE = (
 
 
 DEFAULT_INVENTORY = "orchestrator.yml"
-"""The inventory file that is used if neither `-i` nor the environment names one."""
+"""The inventory file that is used if neither `-i` nor the environment specifies one."""
 
 OUTPUT_FORMATS = ("yaml", "json", "raw")
-"""The forms in which `snapshot get` prints objects."""
+"""The formats in which `snapshot get` prints objects."""

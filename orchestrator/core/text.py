@@ -86,7 +86,7 @@ def one_per_line(heading: str, texts: Sequence[str]) -> str:
 
 
 def split_reason(host: str, reason: str) -> tuple[str, str]:
-    """Split a host's error into who failed and why. An error from SSH contains `HOST (ADDRESS): `."""
+    """Split a host's error into the host and the cause. An error from SSH contains `HOST (ADDRESS): `."""
     match = re.search(rf"(?:^|(?<=: ))({re.escape(host)}(?: \((?:port )?\S+\))?): ", reason)
     return (match[1], reason[: match.start()] + reason[match.end() :]) if match else (host, reason)
 
@@ -106,7 +106,7 @@ def group_reasons(reasons: Mapping[str, str]) -> list[str]:
 
 
 def join_lines(text: str) -> str:
-    """Join messages, one to a line, so that they stay apart on a single line."""
+    """Join the lines of a text into one line, with separators that keep the messages apart."""
     lines = [line.strip() for line in text.splitlines() if line.strip()]
     return " ".join([line if line[-1] in ".,:;" else f"{line};" for line in lines[:-1]] + lines[-1:])
 

@@ -1,6 +1,6 @@
 """The timeouts and polling intervals, in seconds, each with the reason for its value.
 
-A docstring that names an activity, such as "Stopping a systemd unit", describes the time limit for that activity.
+A docstring that names an activity, such as "Stopping a systemd unit", describes the timeout for that activity.
 """
 
 from contextlib import suppress
@@ -10,7 +10,7 @@ from orchestrator.errors import UsageError
 
 QUERY_S = 60.0
 """The timeout of a read-only query, which reads small files and connects to local ports. The slowest query runs curl
-four times, for up to 8 s each. `--host-timeout` raises this limit, and scales every other per-host limit with it."""
+four times, for up to 8 s each. `--host-timeout` raises it, and scales every other per-host timeout with it."""
 
 HOST_TIMEOUT_ENV = "ORCHESTRATOR_HOST_TIMEOUT"
 """The environment variable for `--host-timeout`."""
@@ -48,16 +48,16 @@ SETTLE_WAIT_S = 600.0
 """How long a new attempt waits for an older attempt's action to release a host. The longest actions copy data."""
 
 FENCE_QUERY_S = 10.0
-"""How old the check that no later attempt has taken over may be when a hook starts on the laptop."""
+"""The maximum age of the check for a takeover by a later attempt, when a hook starts on the laptop."""
 
 DOWN_QUERY_S = 10.0
 """Checking, after a failure, which services are still down. On a timeout, the error is printed without that list."""
 
 ADVICE_S = 15.0
-"""How long a plan waits for the cause of an outage, and for what `--at end` would save. Each takes a few seconds."""
+"""How long planning waits to diagnose an outage, and to find what `--at end` would save. Each takes a few seconds."""
 
 DIAGNOSIS_S = 45.0
-"""How long `status` and `join` wait for the diagnosis. It also tries API servers and ports that may never answer."""
+"""How long `status` and `join` wait for the diagnosis. It also tries API servers and ports that may never respond."""
 
 NOTIFY_S = 30.0
 """Running the operator's notification command at the end of a run. The operator has to wait for it."""
@@ -69,23 +69,23 @@ STOPPED_WAIT_S = 180.0
 """Waiting for processes to exit. Kubernetes kills a container that ignores SIGTERM after 30 s by default."""
 
 STOP_PODS_S = 120.0
-"""Finding a host's pods, and stopping or starting its kubelet. The pods' grace periods come on top."""
+"""Finding a host's pods, and stopping or starting its kubelet. The pods' grace periods are added to this."""
 
 STOPPING_NOTICE_S = 2.0
-"""How long the run waits for pods before it says on which hosts."""
+"""How long the run waits for pods to terminate before it lists the hosts that it is waiting for."""
 
 REACH_API_S = 60.0
-"""How long a batch waits for its workers to reach an API server. A load balancer notices late that one is back."""
+"""How long a batch waits for its workers to reach an API server. Load balancers are slow to notice a ready backend."""
 
 HELD_KUBELET_S = 30.0
-"""How long held kubelets wait for the slowest master to start. The controllers on the other masters declare a silent
-Node unready 40 s after they have started (Kubernetes, `--node-monitor-grace-period`)."""
+"""How long held kubelets wait for the slowest master to start. The controllers on the other masters mark a Node
+without heartbeats NotReady 40 s after they have started (Kubernetes, `--node-monitor-grace-period`)."""
 
 PAUSED_KUBELET_S = 40
-"""How long a master's kubelet stays down for its newer DNS pods. After that, its Node could become NotReady."""
+"""How long a master's kubelet stays stopped to keep its newer DNS pods running. Any longer risks a NotReady Node."""
 
 PAUSE_GUARD_S = 60
-"""When such a master starts its kubelet without the laptop."""
+"""The delay after which a master starts its paused kubelet by itself, in case the laptop is gone."""
 
 RESTORED_PODS_S = 30
 """How long the early restarts wait for one batch's pods. After that, the other kubelets are about to relist anyway."""
@@ -95,20 +95,20 @@ RELIST_S = 150
 a minute (client-go, tools/cache/reflector.go)."""
 
 UNMOUNT_S = 60.0
-"""How long kubelet gets to unmount the volumes of a pod that has ended, or that it finds after a restart."""
+"""How long kubelet gets to unmount the volumes of a pod that has terminated, or that it finds after a restart."""
 
 PARKED_POLL_S = 1.0
-"""The pause before the run asks again whether an API server answers, or whether a parked pod's rivals are gone."""
+"""The polling interval while waiting for an API server, or for a parked pod's replacement pods to terminate."""
 
 UNREADY_API_S = 30.0
-"""How long the run leaves the workers alone while an API server answers, but is not ready. kubelet does not wait."""
+"""How long the run delays the workers' steps while an API server responds but is not ready. kubelet does not wait."""
 
 RELEASE_S = 150.0
 """Releasing parked pods. Admission webhooks may hang until the API server's own timeout, so `api/parked.sh` allows a
 request 65 s. It may try two kubeconfigs."""
 
 RELEASE_RETRY_S = 5.0
-"""The pause before the run repeats a release that the API server has refused."""
+"""The delay before the run retries releasing a parked pod, after the API server has rejected the request."""
 
 MEMBER_GRACE_S = 30
 """How long etcd gets to exit. This is kubelet's own grace period (Kubernetes, `terminationGracePeriodSeconds`)."""
@@ -138,9 +138,9 @@ the container runtime and kubelet, and a restore of up to 8 GiB inside the pod."
 FIRST_WRITE_WAIT_S = 180
 """How long a rebuilt master waits for its API server, which has just been started, to accept a write."""
 NODE_NETWORK_WAIT_S = 300
-"""How long webhooks stay open for a new master's kube-proxy and network plugin, whose images it may have to pull."""
+"""How long a new master's kube-proxy and network plugin may bypass webhooks. Their images may have to be pulled."""
 NODE_NETWORK_SETTLE_S = 30
-"""How long after those pods are ready a webhook that does not answer counts as dead. Routes come a little later."""
+"""How long a webhook has to respond once the network pods are ready. Routes appear a little later than the pods."""
 KUBEADM_S = 900
 """How long `kubeadm join` may take, and how long its token is valid."""
 
@@ -154,7 +154,7 @@ LATE_S = 5.0
 """The interval between checks for an unreachable master, if the operator decides whether to skip it."""
 
 LATE_POLL_S = 1.0
-"""That interval if such a master is skipped automatically."""
+"""The value that replaces LATE_S if an unreachable master is skipped automatically."""
 
 OVERDUE_S = 60.0
 """How long a member may take to start after a quorum has started. All members open the same data, so they keep pace."""
@@ -175,16 +175,16 @@ LEASES_WAIT_S = 30
 """How long the release of the controllers' Leases waits for its host's API server. It can save only 15 s."""
 
 LEASES_S = 180.0
-"""That wait, and up to eight requests of 10 s each."""
+"""Releasing the controllers' Leases: LEASES_WAIT_S, plus up to eight requests of 10 s each."""
 
 LEADERS_WAIT_S = 30.0
-"""How long the workers wait for the controllers to lead. A Lease that was not released expires after 15 s."""
+"""How long the workers wait for leader election. A Lease that was not released expires after 15 s."""
 
 LEADERS_QUERY_S = 5
 """How long one query for the leaders waits on the host. Ctrl-C takes effect between two queries."""
 
 LEADERS_POLL_S = 0.2
-"""The pause between two such queries."""
+"""The interval between queries for the leaders."""
 
 API_REQUEST_S = 35.0
 """One request to an API server, which may call a webhook for up to 30 s first (Kubernetes, `timeoutSeconds`)."""
@@ -197,7 +197,7 @@ WEBHOOK_S = 180.0
 """Waiting for a recovered pod to serve its webhook. The pod may have to pull its image first."""
 
 THROTTLED_S = 120.0
-"""Repeating requests that an API server answers with status 429. It asks for pauses of up to 32 s."""
+"""Retrying requests that an API server rejects with status 429. Its Retry-After can be up to 32 s."""
 
 DEPENDENCY_POLL_S = 1.0
 """The interval between retries to write an object whose dependencies are not ready yet."""
@@ -213,7 +213,7 @@ MAX_QUERY_SKEW_S = 5.0
 """The maximum time between the responses of different hosts for them to count as simultaneous."""
 
 SERVED_WAIT_S = 60.0
-"""Waiting for the controllers to elect leaders and for Nodes to become Ready. The snapshot brings back an old leader
+"""Waiting for the controllers to elect leaders and for Nodes to become Ready. The snapshot contains an old leader
 lease, which expires after 15 s unless the run releases it (client-go, tools/leaderelection). A Node that was
 Unknown needs two more status updates from its kubelet."""
 
@@ -229,7 +229,7 @@ CONNECT_S = 10.0
 """One SSH login, which is tried up to three times. Even a host behind two bastions on a bad link needs only seconds."""
 
 APPROVAL_S = 75.0
-"""Waiting for a host to judge a password or a second factor. Approval on a phone may take a minute."""
+"""Waiting for a host to verify a password or a second factor. Approval on a phone may take a minute."""
 
 DNS_S = 20.0
 """Resolving a host's name. The resolver waits 5 s for each name server that is down, and knows up to three."""
@@ -239,20 +239,20 @@ SILENT_S = 8.0
 7 s (RFC 6298). A host that accepts it is slow, not dead, and gets all its tries of CONNECT_S."""
 
 BRIEFLY_SILENT_S = 2.0
-"""The same for a host that the command can do without. This allows for one lost packet."""
+"""The value that replaces SILENT_S for an optional host. This allows for one lost packet."""
 
 WORKERS_S = 15.0
-"""How long a command waits when no worker answers any more, before it goes on without the rest. A worker's login, its
+"""How long a command waits after the last response from a worker before it skips the rest. A worker's login, its
 facts and its list of pods each take a second or two."""
 
 PING_S = 2.0
 """The interval of pings on a connection that is in use, and the time after which a reply is overdue."""
 
 LINK_LOST_S = 90.0
-"""How long all time limits are paused while no host responds. That is enough to join another network and its VPN."""
+"""How long all timeouts are paused while no host responds. That is enough to join another network and its VPN."""
 
 RECONNECT_S = 30.0
-"""Reconnecting to a host that has responded before. A restarting switch or sshd is back within this time."""
+"""Reconnecting to a host that has responded before. A restarting switch or sshd recovers within this time."""
 
 HEARTBEAT_S = 15.0
 """The interval of SSH keep-alives, and the longest interval of the heartbeats that tell the masters that an attempt is
@@ -286,14 +286,14 @@ and from the laptop."""
 
 DASK_WORKER_WAIT_S = 60.0
 """How long a zone (a group of a fleet's clusters) may have no Dask worker before those clusters count as failed. A
-restarting Dask worker is back by then."""
+restarting Dask worker has reconnected by then."""
 
 MAX_CLOCK_AHEAD_S = 15 * 60
 """How far in the future a backup may be dated, because clocks differ. A later date means that a clock is wrong."""
 
 
 def reading_s(size_bytes: int) -> float:
-    """Return how long a command waits for an examination of this much data. The link may carry only 2 MB/s."""
+    """Return the timeout for examining this much data. The link may carry only 2 MB/s."""
     return DIAGNOSIS_S + size_bytes / 2e6
 
 

@@ -34,7 +34,7 @@ _DAY_AND_CLOCK = re.compile(
 
 
 class _TimeError(Exception):
-    """A text has the form of a time, but does not name exactly one moment."""
+    """A text has the form of a time, but does not identify exactly one moment."""
 
 
 def parse_period(text: str, bare_unit_s: int | None = None) -> int:
@@ -79,7 +79,7 @@ def parse_time(
     """Parse a time into a moment in the local zone. ``now`` is the local time. Raises UsageError.
 
     A time without a zone is local, a time without a date is its most recent occurrence, and a period counts back from
-    now. With ``allows_day``, a day without a time means its beginning. ``noun`` and ``examples`` word the error.
+    now. With ``allows_day``, a day without a time means its beginning. ``noun`` and ``examples`` appear in errors.
     """
     try:
         if moment := _read_time(text, now.astimezone(), allows_day):

@@ -57,7 +57,7 @@ def test_help_has_the_released_options_and_agrees_with_the_reference(command: st
 
 
 def test_reference_is_understood() -> None:
-    assert "Run id; default: the open run." in documented_meanings("abort")
+    assert "Run id; default: the unfinished run." in documented_meanings("abort")
 
 
 @pytest.mark.parametrize("name", SCHEMAS)

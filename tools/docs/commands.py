@@ -9,6 +9,7 @@ from typing import Any
 from typer.core import TyperOption
 
 from orchestrator.cli import main as cli
+from orchestrator.cli.option_groups import group_options
 
 PROGRAM = cli.load_all_commands()
 
@@ -66,15 +67,22 @@ def page() -> str:
 
 
 def _section(name: str, command: Any) -> str:
-    words = [f"`{argument_name(argument)}`" for argument in arguments_of(command)]
     text, _, example = (command.help or "").partition("Example: ")
     lines = [f"## {name}", "", textwrap.fill(_one_line(text), 100), ""]
     lines += [f"    {_one_line(example)}", ""] if example else []
-    rows = [(word, argument.help or "", argument) for word, argument in zip(words, arguments_of(command), strict=True)]
-    rows += [(_flags(option), option.help or "", option) for option in options_of(command)]
     lines += ["| option | meaning |", "| --- | --- |"]
-    lines += [f"| {flags} | {_cell(f'{text}{_notes(param)}')} |" for flags, text, param in rows]
+    lines += [_row(f"`{argument_name(argument)}`", argument) for argument in arguments_of(command)]
+    groups = group_options(command.name, options_of(command))
+    for heading, options in groups.items():
+        if len(groups) > 1:
+            lines.append(f"| **{heading}** | |")
+        lines += [_row(_flags(option), option) for option in options]
     return "\n".join((*lines, "", ""))
+
+
+def _row(usage: str, param: Any) -> str:
+    meaning = (param.help or "") + _notes(param)
+    return f"| {usage} | {_cell(meaning)} |"
 
 
 def _program_section() -> str:

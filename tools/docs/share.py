@@ -22,6 +22,7 @@ from typer.testing import CliRunner
 
 from orchestrator import __version__
 from orchestrator.cli import main as cli
+from orchestrator.cli.option_groups import group_options
 from tools.docs import markdown
 from tools.docs.commands import PROGRAM, all_commands, argument_name, arguments_of, options_of
 
@@ -82,10 +83,14 @@ def _page(name: str, command: Any, date: str) -> str:
     lines += [rf"{synopsis} [\fIOPTION\fR]...", ".SH DESCRIPTION", _roff(_one_line(text)), ".SH OPTIONS"]
     for word, argument in zip(words, arguments_of(command), strict=True):
         lines += [".TP", rf"\fI{_roff(word)}\fR", _roff(_one_line(argument.help or ""))]
-    for option in options_of(command):
-        flags = ", ".join(rf"\fB{_roff(flag)}\fR" for flag in (*option.opts, *option.secondary_opts))
-        value = rf" \fI{_roff(option.metavar)}\fR" if option.metavar else ""
-        lines += [".TP", flags + value, _roff(_one_line(option.help or ""))]
+    groups = group_options(command.name, options_of(command))
+    for heading, options in groups.items():
+        if len(groups) > 1:
+            lines.append(f".SS {heading}")
+        for option in options:
+            flags = ", ".join(rf"\fB{_roff(flag)}\fR" for flag in (*option.opts, *option.secondary_opts))
+            value = rf" \fI{_roff(option.metavar)}\fR" if option.metavar else ""
+            lines += [".TP", flags + value, _roff(_one_line(option.help or ""))]
     lines += [".SH EXAMPLE", ".nf", _roff(_one_line(example)), ".fi", ".SH SEE ALSO", r"\fBorchestrator\fR(1)"]
     return "\n".join((*lines, ""))
 

@@ -52,7 +52,7 @@ def load_ansible(path: Path, text: str, note: Callable[[str], object]) -> Invent
             init_command,
         )
     for warning in draft.left_out:
-        note(f"left out of {path}: {warning}")
+        note(f"ignored in {path}: {warning}")
     # Drop the draft's policies, because only the operator can decide what a restore does with volumes.
     return load_draft(draft, str(path)).model_copy(update={"policies": Policies()})
 
@@ -83,7 +83,7 @@ def load_draft(draft: Draft, source: str) -> Inventory:
         return parse_inventory(read_yaml(render_draft(draft, read_templates())), "draft", DISTROS)
     except UsageError as error:
         faults = re.findall(r"^ *draft:[0-9]+:[0-9]+ (.*)", error.message, re.MULTILINE) or [error.message]
-        raise UsageError(one_per_line(f"cannot make an inventory from {source}", faults)) from error
+        raise UsageError(one_per_line(f"cannot create an inventory from {source}", faults)) from error
 
 
 def read_ansible(

@@ -43,7 +43,7 @@ def read_and_detect_format(path: Path) -> tuple[str, MarkedDocument, HostFileKin
     """
     text = read_text(path)
     if _is_empty(text):
-        # `init` overwrites no file, so it needs another name.
+        # `init` does not overwrite files, so it needs another name.
         raise UsageError(
             f"{path} is empty: write an inventory with `orchestrator init USER@MASTER -o NEW_FILE`",
             suggest_external("orchestrator", "init", "--help"),

@@ -50,7 +50,7 @@ def decode_text(content: bytes, errors: str = "replace") -> str:
 
 
 def as_plain_utf8(content: bytes) -> bytes:
-    """Undo what an editor or a shell has done to a text, for a parser that takes bytes. Binary content is kept."""
+    """Convert text from an editor's or a shell's encoding, for a parser that takes bytes. Binary content is kept."""
     try:
         return decode_text(content, "strict").replace("\r\n", "\n").encode()
     except UnicodeDecodeError:
@@ -78,7 +78,7 @@ def read_text(path: Path, description: str = "inventory") -> str:
         if isinstance(error, FileNotFoundError) and description == "inventory":
             # Offer two remedies: pass an existing inventory with -i, or let `init` generate one.
             raise UsageError(
-                f"no inventory {path}: name one with -i, or write one: orchestrator init USER@MASTER",
+                f"no inventory {path}: specify one with -i, or create one: orchestrator init USER@MASTER",
                 suggest_external("orchestrator", "init", "--help"),
             ) from error
         raise UsageError(f"cannot read the {description} {path}: {error.strerror}", suggest_listing(path)) from error

@@ -80,7 +80,7 @@ class DaskWorkers:
     async def run_task(self, task: str, limit_s: float, zone: str = "") -> str:
         """Run a task on a worker and return its result. Raises TaskLostError if no worker completes it.
 
-        The time limit starts when the worker begins the task. If ``zone`` is given, only workers that have a Dask
+        The timeout starts when the worker begins the task. If ``zone`` is given, only workers that have a Dask
         resource with that name are eligible. The result is empty if the worker returns too much, or anything but text.
         """
         if zone not in self._watchers:  # the tasks of a zone share one wait
@@ -160,7 +160,7 @@ def _do_here(module: str, task: str) -> str:
     process.stdin.flush()
     result = process.stdout.readline()
     if not result:
-        raise RuntimeError(f"{module} ended with exit code {process.wait()}")
+        raise RuntimeError(f"{module} exited with code {process.wait()}")
     _idle_processes.append(process)
     return result
 

@@ -1,6 +1,6 @@
 """Run the tasks of a `fleet` command, one per cluster, in local processes.
 
-Each running task has its own process, so a task affects no other task if it hangs, crashes or is killed. Processes are
+Each running task has its own process, so other tasks are unaffected if it hangs, crashes or is killed. Processes are
 reused, because starting one takes longer than verifying a small backup. If a task times out or is cancelled, its
 process is terminated and not reused.
 """

@@ -133,7 +133,7 @@ def check_outcome(result: CheckResult) -> ClusterOutcome:
     if not (is_well or diagnosis.verdict.cause):  # then only the instruction says what is wrong
         summary += f" {instruction(diagnosis.state, diagnosis.verdict)}"
     if error := result.error:
-        if isinstance(error, RefusedError):  # it only names the blockers, and a fleet shows no findings
+        if isinstance(error, RefusedError):  # its message has only the blockers' names, and `fleet` omits findings
             error.message = "; ".join(restore_warnings(blockers(result.findings))) or error.message
             error.next_step = suggest_command("check")
         return ClusterOutcome(with_advice(error.message, summary) if result.has_state else error.message, error=error)
@@ -154,9 +154,9 @@ async def _back_up(task: ClusterTask, session: Session) -> ClusterOutcome:
     )
     warning = f"; {backup.replacement_warning}" if backup.replaced else ""
     if error := backup.retention_error:
-        error.message = f"{backup.path} is stored, but old backups are left: {error.message}"
+        error.message = f"{backup.path} is stored, but old backups were not deleted: {error.message}"
         raise error
-    warning += "; not read back, because the credentials may only write" if backup.is_write_only else ""
+    warning += "; upload not verified, because the credentials are write-only" if backup.is_write_only else ""
     if backup.is_in_sudo_log:
         warning += "; sudo's log on the master keeps a copy, with every Secret [sudo-log]"
     if names := sorted({finding.name for finding in backup.restore_blockers}):

@@ -52,7 +52,7 @@ _ADVISED_OPTION = re.compile(
     r"(?P<value> [A-Z][A-Z:]*\b| [\w.:-]*\w(?=[;,]|$))?",
     re.MULTILINE,
 )
-"""Matches an option in a sentence. An option in a command line, of this program or another, has no such lead."""
+"""Matches an option that a sentence suggests. Options in a command line do not follow any of these words."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -230,13 +230,15 @@ def fleet_error(results: Sequence[ClusterResult]) -> OrchestratorError | None:
     worst = max(failures, key=lambda result: result.exit_code)
     next_step = suggest_external(*shlex.split(worst.next)) if worst.next else None
     names = join_names([result.cluster for result in failures])
-    error = OrchestratorError(f"not good: {names} ({len(failures)} of {pluralize(len(results), 'cluster')})", next_step)
+    error = OrchestratorError(
+        f"problems in {names} ({len(failures)} of {pluralize(len(results), 'cluster')})", next_step
+    )
     error.exit_code = worst.exit_code
     return error
 
 
 def name_commands(text: str, command_by_option: Mapping[str, str]) -> str:
-    """Put the command that takes it before each advised option that `fleet` lacks: `check --without HOST`."""
+    """Prefix each suggested option that `fleet` lacks with a command that accepts it: `check --without HOST`."""
 
     def with_command(match: re.Match[str]) -> str:
         command = command_by_option.get(match["option"])

@@ -38,7 +38,7 @@ _GROUPS_NEED_ANSIBLE = "--masters and --workers need --from with an Ansible inve
 
 @dataclass(frozen=True, slots=True)
 class InitRequest:
-    """Where to learn the hosts from: ``described``, another tool's file, or else ``master``, a login."""
+    """Where to discover the hosts: in another tool's file (``described``), or else over SSH from ``master``."""
 
     out: Path
     master: str | None = None
@@ -80,7 +80,7 @@ async def init(request: InitRequest, session: Session) -> InitResult:
             raise offer_groups(request.described, error, request.conversion_options()) from error
         found = ClusterDiscovery(draft, unknown=unknown)
     elif request.master is None:
-        raise UsageError("name a master, or use --from with a file that lists the hosts")
+        raise UsageError("specify a master, or use --from with a file that lists the hosts")
     elif request.distribution:
         raise UsageError("--distribution needs --from: a master reports its own distribution")
     else:
@@ -117,7 +117,7 @@ async def draft_from_file(path: Path, name: str, groups: GroupChoice | None = No
             raise faults_error(str(path), document.faults)
         case _:
             formats = "an Ansible inventory, a kubeconfig, or the JSON of `ansible-inventory` or `terraform output`"
-            raise UsageError(f"{path} names no hosts (expected {formats})", suggest_listing(path))
+            raise UsageError(f"{path} does not list any hosts (expected {formats})", suggest_listing(path))
 
 
 async def _draft_from_api(kubeconfig: Path, name: str) -> Draft:
@@ -158,6 +158,6 @@ def write_inventory(draft: Draft, path: Path) -> None:
         with open(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o644), "w", encoding="utf-8") as file:  # noqa: PTH123
             file.write(render_draft(draft, read_templates()))
     except FileExistsError as error:
-        raise UsageError(f"{path} exists already: choose another name with -o") from error
+        raise UsageError(f"{path} already exists: choose another name with -o") from error
     except OSError as error:
         raise UsageError(f"cannot write {path}: {error.strerror}", suggest_listing(path.parent)) from error

@@ -242,6 +242,6 @@ class _HostReader:
             elif not proper_name.startswith("ansible_"):
                 continue
             elif re.search(r"_pass(word|phrase)?$", proper_name):
-                self.left_out[name] = "an inventory holds no passwords"
+                self.left_out[name] = "an inventory does not store passwords"
             elif self._variables[name] not in _SUPPORTED_VALUES.get(proper_name, ()):
                 self.left_out[name] = "an inventory has no such setting"

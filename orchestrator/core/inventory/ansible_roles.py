@@ -24,7 +24,7 @@ _ROLE_WORDS = {
     WORKERS_PATTERN: r"workers?|nodes?|minions?|slaves?|agents?|computes?|dataplanes?",
 }
 _VAGUE = rf"(?i)(control|agents?|computes?){_SUFFIX}"
-"""Beside a group with an exact name, these may be Ansible's own machine or the agents of a CI system."""
+"""Ambiguous names. If a group has an exact name, these may be Ansible's control node or the agents of a CI system."""
 _KUBERNETES = r"kubernetes|kubeadm|kube|k8s"
 _FILLER = (
     r"(node|host|server|machine|vm|group|member)s?|cluster|all"
@@ -34,7 +34,7 @@ _FILLER = (
 
 @dataclass(frozen=True, slots=True)
 class GroupChoice:
-    """The groups that the operator has named with `--masters` and `--workers`."""
+    """The groups that the operator has selected with `--masters` and `--workers`."""
 
     masters: tuple[str, ...] = ()
     workers: tuple[str, ...] = ()
@@ -52,7 +52,7 @@ class RoleGroups:
 
 
 class UnknownMastersError(UsageError):
-    """``choices`` are what the operator may mean, the likeliest first, each with its masters."""
+    """The masters' group is unknown. ``choices`` lists the candidates, likeliest first, each with its masters."""
 
     def __init__(self, message: str, choices: dict[GroupChoice, list[str]]) -> None:
         super().__init__(message)
@@ -79,7 +79,7 @@ def assign_roles(inventory: AnsibleInventory, choice: GroupChoice) -> RoleGroups
         raise _unknown_masters(f"no hosts are in a group {join_names(unknown)}", inventory, names)
     roles = _chosen_roles(names, choice.masters) if choice.masters else _recognised_roles(names)
     if not roles.masters:
-        raise _unknown_masters("no group names the masters", inventory, names)
+        raise _unknown_masters("cannot tell which group contains the masters", inventory, names)
     return replace(roles, workers=choice.workers or roles.workers)
 
 

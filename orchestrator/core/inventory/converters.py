@@ -50,7 +50,7 @@ def _node_address(node: Mapping[str, Any]) -> str:
 
 
 def draft_from_terraform(data: Mapping[str, Any], name: str, distribution: str) -> Draft:
-    """Return the draft for Terraform's output. Raises UsageError if it names no master.
+    """Return the draft for Terraform's output. Raises UsageError if it does not list a master.
 
     The output is either in kubeone's format, or has lists of addresses under names such as `masters` and `workers`.
     """
@@ -67,7 +67,7 @@ def draft_from_terraform(data: Mapping[str, Any], name: str, distribution: str) 
     return replace(
         _make_draft(name, distribution, masters, _without_addresses_of(workers, masters + api_servers)),
         api_servers=tuple(api_servers),
-        guess="the file does not name one",
+        guess="the file does not specify one",
         left_out=tuple(f"the output {key}: no known role" for key in unused_keys),
     )
 
@@ -150,6 +150,6 @@ def _output_hosts(value: object) -> Iterator[DraftHost]:
 
 def _make_draft(name: str, distribution: str, masters: list[DraftHost], workers: list[DraftHost]) -> Draft:
     if not masters:
-        raise UsageError("the file names no master")
+        raise UsageError("the file does not list any master")
     cluster = name or derive_cluster_name(tuple(masters))
     return Draft(cluster, distribution, Login("", "", None), "", tuple(masters), workers=tuple(workers))

@@ -52,7 +52,7 @@ class Volumes(StrEnum):
 
 
 class LateMaster(StrEnum):
-    """Whether to wait for a master that does not start with the others, or let them serve if they are a quorum."""
+    """Whether to wait for a master that does not start with the others, or continue if they form a quorum."""
 
     WAIT = "wait"
     QUORUM = "quorum"
@@ -69,8 +69,8 @@ class Restart(StrEnum):
     """How a worker is restarted after the restore.
 
     `reboot` reboots the machine. `pods` restarts its services and the containers of its pods. `services` restarts only
-    the services, and stops the pods that the snapshot does not know. `if-needed` does that only where kubelet has not
-    caught up with the restore. `none` touches no worker.
+    the services, and stops the pods that are not in the snapshot. `if-needed` does that only where kubelet has not
+    caught up with the restore. `none` does not touch any worker.
     """
 
     REBOOT = "reboot"
@@ -184,7 +184,7 @@ class WorkerPolicy(_Model):
     restart: Restart = Field(
         Restart.REBOOT,
         description="reboot, pods (restart the kubelet and every container), services (the kubelet alone), "
-        "if-needed (the kubelet, unless it has caught up), or none.",
+        "if-needed (the kubelet, unless it already sees the restored data), or none.",
     )
     max_failures: WholeNumber = Field(
         0, ge=0, description="Number of failed workers to tolerate. If more fail, no further batch starts."
@@ -209,11 +209,12 @@ class PodPolicy(_Model):
     )
     park: Boolean = Field(
         True,
-        description="Whether a restore parks replaced pods, by editing them in a copy of the snapshot. If false, their "
+        description="Whether a restored pod is parked (kept Pending) until its replacement pod has terminated. "
+        "This edits a copy of the snapshot. If false, "
         "replacement pods stop during the outage. The revision bump is not affected.",
     )
     stop_for_volumes: Boolean = Field(
-        False, description="Whether every pod with a persistent volume stops before the volumes' pause or hook."
+        False, description="Whether every pod with a persistent volume stops before the volumes are restored."
     )
 
 
@@ -259,8 +260,8 @@ class Policies(_Model):
     pods: PodPolicy = Field(default_factory=PodPolicy, description="How to stop pods, and wait for them.")
     late_master: LateMaster = Field(
         LateMaster.WAIT,
-        description="What a manual restore does if a master is unreachable during the outage: wait for it, or let "
-        "the others serve if they are a quorum. `resume` restores that master later.",
+        description="What a manual restore does if a master is unreachable during the outage: wait for it, or "
+        "continue if the others form a quorum. `resume` restores that master later.",
     )
     notify: Argv | None = Field(
         None,

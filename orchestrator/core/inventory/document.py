@@ -121,7 +121,7 @@ def faults_error(source: str, faults: Iterable[Fault]) -> UsageError:
     """Combine all faults of a file into one error, one line each, in the order of the file."""
     ordered = sorted(set(faults))
     lines = [fault.format(source) for fault in ordered]
-    message = lines[0] if len(lines) == 1 else "\n  ".join((f"{source} has {len(lines)} faults:", *lines))
+    message = lines[0] if len(lines) == 1 else "\n  ".join((f"{source} has {len(lines)} errors:", *lines))
     return UsageError(message, suggest_external("${EDITOR:-vi}", f"+{ordered[0].mark.line}", source))
 
 

@@ -16,7 +16,7 @@ _GENERIC_NAME = re.compile(
     r"|orchestrator|inventory|[-_.0-9])*[a-z]?",
     re.IGNORECASE,
 )
-"""Matches names that could belong to any cluster. Typing such a name to confirm a restore would prove nothing."""
+"""Matches names that could belong to any cluster. Typing one to confirm a restore would not catch a wrong cluster."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -15,11 +15,11 @@ _NATIVE_HOST_KEYS = {"address", "jump", "host_key", "known_hosts", "sudo"}
 class HostFileKind(StrEnum):
     """A kind of file in which another tool lists a cluster's hosts. The values are used in messages."""
 
-    ANSIBLE = "an inventory of Ansible"
+    ANSIBLE = "an Ansible inventory"
     KUBECONFIG = "a kubeconfig"
     TERRAFORM = "Terraform's output"
-    RKE = "a configuration of RKE"
-    K0SCTL = "a configuration of k0sctl"
+    RKE = "an RKE configuration"
+    K0SCTL = "a k0sctl configuration"
 
 
 UNSUPPORTED_REASONS = {

@@ -41,7 +41,7 @@ _ROLE_WHEN_EXCLUDED = {
     Role.WORKER: Role.SKIPPED,
     Role.SKIPPED: Role.SKIPPED,
 }
-"""Maps a host's role to the role that the host gets if `--without` names it."""
+"""Maps a host's role to the role that the host gets if `--without` excludes it."""
 
 
 class Host(Settings):
@@ -115,12 +115,12 @@ class Inventory(_Model):
         return self.hosts_with_role(Role.SKIPPED)
 
     def is_majority(self, count: int) -> bool:
-        """Return whether this many masters are a quorum of the cluster that still lists the lost ones."""
+        """Return whether this many masters form a quorum of the original cluster, including its lost masters."""
         return 2 * count > len(self.masters) + len(self.left_out)
 
     @property
     def has_too_few_masters(self) -> bool:
-        """Whether the masters that remain are no quorum of that cluster."""
+        """Whether the remaining masters are too few for a quorum of the original cluster."""
         return not self.is_majority(len(self.masters))
 
     def leave_out(self, names: Collection[str]) -> Self:
@@ -130,7 +130,7 @@ class Inventory(_Model):
         """
         for name in names:
             if self.host(name).role not in _ROLE_WHEN_EXCLUDED:
-                raise UsageError(f"{name} is neither a master nor a worker: only those can be left out")
+                raise UsageError(f"{name} is neither a master nor a worker: only those can be excluded")
         lost = set(names)
         hosts = tuple(
             host.model_copy(update={"role": _ROLE_WHEN_EXCLUDED[host.role]}) if host.name in lost else host
@@ -145,7 +145,7 @@ class Inventory(_Model):
         """
         for name in names:
             if name in self._by_name:
-                raise UsageError(f"{name} is a host of the inventory: a lost master is left out with --without {name}")
+                raise UsageError(f"{name} is a host of the inventory: exclude a lost master with --without {name}")
         return self.model_copy(update={"gone": tuple(names)})
 
     @property

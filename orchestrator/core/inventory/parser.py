@@ -116,7 +116,7 @@ def _resolve_host(entry: _HostEntry, units: Mapping[str, str]) -> Host:
     declared = host.units.model_dump(exclude_unset=True)
     if "runtime" in declared:  # the runtime is recognized by its bare name
         declared["runtime"] = host.units.runtime.removesuffix(".service")
-    # Only what the operator wrote counts as set: a host may overrule a default without a warning.
+    # Only what the operator wrote counts as set: a detected value may replace a default without a warning.
     return host.model_copy(update={"units": Units.model_construct(set(declared), **{**units, **declared})})
 
 

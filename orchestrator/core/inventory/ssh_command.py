@@ -10,7 +10,7 @@ from orchestrator.core.inventory.inventory import Host, Inventory
 
 @dataclass(frozen=True, slots=True)
 class SshRoute:
-    """A login, and the bastion before it. The ssh_config decides what is left empty."""
+    """An SSH destination, and the bastion through which it is reached. Empty fields come from ssh_config."""
 
     address: str
     user: str | None
@@ -36,7 +36,7 @@ class SshRoute:
         if self.known_hosts:
             files = " ".join(f'"{path}"' for path in self.known_hosts)
             argv += ["-o", f"UserKnownHostsFile={_literal(files)}"]
-        if self.via:  # -J cannot name a bastion's key
+        if self.via:  # -J cannot specify a bastion's key
             *login, bastion = (_literal(shlex.quote(word)) for word in self.via.argv())
             argv += ["-o", f'ProxyCommand={" ".join(login)} -W "[%h]:%p" {bastion}']
         return (*argv, f"{self.user}@{self.address}" if self.user else self.address)

@@ -264,5 +264,5 @@ def parse_login(text: str) -> Login:
     """Parse `[USER@]HOST[:PORT]`, the syntax of ProxyJump in ssh_config(5). Raises UsageError."""
     match = _LOGIN.fullmatch(text)
     if not match or not 0 < int(match["port"] or 22) < 65536:
-        raise UsageError(f"{text!r} is not a login (expected [USER@]HOST[:PORT])")
+        raise UsageError(f"{text!r} is not an SSH destination (expected [USER@]HOST[:PORT])")
     return Login(match["user"] or "", match["ipv6"] or match["host"], int(match["port"]) if match["port"] else None)

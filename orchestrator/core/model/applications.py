@@ -10,7 +10,7 @@ from orchestrator.frozen import Frozen
 
 
 class EffectKind(StrEnum):
-    """What happens to an application. Leaders come first, and then what cannot be undone."""
+    """What happens to an application. Effects on leaders come first, followed by the irreversible effects."""
 
     LEADER_CHANGED = "leader-changed"
     LEADER_UNKNOWN = "leader-unknown"
@@ -47,7 +47,7 @@ class Effect(Frozen):
 
     Attributes:
         subject: The object, such as `StatefulSet shop/db`.
-        what: The rest of the sentence, for people.
+        what: The description, which continues the sentence that ``subject`` begins.
         is_preventable: Whether `--protect` prevents it.
     """
 
@@ -74,7 +74,7 @@ class ReadyWorkload(Frozen):
 
 @dataclass(frozen=True, slots=True)
 class ChangedService:
-    """A Service that has other pods in the restored data.
+    """A Service whose pods are different in the restored data.
 
     Attributes:
         loses_all: Whether none of its endpoints survives.
@@ -97,9 +97,9 @@ class Applications(Frozen):
     """What a restore does to the applications.
 
     Attributes:
-        effects: What happens, worst first. What the plan's protection prevents is left out.
+        effects: What happens, worst first. Effects that `--protect` prevents in this plan are omitted.
         unaffected: The number of workloads in the snapshot for which no effect was found.
-        silent_nodes: The Nodes whose hosts were not asked for their pods, or did not answer.
+        silent_nodes: The Nodes whose hosts were not queried for their pods, or did not respond.
         unknown: What could not be examined, in sentences.
         ready: The workloads that had ready pods in the snapshot.
         ready_before: The same for the live data, to which a rollback returns. None if it was not read.
@@ -117,7 +117,7 @@ class Applications(Frozen):
     leaders: tuple[Leader, ...] | None = None
 
     def after_rollback(self) -> Applications:
-        """Return what holds for the rollback. The Jobs whose pods the restore has stopped come back with it."""
+        """Return the effects of the rollback, which also restores the Jobs whose pods the restore terminated."""
         stopped = (EffectKind.CUT_OFF, EffectKind.FALSE_SUCCESS)
         subjects = dict.fromkeys(effect.subject for effect in self.effects if effect.kind in stopped)
         what = "may have been interrupted by the restore, and may then count as Complete without having finished"
@@ -150,16 +150,16 @@ class WriteKind(StrEnum):
 
 
 class ProtectiveWrite(Frozen):
-    """One write of `--protect`. Objects may contain secrets, so this only says how to make the new value.
+    """One write of `--protect`. Objects may contain secrets, so this only describes how to derive the new value.
 
     Attributes:
         name: The object, as `NAME` or `NAMESPACE/NAME`.
-        argument: The claim for which a volume is reserved, the time up to which a CronJob's runs count as done,
+        argument: The PVC for which a PV is reserved, the time up to which a CronJob's runs count as done,
             the CronJob that a suspended Job blocks, the Node that has this Node's address range in the snapshot,
-            a Job's status as JSON, the UID of the run that a CronJob forgets, the volume of an attachment, or the disk
-            that a Node's status gains or loses.
+            a Job's status as JSON, the UID of the Job to remove from a CronJob's status, the PV of an attachment, or
+            the volume to add to or remove from a Node's status.
         is_from_live: Whether the object comes from the live data instead of the snapshot.
-        old_policy: The reclaim policy that a volume would have without this write.
+        old_policy: The reclaim policy that a PV would have without this write.
         is_done: Whether the skipped run of a CronJob is known to have finished.
         outline: If set, ``argument`` is a JSON merge patch for this kind of object, or for this view of a kind.
     """

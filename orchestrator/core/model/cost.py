@@ -21,7 +21,7 @@ MAX_EXTERNAL_NAMES = 20
 class ChangeKind(StrEnum):
     CREATED = "created"  # the restore deletes the object
     CHANGED = "changed"  # the restore reverts the object to its old content
-    DELETED = "deleted"  # the restore brings the object back
+    DELETED = "deleted"  # the restore recreates the object
 
 
 class Changes(Frozen):
@@ -70,7 +70,7 @@ class Cost(Frozen):
         prefix: The etcd key prefix of the Kubernetes objects.
         counts: The object counts of every resource in the snapshot or in the live cluster.
         returning_volumes: The PersistentVolumes that were deleted after the snapshot, and that the restore therefore
-            brings back. Each is given as `NAME (DRIVER HANDLE)`.
+            recreates. Each is given as `NAME (DRIVER HANDLE)`.
         snapshot_clock_utc: The time of the newest lease renewal in the snapshot, which shows when it was taken.
         lost_s: The length of the period whose changes are lost. It runs from ``snapshot_clock_utc`` to the time of
             planning, or to etcd's last write if no member responds.

@@ -64,7 +64,7 @@ def on_hosts(finding: Finding, hosts: Sequence[str]) -> Finding:
 
 def apply_overrides(finding: Finding, overrides: frozenset[str]) -> Finding:
     """Return the finding as a warning if the operator has overridden it, and otherwise unchanged."""
-    if Check.QUORUM_HEALTHY in overrides:  # whoever would replace a healthy cluster would also replace one that may be
+    if Check.QUORUM_HEALTHY in overrides:  # this override also covers a cluster whose health is unknown
         overrides |= {Check.QUORUM_UNKNOWN}
     if finding.severity is Severity.BLOCK and finding.can_override and finding.name in overrides:
         remedy = "; ".join(part for part in finding.remedy.split("; ") if "--override" not in part)

@@ -28,4 +28,4 @@ LEFT_OUT_WARNINGS = {
         ". The restored cluster refuses old members, ",
     ),
 }
-"""Parts of the warnings about left-out masters in the `Plan.lost` of earlier releases, by strategy."""
+"""Parts of the warnings about excluded masters in the `Plan.lost` of earlier releases, by strategy."""

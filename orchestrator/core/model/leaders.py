@@ -44,7 +44,7 @@ class Leader(Frozen):
         actual: The leader according to the hosts and the live objects, or null if they do not show it.
         instances: The names of the database's pods in the snapshot.
         workloads: The controllers of those pods, as `KIND/NAME`.
-        obstacle: Why `--protect` cannot keep the actual leader, for people.
+        obstacle: Why `--protect` cannot keep the actual leader, as text for the operator.
         old_failover_delay_s: The snapshot's `spec.failoverDelay`, if `--protect` has raised it.
     """
 

@@ -1,4 +1,4 @@
-"""What has happened in one SSH login that needs more than a key, what to do next, and why it failed.
+"""The state of an SSH login that needs a password or a second factor, and the reasons why it can fail.
 
 A password is sent at most once in a login, because each wrong one counts towards locking the account.
 """
@@ -27,7 +27,7 @@ class LoginMethod(Enum):
 
 
 class Asking(Enum):
-    """How far the host's requests for a password or a code have got."""
+    """The progress of the host's prompts for a password or a code."""
 
     NOT_YET = auto()
     WAITING = auto()
@@ -46,11 +46,11 @@ class LoginState:
 
     Attributes:
         key_sufficed: Whether an earlier login to this host needed only a key.
-        are_keys_refused: Whether the host takes keys, but none of ours.
-        is_rebooting: Whether the host has said that it refuses everybody for now.
+        are_keys_refused: Whether the host accepts public key logins, but rejected all our keys.
+        is_rebooting: Whether the host has reported that it temporarily refuses all logins.
         rounds: How often keyboard-interactive login was started.
-        codes: How many questions were not for the password.
-        refusal: Why the client has given up.
+        codes: How many prompts were not for the password.
+        refusal: Why the client aborted the login.
     """
 
     user: str
@@ -77,7 +77,7 @@ class LoginState:
             return False
         if self.password and self.password.method is LoginMethod.INTERACTIVE:
             return False
-        # An sshd without PAM offers keyboard-interactive login, and fails it without a question.
+        # An sshd without PAM offers keyboard-interactive login, and fails it without a prompt.
         return self.rounds <= self.codes
 
     @property
@@ -87,7 +87,7 @@ class LoginState:
         return self.refusal is None and not lacks_usual_key
 
     def asks_for_password(self, prompt: str) -> bool:
-        """Return whether the password is the answer. If it was sent already, the same words ask for a code."""
+        """Return whether the prompt is for the password. Once that was sent, the same prompt asks for a code."""
         last_line = prompt.rpartition("\n")[2]  # sshd puts PAM's messages before the prompt
         return self.password is None and _PASSWORD_PROMPT.fullmatch(last_line) is not None
 
@@ -115,21 +115,21 @@ class LoginState:
 
     @property
     def has_password_stopped_working(self) -> bool:
-        """Whether a refusal can only be of a password that has worked before."""
+        """Whether the only possible cause of the refusal is a password that worked before."""
         return self.password is not None and self.password.has_worked_before and not self.codes
 
     def why_interrupted(self) -> str | None:
-        """Return why a failed login says nothing about its answers, so that it may be tried again."""
+        """Return why the login failed before the credentials were checked. Such a login may be retried."""
         if self._is_password_in_doubt:
             return None
         if self.asking is Asking.WAITING:
-            return "it hung up before an answer was typed"
+            return "it closed the connection before the prompt was answered"
         if self.is_rebooting and self.refusal is None:
-            return "it allows no login while it reboots"
+            return "it does not allow logins while it reboots"
         return None
 
     def why_refused(self, *, is_denied: bool) -> str | None:
-        """Return how the answers made the login fail, or None if it failed for another reason."""
+        """Return why the credentials were rejected, or None if the login failed for another reason."""
         if self.refusal:
             reason = self.refusal
         elif is_denied and self.was_asked:

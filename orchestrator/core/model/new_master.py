@@ -7,14 +7,14 @@ from orchestrator.frozen import Frozen
 
 
 class NewMasterSettings(Frozen):
-    """How an empty machine's settings are made from another master's. They may hold secrets, so no plan has them.
+    """How to derive an empty machine's settings from another master's. The plan omits the settings to hide secrets.
 
     Attributes:
         sponsor: The master whose settings the machine gets.
-        renames: What the machine has in place of each name and address of the sponsor.
+        renames: The machine's replacement for each name and address of the sponsor.
         etcd_flags: The flags that identify the new member and its cluster.
         configuration: kubeadm's JoinConfiguration as JSON, without kubelet's flags.
-        accepted: The differences from the sponsor that the plan has warned of. Any other fails the proof.
+        accepted: The differences from the sponsor that the plan has warned of. Any other fails verification.
     """
 
     host: str

@@ -64,8 +64,8 @@ class Output:
     Attributes:
         exit_code: The exit status. It is None exactly when ``failure`` is set.
         failure: Why the host gave no usable response, if it gave none.
-        limit_s: After a timeout, the limit that was exceeded.
-        is_final: Whether this command has given up logging in to the host.
+        limit_s: After a timeout, its length.
+        is_final: Whether this command has stopped retrying the login to the host.
     """
 
     exit_code: int | None
@@ -185,12 +185,12 @@ class ProbeVerdict:
 
     Attributes:
         reasons: Why the answer is not yes, by host.
-        proof: The verified hashes, if the probe has verified etcd members.
+        verified_hash: The verified hashes, if the probe has verified etcd members.
         no_hash_reason: Set if the verdict is about one member that cannot report its hash at the snapshot's revision.
             Such a member can be verified only by comparison with the other members.
         slow: The hosts that are reachable but did not respond in time.
-        exits: The log line of each member that has exited for a reason that waiting cannot cure, by host.
-        is_final: Whether this command has given up logging in to all of the probe's hosts.
+        exits: The log line of each member that has exited for a reason that waiting cannot fix, by host.
+        is_final: Whether this command has stopped retrying the login to all of the probe's hosts.
     """
 
     answer: ProbeAnswer

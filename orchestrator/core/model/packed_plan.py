@@ -78,7 +78,7 @@ def _readable_host(host: dict[str, Any]) -> dict[str, Any]:
 
 
 def is_credible(whole_text: bytes, file_bytes: int) -> bool:
-    """Return whether a packed plan of this size may expand to this text. A small forgery could fill the memory."""
+    """Return whether a packed plan of this size may expand to this text. This guards against decompression bombs."""
     if len(whole_text) > _max_whole_bytes(file_bytes):
         return False
     return estimate_model_memory(whole_text) <= _MAX_MEMORY_FACTOR * file_bytes
@@ -109,7 +109,7 @@ def decompress(packed: dict[str, Any], max_bytes: int) -> tuple[bytes, bool]:
 
 
 def check_readable_parts(packed: dict[str, Any], plan: dict[str, Any], keys: Iterable[str]) -> None:
-    """Raise FormatError if the packed plan shows its reader something else than the plan that would run."""
+    """Raise FormatError if the uncompressed parts of a packed plan differ from the plan that would run."""
     try:
         parts = _readable_parts(plan)
     except (KeyError, TypeError) as error:

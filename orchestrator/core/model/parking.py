@@ -12,7 +12,7 @@ class ReplacementPod(Frozen):
     """A newer pod that must be gone from its host, with its mounts, before a parked pod starts.
 
     Attributes:
-        uid: Empty if the host did not answer, so that any of its newer pods may be the one.
+        uid: Empty if the host did not respond, so that any of its newer pods may be the replacement.
         mounts: The names that the host gives to the mounts of the volumes which both pods use.
     """
 
@@ -22,12 +22,12 @@ class ReplacementPod(Frozen):
 
 
 class ParkedPod(Frozen):
-    """A pod that is bound to no Node in the copy of the snapshot, until the run releases it.
+    """A pod that has no Node in the copy of the snapshot, and so stays Pending until the run releases it.
 
     Attributes:
         name: `NAMESPACE/NAME`.
-        node: The Node to which the run binds it. If that Node has left, this is empty, and the run deletes the pod
-            instead, so that its controller makes another.
+        node: The Node to which the run binds it. If that Node is gone, this is empty, and the run deletes the pod
+            instead, so that its controller recreates it.
     """
 
     name: str
@@ -40,7 +40,7 @@ class Parking(Frozen):
     """Which pods are parked, and on which workers the run must stop pods itself.
 
     Attributes:
-        grace_s: The longest grace period of a rival.
+        grace_s: The longest grace period of a replacement pod.
         stopping: The hosts whose pods stop during the outage, each with the UIDs of the pods that are known to need
             it. Any other worker is left alone, unless a pod on it was replaced after the plan.
         revision: The live data's revision before the hosts listed their pods.
@@ -54,7 +54,7 @@ class Parking(Frozen):
         parked_before: The pods that an earlier restore had left parked in the replaced data. In the plan of an undo,
             these are the pods that the undo cannot release.
         unscheduled: The snapshot's pods without a Node, which the scheduler may give a parked pod's resources.
-        unready: The writes that take stateless pods which are gone out of their Services, until they have started.
+        unready: The writes that remove terminated stateless pods from their Services, until they have started again.
         service_nodes: For a rollback: the Nodes that ran the newer pods of each Service.
     """
 

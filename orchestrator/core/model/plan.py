@@ -66,8 +66,8 @@ Format 5 adds ``applications``, ``protection`` and ``rebuild``.
 Format 6 adds ``parking``, ``copied_from``, and more kinds of effects and writes. An older release that resumed such a
 run would leave the pods parked.
 Format 7 adds ``host_volumes``, and packs the plan of a large cluster (see `core.model.packed_plan`).
-Format 8 adds to ``rebuild`` how balancers, kubeconfigs and kubelet's settings are adapted, and which static pods must
-run. An older release would derive other files from the archive. It also adds ``identity_path``.
+Format 8 adds to ``rebuild`` how load balancers, kubeconfigs and kubelet's settings are adapted, and which static pods
+must run. An older release would derive other files from the archive. It also adds ``identity_path``.
 Format 9 adds the applications' leaders, with their effects and writes. An older release would not check them again.
 It also saves a packed plan in its expanded form, and identifies the plan by the hash of that form.
 """
@@ -120,7 +120,7 @@ class PlanKind(StrEnum):
 
     @property
     def replaces_data(self) -> bool:
-        """Whether such a run starts every member on other data than the cluster last served."""
+        """Whether such a run replaces the data of every etcd member."""
         return self in (PlanKind.RESTORE, PlanKind.ROLLBACK)
 
     @property
@@ -204,7 +204,7 @@ class Query(Frozen):
 
 
 class Probe(Frozen):
-    """A condition to check: queries on hosts, and a judge that evaluates their responses.
+    """A condition to check: queries on hosts, and the evaluator (``judge``) of their responses.
 
     Attributes:
         looks: The queries.
@@ -214,7 +214,7 @@ class Probe(Frozen):
             has passed that barrier itself.
         poll_s: The interval between checks.
         in_turn: Whether etcd members are hashed one at a time, because hashing blocks writes (see `engine.probes`).
-        expect: The values that the judge compares the responses with.
+        expect: The values that the evaluator compares the responses with.
     """
 
     looks: tuple[Query, ...]
@@ -238,7 +238,7 @@ class Step(Frozen):
             changed since then, as in a resumed run or after a wait for the operator. With `Order.ROLLING`, it is always
             checked, just before the step's batch.
         done_if: The probe that checks whether the step is done.
-        awaits: With `Order.ROLLING`, what the next batch waits for. It starts anyway when the probe's time is up.
+        awaits: With `Order.ROLLING`, what the next batch waits for. It starts anyway when the probe times out.
         rerunnable: Whether a later attempt may repeat the action if it failed or was interrupted. Such an action is
             idempotent or writes to a fresh name.
         in_turn: Whether the step waits for its turn in a phase with `Order.STAGGERED`.
@@ -278,8 +278,8 @@ class Phase(Frozen):
     """A group of steps, followed by a barrier that all masters must pass before the next phase starts.
 
     Attributes:
-        pod_steps: The steps that stop pods and release kubelets. They run beside ``steps``, and a dead host
-            is named but halts nothing (see `engine.pod_steps`).
+        pod_steps: The steps that stop pods and release kubelets. They run beside ``steps``, and an unreachable host
+            is reported but does not halt the run (see `engine.pod_steps`).
         queries: The calls that watch and release parked pods. The engine adds the pods that each call concerns (see
             `engine.parked_pods`).
         batch: The number of steps that run at once with `Order.ROLLING`.
@@ -377,10 +377,10 @@ class Plan(Frozen):
         snapshot: The file that the masters get.
         copied_from: If that file is a copy with writes or a revision bump, the snapshot without them.
         snapshot_path: The stored form of ``snapshot_address``, ``archive_address`` and ``returns_to_outage``.
-        identity_path: The laptop's file that `--identity` named, for the restore that an undo suggests.
+        identity_path: The laptop's file from `--identity`, for the restore that an undo suggests.
         replay: How the snapshot was rolled forward with `--at`, if it was.
         wal_hint: Without `--at`: what `--at end` would save, if the masters' WALs reach past the snapshot.
-        settings: How the hosts' settings differ from the snapshot's, and which manifests the restore puts back.
+        settings: How the hosts' settings differ from the snapshot's, and which manifests the restore reverts.
         rebuild: What `--with-secrets` installs, or None without that option.
         newcomer: How the empty machine of a `join` gets its settings.
         facts: The facts of each master on which the plan depends.
@@ -445,7 +445,7 @@ class Plan(Frozen):
         if not self.may_be_packed:
             return whole
         packed = canonical_text(pack(document, whole)).encode()
-        # A plan of an older format may repeat so much that a reader would take its packed form for a forgery.
+        # A plan of an older format may compress so well that a reader would reject it as a decompression bomb.
         return packed if is_credible(whole, len(packed)) else whole
 
     @property
@@ -506,7 +506,7 @@ class Plan(Frozen):
 
     @property
     def manifests(self) -> tuple[ManifestChange, ...]:
-        """The manifests that the run replaces with those of the snapshot's time."""
+        """The manifests that the run replaces with those from the time of the snapshot."""
         if self.settings is None or self.is_undo:
             return ()
         hosts = {host.name for host in self.inventory.hosts_to_stop}
@@ -514,7 +514,7 @@ class Plan(Frozen):
 
     @property
     def rebuilt_hosts(self) -> dict[str, RebuiltHost]:
-        """The hosts to which this run gives their files."""
+        """The hosts on which this run installs archived files."""
         if self.rebuild is None or self.is_undo:
             return {}
         hosts = {host.name for host in self.inventory.hosts_to_stop}
@@ -555,7 +555,7 @@ class Plan(Frozen):
 
     @property
     def leaves_no_quorum(self) -> bool:
-        """Whether this is an abort or a rollback after which no API server can serve."""
+        """Whether this is an abort or a rollback after which no API server can become ready."""
         if not self.kind.reverts_a_run:
             return False
         if self.returns_to_outage or self.inventory.has_too_few_masters:
@@ -616,7 +616,7 @@ class Plan(Frozen):
 
     @property
     def writes(self) -> tuple[ProtectiveWrite, ...]:
-        """The changes to objects that the copy of the snapshot has, in their order."""
+        """The changes to objects in the copy of the snapshot, in order."""
         protective = self.protection.writes if self.protection else ()
         parking = self.parking.writes if self.parking and self.snapshot else ()  # a rollback only releases pods
         return (*protective, *parking)
@@ -684,7 +684,7 @@ class ToolFile(Frozen):
 
 
 def describe_additions(writes: int, *, has_bump: bool) -> str:
-    """Name what the copy of a snapshot has, such as `the revision bump and 3 writes`."""
+    """Describe what was added to the copy of a snapshot, such as `the revision bump and 3 writes`."""
     additions = ["the revision bump"] if has_bump else []
     if writes:
         additions.append(pluralize(writes, "write"))

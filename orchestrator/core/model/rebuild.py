@@ -16,8 +16,8 @@ class RebuiltHost(Frozen):
     Attributes:
         sha256: The hash of the bundle of files that it receives.
         paths: The paths that the run writes.
-        units: The units that the run holds. Some may come with the files.
-        manifests: The names of the manifests that wait outside kubelet's directory.
+        units: The units that the run keeps from starting. Some may be installed from the archive.
+        manifests: The names of the manifests that are staged outside kubelet's directory.
         wal_dir: etcd's separate WAL directory, if it has one.
         keeps_beside: Whether old data is set aside next to the data directory, and not within it.
         other_pods: The static pods besides the control plane: the number of containers, by NAMESPACE/NAME.
@@ -42,23 +42,23 @@ class Rebuild(Frozen):
 
 
 class ServingPair(StrEnum):
-    """What becomes of the certificate and key that kubelet's settings name: they stay, or kubelet makes its own."""
+    """Whether the serving certificate and key in kubelet's settings are kept, or kubelet generates its own."""
 
     KEPT = "kept"
     OWN = "own"
 
 
 class Successor(Frozen):
-    """How a machine's files are made from those of an archived master. They hold secrets, so no plan has them.
+    """How to derive a machine's files from an archived master's. The plan omits the files, which contain secrets.
 
     Attributes:
         model: The archived master whose files the machine gets.
-        renames: What the machine has in place of each name and address of the model; empty if it has the same.
+        renames: The machine's replacement for each name and address of the model; empty if they are the same.
         kubelet_flags: The flags of kubelet that are the machine's own.
         is_issued: Whether kubeadm issues new certificates and kubeconfigs.
         is_new_instance: Whether the old Node's providerID is not known to be the machine's.
         is_intact: Whether the machine is a master that has survived, and keeps its own files.
-        serving_pair: None unless kubelet's settings name an archived certificate, and ``is_issued``.
+        serving_pair: None unless kubelet's settings refer to an archived certificate, and ``is_issued``.
     """
 
     host: str
@@ -81,10 +81,10 @@ class Move(Frozen):
     Attributes:
         endpoint: The URL at which clients reach the rebuilt cluster.
         gone_nodes: The UID of each Node that the run deletes, by name.
-        heirs: What replaces each name and address that no master has any more.
+        heirs: The replacement for each name and address that no master has any more.
         old_masters: The address of every old master, by its Node's name. A plan before format 8 has none, and leaves
-            the balancers' files and the kubeconfigs as they are.
-        virtual_addresses: The addresses that belong to no one master.
+            the load balancers' files and the kubeconfigs as they are.
+        virtual_addresses: The addresses that do not belong to a single master.
         summary: What changes, in sentences.
     """
 
@@ -107,7 +107,7 @@ def _bracketed(host: str) -> str:
 
 
 def after_move(snapshot: SnapshotFacts, move: Move | None) -> SnapshotFacts:
-    """Return the snapshot as the other checks are to see it: without the masters that the run deals with."""
+    """Return the snapshot for the other checks, without the masters that the run replaces."""
     if move is None:
         return snapshot
     nodes = {*snapshot.nodes, *(successor.node for successor in move.successors)}

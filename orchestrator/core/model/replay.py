@@ -15,7 +15,7 @@ CONFIRMED_TRANSACTION = 3
 
 
 class ReplayCheck(Frozen):
-    """One check of a replay. A check that fails refuses the replay, so it has either passed or could not run."""
+    """One check of a replay. A failure aborts the replay, so a recorded check either passed or could not run."""
 
     name: str
     has_passed: bool
@@ -34,7 +34,7 @@ class ReplayFacts(Frozen):
         sources: The directories whose entries were applied.
         wal_directories: The values of `--wal`; empty if the WAL came from the masters.
         raft_index: The last Raft entry that was applied.
-        end_revision: The revision up to which the WAL was read; everything after ``revision`` up to it is left out.
+        end_revision: The revision up to which the WAL was read; the revisions after ``revision`` were not applied.
         end_note: Why writes after ``end_revision`` may exist; empty if none do.
         ends_in_live_wal: Whether the replay ended in a member's own WAL, not in an archive or a run's kept data.
         is_confirmed: Whether a real etcd has replayed the same entries, with the same result.
@@ -69,4 +69,4 @@ def describe_left_out(replay: ReplayFacts) -> list[str]:
         texts.append(f"{pluralize(later, 'later revision')}, up to {end}")
     if replay.end_note:
         texts.append(replay.end_note)
-    return texts or ["nothing that the WAL has"]
+    return texts or ["nothing in the WAL"]

@@ -1,4 +1,4 @@
-"""What every member reports after a restore, until something is written or compacted, and the proof that it did."""
+"""The state that every member must report after a restore, until the next write or compaction, and its verification."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ class RestoredState:
 
 
 def tool_bump(snapshot: SnapshotFacts, bump: Bump | None) -> Bump | None:
-    """Return the bump if it is left to the restore tool, and None if the file that the masters get has it."""
+    """Return the bump if the restore tool must apply it, or None if the snapshot's copy already includes it."""
     return bump if bump and bump.revision > snapshot.revision else None
 
 
@@ -54,11 +54,11 @@ def restored_state(snapshot: SnapshotFacts, bump: Bump | None = None, cluster_id
 class VerifiedHash:
     """The hash (etcd's HashKV) that one member, or every member of a cluster, has at one revision.
 
-    The proof of a whole restore has the snapshot's revision and hash, and no ``compacted_revision``.
+    For a whole restore, it has the snapshot's revision and hash, and no ``compacted_revision``.
 
     Attributes:
         compacted_revision: The revision of the member's last compaction, on which the hash also depends.
-        members: In the proof of a whole restore, the proof of each member, by host.
+        members: For a whole restore, the verified hash of each member, by host.
         late: For each host whose hash at the snapshot's revision was unavailable, the reason. These hosts were verified
             by comparison with the other members instead.
     """
@@ -71,7 +71,7 @@ class VerifiedHash:
     late: Mapping[str, str] = field(default_factory=dict)
 
     def as_texts(self) -> dict[str, str]:
-        """Return the proof as a flat mapping of strings, for the journal and the JSON output.
+        """Return the values as a flat mapping of strings, for the journal and the JSON output.
 
         The key of a member's value is the host and the field's name, such as `master-1 hash_kv`.
         """

@@ -16,7 +16,7 @@ class Aspect(StrEnum):
     VERSION = "version"
     IMAGE = "image"
     FLAG = "flag"
-    FILE = "file"  # the content of the file that a flag names
+    FILE = "file"  # the content of the file that a flag refers to
 
 
 class Difference(Frozen):
@@ -40,7 +40,7 @@ class Difference(Frozen):
 
 
 class Origin(StrEnum):
-    """Where the manifest of a snapshot's time comes from."""
+    """Where the manifest from the time of a snapshot comes from."""
 
     ARCHIVE = "archive"  # the secrets archive beside the snapshot
     KUBEADM = "kubeadm"  # the copy that `kubeadm upgrade` has left on the host
@@ -48,12 +48,12 @@ class Origin(StrEnum):
 
 
 class ManifestChange(Frozen):
-    """A manifest that a restore puts back. The plan lacks its text, which may contain secrets.
+    """A manifest that a restore reverts. The plan omits its text, which may contain secrets.
 
     Attributes:
         file: Its name in kubelet's directory.
         source: The address of the archive, or the path of kubeadm's copy.
-        has_predecessor: Whether it replaces a manifest that kubelet could run. An undo returns only such a manifest.
+        has_predecessor: Whether it replaces a manifest that kubelet could run. An undo restores only such a manifest.
         edits: Every difference from the manifest that it replaces, in words. Secrets are hidden.
     """
 
@@ -76,7 +76,7 @@ class PlannedSettings(Frozen):
         differences: By host. The first side is the snapshot, and the second is the host before the restore.
         uncompared: What could not be compared, in words for the operator.
         are_restored: Whether the restore has `--with-settings`.
-        manifests: The manifests that `--with-settings` puts back.
+        manifests: The manifests that `--with-settings` reverts.
         manual_change: What the operator must do about the differences that `--with-settings` cannot undo.
         has_manifests: Whether `--with-settings` can be used on this cluster.
         manifests_sha256: One hash over each host's manifests. If it changes, a saved plan is stale.
@@ -104,7 +104,7 @@ class PlannedSettings(Frozen):
     @property
     def offers_restore(self) -> bool:
         components = self._components_with_other_version()
-        if self.manual_change:  # where the option can be used at all, that is about etcd
+        if self.manual_change:  # on a cluster that supports the option, such a change concerns etcd
             components.discard("etcd")
         return bool(components) and self.has_manifests and not self.are_restored
 

@@ -15,11 +15,11 @@ from enum import StrEnum
 class PhaseName(StrEnum):
     """The phases that a plan can have, in their usual order."""
 
-    CLAIM = "claim"  # reserve the masters for this run
+    CLAIM = "claim"  # lock the masters for this run
     SAFEGUARD = "safeguard"  # take a safety snapshot of the live cluster
     STAGE = "stage"  # copy the snapshot to the masters, and prepare it there
     RESOLVE = "resolve"  # make the peers' names resolve
-    STOP = "stop"  # set the hold, and stop the API servers and controllers
+    STOP = "stop"  # set the hold, which blocks restarts, and stop the API servers and controllers
     DOWN = "down"  # stop etcd
     KEEP = "keep"  # set the old data aside
     COMMIT = "commit"  # make the plan's main change; in a restore, make etcd's next start use the snapshot
@@ -27,14 +27,14 @@ class PhaseName(StrEnum):
     START = "start"  # start etcd, and verify its data
     API = "api"  # start the API servers and controllers
     WORKERS = "workers"  # restart the workers
-    RELEASE = "release"  # clean up, and remove the claims
+    RELEASE = "release"  # clean up, and remove the locks
 
 
 class StepName(StrEnum):
     """Every step name that a plan can have, without the `.part` suffix."""
 
-    CLAIM_TAKE = "claim.take"  # write the claim
-    CLAIM_GIVE_BACK = "claim.give-back"  # remove the claim if not every host could be claimed; never in a plan
+    CLAIM_TAKE = "claim.take"  # take the lock
+    CLAIM_GIVE_BACK = "claim.give-back"  # remove the lock if not every host could be locked; never in a plan
     SAFEGUARD_TAKE = "safeguard.take"  # take the safety snapshot
     SAFEGUARD_COPY = "safeguard.copy"  # copy the safety snapshot to a second master
     STAGE_PUSH = "stage.push"  # send the snapshot, or the archive of `put-back`, to the host
@@ -42,7 +42,7 @@ class StepName(StrEnum):
     STAGE_TOOL = "stage.tool"  # copy etcdutl, or an etcd binary that the operator supplies
     STAGE_ETCD = "stage.etcd"  # provide an etcd binary for `join`
     STAGE_RESTORE = "stage.restore"  # restore the snapshot into a directory beside the live data
-    STAGE_MANIFEST = "stage.manifest"  # send a manifest of the snapshot's time; the part is a serial number
+    STAGE_MANIFEST = "stage.manifest"  # send a manifest from the time of the snapshot; the part is a serial number
     STAGE_FILES = "stage.files"  # send a host's archived files, in a restore
     STAGE_UNPACK = "stage.unpack"  # unpack a host's archived files
     STAGE_IMAGES = "stage.images"  # pull the images that a new machine lacks
@@ -58,12 +58,12 @@ class StepName(StrEnum):
     STOP_PODS = "stop.pods"  # move the manifests of the API server and the controllers away
     STOP_UNIT = "stop.unit"  # stop a systemd unit; the part is the unit's name
     STOP_PROCESSES = "stop.processes"  # wait for the API server and the controllers to exit, or kill them
-    DOWN_REPLACED = "down.replaced"  # record the pods that were made after the plan
+    DOWN_REPLACED = "down.replaced"  # record the pods that were created after the plan
     DOWN_LAST = "down.last"  # delay the leader, so that it stops last
     DOWN_PODS = "down.pods"  # move etcd's manifest away
     DOWN_PROCESSES = "down.processes"  # wait for etcd to exit, or kill it
     DOWN_UNIT = "down.unit"  # stop a systemd unit; the part is the unit's name
-    DOWN_WORKLOADS = "down.workloads"  # stop the pods that must not meet the restored cluster
+    DOWN_WORKLOADS = "down.workloads"  # stop the pods that must not run in the restored cluster
     KEEP_COPY = "keep.copy"  # set the old data aside, and leave a copy in its place
     KEEP_ASIDE = "keep.aside"  # set the old data aside
     COMMIT_DISARM = "commit.disarm"  # rename a restore.db that an earlier run has left
@@ -122,7 +122,7 @@ class StepName(StrEnum):
     API_FORGET = "api.forget"  # delete the lost masters' Nodes
     API_REGISTER = "api.register"  # wait for the Node of a rebuilt master, and label it
     API_ADDRESSES = "api.addresses"  # replace the lost masters in kubeadm's ConfigMaps
-    API_WEBHOOKS = "api.webhooks"  # let a new master's network pass the webhooks that it cannot call yet
+    API_WEBHOOKS = "api.webhooks"  # let a new master's network pods bypass the webhooks that it cannot call yet
     WORKERS_PODS = "workers.pods"  # on a master, restart the containers that predate the restore
     WORKERS_RESTART = "workers.restart"  # restart or reboot a worker
     RELEASE_START = "release.start"  # only in plans of earlier releases, instead of api.controllers
@@ -130,23 +130,23 @@ class StepName(StrEnum):
     RELEASE_SEEDER = "release.seeder"  # start a seeder again
     RELEASE_HOSTS = "release.hosts"  # remove the run's lines from the hosts file
     RELEASE_UNSTAGE = "release.unstage"  # delete the files of the stage phase
-    RELEASE_WEBHOOKS = "release.webhooks"  # take back what a dead step has left in a webhook
+    RELEASE_WEBHOOKS = "release.webhooks"  # revert the webhook changes of an interrupted step
     RELEASE_UNJOIN = "release.unjoin"  # delete the temporary files of an unfinished `join`
     RELEASE_CREDENTIALS = "release.credentials"  # delete the files of stage.credentials
     RELEASE_REMOVE = "release.remove"  # delete one path that a run has left; the part is a serial number
     RELEASE_UNKEEP = "release.unkeep"  # delete the old data that the keep phase set aside
     RELEASE_OLD_FILES = "release.old-files"  # delete the files that commit.files set aside
-    RELEASE_CLAIM = "release.claim"  # remove the claim
-    RELEASE_HOST = "release.host"  # remove the claim, in a run that undoes or cleans up after another run
+    RELEASE_CLAIM = "release.claim"  # remove the lock
+    RELEASE_HOST = "release.host"  # remove the lock, in a run that undoes or cleans up after another run
 
     @property
     def starts_outage(self) -> bool:
-        """Whether the step stops services. A hold alone stops nothing."""
+        """Whether the step stops services. A hold alone does not stop any."""
         return step_phase(self) in (PhaseName.STOP, PhaseName.DOWN) and self is not StepName.STOP_HOLD
 
     @property
     def stops_pods(self) -> bool:
-        """Whether the step may stop pods. Its output then names those that did not stop properly."""
+        """Whether the step may stop pods. Its output then lists those that did not stop properly."""
         during_outage = (StepName.DOWN_WORKLOADS, StepName.API_WORKLOADS, StepName.API_KUBELET)
         return self in (*during_outage, StepName.API_DNS, StepName.API_RELIST) or step_phase(self) is PhaseName.WORKERS
 

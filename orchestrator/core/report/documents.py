@@ -69,12 +69,12 @@ class SuggestedCommand(Frozen):
 
 
 class ParkedPodEntry(Frozen):
-    """A pod that is still parked.
+    """A pod that is still parked: it stays Pending so that it does not run beside its replacement pod.
 
     Attributes:
         name: `NAMESPACE/NAME`.
-        node: The Node on which it will start, or empty if its controller will make it anew.
-        command: The shell line that releases it, without a look at its newer pod.
+        node: The Node on which it will start, or empty if its controller will recreate it.
+        command: The shell line that releases it, without checking that its replacement pod has terminated.
     """
 
     name: str
@@ -89,7 +89,7 @@ class ResultDocument(Document):
     Attributes:
         outage_s: The time from the first stopped service until the API servers are ready and the controllers run, or
             null if it is unknown when the services stopped.
-        full_outage_s: The same, but until the controller-manager and the scheduler lead, or null if that was not seen.
+        full_outage_s: The same, but until the controller-manager and the scheduler have leaders, or null if unknown.
         etcd_outage_s: The part of the outage during which etcd was down, or null if an earlier attempt stopped etcd.
         paused_s: The time spent waiting for the persistent volumes to be restored. It does not count as outage.
         dwell_s: The time spent in fixed waits, which confirm that stopped services stay down.
@@ -101,7 +101,7 @@ class ResultDocument(Document):
         proof: The cluster id, revisions and hashes which showed that the members have the right data. It is empty if an
             earlier attempt made this check.
         evidence: What the restored cluster contains, or null if the run is not a restore.
-        api: The result of checking the API servers, or null if the run checks none. If it lists no ``failures``, every
+        api: The result of checking the API servers, or null if the run skips that. If it lists no ``failures``, every
             check that could be made has passed.
         old_pods: The pods that still watch with revisions from before the restore, by host. They are listed only if
             the run does not bump the revision.
@@ -112,10 +112,10 @@ class ResultDocument(Document):
         hosts_file_kept: The masters whose hosts file still contains the lines that the run added.
         report: The path of the run's HTML report on this laptop.
         peer_settings: After the `join` of an empty machine, how its settings compare with another master's, in words.
-        static_pods: After a rebuild, the hosts on which a static pod does not run, each with a sentence that names it.
+        static_pods: After a rebuild, the hosts on which a static pod does not run, each with a description.
         healthy: Whether the applications meet `--require-healthy`, or null if they were not checked.
-        applications: Which workloads are back after a restore or a rollback, and which webhooks refuse writes.
-        to_check: The plan's effects that need a look after the run, such as a Job that it has interrupted.
+        applications: Which workloads are ready after a restore or a rollback, and which webhooks reject writes.
+        to_check: The plan's effects to review after the run, such as a Job that it has interrupted.
         held_back: The commands that release what `--protect` has held back.
     """
 

@@ -25,7 +25,7 @@ class ClusterVerdict(StrEnum):
     """The verdict on one cluster.
 
     `bad` means that something is wrong with the cluster or its backup. `failed` means that the command itself failed,
-    so the state of the cluster is unknown. Only `check` says `unhealthy`, or `unconfirmed` if a test could not run;
+    so the state of the cluster is unknown. Only `check` reports `unhealthy`, or `unconfirmed` if a test could not run;
     nothing would block a restore of such a cluster, so its exit code is 0.
     """
 

@@ -43,18 +43,21 @@ class InitResult(Summary, Suggesting):
             yield group.replace("_", " "), join_names([host.name for host in hosts])
         yield (
             "chose",
-            "`volumes: none`: a restore leaves persistent volumes as they are; `pause` lets you put them back",
+            "`volumes: none`: a restore leaves persistent volumes as they are; `pause` lets you restore them",
         )
         if draft.distribution == "kublr":
             yield "chose", "`restart: services`: a restore restarts kubelet on every worker"
         else:
-            yield "chose", "`restart: if-needed`: a restore restarts only the kubelets that have not caught up"
+            yield (
+                "chose",
+                "`restart: if-needed`: a restore restarts only the kubelets that do not see the restored data",
+            )
         for sentence in draft.left_out:
-            yield "left out", sentence
+            yield "ignored", sentence
         for sentence in self.unknown:
             yield "unknown", sentence
         for reason in group_reasons(self.unreachable):
-            yield "no login", reason
+            yield "ssh failed", reason
 
     def document(self) -> InitDocument:
         draft = self.draft

@@ -19,15 +19,16 @@ class Result(ABC):
 
     @property
     def error(self) -> OrchestratorError | None:
-        """The error with which the command ends after it has printed this result."""
+        """The error with which the command fails after it has printed this result."""
         return None
 
 
 @dataclass(frozen=True, kw_only=True)
 class Suggesting(Result):
-    """A result that has suggestions. `cli` sets ``render`` when it shows the result."""
+    """A result that has suggestions. `cli` sets ``render`` and ``is_verbose`` when it shows the result."""
 
     render: Render = render_nothing
+    is_verbose: bool = False
 
 
 class Summary(Result):

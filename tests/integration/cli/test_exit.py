@@ -109,7 +109,7 @@ def test_help_goes_to_stdout_and_succeeds(arguments: tuple[str, ...]) -> None:
             5,
         ),
         ("check -i {inventory} --without master-9", "master-9 is not a host of prod-1; known: m1", 64),
-        ("check", "no inventory orchestrator.yml: name one with -i, or write one: orchestrator init", 64),
+        ("check", "no inventory orchestrator.yml: specify one with -i, or create one: orchestrator init", 64),
     ],
 )
 def test_wrong_name_is_refused_before_login(typed: str, message: str, code: int, tmp_path: Path) -> None:

@@ -111,7 +111,7 @@ def test_backup_from_pipe_is_verified(line: str, directory: Path) -> None:
         (
             "restore --snapshot a.db --override quorum-healthy --override nonsense",
             64,
-            "Invalid value for '--override': no check 'nonsense' can be overridden; known: ",
+            "Invalid value for '--override': 'nonsense' is not a check that can be overridden; known: ",
             "orchestrator restore --help",
         ),
     ],

@@ -124,7 +124,7 @@ def test_file_on_master_needs_inventory() -> None:
     argv = [sys.executable, "-m", "orchestrator", "snapshot", "verify", "master-1:/backup.db"]
     result = subprocess.run(argv, capture_output=True, text=True, check=False)
     assert result.returncode == 64
-    assert "name one with -i" in result.stderr
+    assert "specify one with -i" in result.stderr
 
 
 def test_objects_are_listed_and_printed(path: Path) -> None:

@@ -12,6 +12,7 @@ from typer.testing import CliRunner
 
 from orchestrator.cli.groups import MODULES, SUMMARIES
 from orchestrator.cli.main import app, load_all_commands
+from tools.docs import commands, share
 
 
 def help_pages() -> Iterator[tuple[str, str]]:
@@ -43,6 +44,32 @@ def test_each_example_can_be_copied_as_one_line(pages: dict[str, str]) -> None:
 def test_root_help_lists_every_command_with_its_own_summary() -> None:
     listed = {name: summary for group in SUMMARIES.values() for name, summary in group.items()}
     assert listed == {name: command.get_short_help_str(200) for name, command in load_all_commands().commands.items()}
+
+
+def listed_options(text: str) -> list[str]:
+    return re.findall(r"^  (?:-\w, )?(--[a-z-]+)(?: \S+)?  ", text, re.MULTILINE)
+
+
+def test_restore_lists_the_common_options_first(pages: dict[str, str]) -> None:
+    first = next(filter(listed_options, pages["restore --help"].split("\n\n")))
+    assert listed_options(first) == ["--inventory", "--snapshot", "--protect", "--dry-run", "--confirm"]
+
+
+def test_long_option_lists_are_grouped(pages: dict[str, str]) -> None:
+    for name, page in pages.items():
+        assert max(len(listed_options(section)) for section in page.split("\n\n")) < 15, name
+
+
+@pytest.mark.parametrize("name", ["restore", "plan", "resume", "changes", "recover", "backup schedule"])
+def test_grouped_help_lists_each_option_once(name: str, pages: dict[str, str]) -> None:
+    flags = [flag for flag in commands.flags(commands.all_commands()[name]) if flag.startswith("--")]
+    assert sorted(listed_options(pages[f"{name} --help"])) == sorted([*flags, "--help"])
+
+
+def test_reference_and_manual_page_have_the_headings(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(share, "COMPLETIONS", {})  # generating them starts a shell
+    assert "| **Lost hosts** |" in commands.page()
+    assert ".SS Lost hosts" in share.files(0)["share/man/man1/orchestrator-restore.1"]
 
 
 def test_every_command_has_a_page(pages: dict[str, str]) -> None:

@@ -170,7 +170,7 @@ def test_init_reports_its_choices_and_writes_only_valid_inventory(tmp_path: Path
         "guessed `distribution: kubeadm`",
         "chose `volumes: none`",
         "chose `restart: if-needed`",
-        "left out d1",
+        "ignored d1",
     ):
         assert part in output
     assert load_inventory(tmp_path / "orchestrator.yml").cluster == "cluster-127.0.0.1"

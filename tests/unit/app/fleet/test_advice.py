@@ -12,7 +12,7 @@ from orchestrator.core.checks.hosts import UNREACHABLE_REMEDY
     [
         (UNREACHABLE_REMEDY, "lost: `check --without HOST`"),
         ("otherwise: --override api-server; more", ": `check --override api-server`; more"),
-        ("pass --gone.", "with `check --gone`."),
+        ("pass --gone.", "pass `check --gone`."),
         ("rehearse on a host with --on HOST, or unpack", "with `rehearse --on HOST`, or"),
         ("provide one: --etcdutl FILE", ": `plan --etcdutl FILE`"),
         ("omit --keep and --keep-days, and", "omit `backup --keep` and `backup --keep-days`,"),

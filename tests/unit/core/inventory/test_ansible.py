@@ -129,7 +129,7 @@ def test_separate_etcd_hosts_become_masters() -> None:
 
 
 def test_groups_without_roles_are_refused() -> None:
-    with pytest.raises(UsageError, match=r"no group names the masters; the file has web"):
+    with pytest.raises(UsageError, match=r"cannot tell which group contains the masters; the file has web"):
         convert("[web]\na\n")
 
 

@@ -101,7 +101,7 @@ async def test_terraform_address_lists_are_converted(tmp_path: Path) -> None:
     assert (draft.masters, draft.workers) == ((DraftHost("10.0.0.1", "10.0.0.1"),), (DraftHost("w-1", "10.0.0.9"),))
     for name in ("vpc", "kubeone_hosts"):
         file.write_text(json.dumps({name: {"type": "string", "value": "vpc-1"}}))
-        with pytest.raises(UsageError, match="names no master"):
+        with pytest.raises(UsageError, match="does not list any master"):
             await draft_from_file(file, "")
 
 

@@ -34,7 +34,7 @@ def test_fault_is_reported_at_its_line_and_column(case: Case, tmp_path: Path) ->
     file = tmp_path / "prod.yml"
     file.write_text(_text(case))
     error = _error_of(file)
-    head = [] if len(case.faults) == 1 else [f"{file} has {len(case.faults)} faults:"]
+    head = [] if len(case.faults) == 1 else [f"{file} has {len(case.faults)} errors:"]
     indent = "  " if head else ""
     assert error.message.splitlines() == [*head, *(f"{indent}{file}:{fault}" for fault in case.faults)]
     assert error.next_step == suggest_external("${EDITOR:-vi}", f"+{case.faults[0].partition(':')[0]}", str(file))
@@ -50,7 +50,7 @@ def test_non_utf_8_file_is_refused(tmp_path: Path) -> None:
 def test_missing_file_suggests_init(tmp_path: Path) -> None:
     error = _error_of(tmp_path / "none.yml")
     assert error.message == (
-        f"no inventory {tmp_path}/none.yml: name one with -i, or write one: orchestrator init USER@MASTER"
+        f"no inventory {tmp_path}/none.yml: specify one with -i, or create one: orchestrator init USER@MASTER"
     )
     assert error.next_step == suggest_external("orchestrator", "init", "--help")
 

@@ -109,5 +109,5 @@ def test_replay_lines():
         ("", "no fault was found; these are extra comparisons, and `restore --at` adds one with a real etcd"),
     )
     complete = dict(replay_lines(facts.model_copy(update={"revision": 16, "end_note": "", "base": "\x1b[2J"})))
-    assert complete["left out"] == "nothing that the WAL has"
+    assert complete["left out"] == "nothing in the WAL"
     assert "\x1b" not in complete["base"]
