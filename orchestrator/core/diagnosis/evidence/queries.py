@@ -72,6 +72,6 @@ def needs_backup(traces: Traces) -> bool:
 
 
 def needs_actions(traces: Traces) -> bool:
-    """API objects cannot keep a member from running, and cannot be restored without a quorum."""
+    """Ignore API objects if etcd is down: they cannot stop a member, and restoring them needs a quorum."""
     down = {member.host for member in traces.state.members if not member.serves}
     return bool(traces.state.has_quorum) and not down.issuperset(traces.suffering)
