@@ -271,7 +271,7 @@ def test_one_of_two_simultaneous_runs_is_refused(head_start_s: float) -> None:
     assert scenario.violations == []
 
 
-@pytest.mark.parametrize(("at_s", "why"), [(5.0, "is in progress"), (38.0, "has ended meanwhile")])
+@pytest.mark.parametrize(("at_s", "why"), [(5.0, "is in progress"), (38.0, "has ended in the meantime")])
 def test_resume_refuses_a_run_whose_laptop_is_alive(at_s: float, why: str) -> None:
     session, scenario = resume_concurrently(at_s)
     assert type(session.error).__name__ == "LockedError"

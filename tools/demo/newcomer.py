@@ -78,6 +78,6 @@ def restore(cluster: Cluster, snapshot: Path) -> None:
         terminal.until("phase 7/13 keep")
         terminal.type("\x03")
     operator.run_command("status", 0, "STOPPED", "etcd is down on 3 masters for", "next: ", "resume")
-    operator.run_command("resume", 0, "restored: every member is proven", "outage", "s, until the", "this one took")
+    operator.run_command("resume", 0, "restored: the snapshot's data", "outage", "s, until the", "this one took")
     operator.run_command("status", 0, "No run is open", "complete", "finish", "No restore is needed")
     operator.run_command("report", 0, "report.html")

@@ -17,7 +17,7 @@ from tools.demo.narration import COLUMNS, say
 HERE = "the machine with this runbook"
 _CD_COMMAND = re.compile(r"^- (\S+) \(.*?\): `(cd .*?)`$", re.MULTILINE)
 _BLOCK = re.compile(
-    r"Type this on ([^:\n]+?)(?:, in its folder)?[:.][^\n]*\n\n```sh\n(.*?)```\n(?:\n[^\n]*?`([^`\n]+)`)?", re.DOTALL
+    r"Type this on ([^:\n]+?)(?:, in its directory)?[:.][^\n]*\n\n```sh\n(.*?)```\n(?:\n[^\n]*?`([^`\n]+)`)?", re.DOTALL
 )
 
 

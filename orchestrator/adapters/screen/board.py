@@ -36,7 +36,6 @@ class TransferMeter:
 
     @property
     def percent(self) -> int:
-        """The percentage of the file that has been transferred."""
         return 100 * self.done_bytes // self.total_bytes if self.total_bytes else 100
 
     def describe(self, now_s: float) -> str:
@@ -131,7 +130,7 @@ class ProgressBoard:
             return f"{self.title}: {self.restarts}"
         lines = tuple(self.lines.values())
         all_finished = lines and all(line.took_s is not None for line in lines)
-        return "all steps have ended; checking every host" if all_finished else self.title
+        return "all steps have finished; checking every host" if all_finished else self.title
 
     def start_phase(self, name: str, title: str, hosts: Sequence[str]) -> None:
         """Start a new phase, with an empty line for each host."""

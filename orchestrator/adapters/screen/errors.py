@@ -17,7 +17,7 @@ from orchestrator.core.report.runs.down import DOWN_LABEL, down_lines
 from orchestrator.errors import OrchestratorError
 
 _OWN_LINE_BREAK = re.compile(r"\n(?=  )(?! *(?:next|then|or):)")
-"""A message indents its further lines, and none is a suggestion. Any other newline came with a name or an answer."""
+"""Our own continuation lines are indented and are not suggestions. Any other newline comes from untrusted text."""
 
 
 def print_stopped_components(console: Console, down: Mapping[str, Sequence[str]]) -> None:

@@ -1,6 +1,6 @@
 """Layout helpers for console output: headings, labelled values, tables and lines.
 
-Any text may contain a key, a name or a host's answer. So only these functions start a line: they print a text's own
+Any text may contain a key, a name or a host's output. So only these functions start a line: they print a text's own
 newlines and other control characters as visible characters.
 """
 

@@ -165,8 +165,13 @@ class PlainReporter:
 
 
 def _heartbeat_text(line: HostStatusLine, now_s: float) -> str:
-    status = line.transfer.describe(now_s) if line.transfer else _with_detail(line.state, line.detail)
-    return f"still {status} ({format_duration(line.elapsed_s(now_s))})"
+    if line.transfer:
+        status = f"still copying: {line.transfer.describe(now_s)}"
+    elif line.state == ACTING:
+        status = _with_detail("in progress", line.detail)
+    else:
+        status = _with_detail("still waiting", line.detail)
+    return f"{status} ({format_duration(line.elapsed_s(now_s))})"
 
 
 def _with_detail(text: str, detail: str) -> str:

@@ -16,7 +16,7 @@ from orchestrator.adapters.screen.plan_tables import print_plan
 from orchestrator.core.model.restored_state import RestoredState
 from orchestrator.core.report.plan.overview import PlanPreview
 from orchestrator.core.report.runs.evidence import evidence_lines, member_rows, resource_rows, stale_lines
-from orchestrator.core.report.runs.health import NOT_BACK_LABEL, UNCONFIRMED_LABEL, WEBHOOK_LABEL
+from orchestrator.core.report.runs.health import NOT_READY_LABEL, UNCONFIRMED_LABEL, WEBHOOK_LABEL
 from orchestrator.core.report.runs.result import CompletedRun
 from orchestrator.core.verification.evidence import Evidence, StaleKind
 
@@ -26,11 +26,13 @@ def print_result(console: Console, run: CompletedRun | PlanPreview) -> None:
     if isinstance(run, PlanPreview):
         print_plan(console, run)
         return
-    if run.evidence and run.plan.restored:
+    if run.evidence and run.plan.restored and run.is_verbose:
         print_evidence(console, run.plan.restored, run.evidence)
+    elif run.evidence:
+        _print_stale_objects(console, run.evidence)
     styles = {}
     if run.health and not run.health.is_healthy:
-        styles = {"result": "yellow", UNCONFIRMED_LABEL: "yellow", NOT_BACK_LABEL: "red", WEBHOOK_LABEL: "red"}
+        styles = {"result": "yellow", UNCONFIRMED_LABEL: "yellow", NOT_READY_LABEL: "red", WEBHOOK_LABEL: "red"}
     print_pairs(console, run.lines(), styles)
 
 
@@ -39,16 +41,20 @@ def print_evidence(console: Console, restored: RestoredState, evidence: Evidence
 
     ``restored`` is the state that every member should report, and ``evidence`` is what was read from the cluster.
     """
-    print_heading(console, "What the restored cluster holds")
+    print_heading(console, "Contents of the restored cluster")
     tables = [member_rows(evidence, restored)] if evidence.members else []
     tables += [resource_rows(evidence)] if evidence.resources else []
     for rows in tables:
         print_numbers(console, list(rows))
     print_labelled(console, evidence_lines(evidence))
+    _print_stale_objects(console, evidence)
+    console.print()
+
+
+def _print_stale_objects(console: Console, evidence: Evidence) -> None:
     for kind in StaleKind:
         if lines := list(stale_lines(evidence, kind)):
             heading, *commands = lines
             print_text(console, heading, "  ")
             for command in commands:
                 print_whole(console, command.lstrip(), "    ")
-    console.print()

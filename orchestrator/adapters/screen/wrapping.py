@@ -21,7 +21,7 @@ _UNBREAKABLE = re.compile(
       (?:orchestrator|kubectl|etcdctl|systemctl|journalctl|crictl|kubeadm\ certs|ssh(?:-key\w+)?|mv|pipx?)
       \ (?:(?!(?<=\w\.)\ [A-Z])[^;])+
     | --(?:override|without|destroyed|gone|late|at|strategy|snapshot)\ \S+
-    | \ +(?=next:)    # at the start of a line, this part of a name would pass for our suggestion
+    | \ +(?=next:)    # at the start of a line, this part of a name would look like a suggested command
     | '[/~][^']*'
     | /[^\s/,;:]+ (?:\ (?!/)[^\s/,;:]+){1,2} (?=/)    # a directory with spaces in its name
     """,

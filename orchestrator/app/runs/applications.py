@@ -43,7 +43,7 @@ from orchestrator.core.text import format_duration
 from orchestrator.core.verification.api_check import ApiCheckResult
 
 LIMIT_S = 300.0
-"""kubelet's longest pause before it restarts a container that has crashed, as many do while the API is away."""
+"""kubelet's maximum CrashLoopBackOff delay. Many containers crash during a control plane outage."""
 GRACE_PERIOD_S = 30.0
 """How long a blocked pod is waited for once nothing else is starting, and how long a failed list is retried."""
 _POLL_S = 3.0
@@ -51,14 +51,14 @@ _LABEL = "applications"
 
 
 async def check_applications(cluster: Cluster, run: CompletedRun) -> ApplicationHealth | None:
-    """Return what is known when waiting no longer helps, at the limit, or when the operator interrupts the wait.
+    """Return the applications' health once waiting no longer helps, times out, or is interrupted.
 
-    Return None if no API server can be asked, and the plan knows of no workload.
+    Return None if no API server can be queried and the plan does not list any workload.
     """
     if not run.served or not run.served.fully_queried:
-        unasked = ApplicationHealth(unchecked=("workloads and webhooks: no API server can be asked",))
-        return unasked if ready_workloads(run.plan) else None
-    title = f"wait up to {format_duration(LIMIT_S)}; Ctrl-C skips the wait"
+        unchecked = ApplicationHealth(unchecked=("workloads and webhooks: no API server could be queried",))
+        return unchecked if ready_workloads(run.plan) else None
+    title = f"wait up to {format_duration(LIMIT_S)} for ready workloads; Ctrl-C skips the wait"
     cluster.reporter.phase(_LABEL, title, ())
     cluster.reporter.step(_LABEL, _LABEL, "waiting", "reading the pods")
     wait = _Wait(cluster, run, run.served)
@@ -84,7 +84,7 @@ async def check_applications(cluster: Cluster, run: CompletedRun) -> Application
 
 
 class _Wait:
-    """The findings so far, which outlast an interruption."""
+    """The state of the wait. It keeps the findings so far, so that they can be reported after an interruption."""
 
     def __init__(self, cluster: Cluster, run: CompletedRun, served: ApiCheckResult) -> None:
         self.cluster = cluster
@@ -112,7 +112,7 @@ class _Wait:
     async def for_workloads(self) -> None:
         last_starting_s = self.began_s
         while True:
-            asked_s = self.clock.monotonic()
+            polled_s = self.clock.monotonic()
             outlooks = await self._poll()
             now_s = self.clock.monotonic()
             if PodOutlook.STARTING in outlooks:
@@ -124,13 +124,13 @@ class _Wait:
                 return
             if not self.served.ready_nodes:  # no pod can start
                 return
-            pause_s = max(_POLL_S, now_s - asked_s)  # a large cluster gets time to rest
+            pause_s = max(_POLL_S, now_s - polled_s)  # limit the load on a large cluster
             await self.clock.sleep(min(pause_s, deadline_s - now_s))
 
     async def for_webhooks(self) -> None:
-        self.cluster.reporter.step(_LABEL, _LABEL, "waiting", "trying the webhooks")
+        self.cluster.reporter.step(_LABEL, _LABEL, "waiting", "testing the admission webhooks")
         self.failing_webhooks, unchecked = await check_webhooks(self.api)
-        if self.failing_webhooks:  # a Service learns of a ready pod a moment later
+        if self.failing_webhooks:  # a Service's endpoints lag behind its pods' readiness
             await self.clock.sleep(_POLL_S)
             self.failing_webhooks, unchecked = await check_webhooks(self.api)
         self.unchecked += unchecked
@@ -155,7 +155,7 @@ class _Wait:
             live |= {workload.key: workload for workload in workloads}
         expected = expected_pods(ready_workloads(self.plan), live)
         total = len(expected)
-        if len(self.shortfalls) < self.pages_of_pods:  # asking only for the missing workloads takes fewer requests
+        if len(self.shortfalls) < self.pages_of_pods:  # querying only the unready workloads takes fewer requests
             expected = {key: count for key, count in expected.items() if key in self.shortfalls}
             pods = await self._read_pods_of([live[key] for key in expected if key in live])
         else:
@@ -164,7 +164,7 @@ class _Wait:
         now_s = self.api.now_s
         restored_s = now_s - (self.clock.monotonic() - self.restored_s)
         hosts = Hosts(dict(self.containers), frozenset(self.served.silent_nodes), restored_s, now_s)
-        await self._ask_hosts(unconfirmed_nodes(expected, pods, hosts))
+        await self._query_hosts(unconfirmed_nodes(expected, pods, hosts))
         hosts = replace(hosts, containers=self.containers)
         shortfalls = find_shortfalls(expected, live, pods, hosts, doubts_about(ready_workloads(self.plan)))
         problems = await find_database_problems(self.api, expected, hosts)
@@ -179,15 +179,15 @@ class _Wait:
             pods += [pod for pod in selected if pod.workload == workload.key]  # selectors may overlap
         return pods
 
-    async def _ask_hosts(self, nodes: Collection[str]) -> None:
+    async def _query_hosts(self, nodes: Collection[str]) -> None:
         """Bring ``containers`` up to date for these Nodes."""
-        # Only the plan's inventory is sure to know the Nodes' names: `resume` need not have asked the hosts for them.
+        # Only the plan's inventory always has the Node names: `resume` may not have queried the hosts for them.
         node_by_host = {host.name: host.node for host in (*self.cluster.inventory.hosts, *self.plan.inventory.hosts)}
         hosts = (*self.cluster.inventory.hosts_to_stop, *self.cluster.inventory.workers)
         names = [host.name for host in hosts if host.name in self.cluster.remotes and node_by_host[host.name] in nodes]
-        answers = await asyncio.gather(*(read_container_ids(self.cluster, name) for name in names))
-        for name, ids in zip(names, answers, strict=True):
-            if ids is None:  # an earlier answer would make the host's newer containers look like an old status
+        responses = await asyncio.gather(*(read_container_ids(self.cluster, name) for name in names))
+        for name, ids in zip(names, responses, strict=True):
+            if ids is None:  # with an outdated list, the status of a newer container would look stale
                 self.containers.pop(node_by_host[name], None)
             else:
                 self.containers[node_by_host[name]] = ids

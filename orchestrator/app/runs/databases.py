@@ -1,4 +1,4 @@
-"""Read what the databases' owners report after a restore or a rollback. This changes nothing."""
+"""Read the status that database operators and Patroni report after a restore or a rollback. This changes nothing."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
 """Collect evidence for the report after a restore: what each member contains, and how many objects there are.
 
-The evidence supplements the proof, which is the restore's own verification that every member has the snapshot's data.
+The evidence supplements the restore's own verification that every member has the snapshot's data.
 Collecting it changes nothing on the hosts.
 """
 
@@ -28,7 +28,7 @@ from orchestrator.etcd.members import ResponseError
 
 
 async def collect_evidence(cluster: Cluster, plan: Plan, verified_hash: VerifiedHash | None) -> Evidence | None:
-    """Collect the evidence for a restore that has passed its proof. Return None for any other kind of plan.
+    """Collect the evidence for a restore that has passed verification. Return None for any other kind of plan.
 
     This never fails: the evidence's ``missing`` field lists what could not be read.
     """
@@ -57,7 +57,7 @@ def _empty_evidence(plan: Plan) -> Evidence | None:
 
 
 async def count_objects(cluster: Cluster, plan: Plan) -> Evidence | None:
-    """Return evidence with nothing but the object counts. So soon after a restore, stale leases mean nothing."""
+    """Return only the object counts. Right after a restore, it is too early to report leases as stale."""
     evidence = _empty_evidence(plan)
     if evidence is None:
         return None

@@ -82,7 +82,7 @@ class RunOptions:
         volumes_done: Confirms the pause for the persistent volumes in advance.
         limit_rate: The laptop's maximum upload rate, as typed.
         identity: Decrypts the snapshot or the archive, if the attempt has to read it.
-        require_healthy: Makes a restore or a rollback fail unless the applications are confirmed to run.
+        require_healthy: Makes a restore or a rollback fail unless the applications are confirmed to be ready.
     """
 
     volumes_done: bool = False
@@ -103,7 +103,7 @@ class Attempt:
         snapshot: A local copy of the snapshot.
         past: The events of earlier attempts, as the hosts report them.
         stored: The plan as it is stored on the hosts, if this attempt executes an amended plan.
-        needs_proven_api: Whether the workers restart only if the API servers pass their check.
+        needs_verified_api: Whether the workers restart only if the API servers pass their check.
         overrides: The checks before a worker's restart that the operator has overridden.
         extension: What the plan's feature adds to the attempt.
     """
@@ -316,7 +316,7 @@ async def _execute(
     _end_journal(
         journal,
         exit_code=0,
-        verified_hash=result.verified_hash.as_texts() if result.verified_hash else {},
+        proof=result.verified_hash.as_texts() if result.verified_hash else {},
         outage_s=result.outage_s,
     )
     return None
@@ -436,7 +436,7 @@ def write_attempt_report(plan: Plan, clock: SystemClock, end: CompletedRun | Non
     """
     directory = local_run_directory(plan.inventory.cluster, plan.run)
     try:
-        # The report's templates load only now, so that they delay no restore.
+        # The report's templates load only now, so that they do not delay the restore.
         from orchestrator.app.runs.reports import write_report
         from orchestrator.core.report.runs.stored_report import make_report
 
@@ -448,7 +448,7 @@ def write_attempt_report(plan: Plan, clock: SystemClock, end: CompletedRun | Non
 
 
 async def wait_for_leaders(cluster: Cluster, plan: Plan, verified_hash: VerifiedHash | None) -> bool:
-    """Return whether both lead. If not, the run continues, and its final verification says what is wrong."""
+    """Return whether the controller-manager and the scheduler have leaders. If not, the API check reports it later."""
     queries = leader_queries(plan, verified_hash)
     hosts = [host for host in queries if host in cluster.remotes]
     deadline_s = cluster.clock.monotonic() + LEADERS_WAIT_S
@@ -460,6 +460,6 @@ async def wait_for_leaders(cluster: Cluster, plan: Plan, verified_hash: Verified
             case "no":
                 cluster.reporter.waiting(PhaseName.API, {"cluster": "the controllers have not elected their leaders"})
                 await cluster.clock.sleep(LEADERS_POLL_S)
-            case _:  # another host may have a login
+            case _:  # another host may have credentials
                 hosts.pop(0)
     return False

@@ -15,7 +15,7 @@ from orchestrator.ports import PushSource
 
 @dataclass
 class RunExtension:
-    """Adds nothing to an attempt. A feature overrides what it needs.
+    """The hooks of an attempt. They do nothing by default, and a feature overrides those that it needs.
 
     Attributes:
         snapshot: A local copy of the plan's snapshot.
@@ -30,7 +30,7 @@ class RunExtension:
     lock: asyncio.Lock = field(default_factory=asyncio.Lock)
 
     async def open_push(self, push: Push, session: Session) -> PushSource | None:
-        """Return the bytes of a push that is the feature's own. No plan has them, because they may be secret."""
+        """Return the content of a file that the feature uploads. It may be secret, so it is not in the plan."""
         return None
 
     async def explain_halt(self) -> list[str]:
@@ -38,5 +38,5 @@ class RunExtension:
         return []
 
     async def verify(self, completed: CompletedRun) -> CompletedRun:
-        """Return the result with the feature's own proof."""
+        """Return the result with the feature's own verification."""
         return completed

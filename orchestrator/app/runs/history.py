@@ -55,7 +55,7 @@ async def read_plans(cluster: Cluster, run: str, sha256s: Mapping[str, str]) -> 
     Raises HaltedError if no master has a readable plan.
     """
     if not sha256s:
-        raise HaltedError(f"no master has the plan of run {run}: the run has not started; make a new plan")
+        raise HaltedError(f"no master has the plan of run {run}: the run has not started; create a new plan")
     plans: dict[str, Plan | None] = dict.fromkeys(sha256s.values())
     errors: list[HaltedError] = []
     holder_counts = Counter(sha256s.values())
@@ -123,7 +123,7 @@ class RunState:
     """The state of one run, as recorded by the marker files on its hosts.
 
     Attributes:
-        claims: The run's claims, by master.
+        run_locks: The run's locks, by master.
         records: The steps that each host has recorded, with their results.
         attempts: For each master, the name of the newest attempt that has registered there.
         plan_hashes: For each master that has a plan file, the sha256 of that file.
@@ -170,7 +170,7 @@ class RunState:
 async def require_run(cluster: Cluster, run: str | None) -> RunState:
     """Return the state of ``run``, or of the open run if ``run`` is None.
 
-    Raises UsageError if the reachable masters know no such run, and LockedError if two runs have claimed masters.
+    Raises UsageError if the reachable masters know no such run, and LockedError if two runs have locked masters.
     """
     state = await lookup_run(cluster, run)
     if state is None and cluster.connections.silent:
@@ -194,9 +194,9 @@ async def lookup_run(cluster: Cluster, run: str | None) -> RunState | None:
             run_by_master, {name: parse_attempts(fact.get("attempts", "")) for name, fact in masters.items()}
         )
     if len(runs) > 1:
-        raise LockedError(f"two runs hold masters: {' and '.join(runs)}", suggest_command("status", runs[-1]))
+        raise LockedError(f"masters are locked by two runs: {' and '.join(runs)}", suggest_command("status", runs[-1]))
     if runs and not run:
-        facts = await query_run_facts(cluster, runs[0])  # workers have no claim, so query them by the run's id
+        facts = await query_run_facts(cluster, runs[0])  # workers have no lock, so query them by the run's id
     return build_run_state(runs[0], facts, cluster) if runs else None
 
 
@@ -224,7 +224,7 @@ async def newest_run(cluster: Cluster) -> RunState:
 async def query_run_facts(cluster: Cluster, run: str, hosts: Sequence[Host] = ()) -> dict[str, dict[str, str]]:
     """Query the given hosts, or all connected hosts, for their raw facts about a run.
 
-    If ``run`` is empty, each host reports on the run that has claimed it. Raises UnreachableError or LoginError if no
+    If ``run`` is empty, each host reports on the run that has locked it. Raises UnreachableError or LoginError if no
     master responds, because an empty result would be mistaken for the absence of a run.
     """
     hosts = hosts or cluster.inventory.hosts
@@ -268,7 +268,7 @@ def build_run_state(run: str, facts: dict[str, dict[str, str]], cluster: Cluster
         if "undone" in fact:
             undone[name] = parse_run(fact["undone"])
         attempt_by_run = parse_attempts(fact.get("attempts", ""))
-        # A master that was replaced after the run knows neither the run nor its undo, so it is no witness.
+        # A master that was replaced after the run knows neither the run nor its undo, so it is ignored.
         if run in attempt_by_run:
             attempts[name] = attempt_by_run[run]
             runs_by_witness[name] = attempt_by_run.keys()

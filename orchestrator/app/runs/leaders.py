@@ -79,7 +79,9 @@ async def refuse_changed_leaders(cluster: Cluster, plan: Plan) -> None:
     """Raise NotConfirmedError after a failover while the plan waited for its confirmation."""
     has_looked = plan.applications is not None and plan.applications.leaders is not None
     if plan.kind is PlanKind.RESTORE and not has_looked:
-        cluster.reporter.note("warning: this plan has not checked whether a database has failed over; a new plan does")
+        cluster.reporter.note(
+            "warning: this plan did not check whether a database has failed over; create a new plan to check"
+        )
     changed = await _recheck(cluster, plan)
     if changed != []:
         raise NotConfirmedError(f"{_describe(changed)}; nothing was changed", _plan_again(plan), is_lasting=False)

@@ -57,7 +57,7 @@ async def read_status(run: str | None, session: Session) -> RunStatus | RunList:
         runs, diagnosis = await gather(list_runs(RECENT_RUN_COUNT, session), diagnosing)
         runs = replace(runs, parked_pods=await find_parked_after_runs(cluster, runs.history.runs))
         if isinstance(diagnosis, Unavailable):
-            return replace(runs, no_diagnosis=f"Whether the cluster works is unknown: {diagnosis.reason}.")
+            return replace(runs, no_diagnosis=f"The cluster's health is unknown: {diagnosis.reason}.")
         return replace(runs, diagnosis=diagnosis)
     state, plan = run_and_plan
     events = tuple(read_journal(local_run_directory(plan.inventory.cluster, state.run)))
@@ -87,7 +87,7 @@ async def parked_in_run(cluster: Cluster, state: RunState, plan: Plan) -> tuple[
 
 
 async def watch_status(run: str | None, session: Session, show: Callable[[RunStatus | RunList], None]) -> None:
-    """Show the status again and again, until the run is complete."""
+    """Show the status repeatedly, until the run is complete."""
     show(status := await read_status(run, session))
     with suppress(CancelledError):  # Ctrl-C is the normal way to stop watching
         while isinstance(status, RunStatus) and status.summary.is_open:
@@ -137,7 +137,7 @@ async def read_history(cluster: Cluster, limit: int | None = None) -> RunHistory
 
 
 async def find_lasting_exits(cluster: Cluster, plan: Plan, records: RecordsByHost) -> dict[str, str]:
-    """Return the complaint of each member that cannot start, by host, if the run is waiting for its members."""
+    """Return the error message of each member that cannot start, by host, if the run is waiting for etcd."""
     if is_released(plan, records) or plan.phases[next_phase(plan, records)].name is not PhaseName.START:
         return {}
     scripts = {
@@ -153,7 +153,10 @@ async def find_lasting_exits(cluster: Cluster, plan: Plan, records: RecordsByHos
 async def find_parked_pods(
     cluster: Cluster, plan: Plan, late: Collection[str] = (), *, is_open: bool
 ) -> tuple[StillParked, ...]:
-    """Return the parked pods of a run that has started etcd. Without an answer, those of an open run all count."""
+    """Return the parked pods of a run that has started etcd.
+
+    If no API server responds, all pods that an open run planned to park are returned.
+    """
     if not planned_pods(plan):
         return ()
     trusted = plan.model_copy(update={"files": {PARKED_SCRIPT: cluster.scripts[PARKED_SCRIPT]}})  # not a host's script
@@ -164,7 +167,7 @@ async def find_parked_pods(
         return tuple(StillParked(pod, describe_wait(pod.rivals)) for pod in pods)
     if not is_open:
         return ()
-    return tuple(StillParked(pod, "it may be parked: no API server answers") for pod in planned_pods(plan))
+    return tuple(StillParked(pod, "it may be parked: no API server responds") for pod in planned_pods(plan))
 
 
 async def find_parked_after_runs(cluster: Cluster, runs: Sequence[PastRun]) -> tuple[StillParked, ...]:

@@ -1,4 +1,4 @@
-"""Read the objects from the database of a member that does not answer. This changes nothing."""
+"""Read the objects from the database of a member that does not respond. This changes nothing."""
 
 from __future__ import annotations
 
@@ -29,21 +29,21 @@ class LargeDatabaseError(ResponseError):
 async def read_from_disks(
     cluster: Cluster, masters: Iterable[HostFacts], snapshot: SnapshotFacts, max_bytes: int | None = None
 ) -> tuple[OutlineStore, str]:
-    """Return the newest sound data that is later than the snapshot, and its host. Raises ResponseError."""
+    """Return the newest intact data that is newer than the snapshot, and its host. Raises ResponseError."""
     for facts in sorted(masters, key=lambda facts: -facts.volume.data_written_s):
         size_bytes = facts.volume.database_bytes
         if max_bytes and size_bytes > max_bytes:
             raise LargeDatabaseError(f"only --protect reads the database on {facts.host} ({format_size(size_bytes)})")
         if size_bytes and (objects := await _read_database(cluster, facts, snapshot)):
             return objects, facts.host
-    raise ResponseError("no master has later data that can be read")
+    raise ResponseError("no master has readable data that is newer than the snapshot")
 
 
 async def _read_database(cluster: Cluster, facts: HostFacts, snapshot: SnapshotFacts) -> OutlineStore | None:
     if facts.member.config is None or cluster.stream is None:
         return None
     size_bytes = facts.volume.database_bytes
-    cluster.reporter.note(f"reading today's objects from the database on {facts.host} ({format_size(size_bytes)})")
+    cluster.reporter.note(f"reading the live objects from the database on {facts.host} ({format_size(size_bytes)})")
     await warn_of_sudo_log(cluster, facts.host)
     values = {"database": f"{facts.member.config.member_path}/snap/db"}
     command = cluster.command(Script(file="observe/database.sh", values=values, timeout_s=COPY_S))

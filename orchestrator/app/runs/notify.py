@@ -45,7 +45,7 @@ async def _run_notify_command(cluster: Cluster, report_page: Path) -> None:
     argv = cluster.inventory.policies.notify
     if not argv:
         return
-    cluster.reporter.note(f"running {argv[0]}, as `policies.notify` says")
+    cluster.reporter.note(f"running {argv[0]} (`policies.notify`)")
     env = {**os.environ, REPORT_ENV_VAR: str(report_page.with_suffix(".json"))}
     outcome = await run_local_command(argv, env, NOTIFY_S, report_page.with_name("notify.log"), cluster.clock)
     if outcome.exit_code != 0:

@@ -24,7 +24,7 @@ async def record_down_components(cluster: Cluster, error: OrchestratorError) -> 
 
     After Ctrl-C this is skipped, so that the operator does not wait for the hosts.
     """
-    # The hosts had no claim or hold when they were last queried, and nothing ran afterwards without a confirmation.
+    # The hosts had no lock or hold when they were last queried, and nothing ran afterwards without a confirmation.
     if cluster.was_unlocked and isinstance(error, NotConfirmedError):
         error.down = {}
     if error.down is None and not isinstance(error, InterruptedRunError):
@@ -34,7 +34,7 @@ async def record_down_components(cluster: Cluster, error: OrchestratorError) -> 
 
 
 async def down_in_cluster(cluster: Cluster) -> DownComponents:
-    """Return the components that are down because of any run with a claim or a hold. Raises OrchestratorError."""
+    """Return the components that are down because of any run with a lock or a hold. Raises OrchestratorError."""
     facts = await query_run_facts(cluster, "", cluster.inventory.hosts_to_stop)
     holds = {host: parse_hold(fact["hold"]) for host, fact in facts.items() if "hold" in fact}
     runs = {parse_run(fact.get("run", "")) for fact in facts.values()} | set(holds.values())

@@ -79,7 +79,7 @@ class PushSources:
             return other
         source = f"{push.source_host}: {push.source_path}"
         if remote:
-            raise HaltedError(f"{source} has changed; put the file back and resume, or see `status` for the other ways")
+            raise HaltedError(f"{source} has changed; restore the file and resume, or see `status` for alternatives")
         raise HaltedError(f"{source} is not available: the host does not respond", suggest_resume(self.plan.run))
 
     async def _open_tool(self) -> PushSource:
@@ -112,7 +112,7 @@ class PushSources:
         original = self.plan.original_snapshot
         may_be_base = self.plan.replay or (original and found == original.sha256)
         if self.snapshot and not may_be_base:
-            raise missing_snapshot_error(self.plan, f"{path} is not the run's file")
+            raise missing_snapshot_error(self.plan, f"{path} is not this run's snapshot")
         return None
 
     async def _from_any_master(self, push: Push) -> PushSource | None:
@@ -132,7 +132,7 @@ class PushSources:
         )
 
     async def _from_original_address(self) -> PushSource:
-        """Make the snapshot again, only once for all masters."""
+        """Recreate the snapshot, only once for all masters."""
         async with self._lock:
             if self._file is None:
                 self._file = FileSource(await remake_snapshot(self._session, self.plan, self.snapshot, self.identity))

@@ -1,4 +1,4 @@
-"""Make a plan's snapshot again from its original location, for `apply`, or for `resume` on another laptop."""
+"""Recreate a plan's snapshot from its original location, for `apply`, or for `resume` on another laptop."""
 
 from __future__ import annotations
 
@@ -15,13 +15,13 @@ from orchestrator.errors import UsageError
 
 
 class MissingSnapshotError(UsageError):
-    """The plan's snapshot is gone or has changed. ``without_resume`` is the message for a run that has not begun."""
+    """The plan's snapshot is missing or has changed. ``without_resume`` is the message for a run that has not begun."""
 
     def __init__(self, problem: str, sha256: str, address: str) -> None:
         resume = f"resume with `--snapshot FILE` and the file whose sha256 is {sha256}"
         super().__init__(f"{problem}: {resume}, or put that file at {address} and try again")
         self.without_resume = (
-            f"the plan's snapshot is gone or has changed: put the file with sha256 {sha256} at {address}"
+            f"the plan's snapshot is missing or has changed: put the file with sha256 {sha256} at {address}"
         )
 
 
@@ -38,7 +38,7 @@ async def remake_snapshot(session: Session, plan: Plan, named: Path | None, iden
         path = await repeat_replay(original, plan.replay, identity, session.new_spool(), await session.cluster())
     file = FileSource(path)
     if await file.sha256(file.size_bytes) != _original_sha256(plan):
-        raise missing_snapshot_error(plan, f"{location} is not the run's file")
+        raise missing_snapshot_error(plan, f"{location} is not this run's snapshot")
     if plan.has_copy:
         return await repeat_copy(session, plan, path)
     return path

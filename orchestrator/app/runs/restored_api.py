@@ -21,7 +21,7 @@ _MAX_OBJECTS = 200_000
 
 @dataclass(slots=True)
 class RestoredApi:
-    """A client that asks the first of ``hosts``. Reading raises ListError.
+    """A client that queries the first of ``hosts``. Reading raises ListError.
 
     Attributes:
         now_s: That host's time at the latest response.
@@ -52,7 +52,7 @@ class RestoredApi:
             if len(items) > _MAX_OBJECTS:
                 break
             query["continue"] = page.next_token
-        raise ListError("the list does not end")
+        raise ListError("the list has too many pages or objects")
 
     async def read_page(
         self, path: str, read_item: Callable[[Object], Item], size: int, **query: str
@@ -63,7 +63,7 @@ class RestoredApi:
         if output.failure is Failure.TOO_LONG:
             raise OversizedPageError(output.detail)
         if output.exit_code != 0:
-            raise ListError(output.detail or f"{host} cannot log in to its API server")
+            raise ListError(output.detail or f"{host} cannot authenticate to its API server")
         page = read_page(output.stdout, read_item)
         self.now_s = page.at_s
         return page

@@ -1,8 +1,8 @@
 """Verify that the API servers serve the restored data, and find pods that still have watches from before the restore.
 
-These checks follow the proof, which is the run's verification that every etcd member has the expected data. They change
-nothing on the hosts. Whatever needs no worker is checked before the rolling restart. The Nodes and the watches, which
-take a renewal from every kubelet, are checked after it.
+These checks follow the verification of etcd's data, and do not change the hosts.
+Checks that do not depend on workers run before the rolling restart. The Nodes and the watches, which
+need a lease renewal from every kubelet, are checked after it.
 """
 
 from __future__ import annotations
@@ -47,10 +47,10 @@ _RECOUNT_INTERVAL_S = 5.0
 
 @dataclass(slots=True)
 class ControlPlaneCheck:
-    """The check before the rolling restart. It waits for no kubelet, because parked pods may need a restart.
+    """The check before the rolling restart. It does not wait for kubelets, because parked pods may need a restart.
 
     Attributes:
-        result: None until the check has run, or if the plan has no API server to ask.
+        result: None until the check has run, or if the plan has no API server to query.
     """
 
     cluster: Cluster
@@ -58,21 +58,21 @@ class ControlPlaneCheck:
     result: ApiCheckResult | None = None
 
     async def run(self, verified_hash: VerifiedHash | None, late: frozenset[str]) -> UnverifiedError | None:
-        """Say that the control plane is back, or return the error for a run that then restarts no worker."""
+        """Report that the control plane is ready, or return the error that prevents the workers' restart."""
         cluster = replace(self.cluster, late=late)
         scripts = {host: without_watch(script) for host, script in _queries(cluster, self.plan).items()}
         if not scripts:
             return None
         reporter = cluster.reporter
-        reporter.phase(VERIFY_LABEL, "etcd is proven; asking the API servers what they serve", tuple(scripts))
+        reporter.phase(VERIFY_LABEL, "check that the API servers serve the restored data", tuple(scripts))
         self.result = await self._poll(cluster, scripts, verified_hash)
         if error := api_error(self.result):
-            advice = "no worker is restarted until `resume` finds the API working; `restart-workers` needs only /readyz"
+            advice = "fix that, then run `resume` to restart the workers; `restart-workers` requires only /readyz"
             return UnverifiedError(with_advice(error.message, advice), suggest_resume(self.plan.run))
         if self.result.fully_queried:
-            reporter.note("the control plane is back")
+            reporter.note("the control plane is ready")
         elif any(server.is_ready for server in self.result.answers):
-            reporter.note("the control plane is back, as far as /readyz shows")
+            reporter.note("the control plane is ready (only /readyz was checked)")
         return None
 
     async def _poll(
@@ -82,7 +82,7 @@ class ControlPlaneCheck:
         while True:
             responses = [response.without_nodes() for response in await _query_all(cluster, scripts)]
             served = evaluate_api_servers(self.plan, responses, verified_hash, None)
-            if may_be_transient(self.plan, served, verified_hash):  # clients may have written since the API came back
+            if may_be_transient(self.plan, served, verified_hash):  # clients may have written since the API started
                 served = evaluate_api_servers(
                     self.plan, responses, verified_hash, await count_objects(cluster, self.plan)
                 )
@@ -93,8 +93,8 @@ class ControlPlaneCheck:
 
 
 def _queries(cluster: Cluster, plan: Plan) -> dict[str, Script]:
-    asked = set(cluster.connections.hosts) - cluster.late
-    return {host: script for host, script in api_server_queries(plan).items() if host in asked}
+    queried = set(cluster.connections.hosts) - cluster.late
+    return {host: script for host, script in api_server_queries(plan).items() if host in queried}
 
 
 def _show_failures(cluster: Cluster, failures: Sequence[ApiFailure]) -> None:
@@ -153,7 +153,7 @@ async def evaluate_with_recounts(
     verified_hash: VerifiedHash | None,
     evidence: Evidence | None,
 ) -> tuple[ApiCheckResult, Evidence | None]:
-    """Judge the API servers' responses, and return the result with the updated evidence.
+    """Evaluate the API servers' responses, and return the result with the updated evidence.
 
     Short-lived objects can make an API server's counts differ from etcd's. While such differences are the only
     failures, the objects are counted again, up to a limit.
@@ -208,7 +208,9 @@ def api_error(served: ApiCheckResult | None) -> UnverifiedError | None:
     if served is None or not served.failures:
         return None
     failures = "; ".join(truncate_list([str(failure) for failure in served.failures]))
-    return UnverifiedError(f"etcd is proven, the API is not: {failures}", served.next_step)
+    return UnverifiedError(
+        f"etcd's data is verified, but the Kubernetes API check failed: {failures}", served.next_step
+    )
 
 
 async def query_old_pods(cluster: Cluster, plan: Plan) -> tuple[OldPods, tuple[str, ...]]:

@@ -36,7 +36,7 @@ T = TypeVar("T")
 
 
 class StaleCopyError(HaltedError):
-    """The live objects that a plan carries over are not the same any more."""
+    """The live objects that a plan carries over have changed."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,7 +67,7 @@ async def write_copy(
 
 
 async def repeat_copy(session: Session, plan: Plan, base: Path) -> Path:
-    """Make the plan's copy again, byte for byte. A plan has no objects, so the live ones are read again."""
+    """Recreate the plan's copy, byte for byte. Plans do not store objects, so the live ones are read again."""
     assert plan.snapshot is not None
     problem = "an object that --protect carries over has changed since the plan, or cannot be read"
     stale = StaleCopyError(problem, suggest_command("abort", plan.run))
@@ -112,7 +112,7 @@ async def _write(session: Session, amendment: Amendment, write: Callable[[Path, 
         size = format_size(amendment.base.facts.size_bytes)
         raise UsageError(
             f"cannot write the copy of the snapshot ({size}) to {path}: {error.strerror}; "
-            "make room there, or set TMPDIR to a directory on another disk"
+            "free some space there, or set TMPDIR to a directory on another disk"
         ) from error
 
 

@@ -1,4 +1,4 @@
-"""Read what the data on the masters' disks demands of etcd and the API servers."""
+"""Read what the data on the masters' disks requires of etcd and the API servers."""
 
 from __future__ import annotations
 

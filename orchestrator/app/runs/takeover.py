@@ -1,6 +1,6 @@
 """Take over an unfinished run in order to resume it, undo it, or replace it with a new restore.
 
-A takeover is allowed once the run's process has exited, or the heartbeat in its claims is stale.
+A takeover is allowed once the run's process has exited, or the heartbeat in its locks is stale.
 """
 
 from __future__ import annotations
@@ -66,11 +66,13 @@ class Predecessor:
 async def find_predecessor(cluster: Cluster, run: str) -> Predecessor:
     """Wait until the heartbeat of ``run`` is stale, and return that run as the predecessor of a new restore.
 
-    Raises OrchestratorError if the run has no claim on any master.
+    Raises OrchestratorError if the run has not locked any master.
     """
     state = await wait_until_abandoned(cluster, await require_run(cluster, run))
     if not state.run_locks:
-        raise RefusedError(f"run {run} holds no master: there is nothing to take over", suggest_command("status"))
+        raise RefusedError(
+            f"run {run} has not locked any master: there is nothing to take over", suggest_command("status")
+        )
     has_started_etcd = has_phase_started(state.records, PhaseName.START)
     try:
         return Predecessor(run, await state.read_likely_plan(cluster), has_started_etcd)
@@ -79,7 +81,7 @@ async def find_predecessor(cluster: Cluster, run: str) -> Predecessor:
 
 
 async def refuse_open_run(cluster: Cluster, observation: Observation, taken_over: str) -> None:
-    """Raise LockedError if a run other than ``taken_over`` has claimed a host.
+    """Raise LockedError if a run other than ``taken_over`` has locked a host.
 
     If that run can be taken over, the error explains how.
     """
@@ -109,7 +111,10 @@ def take_over_from(
     phases = with_take_over(plan.phases, masters, predecessor.run, predecessor.plan)
     if predecessor.plan:
         phases = with_kubelet_releases(phases, releases_after(predecessor.plan, plan.inventory, stops_pods=True))
-    lost = (*plan.lost, f"run {predecessor.run}: it can no longer be resumed or undone; what it set aside stays")
+    lost = (
+        *plan.lost,
+        f"run {predecessor.run}: it can no longer be resumed or undone; the data that it set aside is kept",
+    )
     changes = {
         "undoes": predecessor.run,
         "phases": phases,
@@ -128,7 +133,7 @@ async def wait_until_abandoned(cluster: Cluster, state: RunState) -> RunState:
     while run_lock := median_live_run_lock(state.run_locks.values()):
         assert run_lock.silent_s is not None
         if is_abandoned(local_run_directory(cluster.inventory.cluster, state.run), state.newest_name):
-            cluster.reporter.note(f"run {state.run}: its process on this laptop is gone; taking over")
+            cluster.reporter.note(f"run {state.run}: its process on this laptop has exited; taking over")
             break
         if run_lock.silent_s <= heartbeat_age_s:  # an unchanged age counts as alive, or this loop might never end
             refuse_live_holder(state)
@@ -141,5 +146,5 @@ async def wait_until_abandoned(cluster: Cluster, state: RunState) -> RunState:
         await cluster.clock.sleep(min(HEARTBEAT_POLL_S, remaining_s))
         state = await require_run(cluster, state.run)
         if not state.run_locks:
-            raise LockedError(f"run {state.run} has ended meanwhile", suggest_command("status", state.run))
+            raise LockedError(f"run {state.run} has ended in the meantime", suggest_command("status", state.run))
     return state

@@ -1,4 +1,4 @@
-"""Find the admission webhooks that refuse writes after a restore. This changes nothing."""
+"""Find the admission webhooks that block writes after a restore. This changes nothing."""
 
 from __future__ import annotations
 
@@ -80,8 +80,8 @@ async def _matching_write(api: RestoredApi, scope: WebhookScope, namespaces: lis
 
 
 async def _check_service(api: RestoredApi, scope: WebhookScope) -> FailingWebhook | str | None:
-    """Judge a webhook that no dry run has reached, as when the login may only read, or another webhook failed first."""
-    untried = f"webhook {scope.webhook.name}: no dry run has reached it"
+    """Check the Service of a webhook that was not called: the credentials are read-only, or another webhook failed."""
+    untried = f"webhook {scope.webhook.name}: it could not be tested with a dry run"
     service = scope.webhook.service
     if service is None:
         return untried
@@ -90,7 +90,7 @@ async def _check_service(api: RestoredApi, scope: WebhookScope) -> FailingWebhoo
     services = await api.read_all("/api/v1/services", selects_pods, fieldSelector=fields)
     if not services:
         return scope.failing(f"its Service {name} does not exist")
-    # A Service that selects no pods leads out of the cluster.
+    # A Service without a selector points outside the cluster.
     if not any(services):
         return untried
     if not any(await api.read_all("/api/v1/endpoints", has_ready_address, fieldSelector=fields)):

@@ -1,4 +1,4 @@
-"""Connect to the workers of a run, and plan their restart anew from what they report."""
+"""Connect to the workers of a run, and replan their restart from what they report."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from orchestrator.errors import OrchestratorError
 async def with_current_workers(cluster: Cluster, plan: Plan) -> Plan:
     """Return the plan of a resumed run, with the workers' restart planned again if the inventory has changed.
 
-    This asks no worker, because the API may be down. `RunWorkers.examine` does so before the restart.
+    This does not query the workers, because the API may be down. `RunWorkers.examine` does so before the restart.
     """
     if plan.phase(PhaseName.WORKERS) is None:
         return plan
@@ -77,7 +77,7 @@ class RunWorkers:
         observation = await self.cluster.observe(workers, all_must_answer=False)
         self._facts |= observation.facts_by_host
         merged = _merged_inventory(self.cluster, self.stored, self._facts)
-        # Even with the right units and Node name, the steps of an unknown worker lack kubelet's login.
+        # Even with the right units and Node name, the steps of an unknown worker lack kubelet's credentials.
         has_news = not unknown_workers(self.stored).isdisjoint(observation.facts_by_host)
         # An earlier release has planned restarts that do not wait for an API server.
         is_unguarded = any(step.requires is None for step in self.stored.steps_named(StepName.WORKERS_RESTART))

@@ -1,1 +1,1 @@
-"""Whether the applications run after a restore or a rollback."""
+"""Whether the applications are ready after a restore or a rollback."""

@@ -1,6 +1,6 @@
-"""Decide whether a database is ready by its owner's own report. Its pods are ready even without a primary.
+"""Evaluate a database by its operator's or Patroni's status. Its pods are Ready even without a primary.
 
-The restored report is the snapshot's. An operator does not rewrite a condition that stays the same, so a condition
+That status is restored with the rest. An operator does not rewrite a condition that stays the same, so a condition
 also counts once its operator has been working for a while on the restored cluster.
 """
 
@@ -74,12 +74,12 @@ def evaluate_report(
     if report is None:
         return PodOutlook.UNREPORTED, f"the status that {leader.system} reports cannot be read"
     if report.is_fenced:
-        return PodOutlook.LOST, "it is fenced, and accepts no writes"
+        return PodOutlook.LOST, "it is fenced, and does not accept writes"
     is_new = report.written_s >= hosts.restored_s
     # With an operator in each of several namespaces, nothing shows which one owns the database.
     worked_s = min((lease.renewed_s - max(lease.acquired_s, hosts.restored_s) for lease in leases), default=0)
     if not is_new and worked_s < STEADY_S:
-        return PodOutlook.UNREPORTED, f"{leader.system} has not reported on it since the restore"
+        return PodOutlook.UNREPORTED, f"{leader.system} has not updated its status since the restore"
     if report.problem is None:
         return None
     return PodOutlook.STARTING if is_new else PodOutlook.BLOCKED, f"{leader.system} reports: {report.problem}"

@@ -1,4 +1,4 @@
-"""What the wait for the applications has found."""
+"""The health of the applications after a restore or a rollback."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from orchestrator.frozen import Frozen
 
 
 class MissingWorkload(Frozen):
-    """A Deployment, StatefulSet or DaemonSet with fewer ready pods than expected, or whose ready pods prove too little.
+    """A Deployment, StatefulSet or DaemonSet with fewer ready pods than expected, or whose health is unconfirmed.
 
     Attributes:
         ready: The number of its pods that are confirmed to run and to be ready.
@@ -24,7 +24,7 @@ class MissingWorkload(Frozen):
 
 
 class FailingWebhook(Frozen):
-    """An admission webhook that cannot be called, so that the API servers refuse the writes that it matches.
+    """An admission webhook that cannot be called, so that the API servers reject the writes that it matches.
 
     Attributes:
         configuration: The object that declares it, as `RESOURCE/NAME`.
@@ -38,12 +38,12 @@ class FailingWebhook(Frozen):
 
 
 class ApplicationHealth(Frozen):
-    """Whether the applications run.
+    """Whether the applications are ready.
 
     Attributes:
-        back: The number of workloads that have all their expected pods.
-        not_back: The workloads that lack pods.
-        unconfirmed: The workloads of which it is unknown whether they are back.
+        back: The number of workloads that have all their expected pods ready.
+        not_back: The workloads with too few ready pods.
+        unconfirmed: The workloads whose health could not be confirmed.
         unchecked: What else could not be checked, and why.
         waited_s: How long the check took. It does not count as outage.
     """

@@ -1,4 +1,4 @@
-"""What the API says about workloads and their pods. After a restore, it may be what the snapshot said."""
+"""The status of workloads and pods in the API. After a restore, it may still be the status from the snapshot."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ WORKLOAD_KINDS = ("Deployment", "StatefulSet", "DaemonSet")
 
 _STARTING_REASONS = ("ContainerCreating", "PodInitializing")
 _STOPPED_CODES = (0, 137, 143, 255)
-"""How a container ends if it is stopped, or if its host reboots."""
+"""The exit codes of a container that was terminated, or whose host rebooted."""
 
 
 class WorkloadName(NamedTuple):

@@ -1,6 +1,6 @@
 """Find out whether the API server can call an admission webhook, with a dry run of a write that the webhook matches.
 
-A validating webhook sees only valid objects, so most trials send an existing object again. Admission comes before the
+A validating webhook sees only valid objects, so most dry runs resend an existing object. Admission comes before the
 check that a name is free. Source: k8s.io/apiserver pkg/registry/generic/registry/store.go, `Create`.
 """
 
@@ -25,7 +25,7 @@ _RESTRICTED = {
 """Pod Security would reject any other container before the validating webhooks are called."""
 _POD_SPEC = {"containers": [{"name": "check", "image": "pause", "securityContext": _RESTRICTED}]}
 _INVENTED = ("pods", "configmaps", "secrets", "serviceaccounts")
-"""The resources for which `invented_write` makes a valid object."""
+"""The resources for which `invented_write` creates a valid object."""
 _EXAMPLE_BY_GROUP = {"": "configmaps", "*": "configmaps", "apps": "deployments"}
 
 
@@ -48,7 +48,7 @@ class Target:
 
 @dataclass(frozen=True, slots=True)
 class WebhookScope:
-    """The writes that a webhook matches. ``labels`` satisfy its selector of objects."""
+    """The writes that a webhook matches. ``labels`` satisfy its objectSelector."""
 
     webhook: RequiredWebhook
     resources: tuple[str, ...]
@@ -66,7 +66,7 @@ class WebhookScope:
         )
 
     def was_called(self, response: ApiResponse) -> bool:
-        """Return whether the response shows that the webhook works. A denial is its policy, and no fault."""
+        """Return whether the response shows that the webhook works. A denial is its policy, not a failure."""
         if f'webhook "{self.webhook.name}" denied' in response.message:
             return True
         has_passed = response.is_success or response.body.get("reason") == "AlreadyExists"
@@ -80,7 +80,7 @@ class Write:
 
 
 def read_scopes(resource: str, configuration: Object) -> list[WebhookScope]:
-    """Return the webhooks of a configuration that refuse writes while they are down."""
+    """Return the webhooks of a configuration that block writes while they are down."""
     entries = {entry["name"]: entry for entry in configuration.get("webhooks", ())}
     scopes = [_scope(webhook, entries[webhook.name]) for webhook in strict_webhooks(resource, configuration)]
     return [scope for scope in scopes if scope.resources]
@@ -108,7 +108,7 @@ def _scope(webhook: RequiredWebhook, entry: Object) -> WebhookScope:
 
 
 def _targets(rule: Object) -> Iterator[Target]:
-    """Yield what can be tried. Deletions and subresources never are, and no Secret is read."""
+    """Yield the resources that a dry run can test. Deletions, subresources and existing Secrets are excluded."""
     is_creation = not {"CREATE", "*"}.isdisjoint(rule["operations"])
     if not is_creation and "UPDATE" not in rule["operations"]:
         return

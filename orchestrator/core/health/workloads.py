@@ -1,7 +1,7 @@
-"""Decide which workloads are back, and whether waiting can help the others.
+"""Decide which workloads are ready, and whether waiting can help the others.
 
 A restored pod has the status from the snapshot until its kubelet reports. So a ready pod counts only if its host runs
-the very containers that the status names, or if they have started since the restore.
+exactly the containers that the status lists, or if they have started since the restore.
 """
 
 from __future__ import annotations
@@ -30,9 +30,9 @@ class PodOutlook(IntEnum):
     LOST = auto()  # waiting does not help
     BLOCKED = auto()  # it needs something else, which another workload may provide
     STARTING = auto()
-    UNREPORTED = auto()  # its database may be ready, but the owner has not said so yet
+    UNREPORTED = auto()  # its database may be ready, but its operator has not reported that yet
     UNKNOWN = auto()
-    BACK = auto()
+    READY = auto()
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,9 +40,9 @@ class Hosts:
     """What is known about the hosts apart from the pods' statuses. Times are those of a master's clock.
 
     Attributes:
-        containers: The ids of the running containers, for each Node whose host has answered.
+        containers: The ids of the running containers, for each Node whose host has responded.
         dead_nodes: The Nodes whose kubelets do not renew their leases.
-        restored_s: When the API servers returned. Whatever is newer does not come from the snapshot.
+        restored_s: When the API servers became ready. Anything newer does not come from the snapshot.
     """
 
     containers: Mapping[str, Collection[str]]
@@ -53,7 +53,7 @@ class Hosts:
 
 @dataclass(frozen=True, slots=True)
 class Shortfall:
-    """A workload that is not back, and the outlooks of the pods that it lacks."""
+    """A workload that is not ready, and the outlooks of the pods that it lacks."""
 
     workload: MissingWorkload
     outlooks: frozenset[PodOutlook]
@@ -80,7 +80,7 @@ def doubts_about(ready: Sequence[ReadyWorkload]) -> dict[WorkloadName, str]:
 
 
 def unlisted_workloads(ready: Sequence[ReadyWorkload]) -> dict[WorkloadName, LiveWorkload]:
-    """Return the workloads of other controllers as the snapshot had them. Only their pods are asked for."""
+    """Return the workloads of other controllers as the snapshot had them. Only their pods are queried."""
     counts = {WorkloadName(one.kind, one.namespace, one.name): one.replicas for one in ready}
     return {key: LiveWorkload(key, count, "", None) for key, count in counts.items() if key.kind not in WORKLOAD_KINDS}
 
@@ -99,9 +99,9 @@ def expected_pods(ready: Sequence[ReadyWorkload], live: Mapping[WorkloadName, Li
 
 
 def unconfirmed_nodes(expected: Collection[WorkloadName], pods: Iterable[LivePod], hosts: Hosts) -> set[str]:
-    """Return the Nodes whose hosts can still change a verdict, because a status names a container not yet seen there.
+    """Return the Nodes to query, because a pod's status lists a container that has not been seen there yet.
 
-    A container that was seen needs no second look: if it ends, its kubelet reports that.
+    A container that was seen is not checked again: if it exits, its kubelet reports that.
     """
     nodes = set()
     for pod in pods:
@@ -146,7 +146,7 @@ def summarize(total: int, shortfalls: Iterable[Shortfall]) -> ApplicationHealth:
             unconfirmed.append(shortfall.workload)
         else:
             not_back.append(shortfall.workload)
-    not_back.sort(key=lambda workload: workload.ready > 0)  # what does not serve at all comes first
+    not_back.sort(key=lambda workload: workload.ready > 0)  # workloads without any ready pod come first
     back = total - len(not_back) - len(unconfirmed)
     return ApplicationHealth(back=back, not_back=tuple(not_back), unconfirmed=tuple(unconfirmed))
 
@@ -159,7 +159,7 @@ def _evaluate_workload(
         lacking = [_Verdict(PodOutlook.LOST, "it no longer exists")]
     else:
         best = sorted(pods, reverse=True)[:expected]  # further pods were not ready in the snapshot either
-        lacking = sorted(pod for pod in best if pod.outlook is not PodOutlook.BACK)
+        lacking = sorted(pod for pod in best if pod.outlook is not PodOutlook.READY)
         ready = len(best) - len(lacking)
         if absent := expected - len(best):
             reason = workload.failure or f"its controller has not created {pluralize(absent, 'pod')}"
@@ -176,13 +176,13 @@ def _evaluate_workload(
 
 def _evaluate_pod(pod: LivePod, hosts: Hosts, progress_s: float) -> tuple[PodOutlook, str]:
     if pod.is_parked:
-        return PodOutlook.LOST, "is parked"
+        return PodOutlook.LOST, "is parked (kept Pending until its replacement pod has terminated)"
     if not pod.node:
-        return PodOutlook.BLOCKED, f"has no Node: {pod.unscheduled or 'it waits for the scheduler'}"
+        return PodOutlook.BLOCKED, f"is Pending: {pod.unscheduled or 'waiting for the scheduler'}"
     if pod.node in hosts.dead_nodes:
-        return PodOutlook.LOST, f"is on {pod.node}, whose kubelet does not report"
+        return PodOutlook.LOST, f"is on {pod.node}, whose kubelet does not renew its lease"
     if pod.is_terminating:
-        return PodOutlook.STARTING, "is stopping"
+        return PodOutlook.STARTING, "is terminating"
     for container in pod.containers:
         if fault := _container_fault(container, hosts, progress_s):
             return fault
@@ -195,15 +195,15 @@ def _evaluate_pod(pod: LivePod, hosts: Hosts, progress_s: float) -> tuple[PodOut
 def _evaluate_running_pod(pod: LivePod, started_by_id: Mapping[str, float], hosts: Hosts) -> tuple[PodOutlook, str]:
     on_host = hosts.containers.get(pod.node)
     if on_host is not None and not all(container in on_host for container in started_by_id):
-        return PodOutlook.STARTING, f"has an old status: its containers do not run on {pod.node}"
+        return PodOutlook.STARTING, f"has a stale status: its containers are not running on {pod.node}"
     if pod.ready_s is None:
-        return PodOutlook.STARTING, "runs, but is not ready"
+        return PodOutlook.STARTING, "is running, but not ready"
     started_s = max(started_by_id.values())
     if on_host is None and max(started_s, pod.ready_s) < hosts.restored_s:
-        return PodOutlook.UNKNOWN, f"may have an old status, and {pod.node} could not be asked"
+        return PodOutlook.UNKNOWN, f"may have a stale status, and {pod.node} could not be queried"
     if hosts.now_s - started_s < STEADY_S:
         return PodOutlook.STARTING, "has only just started"
-    return PodOutlook.BACK, "is ready"
+    return PodOutlook.READY, "is ready"
 
 
 def _container_fault(container: LiveContainer, hosts: Hosts, progress_s: float) -> tuple[PodOutlook, str] | None:
@@ -212,7 +212,7 @@ def _container_fault(container: LiveContainer, hosts: Hosts, progress_s: float) 
     crash = container.crash
     if crash is None or _has_recovered(container, hosts):
         return None
-    reason = f"crashes: container {container.name}, {crash.cause}, {pluralize(container.restarts, 'restart')}"
+    reason = f"is crashing: container {container.name}, {crash.cause}, {pluralize(container.restarts, 'restart')}"
     is_repeated = container.restarts >= _REPEATED_RESTARTS and crash.started_s > progress_s
     if is_repeated and container.started_s is None:
         return PodOutlook.LOST, reason
@@ -229,5 +229,5 @@ def _has_recovered(container: LiveContainer, hosts: Hosts) -> bool:
     if container.started_s is None:
         return False
     if container.crash.lasted_s > _SHORT_RUN_S or container.crash.started_s < hosts.restored_s < container.started_s:
-        return True  # many controllers exit while the API is away
+        return True  # many controllers exit during a control plane outage
     return hosts.now_s - container.started_s >= container.crash.lasted_s + STEADY_S

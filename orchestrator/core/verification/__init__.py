@@ -1,1 +1,1 @@
-"""Decide from the hosts' output whether an executed plan achieved its goal. Such a check is called a proof."""
+"""Verify from the hosts' output that an executed plan achieved its goal."""

@@ -1,4 +1,4 @@
-"""Prove that the etcd members agree with one another, for example after a rollback.
+"""Verify that the etcd members agree with one another, for example after a rollback.
 
 This check is used when no snapshot defines what the members must contain. The input is the output of
 ``templates/host/start/is_equal.sh`` on each master.
@@ -34,7 +34,7 @@ class AgreementOutput:
             members a common revision while clients are writing.
         healthy: Whether the member's `/health` reports success, which requires a quorum.
         files: The member's data files, with one `device inode birth size path` line per file.
-        returned: The files that a rollback put back, in the same format. The value is empty if nothing was put back,
+        returned: The files that a rollback restored, in the same format. The value is empty if nothing was restored,
             and `none` if there was no old data.
         armed: The files that would trigger a restore at the member's next start.
         fatal_log_line: The log line in which etcd says why it exited, if it did.
@@ -77,14 +77,14 @@ def evaluate_started(host: str, member: AgreementOutput) -> ProbeVerdict:
 def evaluate_equal(
     members: Mapping[str, AgreementOutput], expect: Mapping[str, str], *, hashed: bool = True
 ) -> ProbeVerdict:
-    """Judge whether the members agree.
+    """Evaluate whether the members agree.
 
     The verdict is yes if all of the following hold:
 
     - Every member responds and has a quorum.
     - All members report the same cluster id, which equals ``expect["cluster_id"]`` if that is set.
     - All members report the same HashKV at a common revision.
-    - If a rollback put files back, each member runs on those files.
+    - If a rollback restored files, each member runs on those files.
     - No file is left that would trigger a restore at the next start.
 
     If ``hashed`` is false, the output has no hashes, and yes only means that the members are ready to be compared.
@@ -111,7 +111,7 @@ def _failure_reason(member: AgreementOutput, cluster_id: str) -> str | None:
         return f"its cluster id is {member.cluster_id}, but before the restore it was {cluster_id}"
     has_returned_files = member.returned not in ("", "none")
     if member.hashes and has_returned_files and not find_old_files(member.files, member.returned):
-        return "it does not run on the files that were put back: something has restored it again"
+        return "etcd is not using the rolled-back data files: something has restored it again"
     return None
 
 

@@ -1,6 +1,6 @@
-"""Prove that the API servers serve the restored cluster.
+"""Verify that the API servers serve the restored cluster.
 
-The result says what is proven, what failed, and what could not be checked. Nothing here depends on a clock. A lease
+The result says what is verified, what failed, and what could not be checked. Nothing here depends on a clock. A lease
 counts as renewed since the restore if its resourceVersion (the revision of its last write) is newer than the restored
 revision. A watch counts as fresh if it delivers a lease renewal while the query runs.
 
@@ -79,7 +79,7 @@ class ApiCheckResult(Frozen):
 
 _RESTART_REMEDY = "restart this API server: stop its process, and its supervisor will start it again"
 _READ_LOG_REMEDY = "read the API server's log on this host"
-_KUBELET_REMEDY = "start its kubelet; if the machine is gone for good, delete its Node"
+_KUBELET_REMEDY = "start its kubelet; if the machine no longer exists, delete its Node"
 _BINDING_REMEDY = (
     "bind a role to that user; kubeadm's certificates need the ClusterRoleBinding kubeadm:cluster-admins or "
     "kubeadm:apiserver-kubelet-client, which the user of /etc/kubernetes/super-admin.conf may create"
@@ -93,7 +93,7 @@ _SHOW_LEASES = ("get", "leases", "--all-namespaces")
 def evaluate_api_servers(
     plan: Plan, responses: Sequence[ApiServerResponses], verified_hash: VerifiedHash | None, evidence: Evidence | None
 ) -> ApiCheckResult:
-    """Judge the responses of all API servers. ``evidence`` describes the current content of etcd."""
+    """Evaluate the responses of all API servers. ``evidence`` describes the current content of etcd."""
     expected = expected_counts(plan)
     api_names = {name: api_resource(name) for name in expected}
     checked = [server for server in responses if server.is_fully_queried]
@@ -177,7 +177,7 @@ def _is_server_fault(error: str) -> bool:
 
 
 def _refusals(responses: Sequence[ApiServerResponses]) -> Iterator[ApiFailure]:
-    """Yield a failure for each lack of rights. Rights are in the data, so the restore may have taken them away."""
+    """Yield a failure for each missing permission. RBAC objects are in etcd, so the restore may have reverted them."""
     for server in responses:
         problems = [server.forbidden]
         refused = [name.lstrip("/") for name, error in server.errors.items() if error.startswith(_FORBIDDEN)]
@@ -204,7 +204,7 @@ def _show_objects(api_name: str) -> tuple[str, ...]:
 
 
 def _dead_endpoints(evidence: Evidence | None) -> Iterator[ApiFailure]:
-    """Yield a failure for each API server lease that came back with the snapshot and has not been renewed.
+    """Yield a failure for each API server lease that was restored from the snapshot and has not been renewed.
 
     Most of these leases expire within 15 s.
     """
@@ -220,7 +220,7 @@ def _dead_endpoints(evidence: Evidence | None) -> Iterator[ApiFailure]:
 def may_be_transient(plan: Plan, served: ApiCheckResult, verified_hash: VerifiedHash | None) -> bool:
     """Return whether the check failed only in comparing the API servers with etcd. ``served`` is the check's result.
 
-    Such failures may disappear on a retry, because objects and leases come and go during the comparison.
+    Such failures may disappear on a retry, because objects and leases are created and deleted during the comparison.
     """
     return bool(served.failures) and not liveness_failures(plan, served.answers, verified_hash)
 

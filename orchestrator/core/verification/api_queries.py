@@ -1,6 +1,6 @@
 """Build the queries that check the API servers after a restore or a rollback, and parse their output.
 
-Each host runs `templates/host/observe/api.sh`. `core.verification.api_check` judges the parsed responses.
+Each host runs `templates/host/observe/api.sh`. `core.verification.api_check` evaluates the parsed responses.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ jobs leases pods replicasets resourceclaims resourceslices volumeattachments
 SELF_MANAGED_RESOURCES = frozenset(_SELF_MANAGED_NAMES.split())
 """Resources that kubelets and controllers create and delete by themselves as soon as an API server is up.
 
-Their object counts therefore prove nothing. Source: kubernetes/kubernetes v1.34 pkg/controller (certificates/cleaner,
+Their object counts therefore cannot be used. Source: kubernetes/kubernetes v1.34 pkg/controller (certificates/cleaner,
 history, endpoint, endpointslice, job, cronjob, podgc, deployment, resourceclaim, volume/attachdetach), pkg/kubelet
 (nodelease, csi), pkg/registry/core/service/ipallocator/controller; events expire (kube-apiserver `--event-ttl`, 1 h).
 """
@@ -85,7 +85,7 @@ class ApiServerResponses(Frozen):
         return self.model_copy(update={"counts": earlier.counts, "errors": earlier.errors})
 
     def without_nodes(self) -> ApiServerResponses:
-        """Return a copy in which no Node can fail a check. Before their restart, the workers prove nothing."""
+        """Return a copy in which no Node can fail a check. Node status is unreliable until the workers restart."""
         return self.model_copy(update={"nodes": {}})
 
 
@@ -101,19 +101,19 @@ def api_server_queries(plan: Plan) -> dict[str, Script]:
 
 
 def leader_queries(plan: Plan, verified_hash: VerifiedHash | None) -> dict[str, Script]:
-    """Return the queries that wait for the controllers to lead, by host. Any one of them gives the answer."""
+    """Return the queries that wait for the controllers' leader election, by host. One response is enough."""
     started = plan.restored or verified_hash
     if started is None:
         return {}
     values = {"revision": str(started.revision), "seconds": str(LEADERS_QUERY_S)}
     return {
-        host: Script(file="observe/leaders.sh", values={**_login_values(plan, host), **values})
+        host: Script(file="observe/leaders.sh", values={**_access_values(plan, host), **values})
         for host in _ready_checks(plan)
     }
 
 
 def list_query(plan: Plan, host: str, page: str) -> Script:
-    return Script(file="observe/list.sh", values={**_login_values(plan, host), "page": page})
+    return Script(file="observe/list.sh", values={**_access_values(plan, host), "page": page})
 
 
 def api_access(plan: Plan, host: str) -> ApiAccess:
@@ -122,7 +122,7 @@ def api_access(plan: Plan, host: str) -> ApiAccess:
     return ApiAccess(to_int(str(values["port"])), tuple(values["addresses"]), kubeconfig)
 
 
-def _login_values(plan: Plan, host: str) -> ScriptValues:
+def _access_values(plan: Plan, host: str) -> ScriptValues:
     access = api_access(plan, host)
     return {
         "port": str(access.port),
@@ -240,7 +240,7 @@ def _lease_revision(body: str) -> int | None:
     """Return the revision of the lease in a response, or None if there is no such lease. Raises LookupError."""
     lease = single_object(body)
     match lease:
-        case {"spec": {"holderIdentity": ""}}:  # the run's own write is no renewal
+        case {"spec": {"holderIdentity": ""}}:  # the run's own write is not a renewal
             return 0
     try:
         return None if lease is None else int(lease["metadata"]["resourceVersion"])

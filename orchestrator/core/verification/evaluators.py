@@ -1,4 +1,4 @@
-"""Judges: functions that turn the output of a probe into a verdict.
+"""Functions that turn the output of a probe into a verdict.
 
 Wherever a query can inspect a host's state, the verdict rests on that state, not on the exit status of the command that
 was meant to change the state.
@@ -34,7 +34,7 @@ def evaluate_probe(probe: Probe, outputs: Sequence[Output], *, hashed: bool = Tr
     and yes only means that the members are ready to be compared.
     """
     host_outputs = [(query.host, output) for query, output in zip(probe.looks, outputs, strict=True)]
-    if probe.judge is Evaluator.NODE:  # this judge does not need a response from every master
+    if probe.judge is Evaluator.NODE:  # this evaluator does not need a response from every master
         return _evaluate_node(host_outputs)
     unreachable = {host: _describe_failure(output) for host, output in host_outputs if output.failure}
     if unreachable:
@@ -119,7 +119,7 @@ def _member_ids(body: str) -> frozenset[str]:
 
 
 def _evaluate_node(host_outputs: list[tuple[str, Output]]) -> ProbeVerdict:
-    """Judge whether a worker has restarted and its Node is Ready again.
+    """Evaluate whether a worker has restarted and its Node is Ready again.
 
     The first output comes from the worker, and ends with the time of the restart. The other outputs come from the
     masters, which read the worker's Node and lease.
@@ -138,7 +138,7 @@ def _evaluate_node(host_outputs: list[tuple[str, Output]]) -> ProbeVerdict:
 
 
 def _count_votes(worker: str, responses: Sequence[Output], restarted_at_s: int) -> ProbeVerdict:
-    """Judge by what the masters say about the worker's Node. A master that cannot read the Node has no vote."""
+    """Evaluate what the masters report about the worker's Node. A master that cannot read the Node has no vote."""
     approvals = 0
     objections = []
     faults = []
@@ -157,18 +157,18 @@ def _count_votes(worker: str, responses: Sequence[Output], restarted_at_s: int) 
     # Require a majority, so that one faulty master cannot allow the next batch of workers to restart.
     if approvals > len(objections):
         return ProbeVerdict(ProbeAnswer.YES)
-    reasons = [*objections, *faults, "no master knows its Node"]
+    reasons = [*objections, *faults, "no master reported its Node"]
     return ProbeVerdict(ProbeAnswer.NO, {worker: reasons[0]})
 
 
 def _node_pending_reason(output: Output, restarted_at_s: int) -> str | None:
-    """Return why the Node is not back yet, or None if it is. Raises ResponseError, ObjectError or LookupError.
+    """Return why the Node is not Ready yet, or None if it is. Raises ResponseError, ObjectError or LookupError.
 
     ``restarted_at_s`` is in seconds since 1970 by the worker's own clock. The lease's renewal time comes from the same
     clock, so the two can be compared.
     """
     facts = parse_facts(output.text)
-    if _is_back_without_lease(facts, restarted_at_s):
+    if _is_ready_without_lease(facts, restarted_at_s):
         return None
     lease = read_lease(_find_lease(facts))
     node = read_node(_find_node(facts))
@@ -179,7 +179,7 @@ def _node_pending_reason(output: Output, restarted_at_s: int) -> str | None:
     return None
 
 
-def _is_back_without_lease(facts: Mapping[str, str], restarted_at_s: int) -> bool:
+def _is_ready_without_lease(facts: Mapping[str, str], restarted_at_s: int) -> bool:
     """Return whether a Node that has no Lease, as before Kubernetes 1.14, has reported Ready since the restart."""
     with suppress(ResponseError, ObjectError, LookupError):
         if _find_lease(facts):

@@ -1,4 +1,4 @@
-"""Collect evidence of what a restored cluster contains, which supplements the proof in the restore's report.
+"""Collect evidence of what a restored cluster contains, which supplements the verification in the report.
 
 The inputs are each member's output of `templates/host/observe/contents.sh` and the list of live keys. Only keys and
 revisions are read, never the contents of objects. A lease counts as renewed since the restore only if its revision is
@@ -99,7 +99,7 @@ class StaleKind(StrEnum):
 
 
 class StaleObject(Frozen):
-    """A node or an API server that came back with the snapshot and has not renewed its lease since the restore.
+    """A node or an API server that was restored from the snapshot and has not renewed its lease since the restore.
 
     Attributes:
         host: The host on which to run ``command``. If it is empty, any machine with kubectl will do.

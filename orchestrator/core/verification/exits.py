@@ -1,7 +1,7 @@
-"""Tell the exits that recur at every start from those that may pass.
+"""Distinguish crash loops from transient exits, so that a wait can fail early.
 
-For etcd, only known complaints count as lasting. A port, a lock, a name, a peer or a file may be available at the next
-start. The other components may be killed without a word, so their exits are counted.
+For etcd, only known errors count as permanent. A port, a lock, a name, a peer or a file may be available at the next
+start. The other components may be killed without logging an error, so their exits are counted.
 """
 
 from __future__ import annotations
@@ -19,12 +19,14 @@ EXIT_GRACE_S = 20.0
 """How long a member must stay down. kubelet tries again after ten seconds, perhaps with a newer manifest."""
 
 _MAX_POD_EXITS = 3
-"""How many exits of a pod one wait must see. The first two may have a cause that has gone since the wait began."""
+"""How many exits of a pod one wait must see. The first two may have a cause that was fixed after the wait began."""
 _POD_REMEDY = "waiting will not help: read its log in /var/log/pods, and check the limits and flags in its manifest"
 
-_KUBELET_REMEDY = "waiting will not help: correct that on the host, and systemd starts kubelet again"
+_KUBELET_REMEDY = "waiting will not help: correct that on the host, and systemd will restart kubelet"
 
-_PASSING = re.compile(r"resolve |lookup |: timeout|i/o timeout|deadline exceeded|no space left|cannot allocate|locked")
+_TRANSIENT = re.compile(
+    r"resolve |lookup |: timeout|i/o timeout|deadline exceeded|no space left|cannot allocate|locked"
+)
 _RESTART = "then restart kubelet there, or etcd's unit"
 """While its own API server is down, kubelet can be slow to act on a corrected manifest."""
 _REMEDIES = (
@@ -42,17 +44,17 @@ _REMEDIES = (
         r"recover v3 backend|crc mismatch|invalid database|checksum error|freepages: |"
         r"(tocommit|state\.commit).* out of range|already been bootstrapped|data inconsistency|"
         r"wal: (file|snapshot) not found|wal: max entry size|permanently removed from the cluster",
-        "its data is damaged, or does not fit its peers",
+        "its data is damaged, or is inconsistent with its peers",
     ),
 )
 
 
 def explain_lasting_exit(fatal_log_line: str) -> str | None:
-    """Return etcd's complaint and what it means, or None if waiting may help."""
+    """Return etcd's error message and what it means, or None if waiting may help."""
     if KUBELET_EXIT.match(fatal_log_line):
         return f"{explain_no_response(fatal_log_line)}; {_KUBELET_REMEDY}"
     message = log_message(fatal_log_line)
-    if _PASSING.search(message):
+    if _TRANSIENT.search(message):
         return None
     for pattern, remedy in _REMEDIES:
         if re.search(pattern, message):
@@ -61,7 +63,7 @@ def explain_lasting_exit(fatal_log_line: str) -> str | None:
 
 
 def as_final(verdict: ProbeVerdict, hosts: Collection[str]) -> ProbeVerdict:
-    """Return the verdict with which a wait for ``hosts`` ends. If members cannot start, it names only those."""
+    """Return the verdict with which a wait for ``hosts`` ends. If members cannot start, it lists only those."""
     dying = {}
     for host, reason in verdict.reasons.items():
         if reason.startswith(KUBELET_NOT_RESTARTED):
@@ -71,7 +73,7 @@ def as_final(verdict: ProbeVerdict, hosts: Collection[str]) -> ProbeVerdict:
         elif POD_EXIT.search(reason):
             dying[host] = f"{reason}; {_POD_REMEDY}"
     if dying and verdict.answer is ProbeAnswer.NO:
-        # While one host serves, repairing the others is better than undoing the run.
+        # While one host is healthy, repairing the others is better than undoing the run.
         answer = ProbeAnswer.WRONG if verdict.reasons.keys() >= set(hosts) else ProbeAnswer.NO
         return replace(verdict, answer=answer, reasons={**verdict.reasons, **dying})
     if not verdict.exits:
@@ -115,7 +117,7 @@ class ExitWatch:
 class KubeletWatch:
     """Follows the verdicts of the wait for one restarted worker; see `workers/is_restarted.sh`.
 
-    A count alone would not do: with a short RestartSec, kubelet exits many times while its runtime starts.
+    A count alone is not enough: with a short RestartSec, kubelet exits many times while its runtime starts.
     """
 
     _first_seen_s: float | None = None

@@ -42,7 +42,7 @@ def pod_age_queries(plan: Plan) -> dict[str, Script]:
     """Return the query for the container ages, by host.
 
     The result is empty unless the plan is a restore or a rollback without a revision bump, after which the cluster
-    serves.
+    has a quorum.
     """
     if not plan.kind.replaces_data or plan.bump or plan.leaves_no_quorum:
         return {}

@@ -1,6 +1,6 @@
-"""Prove that the etcd members were restored from the snapshot.
+"""Verify that the etcd members were restored from the snapshot.
 
-Health proves nothing here: a cluster that ignored the restore is also healthy, has a quorum and agrees with itself.
+A health check is not enough: a cluster that ignored the restore is also healthy, has a quorum and agrees with itself.
 Each member must pass two checks:
 
 - Its HashKV at the snapshot's last revision equals the HashKV that was computed from the snapshot file.
@@ -69,7 +69,7 @@ class RestoreOutput:
 
 
 def evaluate_member(host: str, member: RestoreOutput, expected: RestoredState) -> ProbeVerdict:
-    """Judge whether one member has the snapshot's hash and a new raft log.
+    """Evaluate whether one member has the snapshot's hash and a new raft log.
 
     If the snapshot's revision is already compacted, the hash cannot be checked. The verdict is then yes, with a
     ``no_hash_reason`` and no ``verified_hash``, and ``evaluate_cluster`` compares the member with the others. The
@@ -84,14 +84,14 @@ def evaluate_member(host: str, member: RestoreOutput, expected: RestoredState) -
         return verdict(ProbeAnswer.NO, explain_no_response(member.fatal_log_line))
     if not member.old_files:
         return verdict(
-            ProbeAnswer.WRONG, "the list of the replaced files is missing: its raft log cannot be proven new"
+            ProbeAnswer.WRONG, "the list of the replaced files is missing: cannot verify that its raft log is new"
         )
     if old := find_old_files(member.files, member.old_files):
         return verdict(
             ProbeAnswer.WRONG, f"it ignored the restore, and still runs on the data from before it ({old[0]})"
         )
     if not has_member_files(member.files):
-        return verdict(ProbeAnswer.NO, "its database or its WAL was not found: its raft log cannot be proven new")
+        return verdict(ProbeAnswer.NO, "its database or its WAL was not found: cannot verify that its raft log is new")
     if expected.cluster_id and member.cluster_id and member.cluster_id != expected.cluster_id:
         mismatch = f"its cluster id is {member.cluster_id}, but this restore's is {expected.cluster_id}"
         return verdict(ProbeAnswer.WRONG, f"{mismatch}: it runs on other data")
@@ -169,7 +169,7 @@ def _identities(files: str) -> dict[tuple[str, str, bool], str]:
 
 
 def has_member_files(files: str) -> bool:
-    """Return whether the list has both a database and a WAL file. An incomplete list proves nothing."""
+    """Return whether the list has both a database and a WAL file. An incomplete list cannot be verified."""
     paths = _identities(files).values()
     has_database = any(path.endswith("/snap/db") for path in paths)
     has_wal = any(path.endswith(".wal") for path in paths)
@@ -186,23 +186,23 @@ def reasons_by_host(members: Mapping[str, _Member], explain: Callable[[_Member],
 
 
 def evaluate_cluster(outputs: dict[str, RestoreOutput], expected: RestoredState) -> ProbeVerdict:
-    """Judge the restored cluster as a whole, and repeat the checks of each member."""
+    """Evaluate the restored cluster as a whole, and repeat the checks of each member."""
     verdicts = {host: evaluate_member(host, member, expected) for host, member in outputs.items()}
     reasons = {host: reason for verdict in verdicts.values() for host, reason in verdict.reasons.items()}
     if any(verdict.answer is ProbeAnswer.WRONG for verdict in verdicts.values()):
         return ProbeVerdict(ProbeAnswer.WRONG, reasons)
     if reasons:
         return ProbeVerdict(ProbeAnswer.NO, reasons)
-    if objection := _object_to_membership(outputs):
+    if objection := _check_membership(outputs):
         return objection
     if reasons := _missing_hashes(outputs):
         return ProbeVerdict(ProbeAnswer.NO, reasons)
     late = {host: verdict.no_hash_reason for host, verdict in verdicts.items() if verdict.no_hash_reason}
-    if len(late) == len(outputs):  # no member has shown the snapshot's hash, so none can vouch for the others
+    if len(late) == len(outputs):  # no member has shown the snapshot's hash, so there is no reference
         return ProbeVerdict(ProbeAnswer.WRONG, late)
     hashes = {host: _hashes(member, expected) for host, member in outputs.items()}
     (cluster_id,) = {member.cluster_id for member in outputs.values()}
-    # Compare the current hashes too: equal hashes at the snapshot's revision do not prove that the members still agree.
+    # Compare the current hashes too: equal hashes at the snapshot's revision do not show that the members still agree.
     comparison = evaluate_hashes(hashes, cluster_id)
     reasons = comparison.reasons | reasons_by_host(outputs, _pending_reason)
     if reasons or comparison.verified_hash is None:
@@ -212,9 +212,9 @@ def evaluate_cluster(outputs: dict[str, RestoreOutput], expected: RestoredState)
     return ProbeVerdict(ProbeAnswer.YES, verified_hash=verified_hash)
 
 
-def _object_to_membership(outputs: Mapping[str, RestoreOutput]) -> ProbeVerdict | None:
+def _check_membership(outputs: Mapping[str, RestoreOutput]) -> ProbeVerdict | None:
     """Return None if the members form one cluster, and otherwise the verdict that says why not."""
-    # A missing cluster id may only mean that the request timed out, which proves nothing either way.
+    # A missing cluster id may only mean that the request timed out, so it is not a failure.
     unknown = [host for host, member in outputs.items() if not member.cluster_id]
     if unknown:
         return ProbeVerdict(ProbeAnswer.NO, dict.fromkeys(unknown, "it does not list the members of its cluster"))
@@ -278,7 +278,7 @@ def read_hashes(*responses: tuple[str, int]) -> tuple[HashKv, ...]:
 
 
 def evaluate_hashes(hashes: Mapping[str, tuple[HashKv, ...]], cluster_id: str) -> ProbeVerdict:
-    """Judge whether all members have the same hash.
+    """Evaluate whether all members have the same hash.
 
     Hashes are comparable only if both their revision and their compacted revision are equal. While clients are writing,
     each member is usually at a different newest revision when it is queried. So each also reports its hash at that

@@ -1,7 +1,7 @@
 """Compute the HashKV of a member that cannot report it, from a snapshot of that member.
 
 For such a member, a script prints a placeholder in place of each hash (`templates/host/lib/etcd/hashkv.sh`). The
-placeholders are replaced with the responses that a newer etcd would give, so the same judges decide for every version.
+placeholders are replaced with the responses that a newer etcd would give, so the same evaluators fit every version.
 A member sends a snapshot only once it has had a quorum.
 """
 

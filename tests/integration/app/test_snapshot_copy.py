@@ -116,7 +116,7 @@ async def test_resume_refuses_a_file_that_is_neither_the_copy_nor_its_original(c
     base.write_bytes(snapshot_bytes(base_buckets(OBJECTS[:1])))
     sources = PushSources(cluster, bumped_plan(scan, copy), base, is_first_attempt=False)
 
-    with pytest.raises(UsageError, match=f"is not the run's file.*{scan.facts.sha256}"):
+    with pytest.raises(UsageError, match=f"is not this run's snapshot.*{scan.facts.sha256}"):
         await sources.open(Push(path="/state/snapshot.db", sha256=copy.facts.sha256))
 
 

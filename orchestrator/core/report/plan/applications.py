@@ -147,14 +147,14 @@ def effects_by_subject(effects: Sequence[Effect]) -> dict[str, str]:
     grouped: dict[str, list[str]] = {}
     for effect in effects:
         grouped.setdefault(effect.subject, []).append(effect.what)
-    return {subject: "; it also ".join(texts) for subject, texts in grouped.items()}
+    return {subject: "; ".join(texts) for subject, texts in grouped.items()}
 
 
 def check_lines(plan: Plan, listed: Collection[str] = ()) -> Lines:
     """Return one line per object to check, except for the ``listed`` objects, which already have a line."""
     effects = [effect for effect in effects_to_check(plan) if effect.subject not in listed]
     shown = _worst(effects)
-    texts = [f"{effect.subject} (from the plan): {effect.what}" for effect in shown]
+    texts = [f"{subject} (from the plan): {what}" for subject, what in effects_by_subject(shown).items()]
     if len(effects) > len(shown):
         texts.append(f"and {len(effects) - len(shown):,} more, which the report lists")
     return tuple(("check", text) for text in texts)

@@ -27,4 +27,4 @@ def _describe_components(components: Sequence[str]) -> str:
     if Component.UNKNOWN in components:
         return "unknown (no response); the run may have stopped etcd, the API server and the controllers"
     names = ", ".join(name for component, name in _COMPONENT_NAMES.items() if component in components)
-    return names or "nothing yet, but the services are held: they would not start after a reboot"
+    return names or "nothing yet, but the services are held down: they would not start after a reboot"

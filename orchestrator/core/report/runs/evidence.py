@@ -15,9 +15,9 @@ MAX_RESOURCE_ROWS = 20
 """The most resources that get a row of their own in the table of object counts."""
 _UNKNOWN = "-"
 _STALE_HEADINGS = {
-    StaleKind.NODE: "nodes that have not renewed their lease since the restore; delete one that is gone for good with:",
-    StaleKind.API_SERVER: "API servers that have not renewed their lease since the restore; delete one that is "
-    "gone for good with:",
+    StaleKind.NODE: "These Nodes have not renewed their lease since the restore. If a machine no longer exists, run:",
+    StaleKind.API_SERVER: "These API servers have not renewed their lease since the restore. "
+    "If a server no longer exists, run:",
 }
 
 
@@ -40,15 +40,20 @@ def _format_number(number: int | None) -> str:
     return "never" if number == NEVER_COMPACTED else str(number)
 
 
-def evidence_lines(evidence: Evidence) -> tuple[tuple[str, str], ...]:
-    """Return labelled lines about alarms, member ids, and anything that could not be read."""
+def describe_alarms(evidence: Evidence) -> str | None:
+    """List etcd's active alarms and the members whose alarms are unknown. Return None if there are neither."""
     alarms = [f"{alarm} on {member.member}" for member in evidence.members for alarm in member.alarms]
     without_id = [member for member in evidence.members if not member.id]
-    silent = [member.member for member in without_id if not member.alarms]
-    if silent:
-        alarms.append(f"unknown on {', '.join(silent)}")
+    unreachable = [member.member for member in without_id if not member.alarms]
+    if unreachable:
+        alarms.append(f"unknown on {', '.join(unreachable)}")
+    return ", ".join(alarms) or None
+
+
+def evidence_lines(evidence: Evidence) -> tuple[tuple[str, str], ...]:
+    """Return labelled lines about alarms, member ids, and anything that could not be read."""
     mismatched = [member.member for member in evidence.members if member.id and member.id != member.id_predicted]
-    lines = [("alarms", ", ".join(alarms) or "none")] if evidence.members else []
+    lines = [("alarms", describe_alarms(evidence) or "none")] if evidence.members else []
     if any(member.id for member in evidence.members):
         as_planned = "as predicted from the peer URLs and the cluster token in the manifests"
         not_as_planned = (
@@ -57,7 +62,7 @@ def evidence_lines(evidence: Evidence) -> tuple[tuple[str, str], ...]:
         lines.append(("ids", f"{', '.join(mismatched)}: {not_as_planned}" if mismatched else as_planned))
     lines += [("not read", text) for text in evidence.missing]
     if evidence.missing:
-        lines.append(("", "no action is needed: the proof of the restore does not depend on these numbers"))
+        lines.append(("", "no action is needed: the restore was verified without these numbers"))
     return tuple((label, printable(text)) for label, text in lines)
 
 
@@ -77,7 +82,7 @@ def resource_rows(evidence: Evidence) -> Iterator[Row]:
     if steady:
         total = f"{sum(row.now for row in steady):,}"
         before = _UNKNOWN if steady[0].before is None else total
-        yield f"{pluralize(len(steady), 'resource')} with equal numbers", before, total, total
+        yield f"{pluralize(len(steady), 'resource')} with equal counts", before, total, total
 
 
 def _difference(row: ResourceEvidence) -> int:

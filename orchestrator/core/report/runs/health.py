@@ -1,18 +1,19 @@
-"""Sentences about whether the applications run after a restore or a rollback."""
+"""Sentences about whether the applications are ready after a restore or a rollback."""
 
 from __future__ import annotations
 
 import json
+from collections.abc import Mapping
 
 from orchestrator.core.health.result import ApplicationHealth, FailingWebhook, MissingWorkload
 from orchestrator.core.report.output import Lines
 from orchestrator.core.text import MAX_LISTED, agree, format_duration, join_names, pluralize, shell_line, truncate_list
 from orchestrator.errors import NextStep, UnverifiedError, suggest_external
 
-NOT_BACK_LABEL = "not back"
+NOT_READY_LABEL = "not ready"
 WEBHOOK_LABEL = "webhook"
 UNCONFIRMED_LABEL = "unconfirmed"
-_UNCONFIRMED = "the applications are not confirmed to run"
+_UNCONFIRMED = "the applications' health could not be confirmed"
 
 
 class UnhealthyError(UnverifiedError):
@@ -20,48 +21,63 @@ class UnhealthyError(UnverifiedError):
 
 
 def describe_progress(health: ApplicationHealth) -> str:
-    return f"{health.back:,} of {pluralize(health.total, 'workload')} {agree(health.back, 'is', 'are')} back"
+    return f"{health.back:,} of {pluralize(health.total, 'workload')} {agree(health.back, 'is', 'are')} ready"
 
 
 def describe_problems(health: ApplicationHealth) -> str | None:
     problems = []
     if count := len(health.not_back):
-        problems.append(f"{pluralize(count, 'workload')} {agree(count, 'is', 'are')} not back")
+        problems.append(f"{pluralize(count, 'workload')} {agree(count, 'is', 'are')} not ready")
     if count := len(health.failing_webhooks):
-        problems.append(f"{pluralize(count, 'webhook')} {agree(count, 'refuses', 'refuse')} writes")
+        problems.append(f"{pluralize(count, 'webhook')} {agree(count, 'blocks', 'block')} writes")
     if problems:
         return " and ".join(problems)
     return None if health.is_healthy else _UNCONFIRMED
 
 
+def _subject(workload: MissingWorkload) -> str:
+    return f"{workload.kind} {workload.namespace}/{workload.name}"
+
+
+def listed_workloads(health: ApplicationHealth) -> set[str]:
+    """Return the workloads that have a line in `health_lines`, as `KIND NAMESPACE/NAME`."""
+    return set(map(_subject, (*health.unconfirmed[:MAX_LISTED], *health.not_back[:MAX_LISTED])))
+
+
 def describe_workload(workload: MissingWorkload) -> str:
-    name = f"{workload.kind} {workload.namespace}/{workload.name}"
-    return f"{name}, {workload.ready} of {workload.expected} ready: {workload.reason}"
+    return f"{_subject(workload)}, {workload.ready} of {workload.expected} ready: {workload.reason}"
 
 
 def describe_webhook(webhook: FailingWebhook) -> str:
-    resources = "all that it matches" if {"*", "*/*"} & set(webhook.resources) else join_names(webhook.resources)
-    return f"{webhook.name} refuses writes of {resources}: {webhook.reason}"
+    resources = "all matching resources" if {"*", "*/*"} & set(webhook.resources) else join_names(webhook.resources)
+    return f"{webhook.name} blocks writes to {resources}: {webhook.reason}"
 
 
-def health_lines(health: ApplicationHealth) -> Lines:
+def health_lines(health: ApplicationHealth, effects: Mapping[str, str] | None = None) -> Lines:
+    """Return one line per unhealthy workload or webhook. A workload's line includes its entry in ``effects``."""
+
+    def describe(workload: MissingWorkload) -> str:
+        if effects and (effect := effects.get(_subject(workload))):
+            return f"{describe_workload(workload)}; from the plan: {effect}"
+        return describe_workload(workload)
+
     lines = []
     if health.total:
-        lines.append(
-            ("applications", f"{describe_progress(health)}, after a wait of {format_duration(health.waited_s)}")
-        )
-    unconfirmed = (*health.unchecked, *map(describe_workload, health.unconfirmed))
-    lines += [(UNCONFIRMED_LABEL, text) for text in truncate_list(unconfirmed)]
-    lines += [(NOT_BACK_LABEL, text) for text in truncate_list([describe_workload(one) for one in health.not_back])]
+        lines.append(("applications", f"{describe_progress(health)}, after waiting {format_duration(health.waited_s)}"))
+    unconfirmed = (*truncate_list(health.unchecked), *truncate_list([describe(one) for one in health.unconfirmed]))
+    lines += [(UNCONFIRMED_LABEL, text) for text in unconfirmed]
+    lines += [(NOT_READY_LABEL, text) for text in truncate_list([describe(one) for one in health.not_back])]
     for webhook in health.failing_webhooks[:MAX_LISTED]:
         change = json.dumps({"webhooks": [{"name": webhook.name, "failurePolicy": "Ignore"}]}, separators=(",", ":"))
-        lines.append((WEBHOOK_LABEL, f"{describe_webhook(webhook)}. Repair it, or let these writes pass unchecked:"))
+        lines.append(
+            (WEBHOOK_LABEL, f"{describe_webhook(webhook)}. Fix the webhook, or allow these writes without it:")
+        )
         lines.append(("", shell_line(("kubectl", "patch", webhook.configuration, "-p", change))))
     return tuple(lines)
 
 
 def investigate(health: ApplicationHealth) -> NextStep | None:
-    """Return the command that shows details of the first fault. A webhook may be the cause of the others."""
+    """Return the command that shows details of the first problem. A webhook may be the cause of the others."""
     if health.failing_webhooks:
         return suggest_external("kubectl", "describe", health.failing_webhooks[0].configuration)
     for workload in health.not_back:
@@ -73,7 +89,7 @@ def investigate(health: ApplicationHealth) -> NextStep | None:
 
 
 def unhealthy_error(health: ApplicationHealth | None) -> UnhealthyError | None:
-    """``health`` is None if no API server could be asked."""
+    """``health`` is None if no API server could be queried."""
     problems = describe_problems(health) if health else _UNCONFIRMED
     if problems is None:
         return None

@@ -170,4 +170,6 @@ class RunsDocument(Document):
     silent: tuple[str, ...]
     down: StillDown = Field(default_factory=dict)
     diagnosis: str = Field("", description="Only from `status`: the verdict of `check`, without comparing the data.")
-    parked_pods: tuple[ParkedPodEntry, ...] = Field((), description="Only from `status`: what a restore has left.")
+    parked_pods: tuple[ParkedPodEntry, ...] = Field(
+        (), description="Only from `status`: the pods that are still parked."
+    )

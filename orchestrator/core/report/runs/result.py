@@ -16,7 +16,7 @@ from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.report.documents import ResultDocument, SuggestedCommand
 from orchestrator.core.report.error import down_json
 from orchestrator.core.report.output import Lines, Suggesting, Summary
-from orchestrator.core.report.plan.applications import check_lines, effects_to_check, release_lines
+from orchestrator.core.report.plan.applications import check_lines, effects_by_subject, effects_to_check, release_lines
 from orchestrator.core.report.plan.overview import (
     describe_masters,
     describe_set_aside,
@@ -30,7 +30,8 @@ from orchestrator.core.report.plan.parking import parked_entries, released_lines
 from orchestrator.core.report.plan.settings import version_lines
 from orchestrator.core.report.runs.api_check import api_check_lines
 from orchestrator.core.report.runs.down import DOWN_LABEL, down_lines
-from orchestrator.core.report.runs.health import describe_problems, health_lines, investigate
+from orchestrator.core.report.runs.evidence import describe_alarms
+from orchestrator.core.report.runs.health import describe_problems, health_lines, investigate, listed_workloads
 from orchestrator.core.runs.choices import absent_hosts, restore_choices
 from orchestrator.core.runs.pod_steps import HELD_ADVICE
 from orchestrator.core.runs.result import RunResult
@@ -61,8 +62,8 @@ class CompletedRun(Summary, Suggesting):
         error: Set if workers did not become Ready, if the API servers failed their check, or if pods still have
             watches from before the restore.
         report: The path of the HTML report.
-        peer_settings: How the settings of a machine that has joined compare with its sponsor's.
-        health: Whether the applications run after a restore or a rollback.
+        peer_settings: How the settings of a joined master compare with those of the master they were copied from.
+        health: Whether the applications are ready after a restore or a rollback.
         static_pods: After a rebuild, which static pods do not run, as a sentence for each such host.
     """
 
@@ -92,12 +93,43 @@ class CompletedRun(Summary, Suggesting):
         if count := len(self.result.parked_pods):
             verdict += f"; {pluralize(count, 'pod is', 'pods are')} still parked"
         if self.static_pods:
-            verdict += f"; not every static pod runs on {join_names(sorted(self.static_pods))}"
+            verdict += f"; some static pods are not running on {join_names(sorted(self.static_pods))}"
         if self.health and (problems := describe_problems(self.health)):
             return f"{verdict}; but {problems}"
         return verdict
 
     def lines(self) -> Lines:
+        if self.error and self.error.next_step:  # the error follows, with its own `next:` line
+            return self.summary_lines()
+        command = self.render(next_command(self.plan, self.result, self.served, self.health))
+        command = command or self.render(suggest_command("check"))  # a snapshot from a pipe cannot be read again
+        return (*self.summary_lines(), ("next", printable(command)))
+
+    def _etcd_lines(self) -> Lines:
+        """Return ids and hashes only with `-v`. Excluded masters and alarms are always shown."""
+        plan = self.plan
+        verified_hash = self.result.verified_hash
+        if self.is_verbose and plan.restored:
+            return _verification_lines(plan, plan.restored, self.result, self.late_masters)
+        if self.is_verbose and verified_hash:
+            return (
+                ("members", f"{describe_masters(plan)}; cluster id {verified_hash.cluster_id}"),
+                ("verified", f"HashKV {verified_hash.hash_kv} at revision {verified_hash.revision} on every member"),
+            )
+        lines = []
+        if plan.inventory.left_out and (plan.restored or verified_hash):
+            lines.append(("members", describe_masters(plan)))
+        if self.evidence and (alarms := describe_alarms(self.evidence)):
+            lines.append(("etcd alarms", alarms))
+        return tuple(lines)
+
+    def _workload_lines(self) -> Lines:
+        health = self.health or ApplicationHealth()
+        effects = effects_by_subject(effects_to_check(self.plan))
+        return (*check_lines(self.plan, listed_workloads(health)), *health_lines(health, effects))
+
+    def summary_lines(self) -> Lines:
+        """Return the lines without the next command."""
         plan = self.plan
         result = self.result
         served = self.served
@@ -105,49 +137,41 @@ class CompletedRun(Summary, Suggesting):
         if plan.snapshot:
             lines.append(("downtime", _describe_outage(plan, result)))
         lines.append(("total time", _describe_total_time(result.earlier_s, self.total_s)))
-        if plan.restored:
-            lines += _verification_lines(plan, plan.restored, result, self.late_masters)
-        elif verified_hash := result.verified_hash:
-            lines.append(("members", f"{describe_masters(plan)}; cluster id {verified_hash.cluster_id}"))
-            lines.append(
-                ("proof", f"HashKV {verified_hash.hash_kv} at revision {verified_hash.revision} on every member")
-            )
+        lines += self._etcd_lines()
         lines += _settings_lines(plan)
         if self.peer_settings:
             lines.append(("settings", self.peer_settings))
         if served:
-            lines += api_check_lines(served, are_pods_checked=bool(self.health and self.health.total))
+            are_pods_checked = bool(self.health and self.health.total)
+            lines += api_check_lines(served, are_pods_checked=are_pods_checked, is_verbose=self.is_verbose)
         if plan.phase(PhaseName.WORKERS):
             lines.append(("workers", _describe_workers(plan, result)))
         lines += _missed_host_lines(result)
         old_pods = [f"{host}: {', '.join(truncate_list(names))}" for host, names in result.old_pods.items()]
         lines += [("old pods", text) for text in truncate_list(old_pods)]
         if result.old_pods:
-            lines.append(("", "they started before this run, and miss changes until you restart them"))
+            lines.append(("", "they started before this run, so their watches miss changes until you restart them"))
         if set_aside := describe_set_aside(plan):
-            rollback_hint = "`rollback` puts it back, " if plan.kind is PlanKind.RESTORE and plan.had_quorum else ""
+            rollback_hint = "`rollback` restores it, " if plan.kind is PlanKind.RESTORE and plan.had_quorum else ""
             finish_hint = "`finish` deletes it"
             if plan.leaves_no_quorum:
-                finish_hint += " once the cluster serves again"
+                finish_hint += " once etcd has a quorum again"
             lines.append(("set aside", f"{set_aside}; {rollback_hint}{finish_hint}{_same_id_warning(plan, result)}"))
         if hosts := masters_keeping_hosts_entries(plan):
             lines.append(
-                ("hosts file", f"this run's lines stay on {join_names(hosts)}: peers may be unreachable without them")
+                ("hosts file", f"this run's entries remain on {join_names(hosts)}: etcd's peers may need them")
             )
         if plan.inventory.left_out and plan.kind.replaces_data:
-            lines.append(("left out", _describe_left_out(plan)))
+            lines.append(("excluded", _describe_left_out(plan)))
         lines += [(DOWN_LABEL, line) for line in down_lines(result.down)]
         lines += [("static pods", line) for line in group_reasons(self.static_pods)]
         lines += released_lines(plan, result.parked_pods)
         lines += _held_back_lines(plan)
-        lines += check_lines(plan)
-        lines += health_lines(self.health) if self.health else ()
+        lines += self._workload_lines()
         lines += still_parked_lines(result.parked_pods)
         lines += [("report", self.report)] if self.report else []
         if plan.leaves_no_quorum:
-            lines.append(("applications", f"no API server serves; {KEEP_RUNNING}"))
-        command = self.render(next_command(plan, result, served, self.health))
-        lines.append(("next", command or self.render(suggest_command("check"))))  # a pipe cannot be read again
+            lines.append(("applications", f"the Kubernetes API is down; {KEEP_RUNNING}"))
         return tuple((label, printable(text)) for label, text in lines)
 
     def document(self) -> ResultDocument:
@@ -190,9 +214,11 @@ class CompletedRun(Summary, Suggesting):
 def _missed_host_lines(result: RunResult) -> Lines:
     lines = []
     if hosts := join_names(result.unstopped_hosts):
-        lines.append(("not stopped", f"the newer pods on {hosts}, which may have run beside those of the snapshot"))
+        lines.append(
+            ("not stopped", f"pods created on {hosts} since the snapshot may have run alongside restored pods")
+        )
     if hosts := join_names(result.unreleased_hosts):
-        lines.append(("not reached", f"{hosts}: {HELD_ADVICE}"))
+        lines.append(("unreachable", f"{hosts}: {HELD_ADVICE}"))
     return tuple(lines)
 
 
@@ -225,24 +251,24 @@ def _same_id_warning(plan: Plan, result: RunResult) -> str:
     old_ids |= set() if plan.token else {plan.predicted_ids.cluster}
     if plan.kind is PlanKind.ROLLBACK or not result.verified_hash or result.verified_hash.cluster_id not in old_ids:
         return ""
-    return "; never start a member on it yourself: it would join the others and corrupt them"
+    return "; never start etcd on it manually: that member would join the cluster and corrupt it"
 
 
 def _verification_lines(plan: Plan, restored: RestoredState, result: RunResult, skipped: tuple[str, ...]) -> Lines:
     verified_hash = result.verified_hash
     hash_kv, revision = (verified_hash or restored).hash_kv, (verified_hash or restored).revision
-    origin = "" if verified_hash else ", as an earlier attempt proved"
+    origin = "" if verified_hash else ", verified by an earlier attempt"
     cluster = f"; cluster id {verified_hash.cluster_id}" if verified_hash else ""
     late = _describe_late_members(verified_hash)
     members = f"every member except {join_names(skipped)}" if skipped else "every member"
     return (
         ("members", describe_masters(plan) + cluster),
-        ("proof", f"HashKV {hash_kv} at revision {revision} on {members}, as in the snapshot{origin}{late}"),
+        ("verified", f"HashKV {hash_kv} at revision {revision} on {members}, as in the snapshot{origin}{late}"),
     )
 
 
 def _describe_late_members(verified_hash: VerifiedHash | None) -> str:
-    """Name the members that started so late that the snapshot's revision was already compacted.
+    """List the members that started so late that the snapshot's revision was already compacted.
 
     Such a member cannot report the snapshot's hash. `core.verification.restored` explains why it is enough to compare
     that member with the others.
@@ -251,14 +277,16 @@ def _describe_late_members(verified_hash: VerifiedHash | None) -> str:
         return ""
     late = list(verified_hash.late)
     revision = verified_hash.members[late[0]].revision
-    return f"; {join_names(late)} started late: proven by comparison with the others at revision {revision}"
+    return f"; {join_names(late)} started late: verified by comparison with the others at revision {revision}"
 
 
 def _describe_left_out(plan: Plan) -> str:
     left_out = [host.name for host in plan.inventory.left_out]
     old_disks = "it on its old disk" if len(left_out) == 1 else "them on their old disks"
-    when = " once the cluster serves again" if plan.leaves_no_quorum else ""
-    return f"{join_names(left_out)}: never start {old_disks}; with an empty one: `join {left_out[0]}`{when}"
+    when = " once etcd has a quorum again" if plan.leaves_no_quorum else ""
+    return (
+        f"{join_names(left_out)}: never start {old_disks}; to rejoin with an empty disk, run `join {left_out[0]}`{when}"
+    )
 
 
 def next_command(
@@ -284,7 +312,7 @@ def next_command(
 
 
 def _next_without_quorum(plan: Plan) -> NextStep:
-    """Return the step back to a serving cluster. The masters' own data may be the best, and `check` compares it."""
+    """Return the command that leads to a quorum. The masters' own data may be the best, and `check` compares it."""
     if not plan.returns_to_outage:
         return suggest_command("check", without=absent_hosts(plan))
     command = "restore" if plan.kind is PlanKind.ROLLBACK else "plan"
@@ -298,7 +326,7 @@ def _next_after_success(plan: Plan) -> NextStep:
         return _next_after_put_back(plan)
     if plan.kind.reverts_a_run and plan.steps_named(StepName.COMMIT_OLD_FILES):
         return suggest_command("check")
-    if plan.kind is PlanKind.UNLOCK:  # the run may have been given up because the cluster is down
+    if plan.kind is PlanKind.UNLOCK:  # the run may have been abandoned because the cluster is down
         return suggest_command("check", without=absent_hosts(plan))
     if plan.inventory.left_out and plan.kind is PlanKind.RESTORE:
         return suggest_command("join", plan.inventory.left_out[0].name)
@@ -327,48 +355,48 @@ def _lacks_quorum(plan: Plan) -> bool:
 
 _UNDO_VERDICTS = {
     PlanKind.ABORT: "aborted: run {run} is undone",
-    PlanKind.ROLLBACK: "rolled back: every member runs on the data from before run {run}, and all agree",
-    PlanKind.FINISH: "finished: what run {run} had set aside is deleted; its safety snapshot, if any, stays",
-    PlanKind.UNLOCK: "unlocked: run {run} no longer holds a master",
+    PlanKind.ROLLBACK: "rolled back: every etcd member has the same data, from before run {run}",
+    PlanKind.FINISH: "finished: the data that run {run} set aside was deleted; its safety snapshot, if any, was kept",
+    PlanKind.UNLOCK: "unlocked: run {run} no longer locks any master",
 }
 
 
 def _verdict(plan: Plan, result: RunResult, late_masters: tuple[str, ...]) -> str:
     if plan.kind is PlanKind.WORKERS:
-        return "not all workers are restarted" if result.failed_workers else "the workers are restarted"
+        return "some workers were not restarted" if result.failed_workers else "the workers were restarted"
     if plan.kind is PlanKind.SCHEDULE and not sets_timers(plan):
         return _describe_removal(plan)
     if plan.kind is PlanKind.SCHEDULE:
-        return "written: the masters' schedules are as shown; this command has taken no backup"
+        return "written: the masters' schedules are as shown; this command did not take a backup"
     if plan.kind is PlanKind.PUT_BACK:
-        return "written: every path is as in the archive; no service was started"
+        return "written: all files match the archive; no service was started"
     if plan.kind is PlanKind.JOIN:
-        return "rejoined: the member has the others' data, and all agree"
-    verdict = "restored: every member is proven to hold the snapshot"
+        return "rejoined: the etcd member has the same data as the other members"
+    verdict = "restored: the snapshot's data was verified on every etcd member"
     if late_masters:
         verdict = f"partly restored: `resume` must still restore {join_names(late_masters)}"
-        verdict += "; the other members hold the snapshot"
+        verdict += "; the other members have the snapshot's data"
     if plan.protection and plan.protection.writes:
-        verdict += ", with the writes of --protect"
+        verdict += ", with the changes made by --protect"
     if _lacks_quorum(plan):
         verdict = f"undone: run {plan.undoes} is undone, but too few masters are left for a quorum; restore on them"
     elif plan.kind.reverts_a_run and plan.rebuild and plan.rebuild.hosts:
         hosts = join_names(list(plan.rebuild.hosts))
-        verdict = f"undone: run {plan.undoes} is undone; the archive's files are gone from {hosts}, as before that run"
+        verdict = f"undone: run {plan.undoes} is undone; the archive's files were removed from {hosts}"
     elif plan.is_undo:
         verdict = _UNDO_VERDICTS[plan.kind].format(run=plan.undoes)
         if plan.returns_to_outage:
             verdict += "; the cluster has no quorum, as before that run"
     if result.are_restarts_withheld:
-        return f"{verdict}; the API is not proven"
-    return f"{verdict}; not all workers are restarted" if result.failed_workers else verdict
+        return f"{verdict}; the Kubernetes API check failed"
+    return f"{verdict}; some workers were not restarted" if result.failed_workers else verdict
 
 
 def _describe_removal(plan: Plan) -> str:
-    """Name the masters, because after a smaller `--on` the others keep their schedule."""
+    """List the masters, because after a smaller `--on` the others keep their schedule."""
     steps = [step for phase in plan.phases for step in phase.steps]
     hosts = [step.host for step in steps if step.name == StepName.COMMIT_END_TIMER]
-    return f"removed: the schedule on {join_names(hosts)}; the backups that it took stay"
+    return f"removed: the schedule on {join_names(hosts)}; existing backups were kept"
 
 
 def _describe_total_time(earlier_s: float, attempt_s: float) -> str:
@@ -385,32 +413,32 @@ def _describe_outage(plan: Plan, result: RunResult) -> str:
         [f"{format_duration(result.paused_s)} for the persistent volumes not counted"] if round(result.paused_s) else []
     )
     api = plan.phase(PhaseName.API)
-    span = "until the last member is proven"
+    span = "until the last etcd member was verified"
     outage_s = result.outage_s
     if result.full_outage_s is not None:
         outage_s = result.full_outage_s
-        span = "until the controllers lead"
+        span = "until the controllers elected their leaders"
     elif api and api.barrier:
         value_names = {
             name for query in api.barrier.looks if isinstance(query.call, Script) for name in query.call.values
         }
         has_controllers = not value_names.isdisjoint(("controller_pods", "controller_units"))
-        span = "until the API servers are ready"
-        span += " and the controllers run" if has_controllers else ""
+        span = "until the API servers were ready"
+        span += " and the controllers were running" if has_controllers else ""
     text = f"control plane outage of {format_duration(outage_s)}, {span}"
     return f"{text} ({', '.join(details)})" if details else text
 
 
 def _describe_workers(plan: Plan, result: RunResult) -> str:
     if result.are_restarts_withheld:
-        return "their restart waits until the API is proven; `restart-workers` needs only /readyz"
+        return "not restarted, because the API check failed; `restart-workers` requires only /readyz"
     if result.failed_workers:
-        return f"failed: {join_names(result.failed_workers)}; the watches of hosts that are not restarted are stale"
+        return f"failed: {join_names(result.failed_workers)}; workers have stale watches until they are restarted"
     skipped = join_names([host.name for host in plan.inventory.skipped])
     if restarted := restarted_workers(plan):
         verb = "rebooted" if reboots_workers(plan) else "restarted"
         if plan.bump and plan.inventory.policies.workers.restart is Restart.IF_NEEDED:
-            verb = "caught up"
+            verb = "resynced"
         return f"{len(restarted)} {verb} and Ready" + (f"; skipped: {skipped}" if skipped else "")
     if skipped:
         return f"skipped: {skipped}"

@@ -1,4 +1,4 @@
-"""The status of a run as text: a one-sentence summary, the commands to run next, and who has reserved the hosts."""
+"""The status of a run as text: a one-sentence summary, the commands to run next, and who has locked the hosts."""
 
 from __future__ import annotations
 
@@ -64,7 +64,7 @@ def summarize_status(
     now_s: float = 0,
     down: DownComponents | None = None,
 ) -> StatusSummary:
-    """Summarize the state of a run from its markers (``records``) and claims, both by host.
+    """Summarize the state of a run from its markers (``records``) and locks, both by host.
 
     ``undone_by`` is the run that has undone this one. ``down`` lists the components that are still stopped, by host.
     """
@@ -95,7 +95,7 @@ def summarize_status(
 
 
 def with_exits(summary: StatusSummary, exits: Mapping[str, str]) -> StatusSummary:
-    """Add why members cannot start, by host. `resume` alone then gets nowhere, so it comes last."""
+    """Add why members cannot start, by host. `resume` alone cannot fix that, so it comes last."""
     if not exits or not summary.is_open:
         return summary
     choices = summary.choices
@@ -128,14 +128,14 @@ def _describe_services(plan: Plan, records: RecordsByHost, name: PhaseName, outa
     is_up = outage is not None and outage.ended_s is not None
     if is_up or (PhaseName.START in names and names.index(name) > names.index(PhaseName.START)):
         late = join_names(sorted(late_masters(plan, records)))
-        return f"etcd runs again on every master{f' but {late}' if late else ''}"
+        return f"etcd is running again on every master{f' except {late}' if late else ''}"
     duration = f" for {format_duration(outage.seconds(now_s))}" if outage else ""
     masters = pluralize(len(down), "master")
     match name:
         case PhaseName.STOP:
             return f"the control plane is down on {masters}{duration}"
         case PhaseName.START:
-            text = f"etcd is starting on {masters}, and not checked yet"
+            text = f"etcd is starting on {masters}, and is not verified yet"
             return f"{text}; control plane outage{duration}" if duration else text
     return f"etcd is down on {masters}{duration}"
 
@@ -161,16 +161,16 @@ def _choices(plan: Plan, records: RecordsByHost, name: PhaseName) -> tuple[Opera
         step_phase(record.step) is PhaseName.STOP for host_records in records.values() for record in host_records
     )
     if plan.kind is PlanKind.PUT_BACK:
-        abort_meaning = "puts the replaced files back, and frees the masters"
+        abort_meaning = "restores the replaced files, and unlocks the masters"
     elif is_stopped:
         abort_meaning = "starts the masters on the data from before this run; nothing is lost"
     else:
-        abort_meaning = "frees the masters; nothing is lost"
+        abort_meaning = "unlocks the masters; nothing is lost"
     meanings = {
         "abort": abort_meaning,
-        "rollback": "stops all masters and puts back the data from before the restore; later writes are lost",
+        "rollback": "stops all masters and reverts to the data from before the restore; later writes are lost",
         "restore": "if this run cannot finish: restores the snapshot again in a new run, which takes over",
-        "unlock": "gives up, and frees the masters",
+        "unlock": "abandons the run, and unlocks the masters",
     }
     choice = OperatorChoice(fallback, meanings[fallback.command])
     if plan.can_run:
@@ -185,7 +185,7 @@ def _choices(plan: Plan, records: RecordsByHost, name: PhaseName) -> tuple[Opera
 def holder_lines(
     hosts: Sequence[str], run_locks: Mapping[str, RunLock], unreachable: Sequence[str] = ()
 ) -> tuple[str, ...]:
-    """Return a line for each attempt that lists the hosts it has claimed, and a line for the unreachable hosts."""
+    """Return a line for each attempt that lists the hosts it has locked, and a line for the unreachable hosts."""
     by_holder: dict[tuple[str, str, str] | None, list[str]] = {}
     for host in (host for host in hosts if host not in unreachable):
         run_lock = run_locks.get(host)
@@ -200,9 +200,9 @@ def holder_lines(
 
 def _describe_holder(run_locks: Sequence[RunLock]) -> str:
     if not run_locks:
-        return "not held"
+        return "not locked"
     first = run_locks[0]
-    holder = f"held by attempt {first.attempt} on {first.laptop} since {first.taken_at_utc}"
+    holder = f"locked by attempt {first.attempt} on {first.laptop} since {first.taken_at_utc}"
     heartbeat_ages_s = [run_lock.silent_s for run_lock in run_locks if run_lock.silent_s is not None]
     if not heartbeat_ages_s:
         return f"{holder}, which has exited"
@@ -303,10 +303,10 @@ class StatusDocument(Document):
         ways: The commands that the operator can run next, each with an explanation.
         undone_by: The run that has undone this one, if any.
         silent: The unreachable hosts.
-        holders: The claims, by host. A claim reserves a host for one run. Its ``silent_s`` is the time since the last
-            heartbeat of the process that holds the claim, or null if that process has exited.
+        holders: The locks, by host. A lock reserves a host for one run. Its ``silent_s`` is the time since the last
+            heartbeat of the process that holds the lock, or null if that process has exited.
         history: The events in this laptop's journal.
-        parked_pods: The pods that are parked, or may be if no API server answers.
+        parked_pods: The pods that are parked, or may be if no API server responds.
     """
 
     kind: Literal["status"] = "status"

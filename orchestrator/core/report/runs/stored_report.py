@@ -7,7 +7,7 @@ and the run's result.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Literal
 
 from orchestrator.core.model.check_name import Check
@@ -29,7 +29,7 @@ from orchestrator.core.report.plan.overview import (
     subject_lines,
 )
 from orchestrator.core.report.plan.parking import describe_parking
-from orchestrator.core.report.runs.evidence import evidence_lines, member_rows
+from orchestrator.core.report.runs.evidence import evidence_lines, member_rows, resource_rows
 from orchestrator.core.report.runs.health import UnhealthyError, describe_webhook, describe_workload
 from orchestrator.core.report.runs.result import CompletedRun
 from orchestrator.core.runs.parked_pods import planned_pods
@@ -93,9 +93,9 @@ class RunReport(Document):
         outage_began_s: When the outage began, in seconds since 1970. It is null if no service was stopped.
         outage_ended_s: When the outage ended. It is null while the outage continues.
         outage_s: The length of the outage, not counting ``paused_s``.
-        full_outage_s: The same until both controllers lead, if the last attempt saw that.
+        full_outage_s: The outage until the controller-manager and the scheduler had leaders, if that was measured.
         paused_s: The time spent waiting for the persistent volumes to be restored.
-        summary: The closing lines that the run printed, if it reached its end.
+        summary: The closing lines that the run prints with `-v`, if it reached its end.
         identity: Labelled lines that identify the cluster, the hosts, the plan and the snapshot.
         lost: Sentences that describe the data that the run loses.
         overrides: The checks that the operator overrode.
@@ -147,7 +147,7 @@ def make_report(
     released its hosts. ``is_running`` means that an attempt is still working on the run.
     """
     downtime, attempts = find_outage(plan, events), _attempts(events)
-    summary = end.lines()[:-1] if end else ()  # omit the next command
+    summary = replace(end, is_verbose=True).summary_lines() if end else ()
     outage_s = end.result.outage_s if end else None
     if outage_s is None and downtime:
         outage_s = downtime.seconds(now_s)
@@ -189,11 +189,11 @@ def _summary_sentence(
     is_running: bool,
 ) -> str:
     if end:
-        if end.error is None or (end.health and isinstance(end.error, UnhealthyError)):  # the verdict says it all
+        if end.error is None or (end.health and isinstance(end.error, UnhealthyError)):  # already in the verdict
             return end.verdict
         return f"{end.verdict}; {end.error.message}"
     if is_done:
-        return "complete: every master was released"
+        return "complete: every master was unlocked"
     names = [str(event.get("phase")) for event in events if event.get("kind") == "phase"]
     names = names or [
         str(step_phase(str(event.get("step")))) for event in events if event.get("kind") == "step-started"
@@ -206,11 +206,11 @@ def _summary_sentence(
 
 
 def _warnings(plan: Plan, restarted: frozenset[str]) -> Lines:
-    """Return the plan's warnings, but not that a worker is silent if the run has restarted it since."""
+    """Return the plan's warnings, but not that a worker is unreachable if the run has restarted it since."""
     warnings = []
     for finding in plan.findings:
-        has_failed_verification = finding.name in (Check.WORKER_SILENT, Check.SLOW_HOST) and finding.host in restarted
-        if finding.severity is not Severity.INFO and not has_failed_verification:
+        is_outdated = finding.name in (Check.WORKER_SILENT, Check.SLOW_HOST) and finding.host in restarted
+        if finding.severity is not Severity.INFO and not is_outdated:
             warnings.append(finding)
     groups = group_findings(warnings, "plan.json has all")
     return tuple((f"{finding.name} {hosts}", strip_controls(finding.what)) for hosts, finding in groups)
@@ -254,14 +254,14 @@ def _step_record(span: StepSpan, *, is_done: bool) -> StepRecord:
 
 
 def _application_tables(plan: Plan, end: CompletedRun | None) -> tuple[ReportTable, ...]:
-    """Return the whole of the lists that the screen shortens."""
+    """Return the full lists, which the screen truncates."""
     tables = []
     if end and end.health and not end.health.is_healthy:
         workloads = map(describe_workload, (*end.health.not_back, *end.health.unconfirmed))
         texts = (*workloads, *map(describe_webhook, end.health.failing_webhooks), *end.health.unchecked)
         rows = [(printable(text),) for text in texts]
         tables.append(ReportTable(title="Applications that need attention", rows=(("finding",), *rows)))
-    if to_check := [(printable(f"{effect.subject} {effect.what}"),) for effect in effects_to_check(plan)]:
+    if to_check := [(printable(f"{effect.subject}: {effect.what}"),) for effect in effects_to_check(plan)]:
         tables.append(ReportTable(title="To check after the run", rows=(("effect",), *to_check)))
     if releases := release_lines(plan):
         tables.append(ReportTable(title="Held back by --protect", rows=(("object", "command"), *releases)))
@@ -276,7 +276,12 @@ def _verification_tables(plan: Plan, end: CompletedRun | None) -> tuple[ReportTa
         return ()
     rows = (("", "What etcd reports"), *evidence_lines(end.evidence))
     members = tuple(member_rows(end.evidence, plan.restored)) if end.evidence.members else ()
-    return ReportTable(title="Proof: what each member holds", rows=members), ReportTable(title="Evidence", rows=rows)
+    counts = tuple(resource_rows(end.evidence)) if end.evidence.resources else ()
+    return (
+        ReportTable(title="Verification of each etcd member", rows=members),
+        ReportTable(title="Alarms and member ids", rows=rows),
+        ReportTable(title="Object counts", rows=counts),
+    )
 
 
 def _change_tables(plan: Plan) -> tuple[ReportTable, ...]:
@@ -288,7 +293,7 @@ def _change_tables(plan: Plan) -> tuple[ReportTable, ...]:
         rows=(("", "What was compared"), *cost_lines(plan.cost), *cost_warnings(plan.cost)),
     )
     tables = [
-        ReportTable(title=change_heading(plan.cost, change), rows=(("number", "resource", "first names"), *rows))
+        ReportTable(title=change_heading(plan.cost, change), rows=(("number", "resource", "examples"), *rows))
         for change in ChangeKind
         if (rows := tuple(change_rows(plan.cost, change)))
     ]

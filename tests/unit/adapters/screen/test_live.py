@@ -54,7 +54,7 @@ def test_barrier_shows_reasons(reporter: LiveReporter, clock: ManualClock) -> No
         clock.now_s += 3
         reporter.waiting("stop", {"master-2": "port 2380 still listens"})
         assert _screen(reporter) == [
-            "phase 5/13 stop  3s (3s elapsed)  all steps have ended; checking every host",
+            "phase 5/13 stop  3s (3s elapsed)  all steps have finished; checking every host",
             "master-1  done                                                              0s",
             "master-2  waiting: port 2380 still listens                                  0s",
         ]

@@ -52,10 +52,10 @@ def test_heartbeat_after_thirty_seconds_of_silence(screen: Screen) -> None:
     screen.reporter.step("master-2", "keep.copy/master-2", "done")
     screen.lines()
     assert screen.tick(29) == []
-    assert screen.tick(1) == ["03:10:30Z master-1 keep.copy still acting: copy the old data (30s)"]
+    assert screen.tick(1) == ["03:10:30Z master-1 keep.copy in progress: copy the old data (30s)"]
     assert screen.tick(60) == [
-        "03:11:00Z master-1 keep.copy still acting: copy the old data (1m)",
-        "03:11:30Z master-1 keep.copy still acting: copy the old data (1m30s)",
+        "03:11:00Z master-1 keep.copy in progress: copy the old data (1m)",
+        "03:11:30Z master-1 keep.copy in progress: copy the old data (1m30s)",
     ]
 
 
@@ -88,7 +88,7 @@ def test_only_phases_failures_and_heartbeats_are_printed_by_default(clock: Manua
     assert screen.tick(30) == [
         "03:10:00Z phase 3/13 stage: copy",
         "03:10:00Z master-2 failed (0s): copy the snapshot: no space left",
-        "03:10:30Z master-3 still acting: copy the snapshot (30s)",
+        "03:10:30Z master-3 in progress: copy the snapshot (30s)",
     ]
 
 
@@ -136,7 +136,7 @@ def test_copy_without_a_step_ends_with_its_last_byte(screen: Screen) -> None:
     screen.reporter.transfer_progress("laptop", 10, 10)
     assert screen.tick(60) == []
     screen.reporter.transfer_progress("laptop", 5, 10)
-    assert screen.tick(30)[-1].endswith("laptop still 50% of 10 B (30s)")
+    assert screen.tick(30)[-1].endswith("laptop still copying: 50% of 10 B (30s)")
 
 
 def test_new_step_resets_transfer(screen: Screen) -> None:
@@ -144,7 +144,7 @@ def test_new_step_resets_transfer(screen: Screen) -> None:
     screen.reporter.transfer_progress("master-1", 5, 10)
     screen.reporter.step("master-1", "keep.copy/master-1", "acting", "copy")
     screen.lines()
-    assert screen.tick(30) == ["03:10:30Z master-1 keep.copy still acting: copy (30s)"]
+    assert screen.tick(30) == ["03:10:30Z master-1 keep.copy in progress: copy (30s)"]
 
 
 def test_host_output_is_sanitised_to_one_line(screen: Screen) -> None:

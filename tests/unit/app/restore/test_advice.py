@@ -103,7 +103,7 @@ async def test_status_lists_the_runs_without_a_diagnosis(fault, session, monkeyp
     monkeypatch.setattr(listing, "list_runs", AsyncMock(return_value=RunList("prod-1", RunHistory((), {}))))
     status = await listing.read_status(None, session)
     assert status.title.startswith("No run is open")
-    assert status.document().diagnosis.startswith("Whether the cluster works is unknown")
+    assert status.document().diagnosis.startswith("The cluster's health is unknown")
 
 
 async def test_command_does_not_wait_for_a_hung_thread_at_its_end():

@@ -43,7 +43,7 @@ def test_the_control_plane_is_back_before_the_workers_restart():
 
     assert completed.error is None
     assert has_restarted
-    assert shown.index("the control plane is back") < shown.index(PhaseName.WORKERS)
+    assert shown.index("the control plane is ready") < shown.index(PhaseName.WORKERS)
 
 
 def test_a_failed_proof_leaves_the_workers_alone_and_still_gives_a_result():
@@ -51,8 +51,8 @@ def test_a_failed_proof_leaves_the_workers_alone_and_still_gives_a_result():
 
     assert completed.error.exit_code == 20
     assert not has_restarted
-    assert "the control plane is back" not in shown
-    assert dict(completed.lines())["workers"].startswith("their restart waits until the API is proven")
+    assert "the control plane is ready" not in shown
+    assert dict(completed.lines())["workers"].startswith("not restarted")
     assert completed.document().api.failures
 
 

@@ -2,6 +2,7 @@
 
 import json
 from contextlib import suppress
+from dataclasses import replace
 from functools import partial
 from unittest.mock import Mock
 
@@ -80,7 +81,7 @@ def test_failed_worker_and_late_master_give_the_keys_of_a_result_and_of_an_error
     assert document["late_masters"] == ["master-3"]
     assert [answer["host"] for answer in document["api"]["answers"]] == ["master-1", "master-2"]
     assert "every member" not in completed.verdict
-    assert "except master-3" in dict(completed.lines())["proof"]
+    assert "except master-3" in dict(replace(completed, is_verbose=True).lines())["verified"]
 
 
 def test_late_master_alone_gives_an_error(restore):

@@ -146,7 +146,7 @@ def test_control_plane_is_back_at_once_although_a_node_is_not_ready() -> None:
     cluster = replace(fakes.cluster(), reporter=(reporter := Mock()))
 
     assert asyncio.run(ControlPlaneCheck(cluster, plan()).run(None, frozenset())) is None
-    reporter.note.assert_called_once_with("the control plane is back")
+    reporter.note.assert_called_once_with("the control plane is ready")
     assert fakes.clock.now == 0
     assert fakes.host.watch_count == 0
 

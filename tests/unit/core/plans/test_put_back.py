@@ -80,7 +80,7 @@ def test_next_command_is_restore_unless_others_have_quorum(put_back: Plan, next_
         ).lines()
     )
     assert lines["next"] == f"orchestrator {next_command}"
-    assert lines["result"] == "written: every path is as in the archive; no service was started"
+    assert lines["result"] == "written: all files match the archive; no service was started"
 
 
 def test_next_command_leaves_out_same_masters() -> None:

@@ -47,7 +47,7 @@ def test_long_resource_list_is_truncated() -> None:
     assert len(lines) == 1 + MAX_RESOURCE_ROWS + 2
     assert lines[1] == ("kind-29", "-", "0", "29")
     assert lines[-2][0] == "9 more resources (all with --json)"
-    assert lines[-1] == ("1 resource with equal numbers", "-", "0", "0")
+    assert lines[-1] == ("1 resource with equal counts", "-", "0", "0")
 
 
 def test_no_node_is_stale_without_node_leases() -> None:

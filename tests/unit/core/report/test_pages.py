@@ -78,7 +78,7 @@ def test_report_covers_all_attempts_and_whole_outage() -> None:
     assert [(attempt.attempt, attempt.exit_code) for attempt in report.attempts] == [("1-5f1c0a", 10), ("2-77ab01", 0)]
     assert report.outage_s is not None
     assert report.outage_s > 86400
-    assert report.sentence == "restored: every member is proven to hold the snapshot"
+    assert report.sentence == "restored: the snapshot's data was verified on every etcd member"
     assert read_report(report.model_dump_json().encode()) == report
 
 

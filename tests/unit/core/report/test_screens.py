@@ -120,7 +120,7 @@ def test_no_screen_repeats_a_name_or_uses_internal_words() -> None:
     print_plan(console, PlanPreview(plan, render=render_after()))
     print_plan(console, PlanPreview(plan, shows_steps=True, render=render_after()))
     print_status(console, RunStatus(plan, hosts.records, {}, summary, render=render_after()))
-    print_result(console, CompletedRun(plan, sample_run.good_result(), 251.0, render=render_after()))
+    print_result(console, CompletedRun(plan, sample_run.good_result(), 251.0, render=render_after(), is_verbose=True))
     text = output.getvalue()
     assert "master-1, master-2, master-3; cluster id" in text
     assert not re.search(r"(\S+) \(\1\b|old data|barrier", text)

@@ -113,7 +113,7 @@ def test_single_failure_is_reported_with_remedy(
     error = api_error(result)
     assert error is not None
     assert error.exit_code == 20
-    assert error.message == f"etcd is proven, the API is not: {message}"
+    assert error.message == f"etcd's data is verified, but the Kubernetes API check failed: {message}"
     assert error.next_step is not None
     assert render_after()(error.next_step).startswith("kubectl ")
 
@@ -211,9 +211,9 @@ def result_text(printed: Printed, result: ApiCheckResult) -> str:
     )
 
 
-def test_result_states_what_is_proven(printed: Printed) -> None:
+def test_result_states_what_is_verified(printed: Printed) -> None:
     text = result_text(printed, check_api({}))
-    assert "API servers  proven: 3 of 3 respond, hold the snapshot's objects (3 resources), watches fresh, " in text
+    assert "API servers  verified: 3 of 3 ready, watches working, " in text
     assert "controllers running, 5 Nodes Ready\n" in text
     assert "not counted  odd: they are in etcd, but no API serves them" in text
 
@@ -222,16 +222,16 @@ def test_result_states_what_was_not_checked_and_why(printed: Printed) -> None:
     no_kubeconfig = {"unasked": "there is no /etc/kubernetes/admin.conf"}
     text = result_text(printed, check_api(no_kubeconfig, no_kubeconfig))
     assert "API servers  3 of 3 ready; only their readiness (/readyz) was checked\n" in text
-    assert "No fault was found" in text
+    assert "The other checks passed" in text
     assert "master-1, master-2, master-3: there is no /etc/kubernetes/admin.conf" in text
 
 
 def test_result_reports_api_failure_and_etcd_proof(printed: Printed) -> None:
     text = result_text(printed, check_api({"renewed": ()}))
-    assert "restored: every member is proven to hold the snapshot" in text
-    assert "API servers  3 of 3 ready, with 1 fault to repair; etcd's data is proven\n" in text
-    assert "No fault was found" not in text
-    assert "API fault    master-1: its watch does not deliver" in text
+    assert "restored: the snapshot's data was verified on every etcd member" in text
+    assert "API servers  3 of 3 ready, with 1 error to fix; etcd's data is verified\n" in text
+    assert "The other checks passed" not in text
+    assert "API error    master-1: its watch does not deliver" in text
     assert "restart this API server" in text
     assert text.endswith("next: kubectl get leases --all-namespaces\n")
 
@@ -262,7 +262,7 @@ def test_refused_login_fails_the_proof():
     assert result.unchecked == ()
 
 
-def test_partial_check_is_not_reported_as_proven(printed):
+def test_partial_check_is_not_reported_as_verified(printed):
     no_leases = {"leaders": {}}
     assert "API servers  partly checked: " in result_text(printed, check_api(no_leases, no_leases))
 

@@ -185,7 +185,7 @@ def test_majority_of_reachable_masters_decides() -> None:
         ProbeAnswer.NO,
         "its Node is not Ready",
     )
-    assert evaluate_node() == (ProbeAnswer.NO, "no master knows its Node")
+    assert evaluate_node() == (ProbeAnswer.NO, "no master reported its Node")
 
 
 @pytest.mark.parametrize(

@@ -40,12 +40,12 @@ def evaluate_with(**change: Any) -> tuple[ProbeAnswer, str]:
 
 
 def is_late(**change: Any) -> bool:
-    """Return whether the member alone is neither proven nor refuted."""
+    """Return whether the member alone is neither verified nor refuted."""
     verdict = evaluate_member("master-1", replace(RESTORED, **change), EXPECTED)
     return verdict.answer is ProbeAnswer.YES and bool(verdict.no_hash_reason) and verdict.verified_hash is None
 
 
-def test_restored_member_is_proven() -> None:
+def test_restored_member_is_verified() -> None:
     verdict = evaluate_member("master-1", RESTORED, EXPECTED)
     assert (verdict.answer, verdict.reasons) == (ProbeAnswer.YES, {})
     assert verdict.verified_hash and verdict.verified_hash.as_texts() == {
@@ -145,10 +145,10 @@ def test_path_with_spaces() -> None:
 
 
 @pytest.mark.parametrize("files", ["", *NEW.splitlines(keepends=True)], ids=["nothing", "WAL only", "database only"])
-def test_member_with_incomplete_file_list_is_not_proven(files: str) -> None:
+def test_member_with_incomplete_file_list_is_not_verified(files: str) -> None:
     answer, reason = evaluate_with(files=files)
     assert answer is ProbeAnswer.NO
-    assert "cannot be proven new" in reason
+    assert "cannot verify that its raft log is new" in reason
     assert evaluate_cluster(cluster_outputs(master_2=replace(RESTORED, files=files)), EXPECTED).answer is ProbeAnswer.NO
 
 
@@ -214,7 +214,7 @@ def test_separate_single_member_clusters_are_wrong() -> None:
     assert evaluate_cluster(without_quorum, EXPECTED).answer is ProbeAnswer.NO, "the member lists are not complete yet"
 
 
-def test_member_without_cluster_id_is_not_proven_yet() -> None:
+def test_member_without_cluster_id_is_not_verified_yet() -> None:
     for changed in ({"master_2": replace(RESTORED, cluster_id="")}, {}):
         outputs = (
             cluster_outputs(**changed)
@@ -242,7 +242,7 @@ COMPACTED = replace(
 WITNESSED = replace(COMPACTED, hashkv_at_start=hashkv())
 
 
-def test_late_member_equal_to_proven_one_is_proven() -> None:
+def test_late_member_equal_to_verified_one_is_verified() -> None:
     later = hashkv(50023, hash_kv=8, compacted=49000)
     late = replace(COMPACTED, hashkv_now=later, hashkv_round=hashkv(50023, hash_kv=6, compacted=49000))
     verdict = evaluate_cluster({"a": WITNESSED, "b": late, "c": late}, EXPECTED)
@@ -259,7 +259,7 @@ def test_late_member_equal_to_proven_one_is_proven() -> None:
     assert texts["b late"].startswith("its HashKV at revision 48213 is no longer available")
 
 
-def test_different_late_member_is_not_proven() -> None:
+def test_different_late_member_is_not_verified() -> None:
     other = replace(
         COMPACTED, hashkv_round=hashkv(50017, hash_kv=7, compacted=49000), hashkv_now=hashkv(50018, 5, 49000)
     )
@@ -287,7 +287,7 @@ def test_only_late_members_prove_nothing() -> None:
     assert evaluate_cluster({"a": early, "b": early}, EXPECTED).answer is ProbeAnswer.WRONG
 
 
-def test_diverged_members_are_not_proven_by_hashes_recorded_at_start() -> None:
+def test_diverged_members_are_not_verified_by_hashes_recorded_at_start() -> None:
     """Every member had the right hash at its start, but one has diverged since."""
     refused = '{"error":"etcdserver: mvcc: required revision has been compacted"}'
 

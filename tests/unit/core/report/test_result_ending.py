@@ -1,0 +1,55 @@
+"""What the end of a restore shows by default, with `-v`, and in the report."""
+
+from dataclasses import replace
+
+import pytest
+
+from orchestrator.adapters.screen.result_tables import print_result
+from orchestrator.app.session.session import Session
+from orchestrator.cli.exit import show
+from orchestrator.core.health.result import ApplicationHealth, MissingWorkload
+from orchestrator.core.model.applications import Applications, Effect, EffectKind
+from orchestrator.core.report.runs.health import unhealthy_error
+from orchestrator.core.report.runs.result import CompletedRun
+from orchestrator.core.report.runs.stored_report import make_report
+from tests.support import builders
+from tests.unit.core.report.sample_evidence import evidence, member
+from tests.unit.core.report.sample_run import good_result
+
+DETAILS = ("8d5f1b0c2a3e4f60", "2893040912", "12,000")
+
+
+@pytest.fixture
+def run() -> CompletedRun:
+    return CompletedRun(builders.plan(), good_result(), 20.0, evidence(members=(member(0, alarms=("NOSPACE",)),)))
+
+
+@pytest.mark.parametrize("verbose", [0, 1])
+def test_only_details_need_verbose(run, verbose, capsys):
+    show(run, Session(verbose=verbose), False, print_result)
+    text = capsys.readouterr().out
+    assert {detail in text for detail in DETAILS} == {bool(verbose)}
+    assert text.count("NOSPACE") == 1
+    assert "kubectl delete node w2" in text
+
+
+def test_report_has_the_details(run):
+    report = make_report(run.plan, (), run.plan.made_at_utc, 0, end=run)
+    text = str((report.summary, report.tables))
+    assert all(detail in text for detail in DETAILS)
+
+
+def test_failed_result_leaves_the_next_command_to_its_error(run):
+    assert "next" in dict(run.lines())
+    assert "next" not in dict(replace(run, error=unhealthy_error(None)).lines())
+
+
+@pytest.mark.parametrize("state", ["ready", "not_back", "unconfirmed"])
+def test_workload_has_one_line(run, state):
+    kinds = (EffectKind.RUNS_TWICE, EffectKind.REPLICATED_DATA)
+    effects = tuple(Effect(kind=kind, subject="StatefulSet shop/db", what=kind.name) for kind in kinds)
+    plan = run.plan.model_copy(update={"applications": Applications(effects=effects)})
+    workload = MissingWorkload(kind="StatefulSet", namespace="shop", name="db", ready=0, expected=1, reason="crash")
+    health = ApplicationHealth() if state == "ready" else ApplicationHealth(**{state: (workload,)})
+    (line,) = [text for _, text in replace(run, plan=plan, health=health).lines() if "shop/db" in text]
+    assert all(kind.name in line for kind in kinds)
