@@ -78,7 +78,7 @@ class Round:
             "whole run": f"{self.ended_s - self.started_s:.1f} s",
             **{f"longest gap of {app}": f"{self.gaps_s[app]:.1f} s" for app in NAMES},
             "db's own stop and start": f"{self.database_restart_s:.1f} s",
-            "healthy hosts given up": str(len(_given_up(self.restore))),
+            "healthy hosts marked as failed": str(len(_given_up(self.restore))),
             "sent to a worker, most": f"{max(self.outage.sent_bytes) / 1000:.1f} KB",
             "sent to a worker, median": f"{statistics.median(self.outage.sent_bytes) / 1000:.1f} KB",
             "exit code": str(self.restore.code),
