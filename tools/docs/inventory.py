@@ -44,7 +44,8 @@ SECTIONS = (
     (
         "Pods",
         "PodPolicy",
-        "`policies.pods` limits the waits for pods: see [how pods stop](../how-it-works.md#how-pods-stop).",
+        "`policies.pods` limits the waits for pods: see "
+        "[how pods stop](restore-details.md#where-the-run-stops-pods-itself).",
     ),
     ("A hook for the volumes", "VolumesHook", "`policies.volumes` may be this mapping: see [volumes](../volumes.md)."),
 )
