@@ -16,11 +16,11 @@ PROGRAM = cli.load_all_commands()
 HEAD = """\
 # Commands
 
-`make docs-reference` generates this page from the CLI. Do not edit it by hand.
+`make docs-reference` generates this page from the CLI. Do not edit it manually.
 
 Results go to standard output; progress and [errors](exit-codes.md) go to standard error.
 
-The first Ctrl-C lets running steps finish and starts no new ones. The second Ctrl-C exits at once;
+The first Ctrl-C lets running steps finish without starting others. The second Ctrl-C exits at once;
 running steps still finish on their hosts.
 
 With `--json`, a command prints one document on standard output, even if it fails. Its `kind` is the

@@ -13,9 +13,9 @@ MINORS: tuple[Minor, ...] = ((3, 4), (3, 5), (3, 6), (3, 7))
 NEWEST_PATCH = 99
 
 HEAD = f"""\
-# Which etcd, which tool, which snapshot
+# etcd version compatibility
 
-`make docs-reference` generates this page from the checks' rules. Do not edit it by hand. `make e2e-full`
+`make docs-reference` generates this page from the checks' rules. Do not edit it manually. `make e2e-full`
 verifies the rules with real binaries ({", ".join(VERSIONS)}): every tool with every etcd,
 every snapshot with each older etcd, and every downgrade.
 
@@ -41,14 +41,14 @@ TOOL = """
 ## Which tool restores for which etcd
 
 The tool's version need not match etcd's: the restored member holds the same data, with the
-same HashKV. etcd 3.6 or later finds no peers after a restore by etcdctl 3.4.
+same HashKV. etcd 3.6 or later cannot find its peers after a restore by etcdctl 3.4.
 
 """
 
 TAIL = """
-If one master's tool cannot bump, all masters get a
-[copy of the snapshot that has the bump](../how-it-works.md#the-revision-bump). Every etcd from 3.2.10
-on takes that copy; for an older one, see [no-bump](checks.md). `--etcdutl FILE` sends one tool to all
+If one master's tool cannot bump the revision, all masters get a
+[copy of the snapshot that has the bump](../how-it-works.md#the-revision-bump). etcd 3.2.10 or
+later accepts that copy; for older versions, see [no-bump](checks.md). `--etcdutl FILE` sends one tool to all
 masters.
 
 ## What differs between versions
@@ -64,7 +64,7 @@ masters.
 
 ## etcd 3.2 to 3.4.3
 
-These follow the rules of 3.4, but report no HashKV on the peer port. To prove or compare members, the laptop
+These follow the rules of 3.4, but lack HashKV on the peer port. To verify or compare members, the laptop
 downloads and hashes a snapshot of each, through etcd's gateway or etcdctl. etcd's authentication must be off.
 `rehearse` needs a newer `--etcd`.
 """

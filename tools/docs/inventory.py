@@ -12,14 +12,13 @@ from orchestrator.distros import DISTROS
 HEAD = """\
 # The inventory file
 
-`make docs-reference` generates this page from the JSON Schema. Do not edit it by hand. Your editor
+`make docs-reference` generates this page from the JSON Schema. Do not edit it manually. Your editor
 can use the same schema: `orchestrator schema inventory` prints it. There is a
 [complete example](../../inventories/) for every distribution.
 
 - A host's own settings override its group's, which override `defaults`, key by key.
 - All errors are reported at once, with file, line, column, cause and a suggested correction.
-- Your `~/.ssh/config` and SSH agent are used. Host keys are always checked; no setting turns that
-  off.
+- Your `~/.ssh/config` and SSH agent are used. Host key checking cannot be disabled.
 - Never put a password in this file.
 - Short forms: `m1: 10.0.0.1` for a host, a list of addresses for `hosts`, one value for `host_key`
   or `known_hosts`, and `false` for `off`. Every group except `masters` may be empty.
@@ -36,15 +35,15 @@ SECTIONS = (
     (
         "Units",
         "Units",
-        "`units` names systemd units. With kubeadm and systemd, the kubelet's unit is `kubelet` by default.",
+        "`units` specifies systemd units. With kubeadm and systemd, the kubelet's unit is `kubelet` by default.",
     ),
-    ("Paths", "Paths", "`paths` names files and directories on the hosts."),
-    ("Policies", "Policies", "`policies` records what you decide before a restore."),
+    ("Paths", "Paths", "`paths` specifies files and directories on the hosts."),
+    ("Policies", "Policies", "`policies` controls how a restore behaves."),
     ("Workers", "WorkerPolicy", "`policies.workers` decides how a restore restarts the workers."),
     (
         "Pods",
         "PodPolicy",
-        "`policies.pods` limits the waits for pods: see "
+        "`policies.pods` sets timeouts for pods: see "
         "[how pods stop](restore-details.md#where-the-run-stops-pods-itself).",
     ),
     ("A hook for the volumes", "VolumesHook", "`policies.volumes` may be this mapping: see [volumes](../volumes.md)."),
