@@ -68,7 +68,7 @@ def _moved_disk_harm(
         what = f"was detached from {_nodes(ended)}, but will be recorded as attached; its pod may fail to mount it"
     else:
         return None
-    harm = Harm(EffectKind.DISK_MOVED, f"PV {volume}", what)
+    harm = Harm(EffectKind.DISK_MOVED, f"volume {volume}", what)
     writes: list[ProtectiveWrite] = []
     for name, attachment in newer.items():
         assert forecast_input.live is not None
@@ -121,4 +121,4 @@ def _mounted_elsewhere_harms(forecast_input: ForecastInput, recorded: Mapping[st
         for volume in mounted & recorded.keys():
             if all(attachment.spec.nodeName != node for attachment in recorded[volume].values()):
                 what = f"is mounted on {node}, which the snapshot does not record; its pod may fail to mount it"
-                yield Harm(EffectKind.DISK_MOVED, f"PV {volume}", what)
+                yield Harm(EffectKind.DISK_MOVED, f"volume {volume}", what)

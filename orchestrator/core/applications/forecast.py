@@ -33,6 +33,7 @@ from orchestrator.core.model.applications import (
     ProtectiveWrite,
     ReadyWorkload,
     WriteKind,
+    describe_subject,
 )
 from orchestrator.core.model.parking import Parking
 from orchestrator.core.text import format_utc, join_names, pluralize
@@ -200,7 +201,7 @@ def _gaps(forecast_input: ForecastInput, harms: Sequence[Harm]) -> Iterator[str]
         yield f"Nodes and PVs created or changed since the snapshot, because {forecast_input.live_note}"
     elif forecast_input.live_note:
         yield f"the latest changes, because {forecast_input.live_note}"
-    if encrypted := [harm.subject for harm in harms if _is_encrypted(forecast_input, harm)]:
+    if encrypted := [describe_subject(harm.subject) for harm in harms if _is_encrypted(forecast_input, harm)]:
         yield f"objects that are encrypted at rest: {join_names(list(dict.fromkeys(encrypted)))}"
     if unreadable := _describe_unreadable(forecast_input):
         yield unreadable

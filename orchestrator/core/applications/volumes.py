@@ -46,7 +46,7 @@ def newer_volumes(forecast_input: ForecastInput) -> Iterator[Volume]:
 def _stored_volume_harms(
     forecast_input: ForecastInput, name: str, volume: Outline, release: str | None
 ) -> Iterator[Harm]:
-    subject = f"PV {name}"
+    subject = f"volume {name}"
     pvc = _pvc_name(volume)
     live_object = forecast_input.live_object(VOLUME, name)
     writes = _retain(name, volume)
@@ -66,7 +66,7 @@ def _stored_volume_harms(
             yield Harm(EffectKind.DISK_UNRESERVED, subject, what, writes, remains=True)
     elif release is None and _has_other_volume(forecast_input, volume):
         what = f"was recreated after the snapshot, and will be bound to its older PV {name}"
-        yield Harm(EffectKind.EMPTY_DISK, f"PVC {pvc}", what, writes, remains=True)
+        yield Harm(EffectKind.EMPTY_DISK, f"claim {pvc}", what, writes, remains=True)
     if release and _is_reclaimed(volume):
         what = f"will be deleted with the data of PVC {pvc}, because {release}"
         yield Harm(EffectKind.DISK_DELETED, subject, what, writes)
@@ -106,12 +106,12 @@ def _describe_disk(store: OutlineStore, name: str) -> str:
 def _newer_volume_harm(forecast_input: ForecastInput, pvc: str, write: ProtectiveWrite) -> Harm:
     if write.kind is WriteKind.RETAIN_VOLUME:
         what = f"is not in the snapshot; its disk will be orphaned, with the data of PVC {pvc}"
-        return Harm(EffectKind.REMOVED, f"PV {write.name}", what, (write,))
+        return Harm(EffectKind.REMOVED, f"volume {write.name}", what, (write,))
     if pvc in forecast_input.snapshot.names(CLAIM):
         what = f"will lose its volume, because PV {write.name} is not in the snapshot"
     else:
         what = f"will get an empty volume if it is recreated, because PV {write.name} is not in the snapshot"
-    return Harm(EffectKind.EMPTY_DISK, f"PVC {pvc}", what, (write,))
+    return Harm(EffectKind.EMPTY_DISK, f"claim {pvc}", what, (write,))
 
 
 def _mounted_volume_harms(forecast_input: ForecastInput) -> Iterator[Harm]:
@@ -125,10 +125,10 @@ def _mounted_volume_harms(forecast_input: ForecastInput) -> Iterator[Harm]:
         versions = [forecast_input.snapshot.get(VOLUME, name), newest.get(VOLUME, name)]
         if name in unknown:
             what = f"is not in the snapshot, so pod {pod} will get an empty volume if it is recreated"
-            yield Harm(EffectKind.EMPTY_DISK, f"PV {name}", what)
+            yield Harm(EffectKind.EMPTY_DISK, f"volume {name}", what)
         elif all(volume and not _pvc_name(volume) for volume in versions):
             what = f"will become available to any PVC, with the data of pod {pod}"
-            yield Harm(EffectKind.DISK_UNRESERVED, f"PV {name}", what, _retain(name, versions[0]), remains=True)
+            yield Harm(EffectKind.DISK_UNRESERVED, f"volume {name}", what, _retain(name, versions[0]), remains=True)
 
 
 def _keep_binding(forecast_input: ForecastInput, name: str, live_object: Outline) -> ProtectiveWrite | None:

@@ -42,6 +42,12 @@ class EffectKind(StrEnum):
     SOME_REPLICAS_STOP = "some-replicas-stop"
 
 
+def describe_subject(subject: str) -> str:
+    """Return an effect's subject for display. JSON and stored plans call a PV `volume` and a PVC `claim`."""
+    kind, space, name = subject.partition(" ")
+    return {"volume": "PV", "claim": "PVC"}.get(kind, kind) + space + name
+
+
 class Effect(Frozen):
     """One thing that a restore does to an application.
 

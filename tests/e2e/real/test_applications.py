@@ -25,8 +25,8 @@ from tests.e2e.real.new_worker import assert_node_is_kept, new_worker
 from tests.e2e.real.verdict import Verdict
 
 PREVENTABLE = {
-    ("disk-deleted", "PV archive-disk"),
-    ("disk-unreserved", "PV spare-disk"),
+    ("disk-deleted", "volume archive-disk"),
+    ("disk-unreserved", "volume spare-disk"),
     ("runs-again", "Job office/invoice"),
     ("runs-again", "CronJob office/report"),
     ("node-forgotten", "Node worker-2"),

@@ -8,7 +8,14 @@ from collections.abc import Collection, Sequence
 
 from orchestrator.core.applications.writes import written_kind
 from orchestrator.core.leaders.wording import EFFECT_KINDS, leader_commands
-from orchestrator.core.model.applications import Applications, Effect, EffectKind, ProtectiveWrite, WriteKind
+from orchestrator.core.model.applications import (
+    Applications,
+    Effect,
+    EffectKind,
+    ProtectiveWrite,
+    WriteKind,
+    describe_subject,
+)
 from orchestrator.core.model.leaders import LeaderAction, LeaderState
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.report.output import Lines
@@ -112,8 +119,8 @@ def _worst(effects: Sequence[Effect]) -> list[Effect]:
 
 def _describe_effect(effect: Effect) -> str:
     if effect.is_preventable:
-        return f"{effect.subject}: {effect.what} (--protect prevents this)"
-    return f"{effect.subject}: {effect.what}"
+        return f"{describe_subject(effect.subject)}: {effect.what} (--protect prevents this)"
+    return f"{describe_subject(effect.subject)}: {effect.what}"
 
 
 def _gap_lines(plan: Plan) -> list[str]:
@@ -146,7 +153,7 @@ def effects_to_check(plan: Plan) -> tuple[Effect, ...]:
 def effects_by_subject(effects: Sequence[Effect]) -> dict[str, str]:
     grouped: dict[str, list[str]] = {}
     for effect in effects:
-        grouped.setdefault(effect.subject, []).append(effect.what)
+        grouped.setdefault(describe_subject(effect.subject), []).append(effect.what)
     return {subject: "; ".join(texts) for subject, texts in grouped.items()}
 
 

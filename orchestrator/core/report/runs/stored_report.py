@@ -10,6 +10,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import Literal
 
+from orchestrator.core.model.applications import describe_subject
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.cost import ChangeKind
 from orchestrator.core.model.finding import Severity
@@ -261,7 +262,8 @@ def _application_tables(plan: Plan, end: CompletedRun | None) -> tuple[ReportTab
         texts = (*workloads, *map(describe_webhook, end.health.failing_webhooks), *end.health.unchecked)
         rows = [(printable(text),) for text in texts]
         tables.append(ReportTable(title="Applications that need attention", rows=(("finding",), *rows)))
-    if to_check := [(printable(f"{effect.subject}: {effect.what}"),) for effect in effects_to_check(plan)]:
+    checks = (f"{describe_subject(effect.subject)}: {effect.what}" for effect in effects_to_check(plan))
+    if to_check := [(printable(text),) for text in checks]:
         tables.append(ReportTable(title="To check after the run", rows=(("effect",), *to_check)))
     if releases := release_lines(plan):
         tables.append(ReportTable(title="Held back by --protect", rows=(("object", "command"), *releases)))

@@ -6,6 +6,7 @@ from orchestrator.core.applications.forecast import forecast_applications
 from orchestrator.core.applications.forecast_input import ForecastInput
 from orchestrator.core.applications.writes import new_values
 from orchestrator.core.hosts.pods import HostPod
+from orchestrator.core.model.applications import describe_subject
 from orchestrator.core.runs.timeline import to_unix_time
 from orchestrator.kubernetes.outline_store import OutlineStore
 
@@ -66,4 +67,4 @@ def protect(given):
 
 def effects(*arguments, **fields):
     forecast = forecast_applications(forecast_input(*arguments, **fields), protects=False)
-    return [f"{effect.subject} {effect.what}" for effect in forecast.applications.effects]
+    return [f"{describe_subject(effect.subject)} {effect.what}" for effect in forecast.applications.effects]

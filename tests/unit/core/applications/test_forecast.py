@@ -311,3 +311,11 @@ def test_a_runtimes_other_tag_for_an_image_is_no_change(evidence):
     (effect,) = effects(snapshot, live, [running("db-0", "another", "pause:3.10.1")])
 
     assert ("will revert" in effect) == (evidence is None)
+
+
+def test_the_json_subject_of_a_pv_is_the_same_as_in_stored_plans():
+    given = forecast_input([volume("spare")], None, [running("new-0", volumes=("spare",))])
+
+    forecast = forecast_applications(given, protects=False)
+
+    assert forecast.applications.effects[0].subject == "volume spare"
