@@ -99,7 +99,7 @@ def test_abort_undoes_hook_that_failed_on_one_master(
     shown = laptop.run("plan", "-i", hook_inventory, "--snapshot", backup.path, *QUORUM)
     words = " ".join(shown.out.split())
     assert f"{HOOK} 'two words'" in words and "ORCHESTRATOR_SNAPSHOT_SHA256" in words, shown
-    assert "pv-1 (ebs.csi.aws.com vol-0a, for shop/data)" in words, shown
+    assert "pv-1 (ebs.csi.aws.com vol-0a, PVC shop/data)" in words, shown
     hooked.exec(MASTERS[1].name, ["touch", f"{HOOK_OUTPUT}-fails"])
 
     failed = laptop.run(*restore(hook_inventory, backup))

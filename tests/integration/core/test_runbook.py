@@ -233,7 +233,7 @@ FACTS = {
     [
         ({}, "yes, cluster id 8d5f1b0c"),
         ({"hashkv": ""}, "NO: etcd does not respond yet"),
-        ({"kept": ""}, "NO: the lists of its old and new files are not complete"),
+        ({"kept": ""}, "NO: the lists of its old and new files are incomplete"),
         ({"files": FACTS["kept"]}, "NO: it still runs on the data from before the restore"),
         ({"armed": "restore.db"}, "NO: restore.db is still in the data volume"),
         ({"health": ""}, "NO: no quorum yet"),
