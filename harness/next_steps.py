@@ -21,7 +21,7 @@ _LABELLED = re.compile(r"^ *(?:next:|or:|to undo:?|rollback|finish) +(orchestrat
 _UNLABELLED = re.compile(r"^ +(orchestrator (?:recover|plan) -.*|orchestrator recover .*)$", re.MULTILINE)
 _IN_JSON = re.compile(r'^ *"next": ("orchestrator .*"),?$', re.MULTILINE)
 _LASTING_CODES = (3, 5, 12, 64)
-_PASSING_REFUSALS = re.compile(r"follow the steps above|cannot query (?!http)|since its plan was shown")
+_PASSING_REFUSALS = re.compile(r"follow the steps above|cannot query (?!http|systemd)|since its plan was shown")
 """The errors with such a code whose cause may pass by itself."""
 _INESSENTIAL = ("as_json", "quiet", "verbose", "confirm", "inventory")
 _EXCLUSIVE = (("undo", "at"), ("place", "snapshot"), ("scheduler", "identity"))

@@ -83,7 +83,7 @@ class NameLookup:
         await asyncio.wait((answer,), timeout=_REFRESH_S if self._known else self._timeout_s)
         if self._known and not answer.done():
             return self._known
-        _set_once(answer, socket.gaierror(socket.EAI_AGAIN, f"no answer within {self._timeout_s:.0f} s"))
+        _set_once(answer, socket.gaierror(socket.EAI_AGAIN, f"no response within {self._timeout_s:.0f} s"))
         took_s = time.monotonic() - self._started_s
         self._expires_s = min(self._expires_s, time.monotonic() + took_s)
         result = answer.result()

@@ -102,7 +102,7 @@ class PodStopPlanner:
     def _master_step(self, host: Host) -> Step:
         if self._stops(host, host.units.runtime):
             return self._stop_step(
-                host, "terminate the pods that are newer, or have a stable identity or a volume", ("newer", "stateful")
+                host, "terminate the pods that are newer than the snapshot, or stateful", ("newer", "stateful")
             )
         if self._serves_until_api(host):
             return self._stop_step(host, "terminate the newer pods that have a stable identity or a volume", ())

@@ -257,7 +257,7 @@ class ServicePlanner:
 
     def unhold_steps(self, machine: Machine) -> Iterable[Step]:
         values: ScriptValues = {"folder": machine.host.paths.units, "units": self.installed_units(machine)}
-        yield script_step(StepName.RELEASE_HOLD, machine, "remove the drop-ins", values, rerunnable=True)
+        yield script_step(StepName.RELEASE_HOLD, machine, "remove the run's systemd drop-ins", values, rerunnable=True)
         for unit in machine.facts.seeders:
             name = step_name_with_part(StepName.RELEASE_SEEDER, short_unit_name(unit))
             start = Script(

@@ -74,4 +74,4 @@ async def test_name_server_that_never_answers_is_named(sshd: Sshd, monkeypatch: 
     mock_resolver(monkeypatch, lambda: ended.wait(30))
     connections = await log_in(named(sshd, "m1"), timeouts=replace(TIMEOUTS, dns_s=1))
     ended.set()
-    assert "cannot resolve the address: no answer within 1 s (DNS" in connections.failures["m1"].detail
+    assert "cannot resolve the address: no response within 1 s (DNS" in connections.failures["m1"].detail
