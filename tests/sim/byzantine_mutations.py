@@ -152,7 +152,7 @@ def trust_one_master_about_workers(patch: Patch) -> None:
 
 
 def mutate_outputs(change: Callable[[list[Output]], list[Output]]) -> Callable[[Patch], None]:
-    """Return a mutation that alters the hosts' outputs for probes that are judged by exit status."""
+    """Return a mutation that alters the hosts' outputs for probes that are evaluated by exit status."""
 
     def mutated(probe: Probe, outputs: Sequence[Output], *, hashed: bool = True) -> ProbeVerdict:
         return evaluate_probe(probe, change(list(outputs)) if probe.judge is Evaluator.EXIT else outputs, hashed=hashed)

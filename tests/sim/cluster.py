@@ -76,7 +76,7 @@ def make_world(vendor: VendorBehaviour | None = None, inventory: Inventory = INV
 
 
 class SimDistro(Distro):
-    """Kublr for the simulation. A host reports only its claim, hold and attempts; other facts are as planned."""
+    """Kublr for the simulation. A host reports only its lock, hold and attempts; other facts are as planned."""
 
     def read_host(self, host: Host, facts: dict[str, str], clock_offset_s: float) -> HostFacts:
         master_views = builders.masters(MAX_MASTERS, resolving=False, quorum=True)
@@ -157,7 +157,7 @@ def make_plan(
 
 
 def with_login(view: HostFacts) -> HostFacts:
-    """Add what parking needs: a kubeconfig, and a member that answers clients."""
+    """Add what parking needs: a kubeconfig, and a member that responds to clients."""
     needs = replace(view.needs, logins=((Paths().kubeconfig, ""),))
     return builders.altered(
         view, needs=needs, live=view.member.live and replace(view.member.live, answers_clients=True)

@@ -165,7 +165,7 @@ def leave_failed_hosts_behind(patch: Patch) -> None:
 
 
 def treat_returned_run_lock_as_released(patch: Patch) -> None:
-    """Record a returned claim as the run's final release, and disable the checks for missing markers."""
+    """Record a returned lock as the run's final release, and disable the checks for missing markers."""
     patch.setattr(coordinator, "GIVE_BACK", "release.claim")
     patch.setattr(resumable, "require_markers", lambda *_: None)
     patch.setattr(coordinator, "missing_markers", lambda *_: {})
@@ -533,7 +533,7 @@ MUTATIONS = {
         fault_in_each_call(COMMIT, fault=Fault(FaultKind.UNREACHABLE)),
         STARTS_TOO_EARLY,
     ),
-    "a returned claim counts as released": Mutation(
+    "a returned lock counts as released": Mutation(
         treat_returned_run_lock_as_released, fault_in_each_call("claim.take", fault=REBOOTS), "is not restored"
     ),
     "a run is resumed from its first phase": Mutation(

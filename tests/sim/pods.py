@@ -112,7 +112,7 @@ class SimPods:
 
 
 def running_twice(workers: Iterable[SimPods]) -> Iterator[str]:
-    """Yield a violation for each pod that runs beside its twin. A run cannot stop the pods of a silent worker."""
+    """Yield a violation for each pod that runs beside its twin. A run cannot stop pods on unreachable workers."""
     running = {pod for worker in workers if not worker.was_unreachable for pod in worker.running}
     for older, newer in TWINS:
         if older in running and newer in running:

@@ -121,7 +121,7 @@ def simulate(script: str, values: ScriptValues, files: Files, root: Path) -> Sim
 
 
 def comparable(files: Files) -> Files:
-    """Return the files without values that vary between runs: claim times and inode numbers."""
+    """Return the files without values that vary between runs: lock times and inode numbers."""
     return {path: _comparable(path.rpartition("/")[2], text) for path, text in files.items()}
 
 

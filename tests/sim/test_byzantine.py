@@ -51,12 +51,12 @@ def test_worker_cannot_influence_run(lie: Forgery, crash_points: Sequence[int]) 
 
 
 @pytest.mark.parametrize("lie", FORGERIES[1:], ids=lambda lie: lie.__name__)
-def test_one_master_cannot_block_a_run_by_a_claim(lie: Forgery, crash_points: Sequence[int]) -> None:
+def test_one_master_cannot_block_a_run_by_a_lock(lie: Forgery, crash_points: Sequence[int]) -> None:
     for number in crash_points:
         assert collateral_violations(number, "master-2", lie) == []
 
 
-def test_master_with_forged_plan_is_named(crash_points: Sequence[int]) -> None:
+def test_master_with_forged_plan_is_reported(crash_points: Sequence[int]) -> None:
     for number in crash_points:
         scenario = run_scenario(
             {number: Fault(FaultKind.DONE)}, between=forge_on("master-2", forge_plan), max_laptops=2
@@ -67,7 +67,7 @@ def test_master_with_forged_plan_is_named(crash_points: Sequence[int]) -> None:
         assert "master-2 has" in violation
 
 
-def test_master_with_forged_attempt_is_named(crash_points: Sequence[int]) -> None:
+def test_master_with_forged_attempt_is_reported(crash_points: Sequence[int]) -> None:
     """The honest masters must be able to keep counting: their next attempt number must fit the digits they read."""
     for number in crash_points:
         scenario = run_scenario(
@@ -80,7 +80,7 @@ def test_master_with_forged_attempt_is_named(crash_points: Sequence[int]) -> Non
 
 @pytest.mark.parametrize("name", ["master-2", "worker-1"])
 @pytest.mark.parametrize("lie", ResponseKind)
-def test_byzantine_host_harms_no_other_host_and_is_named(name: str, lie: ResponseKind, sample) -> None:
+def test_byzantine_host_harms_no_other_host_and_is_reported(name: str, lie: ResponseKind, sample) -> None:
     starts = list(product((0, 4, 9, 15, 24), (1, 10**6)))
     for since, times in sample(starts, 5, tuple(ResponseKind).index(lie), thinning=1):
         scenario = run_scenario(byzantine=ByzantineHost(name, lie, since, times), max_laptops=3)

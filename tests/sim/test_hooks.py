@@ -138,7 +138,7 @@ def test_master_lost_during_hook_is_left_out(place: HookPlace, lost: str, sample
 @pytest.mark.parametrize("place", PLACES)
 def test_laptop_that_slept_through_resume_runs_no_hook(place: HookPlace, sample: Sampler) -> None:
     """The laptop had recorded the hook's start on every master. While it slept, the operator confirmed that the
-    hook's work is done, and the cluster came back up.
+    hook's work is done, and the cluster started again.
     """
     for number, at in sample(list(product(hook_call_numbers(place), (1, 2))), 5, 0, thinning=1):
         session, scenario = sleep_through(number, with_hook(place), at=at, for_s=400)

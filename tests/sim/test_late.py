@@ -225,7 +225,7 @@ def test_late_master_is_restored_after_reboot_before_start() -> None:
     assert (scenario.violations, scenario.leftovers) == ([], baseline().leftovers)
 
 
-def test_a_late_master_that_comes_back_without_its_markers_is_not_started() -> None:
+def test_a_late_master_that_returns_without_its_markers_is_not_started() -> None:
     """The master was reinstalled, so the state of its data is unknown."""
 
     def reinstall(world: World) -> None:

@@ -48,7 +48,7 @@ def changing_calls() -> list[int]:
     return [number for number, call in enumerate(baseline().calls) if call.verb not in ("look", "read")]
 
 
-def test_restore_without_faults_is_proven() -> None:
+def test_restore_without_faults_is_verified() -> None:
     scenario = baseline()
     assert (scenario.violations, scenario.errors) == ([], [""])
     left = {host: [path for path in paths if ".staged" in path] for host, paths in scenario.leftovers.items()}
@@ -97,7 +97,7 @@ def test_undo_survives_interruption_at_any_call(kind: str, fault: Fault, sample:
 
 
 def restored_from(masters: int, left: int, *faults: Faults, returns_s: float | None = None) -> ScenarioResult:
-    """Restore the first ``left`` of ``masters`` masters. The others are lost, and one of them may come back."""
+    """Restore the first ``left`` of ``masters`` masters. The others are lost, and one of them may return."""
     names = [f"master-{number}" for number in range(left + 1, masters + 1)]
     cluster = builders.inventory(masters, 1)
     return run_scenario(*faults, vendor=MANUAL, inventory=cluster, lost=names, returns_s=returns_s)
@@ -111,7 +111,7 @@ def test_any_number_of_surviving_masters_forms_a_cluster(masters: int, sample: S
 
 
 @pytest.mark.parametrize(("masters", "left"), [(3, 1), (5, 2), (7, 1)])
-def test_a_lost_master_that_comes_back_changes_nothing(masters: int, left: int, sample: Sampler) -> None:
+def test_a_lost_master_that_returns_changes_nothing(masters: int, left: int, sample: Sampler) -> None:
     """The lost master starts on its old disk at any moment, with or without a laptop crash."""
     calls = [number for number, call in enumerate(restored_from(masters, left).calls) if call.verb == "act"]
     for number, returns_s in sample(list(enumerate(range(0, 90, 6))), 5, masters, thinning=1):

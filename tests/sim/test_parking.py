@@ -71,12 +71,12 @@ def test_the_pod_is_released_with_every_worker_policy(restart: Restart) -> None:
     assert scenario.resumes == 0
 
 
-def test_no_worker_is_asked_in_the_outage() -> None:
+def test_no_worker_is_queried_in_the_outage() -> None:
     assert workers_asked_in_outage(PARKS) == set()
     assert "api.kubelet" not in [call.name for call in calls(PARKS)]
 
 
-def test_resume_asks_no_worker_before_the_api_is_back() -> None:
+def test_resume_does_not_query_workers_before_the_api_is_ready() -> None:
     resumed = run({first_call("down.replaced"): Fault(FaultKind.DONE)}).sessions[-1].link.calls
     api_back = [call.name for call in resumed].index("api/parked.sh")
     assert [call for call in resumed[:api_back] if call.host.startswith("worker")] == []
@@ -104,7 +104,7 @@ def test_abort_or_rollback_brings_the_newer_pod_back(call: str) -> None:
 
 
 @pytest.mark.parametrize("restart", [Restart.SERVICES, Restart.NONE])
-def test_a_dead_worker_keeps_the_pod_parked_until_it_answers(restart: Restart) -> None:
+def test_a_dead_worker_keeps_the_pod_parked_until_it_responds(restart: Restart) -> None:
     async def story(world: World) -> None:
         world.hosts["worker-1"].is_reachable = False
         session = await begin(world)
@@ -160,7 +160,7 @@ def test_the_old_api_server_of_a_late_master_is_not_believed(refuses_bindings: b
     in_world(story, with_late_master(INVENTORY))
 
 
-def test_the_pod_starts_within_seconds_of_its_rivals_end() -> None:
+def test_the_pod_starts_within_seconds_of_its_replacements_termination() -> None:
     async def story(world: World) -> None:
         session = asyncio.ensure_future(begin(world))
         replacement_host, pod_host = world.workers

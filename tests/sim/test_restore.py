@@ -39,7 +39,7 @@ def changing_calls() -> list[int]:
 # --- no faults --------------------------------------------------------------------------------------------
 
 
-def test_restore_without_faults_is_proven() -> None:
+def test_restore_without_faults_is_verified() -> None:
     scenario = baseline()
     assert scenario.violations == []
     result = scenario.sessions[0].result
@@ -70,7 +70,7 @@ ROUND_TRIPS = {
 @pytest.mark.parametrize("vendor", [VendorBehaviour(), VendorBehaviour(idle=True)], ids=["aided", "manual"])
 def test_a_phase_needs_few_round_trips(vendor: VendorBehaviour, monkeypatch: pytest.MonkeyPatch) -> None:
     """Steps are batched with the probe that follows them. Uploads are not counted, nor are workers, which are polled
-    until they are back.
+    until they are ready.
     """
     monkeypatch.setattr(remote, "LATENCY_S", 0.6)
     trips = run_scenario(vendor=vendor).sessions[0].link.round_trips
@@ -186,7 +186,7 @@ def test_etcd_that_outlives_docker_is_killed() -> None:
 # --- what must be refused ---------------------------------------------------------------------------------
 
 
-def test_restore_ignored_by_vendor_is_unproven() -> None:
+def test_restore_ignored_by_vendor_is_unverified() -> None:
     scenario = run_scenario(vendor=VendorBehaviour(ignores_restore=True), max_laptops=2)
     assert scenario.errors == ["UnverifiedError", "UnverifiedError"]
     assert "it ignored the restore" in str(scenario.sessions[0].error)
@@ -200,7 +200,7 @@ def test_run_resumed_after_compaction_completes(sample: Sampler) -> None:
 
 
 @pytest.mark.parametrize("fault_kind", [FaultKind.UNREACHABLE, FaultKind.FULL])
-def test_a_master_that_starts_after_the_others_have_compacted_is_proven_by_them(fault_kind: FaultKind) -> None:
+def test_a_master_that_starts_after_the_others_have_compacted_is_verified_by_them(fault_kind: FaultKind) -> None:
     """The late master can never report its hash at the snapshot's revision, and no host has a record of that hash."""
     for number in [number for number, call in enumerate(baseline().calls) if call.name == "start.services"][:3]:
         scenario = run_scenario({number: Fault(fault_kind)}, wait_s=LATER_S, max_laptops=3)
@@ -288,7 +288,7 @@ def test_resume_waits_until_heartbeat_of_crashed_laptop_expires(after_s: float) 
 
 def test_laptop_that_slept_through_resume_is_fenced(sample: Sampler) -> None:
     """The laptop detects the takeover at its next action, or at a barrier, which does not open for it."""
-    first, last = 9, len(baseline().calls) - 6  # from the first claim to the first release
+    first, last = 9, len(baseline().calls) - 6  # from the first lock to the first release
     for number in sample(range(first, last), 1, 0):
         session, scenario = sleep_through(number)
         assert scenario.violations == []

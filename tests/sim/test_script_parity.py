@@ -1,6 +1,6 @@
 """Compare the simulated scripts with the real ones: the same input files must give the same exit status and files.
 
-Probes that need a running systemd, a network or an etcd (inactive or running units, stopped processes, the proof, API
+Probes that need a running systemd, a network or etcd (inactive or running units, stopped processes, verification, API
 readiness, leases, restarts, member agreement) are covered by the tests of those scripts instead.
 """
 

@@ -76,7 +76,7 @@ def assert_undone(kind: UndoKind, what: str, number: int, fault: Fault) -> None:
 
 
 def test_restore_interrupted_at_any_call_can_be_undone(sample: Sampler) -> None:
-    """Abort before the first start, roll back after it. Before the first claim there is nothing to undo."""
+    """Abort before the first start, roll back after it. Before the first lock there is nothing to undo."""
     undo_counts = Counter[str]()
     crashes = [
         (number, fault_kind)
@@ -119,6 +119,6 @@ def sleep_through_abort(number: int) -> tuple[str, ScenarioResult]:
     return run_in_virtual_time(main())
 
 
-def test_restore_survives_reboot_between_proof_and_rename_of_restore_db() -> None:
+def test_restore_survives_reboot_between_verification_and_rename_of_restore_db() -> None:
     """With seed 3945, the host is restoring again when the action starts. Its restore must not stay incomplete."""
     assert run_seed(3945).violations == ()

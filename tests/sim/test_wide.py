@@ -1,4 +1,4 @@
-"""Many workers on a thin link: only the dead and the hung ones are given up, and the outage does not grow."""
+"""Many workers on a thin link: only dead and hung workers are marked as failed, and the outage does not grow."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ HANGING = {
 }
 
 
-def test_of_2000_workers_exactly_the_dead_and_the_hung_are_named_and_the_outage_stays() -> None:
+def test_of_2000_workers_exactly_the_dead_and_the_hung_are_reported_and_the_outage_stays() -> None:
     wide = restore_wide(2000, 20, dead=DEAD, hanging=HANGING)
     narrow = restore_wide(2, 20)
 
@@ -29,7 +29,7 @@ def test_of_2000_workers_exactly_the_dead_and_the_hung_are_named_and_the_outage_
     assert wide.result.outage_s <= 1.1 * narrow.result.outage_s
 
 
-def test_no_worker_is_given_up_while_it_waits_for_a_thin_link() -> None:
+def test_no_worker_is_marked_as_failed_while_it_waits_for_a_thin_link() -> None:
     wide = restore_wide(200, 0.5)
 
     assert wide.planned_s > 60

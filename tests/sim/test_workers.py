@@ -98,7 +98,7 @@ def test_outage_between_batches_leaves_the_other_workers_untouched(monkeypatch: 
 
 
 @pytest.mark.parametrize(("max_failures", "count"), [(0, 0), (1, 3)])
-def test_cut_off_worker_counts_as_one_failure_and_restarts_once_it_is_back(max_failures: int, count: int) -> None:
+def test_cut_off_worker_counts_as_one_failure_and_restarts_once_it_is_reachable(max_failures: int, count: int) -> None:
     async def main() -> None:
         policy = TWO_BATCHES.policies.workers.model_copy(update={"max_failures": max_failures})
         policies = TWO_BATCHES.policies.model_copy(update={"workers": policy})

@@ -1,6 +1,6 @@
 """A restore of many workers over a modelled link, with the product's engine, gate and liveness monitor.
 
-The masters and the first two workers are simulated hosts. The others are stand-ins, which only answer or fall silent.
+The masters and the first two workers are simulated hosts. The others are stand-ins, which only respond or time out.
 """
 
 from __future__ import annotations
@@ -197,7 +197,7 @@ class WiredRemote:
 
 @dataclass(frozen=True)
 class WideResult:
-    """``unknown`` has the workers that the plan lacks, and ``planned_s`` says when the others had answered."""
+    """``unknown`` has the workers that the plan lacks, and ``planned_s`` says when the others had responded."""
 
     result: RunResult
     unknown: set[str]

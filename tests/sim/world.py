@@ -157,7 +157,7 @@ class World:
 
     @property
     def serving_master(self) -> SimHost | None:
-        """Return a master whose API server answers."""
+        """Return a master whose API server responds."""
         return next((host for host in self.quorum() if host.api and host.api.port_is_open), None)
 
     def _run_pods(self) -> None:

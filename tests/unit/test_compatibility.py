@@ -113,7 +113,7 @@ def test_every_other_format_asks_for_an_upgrade(tmp_path):
     assert UPGRADE in parse_run_lock('{"format":2}', "1").laptop
 
 
-def test_newer_attempt_in_a_journal_is_named_and_skipped(tmp_path):
+def test_newer_attempt_in_a_journal_is_reported_and_skipped(tmp_path):
     journal = FileJournal(tmp_path, lambda: "2030-01-01T00:00:00Z")
     for kind, fields in (("attempt", {"format": 2}), ("step", {}), ("attempt", {"format": 1})):
         journal.write(kind, **fields)

@@ -147,7 +147,7 @@ def test_links_resolve(page: Path) -> None:
 
 
 @GUIDE
-def test_every_file_that_is_named_exists(page: Path) -> None:
+def test_every_referenced_file_exists(page: Path) -> None:
     for code in markdown.inline_codes(read(page)):
         if not re.fullmatch(r"[a-z_./-]+", code) or code.partition("/")[0] not in TREE:
             continue  # a path on a host; a name with capitals or an ellipsis stands for many files

@@ -25,7 +25,7 @@ class Link:
     free_at_s: float = 0.0
 
     async def call(self, host: str, priority: Priority = Priority.WORKER, *, is_dead: bool = False) -> float | None:
-        """Send a script, and return the time of the answer, or None if the host was given up."""
+        """Send a script, and return the time of the response, or None if the host was marked as failed."""
         loop = asyncio.get_running_loop()
         try:
             async with self.gate.timeout(host, LIMIT_S):
@@ -57,7 +57,7 @@ class Link:
         (2000, 1000, 0.001, ()),
     ],
 )
-def test_link_is_kept_busy_and_only_the_dead_are_given_up(
+def test_link_is_kept_busy_and_only_the_dead_are_marked_as_failed(
     count: int, mbit_s: float, round_trip_s: float, dead: Collection[int]
 ) -> None:
     link = Link(mbit_s, round_trip_s)

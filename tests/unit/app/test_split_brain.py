@@ -1,4 +1,4 @@
-"""A guard against rivals does not depend on the diagnosis that could clear it."""
+"""A guard against a split brain does not depend on the diagnosis that could clear it."""
 
 from types import SimpleNamespace
 
@@ -7,7 +7,7 @@ from orchestrator.app.diagnosis.split_brain import confirm_split_brain
 from tests.support.builders import inventory, masters, membership
 
 
-async def test_rivals_stand_if_the_diagnosis_fails():
+async def test_split_brain_guard_remains_if_the_diagnosis_fails():
     async def fail(_hosts):
         raise KeyError
 

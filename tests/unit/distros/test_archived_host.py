@@ -106,7 +106,7 @@ def test_configured_master_keeps_its_files_but_a_packaged_etcd_does_not():
     assert needs_rebuilding(systemd_host.host(), systemd_host.read(etcd_environment_1=""), states)
 
 
-def test_endpoint_must_resolve_and_be_silent():
+def test_endpoint_must_resolve_and_not_respond():
     url = "https://api:6443"
     silent = EndpointView(url, frozenset({"10.0.0.1"}))
     views = {"a": silent, "b": replace(silent, addresses=frozenset()), "c": replace(silent, answering=frozenset({url}))}

@@ -107,7 +107,7 @@ def test_labels_that_other_lines_use_stay():
     assert text_of(adapt_files(archived, move)[0]["a"], HAPROXY) == re.sub(r"10\.0\.0\.\d", "10.1.0.1", text)
 
 
-def test_what_is_not_certain_is_named_by_its_line():
+def test_what_is_not_certain_is_reported_by_its_line():
     text = "virtual_server 10.0.0.100 6443 {\n  real_server 10.0.0.1 6443 {}\n  real_server 10.0.0.2 6443 {}\n}\n"
     lost, move, archived = rebuild({"a": "10.1.0.1", "b": "10.1.0.2"}, {KEEPALIVED: text})
     files = adapt_files(archived, move)[0]["a"]

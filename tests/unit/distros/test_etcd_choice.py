@@ -24,7 +24,7 @@ def fault_names(facts):
     return [fault.name for fault in facts.faults]
 
 
-def test_second_etcd_is_named_and_left_alone():
+def test_second_etcd_is_reported_and_left_alone():
     facts = read({"etcd-events.yaml": EVENTS, **API})
     assert (facts.member.config.data, fault_names(facts)) == ("/var/lib/etcd", ["second-etcd"])
     assert manifest_names(facts.pods, ControlPlaneComponent.ETCD) == ("etcd.yaml",)

@@ -134,7 +134,7 @@ def test_a_file_with_other_content_blocks(flag, blocker):
     assert blocker_names(findings) == [blocker]
 
 
-def test_the_proof_needs_equal_settings():
+def test_verification_needs_equal_settings():
     sponsor = master(1, etcd=QUOTA)
     new_master, *_ = join(sponsor)
     assert evaluate_new_master(new_master, {"cp-1": sponsor, "cp-13": master(13, etcd=QUOTA)})[0]

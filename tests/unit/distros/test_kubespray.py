@@ -178,7 +178,7 @@ def test_separate_etcd_and_api_hosts_stop_and_start_in_order() -> None:
     assert start.values["kubelet"] == "kubelet.service", "no other step starts kubelet on this host"
 
 
-def test_claims_are_released_after_api_hosts() -> None:
+def test_locks_are_released_after_api_hosts() -> None:
     release = plan_phases(apart=True)[PhaseName.RELEASE]
     assert release.order is Order.SEQUENCE
     last = max(number for number, step in enumerate(release.steps) if step.host == "api-1")

@@ -209,7 +209,7 @@ def test_api_server_port_is_parsed(word: str, port: int) -> None:
         ("ended\n", RunLock("r1", "2-ab", "ana@x", "2026-11-22T03:10:07Z", silent_s=None)),
     ],
 )
-def test_claim_hold_and_attempts_are_parsed(silent_s: str, run_lock: RunLock) -> None:
+def test_lock_hold_and_attempts_are_parsed(silent_s: str, run_lock: RunLock) -> None:
     facts = read(claim=CLAIM_JSON, silent_s=silent_s, hold="r1\n", attempts="r0 3-aa\nr1 2-ab\n")
     assert facts.markers.run_lock == run_lock
     assert facts.markers.hold == "r1"
@@ -219,12 +219,12 @@ def test_claim_hold_and_attempts_are_parsed(silent_s: str, run_lock: RunLock) ->
 @pytest.mark.parametrize(
     ("heartbeat_s", "held"), [(0, True), (59, True), (60, False), (None, False)], ids=["now", "59", "60", "ended"]
 )
-def test_claim_is_held_until_heartbeat_is_a_minute_old(heartbeat_s: int | None, held: bool) -> None:
+def test_lock_is_held_until_heartbeat_is_a_minute_old(heartbeat_s: int | None, held: bool) -> None:
     assert RunLock("r1", "1-a", "ana@x", "", silent_s=heartbeat_s).is_held is held
 
 
 @pytest.mark.parametrize("torn", ["", '{"run":"r1"', "[]", '{"run":"r1","attempt":"1-a"}'])
-def test_truncated_claim_counts_as_held(torn: str) -> None:
+def test_truncated_lock_counts_as_held(torn: str) -> None:
     run_lock = read(claim=torn, silent_s="1\n").markers.run_lock
     assert run_lock is not None
     assert (run_lock.run, run_lock.is_held) == ("unknown", True)

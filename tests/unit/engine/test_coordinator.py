@@ -150,13 +150,13 @@ def test_restarted_worker_is_not_called_unreleased(cluster):
     assert cluster.result.unreleased_hosts == ("worker-5",)
 
 
-def test_no_worker_restarts_before_the_api_is_proven(cluster):
+def test_no_worker_restarts_before_the_api_is_verified(cluster):
     cluster.verify_api = lambda *_: asyncio.sleep(7)
     cluster.run(rolling(5))
     assert set(cluster.starts(RESTART).values()) == {7}
 
 
-def test_no_worker_restarts_if_the_api_fails_its_proof(cluster):
+def test_no_worker_restarts_if_the_api_fails_verification(cluster):
     cluster.verify_api = AsyncMock(return_value=UnverifiedError("the API is not"))
     with pytest.raises(UnverifiedError):
         cluster.run(rolling(5), phase(steps(RELEASE)))
@@ -303,7 +303,7 @@ def test_failure_after_a_takeover_is_reported_as_the_takeover(cluster):
 
 
 @pytest.mark.parametrize(("step", "released"), [("claim.take", MASTERS[:2]), (SWAP, ())])
-def test_only_a_failed_claim_gives_back_the_masters_that_it_got(cluster, step, released):
+def test_only_a_failed_lock_unlocks_the_masters_that_it_got(cluster, step, released):
     cluster.hosts["master-3"].outcomes[step] = FAILED
     with pytest.raises(OrchestratorError, match="master-3"):
         cluster.run(phase(steps(step)), phase(steps(RELEASE)))
@@ -356,7 +356,7 @@ def test_no_api_server_starts_while_another_master_stops_its_pods(cluster):
     assert set(cluster.starts("api.start").values()) == {30}
 
 
-def test_advice_is_given_up_between_staging_and_the_first_stop(cluster):
+def test_advice_is_cancelled_between_staging_and_the_first_stop(cluster):
     started = []
     cluster.before_outage = lambda: started.extend(cluster.hosts["master-1"].started_at_s)
     cluster.run(phase(steps("stage.restore")), phase(steps("stop.hold")))

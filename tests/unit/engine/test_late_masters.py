@@ -73,7 +73,7 @@ def test_policy_phase_and_step_must_all_allow_a_late_master(cluster, change):
 
 
 @pytest.mark.parametrize("change", [{"by_policy": False}, {"by_quorum": False}, {"step": "stop.hold"}], ids=str)
-def test_resume_does_not_skip_a_silent_master_unless_allowed(cluster, change):
+def test_resume_does_not_skip_an_unreachable_master_unless_allowed(cluster, change):
     cluster.mark_masters("claim.take")
     cluster.hosts["master-3"].answers = [SILENT]
     cluster.hosts["master-3"].action_s = 100
@@ -98,11 +98,11 @@ def test_run_halts_if_the_late_master_cannot_be_recorded(cluster):
     assert not started_masters(cluster)
 
 
-def test_api_is_proven_without_the_late_master_and_a_failure_gives_no_result(cluster):
+def test_api_is_verified_without_the_late_master_and_a_failure_gives_no_result(cluster):
     cluster.plan = cluster.plan.model_copy(update={"inventory": with_late_master(cluster.plan.inventory)})
     cluster.hosts["master-3"].outcomes[PLACE] = FAILED
     cluster.verify_api = AsyncMock(return_value=UnverifiedError("the API is not"))
     with pytest.raises(UnverifiedError):
         cluster.run(phase(steps(PLACE), by_quorum=True), phase(steps("workers.restart", WORKERS)))
     cluster.verify_api.assert_awaited_once_with(None, {"master-3"})
-    assert not cluster.result.has_only_leftovers  # a result would call every member proven
+    assert not cluster.result.has_only_leftovers  # a result would call every member verified

@@ -37,7 +37,7 @@ async def test_output_of_another_query_is_not_used(cluster, prober):
 
 
 @pytest.mark.parametrize(("is_final", "expected"), [(True, ProbeAnswer.UNKNOWN), (False, ProbeAnswer.YES)])
-async def test_wait_ends_once_the_login_is_given_up(cluster, prober, is_final, expected):
+async def test_wait_ends_once_the_login_is_abandoned(cluster, prober, is_final, expected):
     for name in MASTERS:
         cluster.hosts[name].answers = [Output(None, failure=Failure.LOGIN, is_final=is_final), YES]
     verdict = await prober.poll(probe().model_copy(update={"wait_s": 60, "poll_s": 0}), Mock())

@@ -50,7 +50,7 @@ def test_failed_step_is_not_repeated_unless_that_is_safe(cluster):
     assert list(cluster.starts(SWAP)) == [HOST]
 
 
-def test_lost_connection_is_no_reason_to_give_the_run_up(cluster):
+def test_lost_connection_is_no_reason_to_abandon_the_run(cluster):
     cluster.hosts[HOST].add_marker(SWAP, exit_code=1)
     cluster.hosts[HOST].outcomes[SWAP] = LOST
     with pytest.raises(HaltedError) as halt:

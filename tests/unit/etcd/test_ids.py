@@ -1,4 +1,4 @@
-"""Parsing of the initial cluster; test_cluster proves that the ids are etcd's own."""
+"""Parsing of the initial cluster; test_cluster verifies that the ids are etcd's own."""
 
 import pytest
 

@@ -197,6 +197,6 @@ def test_tail_search_is_not_misled_by_a_wal_inside_a_value():
         assert read_last_position(segment[64:]) == (2, 2)
 
 
-def test_tail_search_gives_up_after_many_false_starts():
+def test_tail_search_stops_after_many_false_starts():
     unchained, _ = wal.encode_frame(*entry_record(ENTRIES[0]), 0)
     assert read_last_position(unchained * 10_000) is None

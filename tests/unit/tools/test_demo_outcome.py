@@ -19,5 +19,5 @@ LATEST = {"kept": b"old", "changed": b"new", "created": b"new"}
         (LATEST, BACKED_UP, "Partly: 1 of 3 ConfigMaps"),
     ],
 )
-def test_outcome_says_how_much_is_back(first, second, expected):
+def test_outcome_says_how_much_is_recovered(first, second, expected):
     assert describe_outcome({"master-1": first, "master-2": second}, BACKED_UP, LATEST).startswith(expected)

@@ -32,7 +32,7 @@ def test_space_within_a_value_is_kept(line: str) -> None:
     assert normalize_whitespace(line) == line
 
 
-def test_invisible_character_that_breaks_yaml_is_named() -> None:
+def test_invisible_character_that_breaks_yaml_is_reported() -> None:
     (fault,) = read_yaml("a:\n  b: 1\nc:\u200b2\nd: 3\n").faults
     assert "line 3 has the invisible character U+200B" in fault.text
 

@@ -29,7 +29,7 @@ LISTS = {
 }
 
 
-def test_waiting_object_is_found_and_refused_lists_are_named():
+def test_waiting_object_is_found_and_refused_lists_are_reported():
     async def list_all(path):
         return LISTS.get(path.rpartition("/")[2])
 

@@ -1,4 +1,4 @@
-"""What an undo asks the API server about an edit, and what it makes of the answers."""
+"""How an undo queries the API server about an edit, and how it evaluates the responses."""
 
 import pytest
 
@@ -33,7 +33,7 @@ async def test_later_label_needs_no_schema():
     assert item.value == thing({"seen": "yes"}, a=1, b=1)
 
 
-async def test_old_server_is_asked_once_for_its_only_schema():
+async def test_old_server_is_queried_once_for_its_only_schema():
     api = server(lambda request: OPENAPI_V2 if request.path == "/openapi/v2" else ApiResponse(404))
     for _ in range(3):
         item = await plan_edited(api, edited(thing(a=2, b=2, c=3)), overwrites=False)
@@ -41,7 +41,7 @@ async def test_old_server_is_asked_once_for_its_only_schema():
     assert api.api.send_requests.await_count == 2
 
 
-async def test_missing_schema_is_named_as_the_cause_of_a_conflict():
+async def test_missing_schema_is_reported_as_the_cause_of_a_conflict():
     item = await plan_edited(server(lambda _: ApiResponse(403)), edited(thing(a=2, b=2, c=3)), overwrites=False)
     assert item.action is RecoveryAction.CONFLICT
     assert item.reason.endswith("the API server did not return a schema")

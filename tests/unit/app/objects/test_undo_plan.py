@@ -1,4 +1,4 @@
-"""An undo fails for a deleted object that does not come back."""
+"""An undo fails for a deleted object that is not recreated."""
 
 from unittest.mock import AsyncMock, Mock
 
@@ -29,7 +29,7 @@ async def plan_deleted(key, selection, live_specs):
 
 
 @pytest.mark.parametrize(("is_named", "action"), [(False, RecoveryAction.CONFLICT), (True, RecoveryAction.CREATE)])
-async def test_node_is_a_conflict_until_it_is_named(is_named, action):
+async def test_node_is_a_conflict_until_it_is_specified(is_named, action):
     key = ObjectKey("nodes", "", "w1")
     values = {key: {"apiVersion": "v1", "kind": "Node", "metadata": {"name": "w1"}}}
     item = await plan_deleted(key, Selection(values, frozenset(values if is_named else ()), ()), {})

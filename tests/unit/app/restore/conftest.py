@@ -1,4 +1,4 @@
-"""A session in which stand-ins give the preflight's result, and no host answers."""
+"""A session in which stand-ins give the preflight's result, and no host responds."""
 
 from unittest.mock import AsyncMock, MagicMock
 

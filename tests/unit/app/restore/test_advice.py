@@ -1,4 +1,4 @@
-"""Broken advice neither stops nor delays a command. Stand-ins give the preflight's result, and no host answers."""
+"""Broken advice neither stops nor delays a command. Stand-ins give the preflight's result, and no host responds."""
 
 import asyncio
 import threading

@@ -1,4 +1,4 @@
-"""A restore refuses a damaged snapshot before it asks any host for anything."""
+"""A restore refuses a damaged snapshot before it queries any host."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Where a plan puts the revision bump. Stand-ins give the preflight's result, and no host answers."""
+"""Where a plan puts the revision bump. Stand-ins give the preflight's result, and no host responds."""
 
 import hashlib
 from dataclasses import replace

@@ -38,7 +38,7 @@ def restore(api_facts, attempt=None):
     return completed, RESTART in hosts["worker-1"].started_at_s, shown
 
 
-def test_the_control_plane_is_back_before_the_workers_restart():
+def test_the_control_plane_is_ready_before_the_workers_restart():
     completed, has_restarted, shown = restore(READY)
 
     assert completed.error is None
@@ -46,7 +46,7 @@ def test_the_control_plane_is_back_before_the_workers_restart():
     assert shown.index("the control plane is ready") < shown.index(PhaseName.WORKERS)
 
 
-def test_a_failed_proof_leaves_the_workers_alone_and_still_gives_a_result():
+def test_a_failed_verification_leaves_the_workers_alone_and_still_gives_a_result():
     completed, has_restarted, shown = restore(NOT_READY)
 
     assert completed.error.exit_code == 20
@@ -56,7 +56,7 @@ def test_a_failed_proof_leaves_the_workers_alone_and_still_gives_a_result():
     assert completed.document().api.failures
 
 
-def test_restart_workers_does_not_wait_for_the_proof():
+def test_restart_workers_does_not_wait_for_verification():
     completed, has_restarted, _ = restore(NOT_READY, Attempt(needs_verified_api=False))
 
     assert completed.error.exit_code == 20

@@ -153,13 +153,13 @@ def plan_with(**fields):
 
 
 @pytest.mark.parametrize(("app", "queries"), [("web", 1), ("unexpected", 0)])
-def test_host_is_asked_only_while_it_can_change_the_verdict(world, app, queries):
+def test_host_is_queried_only_while_it_can_change_the_verdict(world, app, queries):
     health = world.wait(lambda _: [pod(app=app, is_ready=False)])
     assert health.waited_s >= GRACE_PERIOD_S
     assert world.container_queries == queries
 
 
-def test_host_is_asked_again_for_a_new_container(world):
+def test_host_is_queried_again_for_a_new_container(world):
     def pods_at(now_s):
         if now_s < 10:
             return [pod(is_ready=False)]
@@ -226,7 +226,7 @@ def test_expects_no_more_than_was_ready_and_is_wanted(world, was_ready, desired)
     assert world.wait(lambda _: [pod(is_ready=False), pod()], plan_with(ready=ready("web", was_ready))).is_healthy
 
 
-def test_ready_pods_do_not_confirm_a_workload_whose_secret_goes_back(world):
+def test_ready_pods_do_not_confirm_a_workload_whose_secret_is_reverted(world):
     doubted = ready("web")[0].model_copy(update={"doubt": "gets older data from Secret shop/login"})
     health = world.wait(lambda _: [pod()], plan_with(ready=(doubted,)))
     assert health.back == 0
@@ -252,7 +252,7 @@ def test_malformed_list_is_not_healthy(world, item):
     assert world.wait(lambda _: [item]).unchecked == ("the workloads cannot be listed: its response is malformed",)
 
 
-def test_without_a_login_nothing_is_asked_or_confirmed(world):
+def test_without_credentials_nothing_is_queried_or_confirmed(world):
     server = SERVER.model_copy(update={"unasked": "no kubeconfig"})
     assert unhealthy_error(world.wait(None, server=server))
     assert world.wait(None, plan_with(ready=ready("web")), server).unchecked

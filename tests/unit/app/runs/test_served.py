@@ -141,7 +141,7 @@ def test_zero_timeout_queries_once() -> None:
     assert fakes.host.query_count == 1
 
 
-def test_control_plane_is_back_at_once_although_a_node_is_not_ready() -> None:
+def test_control_plane_is_ready_at_once_although_a_node_is_not_ready() -> None:
     fakes = Fakes(StartingHost(ready_at=1000))
     cluster = replace(fakes.cluster(), reporter=(reporter := Mock()))
 
@@ -165,7 +165,7 @@ def test_control_plane_is_not_back_while_a_controller_is_missing() -> None:
     reporter.note.assert_not_called()
 
 
-def test_late_master_is_not_asked() -> None:
+def test_late_master_is_not_queried() -> None:
     late = StartingHost()
     cluster = replace(Fakes().cluster(), connections=connections({"master-1": StartingHost(), "master-2": late}))
 

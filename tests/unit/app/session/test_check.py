@@ -96,12 +96,12 @@ def test_cause_is_first_among_findings_and_last_on_the_screen() -> None:
 @pytest.mark.parametrize(
     ("failure", "severities"), [(Failure.UNREACHABLE, []), (Failure.HOST_KEY, ["warn"]), (Failure.TIMEOUT, ["block"])]
 )
-def test_left_out_master_that_answers_is_not_taken_for_dead(failure, severities):
+def test_left_out_master_that_responds_is_not_taken_for_dead(failure, severities):
     found = check_unexamined_left_out(inventory().leave_out(["master-2"]), {"master-2": Output(None, failure=failure)})
     assert [finding.severity for finding in found] == severities
 
 
-def test_silent_master_is_presumed_lost_only_where_it_is_left_out():
+def test_unreachable_master_is_presumed_lost_only_where_it_is_left_out():
     """A join checks its participants, but runs on the whole cluster, where it must not wait for the others."""
     opened = connections({"master-1": Recorded(), "master-2": Output(None, failure=Failure.UNREACHABLE)})
     opened.silent.add("master-2")

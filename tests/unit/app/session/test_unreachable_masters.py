@@ -77,7 +77,7 @@ async def test_schedule_is_refused_if_current_one_cannot_be_read() -> None:
         await plan_schedule(single_master, None)
 
 
-def test_salvage_result_names_unreachable_masters() -> None:
+def test_salvage_result_lists_unreachable_masters() -> None:
     facts = describe_backup("prod-1", "2026-11-23T03:00:07Z", builders.masters()["master-1"], builders.snapshot_facts())
     unreachable = {"master-3": "login refused"}
     loss = SalvageLoss(entries=0, after_index=7, from_utc=None, until_utc=None, description="nothing")

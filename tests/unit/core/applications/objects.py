@@ -54,7 +54,7 @@ def store(objects):
 
 
 def forecast_input(snapshot, live=None, pods=None, stopped_s=NOW_S, **fields):
-    """Without ``pods``, the host of the Node `w1` has not answered."""
+    """Without ``pods``, the host of the Node `w1` has not responded."""
     pods_by_node = {} if pods is None else {"w1": pods}
     live_store = None if live is None else store(live)
     return ForecastInput(store(snapshot), NOW_S, live_store, pods_by_node=pods_by_node, stopped_s=stopped_s, **fields)
@@ -65,6 +65,14 @@ def protect(given):
     return forecast, given.snapshot.with_changes(new_values(forecast.writes, given.snapshot, given.live))
 
 
+def forecast_effects(*arguments, **fields):
+    return forecast_applications(forecast_input(*arguments, **fields), protects=False).applications.effects
+
+
+def kinds_and_subjects(found):
+    return [(effect.kind, effect.subject) for effect in found]
+
+
 def effects(*arguments, **fields):
-    forecast = forecast_applications(forecast_input(*arguments, **fields), protects=False)
-    return [f"{describe_subject(effect.subject)} {effect.what}" for effect in forecast.applications.effects]
+    """Return the effects as sentences, for cases that differ only in their text."""
+    return [f"{describe_subject(effect.subject)} {effect.what}" for effect in forecast_effects(*arguments, **fields)]

@@ -3,7 +3,17 @@ from hashlib import sha256
 
 import pytest
 
-from tests.unit.core.applications.objects import effects, forecast_input, protect, pvc, running, stored, volume
+from orchestrator.core.model.applications import EffectKind
+from tests.unit.core.applications.objects import (
+    forecast_effects,
+    forecast_input,
+    kinds_and_subjects,
+    protect,
+    pvc,
+    running,
+    stored,
+    volume,
+)
 
 DISK = "kubernetes.io/csi/ebs^disk-1"
 OTHER_DISK = "kubernetes.io/csi/ebs^disk-2"
@@ -37,7 +47,7 @@ def disks_of(store, name):
 
 @pytest.mark.parametrize("source", [CSI, IN_TREE])
 @pytest.mark.parametrize("known", [[node("w2")], []])
-def test_a_moved_disk_gets_todays_attachment_with_both_nodes_lists(source, known):
+def test_a_moved_pv_gets_the_live_attachment_with_both_nodes_lists(source, known):
     snapshot = [*disk(source), node("w1", OTHER_DISK, DISK), *known, attachment("w1")]
     live = [*disk(source), node("w1", OTHER_DISK), node("w2", DISK), attachment("w2")]
 
@@ -48,7 +58,9 @@ def test_a_moved_disk_gets_todays_attachment_with_both_nodes_lists(source, known
     assert disks_of(restored, "w1") == [OTHER_DISK]
     assert disks_of(restored, "w2") == [DISK]
     assert forecast.applications.effects == ()
-    assert effects(snapshot, live)[0].startswith("PV pv is attached to w2")
+    effect = forecast_effects(snapshot, live)[0]
+    assert (effect.kind, effect.subject) == (EffectKind.DISK_MOVED, "volume pv")
+    assert "to w2" in effect.what
 
 
 @pytest.mark.parametrize(("current", "devices"), [([], []), ([attachment("w1", "/dev/b")], ["/dev/b"])])
@@ -75,6 +87,7 @@ def test_an_attachment_is_never_written_without_its_node():
 
 @pytest.mark.parametrize(("attached_to", "has_moved"), [("w1", False), ("w2", True)])
 def test_the_hosts_alone_show_a_moved_disk(attached_to, has_moved):
-    found = effects([*disk(), attachment(attached_to)], None, [running("db-0", volumes=("pv",))])
+    found = forecast_effects([*disk(), attachment(attached_to)], None, [running("db-0", volumes=("pv",))])
 
-    assert found[0].startswith("PV pv is mounted on w1") == has_moved
+    assert (kinds_and_subjects(found)[0] == (EffectKind.DISK_MOVED, "volume pv")) == has_moved
+    assert ("w1" in found[0].what) == has_moved

@@ -3,7 +3,16 @@ from base64 import b64encode
 import pytest
 
 from orchestrator.core.applications.forecast import forecast_applications
-from tests.unit.core.applications.objects import effects, forecast_input, pod, stored, workload
+from orchestrator.core.model.applications import EffectKind
+from tests.unit.core.applications.objects import (
+    effects,
+    forecast_effects,
+    forecast_input,
+    kinds_and_subjects,
+    pod,
+    stored,
+    workload,
+)
 
 OLDER = "uses Secret shop/login, which the restore reverts"
 
@@ -24,7 +33,7 @@ def web(spec):
 
 
 @pytest.mark.parametrize(
-    ("spec", "goes_back"),
+    ("spec", "is_reverted"),
     [
         (variable("password"), True),
         (variable("user"), False),
@@ -36,14 +45,15 @@ def web(spec):
         ({"volumes": [{"projected": {"sources": [{"secret": {"name": "login"}}]}}]}, True),
     ],
 )
-def test_only_the_keys_that_a_workload_uses_count(spec, goes_back):
+def test_only_the_keys_that_a_workload_uses_count(spec, is_reverted):
     cron_job = stored("CronJob", "shop/night", {"suspend": True, "jobTemplate": {"spec": {"template": {"spec": spec}}}})
     users = [pod("db-1", "Cluster.example.com db", **spec), cron_job, web(spec)]
 
-    found = effects([*users, secret()], [*users, secret("new")])
+    found = forecast_effects([*users, secret()], [*users, secret("new")])
 
-    subjects = ["Cluster shop/db", "CronJob shop/night", "Deployment shop/web"] if goes_back else []
-    assert found == [f"{subject} {OLDER}" for subject in subjects]
+    subjects = ["Cluster shop/db", "CronJob shop/night", "Deployment shop/web"] if is_reverted else []
+    assert kinds_and_subjects(found) == [(EffectKind.OLDER_CONFIGURATION, subject) for subject in subjects]
+    assert all("Secret shop/login" in effect.what for effect in found)
 
 
 @pytest.mark.parametrize("current", [[secret(labels={"a": "b"})], [secret(uid="another")], []])
@@ -73,9 +83,10 @@ def test_a_secret_that_cannot_be_read_may_have_changed():
     assert effect.startswith("Deployment shop/web uses Secret shop/login, which the restore may revert")
 
 
-def test_a_template_may_go_back_to_another_secret():
+def test_a_template_may_revert_to_another_secret():
     replica = pod("web-bbbbb", "Deployment web")
 
-    assert effects([web(variable("password", "v1")), replica], [web(variable("password", "v2")), replica]) == [
-        "Deployment shop/web reverts from Secret shop/v2 to Secret shop/v1"
-    ]
+    (effect,) = forecast_effects([web(variable("password", "v1")), replica], [web(variable("password", "v2")), replica])
+
+    assert (effect.kind, effect.subject) == (EffectKind.OLDER_CONFIGURATION, "Deployment shop/web")
+    assert "shop/v2 to Secret shop/v1" in effect.what

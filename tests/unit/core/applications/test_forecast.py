@@ -6,6 +6,7 @@ from orchestrator.core.applications.pod_groups import PodGroups
 from orchestrator.core.health.statuses import read_pod
 from orchestrator.core.health.workloads import expected_pods, unlisted_workloads
 from orchestrator.core.hosts.pods import HostPod
+from orchestrator.core.model.applications import EffectKind
 from orchestrator.core.report.plan.applications import application_lines
 from orchestrator.core.runs.timeline import to_unix_time
 from tests.support import builders
@@ -13,7 +14,9 @@ from tests.unit.core.applications.objects import (
     DELETING,
     NOW_S,
     effects,
+    forecast_effects,
     forecast_input,
+    kinds_and_subjects,
     pod,
     pvc,
     running,
@@ -57,16 +60,19 @@ def test_many_effects_of_one_kind_do_not_hide_another_kind():
 
 @pytest.mark.parametrize(("live", "pods"), [(None, NEW_WEB), ([workload("Deployment", "web", 2, "app:2")], None)])
 def test_either_the_hosts_or_the_live_data_show_a_rollout(live, pods):
-    assert effects(WEB, live, pods) == [
-        "Deployment shop/web will have all 2 pods replaced at once; expect a short outage; "
-        "it will revert from image app:2 to app:1"
-    ]
+    (effect,) = forecast_effects(WEB, live, pods)
+
+    assert (effect.kind, effect.subject) == (EffectKind.ALL_REPLICAS_STOP, "Deployment shop/web")
+    assert "2 pods" in effect.what
+    assert "app:2 to app:1" in effect.what
 
 
 def test_a_workload_that_was_scaled_up_keeps_serving():
-    assert effects(WEB, None, [*OLD_WEB, running("web-5d8-ddddd")]) == [
-        "Deployment shop/web will lose 1 newer pod and keep 2"
-    ]
+    (effect,) = forecast_effects(WEB, None, [*OLD_WEB, running("web-5d8-ddddd")])
+
+    assert (effect.kind, effect.subject) == (EffectKind.SOME_REPLICAS_STOP, "Deployment shop/web")
+    assert "1 newer" in effect.what
+    assert "keep 2" in effect.what
 
 
 @pytest.mark.parametrize("owner", ["StatefulSet db", "Cluster db"])
@@ -74,12 +80,14 @@ def test_a_workload_that_was_scaled_up_keeps_serving():
     ("image", "is_newer"),
     [("library/pg:17", True), ("library/pg:16", False), ("sha256:ab", False), ("pg@sha256:ab", False)],
 )
-def test_an_image_goes_back_on_newer_files(owner, image, is_newer):
+def test_an_image_is_reverted_but_its_volume_is_not(owner, image, is_newer):
     snapshot = [pod("db-0", owner, "pg:16", volumes=[{"persistentVolumeClaim": {"claimName": "data"}}])]
 
-    worst = effects(snapshot, None, [running("db-0", "another", image)])[0]
+    worst = forecast_effects(snapshot, None, [running("db-0", "another", image)])[0]
 
-    assert ("shop/db will revert from image pg:17 to pg:16, but its volumes" in worst) == is_newer
+    assert worst.subject.endswith(" shop/db")
+    assert (worst.kind is EffectKind.OLDER_IMAGE) == is_newer
+    assert ("pg:17 to pg:16" in worst.what) == is_newer
 
 
 @pytest.mark.parametrize(
@@ -103,11 +111,11 @@ def test_a_job_is_safe_only_if_it_is_seen_to_go_on(live, pods, expected):
 def test_a_directory_of_the_host_does_not_rank_with_a_database():
     snapshot = [pod("agent", volumes=[{"hostPath": {"path": "/var/log"}}])]
 
-    (effect,) = effects(snapshot, None, [running("agent", "another", "app:2")])
+    (effect,) = forecast_effects(snapshot, None, [running("agent", "another", "app:2")])
 
-    assert effect.endswith(
-        "outage; it will revert from image app:2 to app:1, but its volumes will keep their current data"
-    )
+    assert (effect.kind, effect.subject) == (EffectKind.ALL_REPLICAS_STOP, "Pod shop/agent")
+    assert "app:2 to app:1" in effect.what
+    assert "volumes" in effect.what
 
 
 def cron_job(day, schedule="0 2 * * *", **spec):
@@ -170,20 +178,25 @@ def test_schedules_are_read_as_kubernetes_reads_them(schedule, zone, expected):
     ],
 )
 def test_the_snapshot_alone_shows_which_disks_are_deleted(objects, reason):
-    worst = effects([volume("pv", "data"), *objects])[0]
-    assert worst == f"PV pv will be deleted with the data of PVC shop/data, because {reason}"
+    effect = forecast_effects([volume("pv", "data"), *objects])[0]
+    assert (effect.kind, effect.subject) == (EffectKind.DISK_DELETED, "volume pv")
+    assert "shop/data" in effect.what
+    assert effect.what.endswith(reason)
 
 
 def test_the_hosts_alone_show_newer_volumes_and_nodes():
     pods = [running("new-0", volumes=("spare", "made"))]
 
-    assert effects([volume("spare")], None, pods, workers=["w1"], changed_resources=["/calico"]) == [
-        "PV spare will become available to any PVC, with the data of pod shop/new-0",
-        "PV made is not in the snapshot, so pod shop/new-0 will get an empty volume if it is recreated",
-        "Node w1 joined after the snapshot, and will lose its labels, taints and pod CIDR",
-        "Pod shop/new-0 will be deleted, because it is not in the snapshot",
-        "network plugin Calico will revert to older IP allocations, and may assign an address that is in use",
+    found = forecast_effects([volume("spare")], None, pods, workers=["w1"], changed_resources=["/calico"])
+
+    assert kinds_and_subjects(found) == [
+        (EffectKind.DISK_UNRESERVED, "volume spare"),
+        (EffectKind.EMPTY_DISK, "volume made"),
+        (EffectKind.NODE_FORGOTTEN, "Node w1"),
+        (EffectKind.REMOVED, "Pod shop/new-0"),
+        (EffectKind.NETWORK_RECORDS, "network plugin Calico"),
     ]
+    assert all("shop/new-0" in effect.what for effect in found[:2])
 
 
 @pytest.mark.parametrize(
@@ -198,7 +211,9 @@ def test_a_webhook_whose_pods_are_gone_refuses_writes(policy, pods, refuses):
         ("Endpoints", "shop/web", {"subsets": [{"addresses": [address]}]}),
     ]
 
-    assert any("webhook guard will reject writes" in line for line in effects(snapshot, None, pods)) == refuses
+    found = kinds_and_subjects(forecast_effects(snapshot, None, pods))
+
+    assert ((EffectKind.WEBHOOK_RETURNS, "webhook guard") in found) == refuses
 
 
 def test_what_cannot_be_read_is_unknown_and_not_missing():
@@ -238,15 +253,16 @@ def test_a_share_that_a_pod_mounts_directly_is_no_newer_volume():
     assert effects(snapshot, None, [running("app", volumes=("share",))]) == []
 
 
-def test_work_that_is_interrupted_or_suspended_again_is_named():
+def test_work_that_is_interrupted_or_suspended_again_is_reported():
     snapshot = [*JOB, *cron_job(1, suspend=True)]
 
-    found = effects(snapshot, [*JOB, *cron_job(1)], [running("pay-bbbbb")], restarted_nodes=["w1"])
+    found = forecast_effects(snapshot, [*JOB, *cron_job(1)], [running("pay-bbbbb")], restarted_nodes=["w1"])
 
-    assert found == [
-        "Job shop/pay will be interrupted by the restore, and may then be marked Complete without having finished",
-        "CronJob shop/night will be suspended again",
+    assert kinds_and_subjects(found) == [
+        (EffectKind.FALSE_SUCCESS, "Job shop/pay"),
+        (EffectKind.REMOVED, "CronJob shop/night"),
     ]
+    assert "suspended" in found[1].what
 
 
 def test_the_result_can_wait_for_the_pods_of_any_controller():
@@ -287,7 +303,7 @@ def test_a_stateful_set_of_another_api_group_is_not_the_built_in_one():
 @pytest.mark.parametrize(
     ("kind", "name"), [("Namespace", "other"), ("Deployment", "shop/web"), ("CronJob", "shop/night")]
 )
-def test_an_object_that_was_made_again_is_another_object(kind, name):
+def test_an_object_that_was_recreated_is_another_object(kind, name):
     spec = {"suspend": True}
 
     (effect,) = effects([stored(kind, name, spec)], [stored(kind, name, spec, uid="another")])
@@ -310,7 +326,7 @@ def test_a_runtimes_other_tag_for_an_image_is_no_change(evidence):
 
     (effect,) = effects(snapshot, live, [running("db-0", "another", "pause:3.10.1")])
 
-    assert ("will revert" in effect) == (evidence is None)
+    assert ("pause:3.10" in effect) == (evidence is None)
 
 
 def test_the_json_subject_of_a_pv_is_the_same_as_in_stored_plans():
@@ -319,3 +335,7 @@ def test_the_json_subject_of_a_pv_is_the_same_as_in_stored_plans():
     forecast = forecast_applications(given, protects=False)
 
     assert forecast.applications.effects[0].subject == "volume spare"
+
+
+def test_a_volume_is_displayed_as_a_pv():
+    assert effects([volume("pv", "data")])[0].startswith("PV pv ")

@@ -103,7 +103,7 @@ def test_a_cron_job_stays_suspended_and_keeps_its_last_run():
         (None, [running("pay-ccccc")], "the snapshot lacks 1 running pod"),
     ],
 )
-def test_a_running_job_under_an_old_jobs_name_is_named(live, pods, what):
+def test_a_running_job_under_an_old_jobs_name_is_reported(live, pods, what):
     (effect,) = effects([job(COMPLETE)], live, pods)
 
     assert effect.endswith(what)
@@ -122,7 +122,7 @@ def test_a_job_of_another_api_group_is_not_the_built_in_one():
     ("policy", "is_signalled"),
     [({"restarted_nodes": ["w1"]}, True), ({"stops_for_volumes": True}, True), ({"restarted_nodes": ["w2"]}, False)],
 )
-def test_the_result_names_a_job_that_the_run_signals(policy, is_signalled):
+def test_the_result_lists_a_job_that_the_run_signals(policy, is_signalled):
     snapshot = [job(), shard(0, volumes=[{"persistentVolumeClaim": {"claimName": "data"}}])]
 
     forecast, _ = protect(forecast_input(snapshot, snapshot, [running("pay-0-bbbbb")], **policy))

@@ -1,7 +1,16 @@
 import pytest
 
 from orchestrator.core.applications.forecast import forecast_applications
-from tests.unit.core.applications.objects import effects, forecast_input, pod, running, stored, workload
+from orchestrator.core.model.applications import EffectKind
+from tests.unit.core.applications.objects import (
+    effects,
+    forecast_effects,
+    forecast_input,
+    pod,
+    running,
+    stored,
+    workload,
+)
 
 NODES = [stored("Node", "w1"), stored("Node", "w2")]
 
@@ -14,13 +23,17 @@ def database(node):
     ("live", "pods", "lost", "has_left"),
     [([], None, [], True), (None, None, ["w1"], True), ([], [], [], False), (NODES, None, [], False)],
 )
-def test_a_node_that_has_left_is_named_with_its_pods(live, pods, lost, has_left):
-    found = effects([*database("w1"), pod("agent-bbbbb", "DaemonSet agent")], live, pods, lost_nodes=lost)
+def test_a_node_that_has_left_is_reported_with_its_pods(live, pods, lost, has_left):
+    found = forecast_effects([*database("w1"), pod("agent-bbbbb", "DaemonSet agent")], live, pods, lost_nodes=lost)
 
-    assert any("w1 has left the cluster, but will be restored with shop/db-0;" in line for line in found) == has_left
+    left = [effect for effect in found if effect.kind is EffectKind.NODE_LEFT and effect.subject == "Node w1"]
+    assert bool(left) == has_left
+    for effect in left:
+        assert "shop/db-0" in effect.what
+        assert "agent" not in effect.what
 
 
-def test_a_cordon_or_taint_is_named_unless_a_controller_keeps_it():
+def test_a_cordon_or_taint_is_reported_unless_a_controller_keeps_it():
     taints = [{"key": "gpu", "value": "a", "effect": "NoSchedule"}, {"key": "node.kubernetes.io/unschedulable"}]
     restricted = [stored("Node", "w1", {"unschedulable": True, "taints": taints})]
 
@@ -32,13 +45,17 @@ def test_a_cordon_or_taint_is_named_unless_a_controller_keeps_it():
     ("node", "pods", "may_run_twice"),
     [("w2", [], True), ("w1", [], True), ("w1", [running("db-0")], False), ("w2", [running("db-0", "newer")], False)],
 )
-def test_without_todays_objects_a_namesake_may_be_on_an_omitted_node(node, pods, may_run_twice):
-    found = effects(database(node), None, pods, listed_nodes=["w1"])
+def test_without_the_live_objects_a_namesake_may_be_on_an_omitted_node(node, pods, may_run_twice):
+    found = forecast_effects(database(node), None, pods, listed_nodes=["w1"])
 
-    assert any("may run shop/db-0 twice; a replacement may be on w2" in line for line in found) == may_run_twice
+    twice = [effect for effect in found if effect.kind is EffectKind.RUNS_TWICE]
+    assert bool(twice) == may_run_twice
+    for effect in twice:
+        assert "shop/db-0" in effect.what
+        assert "on w2" in effect.what
 
 
-def test_an_unchanged_stateful_set_on_an_omitted_node_is_named_as_unknown():
+def test_an_unchanged_stateful_set_on_an_omitted_node_is_reported_as_unknown():
     given = forecast_input(database("w2"), database("w2"), [], listed_nodes=["w1"])
 
     applications = forecast_applications(given, protects=False).applications

@@ -10,6 +10,7 @@ from orchestrator.core.applications.forecast import forecast_applications
 from orchestrator.core.applications.parking import unseen_replacements
 from orchestrator.core.applications.writes import new_values
 from orchestrator.core.hosts.pods import HostPod, belongs_to_any
+from orchestrator.core.model.applications import EffectKind
 from orchestrator.core.model.parking import ParkedPod, ReplacementPod
 from orchestrator.kubernetes.parked_pods import SCHEDULER
 from tests.unit.core.applications.moved_pods import (
@@ -22,7 +23,16 @@ from tests.unit.core.applications.moved_pods import (
     successor_on,
     with_fields,
 )
-from tests.unit.core.applications.objects import DELETING, forecast_input, pod, running, store, stored, volume, workload
+from tests.unit.core.applications.objects import (
+    DELETING,
+    forecast_input,
+    pod,
+    running,
+    store,
+    stored,
+    volume,
+    workload,
+)
 
 
 def forecast(snapshot, pods_by_node, live=None, **fields):
@@ -78,14 +88,14 @@ def test_a_pod_waits_for_the_staging_mount_of_another_workload_that_has_its_disk
 
 
 @pytest.mark.parametrize("pods", [[running("db-0")], []], ids=["still runs", "has no successor"])
-def test_a_pod_without_a_rival_is_left_alone(pods):
+def test_a_pod_without_a_replacement_is_left_alone(pods):
     chosen = parking(DB, {"w1": pods, "w2": []})
 
     assert chosen.pods == ()
     assert chosen.stopping == {}
 
 
-def test_a_pod_that_may_run_on_a_silent_host_is_not_parked():
+def test_a_pod_that_may_run_on_an_unreachable_host_is_not_parked():
     newer = running("app-cccccc-ccccc")
 
     chosen = parking(deployment("app", "Recreate"), {"w2": [newer]})
@@ -94,14 +104,14 @@ def test_a_pod_that_may_run_on_a_silent_host_is_not_parked():
     assert chosen.stopping == {"host-2": (newer.uid,)}
 
 
-def test_a_successor_between_two_crashes_is_a_rival():
+def test_a_successor_between_two_crashes_is_a_replacement_pod():
     (parked,) = parking(DB, {"w1": [], "w2": [HostPod("new", "shop", "db-0")]}).pods
 
     assert parked.rivals == (ReplacementPod(host="host-2", uid="new"),)
 
 
 @pytest.mark.parametrize(("live", "uid"), [(successor_on("w2"), "new"), (None, "")])
-def test_a_successor_may_be_on_a_silent_worker(live, uid):
+def test_a_successor_may_be_on_an_unreachable_worker(live, uid):
     (parked,) = parking(DB, {"w1": []}, live).pods
 
     assert parked.rivals == (ReplacementPod(host="host-2", uid=uid),)
@@ -114,16 +124,18 @@ def test_a_successor_without_a_node_is_watched_for():
     assert chosen.unplaced == ("new",)
 
 
-def test_a_successor_on_a_node_that_the_inventory_omits_is_named():
+def test_a_successor_on_a_node_that_the_inventory_omits_is_reported():
     live = [*successor_on("w3"), stored("Node", "w3")]
 
     result = forecast(DB, {"w1": [], "w2": []}, live, listed_nodes=list(HOSTS))
 
     assert result.parking.pods == ()
-    assert "may run twice; its replacement pod is on w3" in result.applications.effects[0].what
+    effect = result.applications.effects[0]
+    assert (effect.kind, effect.subject) == (EffectKind.RUNS_TWICE, "StatefulSet shop/db")
+    assert "is on w3" in effect.what
 
 
-def test_a_pod_whose_node_has_left_is_made_anew():
+def test_a_pod_whose_node_has_left_is_recreated():
     (parked,) = parking(DB, {"w2": [NEW_DB]}, lost_nodes={"w1"}, workers=["w2"]).pods
 
     assert parked.node == ""
@@ -148,7 +160,7 @@ def test_a_pod_that_was_placed_after_the_backup_stays_where_it_runs():
     ],
     ids=["no bump", "terminating", "about to be made", "unreadable"],
 )
-def test_the_rival_of_a_pod_that_cannot_be_parked_is_stopped(snapshot, fields):
+def test_the_replacement_of_a_pod_that_cannot_be_parked_is_stopped(snapshot, fields):
     chosen = parking(snapshot, {"w1": [], "w2": [NEW_DB]}, **fields)
 
     assert chosen.pods == ()
@@ -183,7 +195,7 @@ def test_a_parked_pod_keeps_its_class_and_is_released_after_a_restore_of_its_own
     assert again.pods == (ParkedPod(name="shop/db-0", uid="shop/db-0", node="w1"),)
 
 
-def test_only_the_unseen_pods_that_may_be_rivals_are_read():
+def test_only_the_unseen_pods_that_may_be_replacements_are_read():
     snapshot = store([*deployment("app", "Recreate"), *deployment("web")])
     created = ["shop/app-cccccc-ccccc", "shop/app-cccccc-ddddd", "shop/web-cccccc-ccccc", "shop/db-3"]
 
@@ -201,7 +213,7 @@ def test_a_deployment_is_recognized_in_a_name_that_was_cut(length):
     assert not belongs_to_any(f"shop/{name}", {"shop/a"})
 
 
-def test_sidecars_come_from_the_older_pod_and_from_todays_template():
+def test_sidecars_come_from_the_older_pod_and_from_the_live_template():
     def sidecar(name):
         return {"name": name, "restartPolicy": "Always"}
 
@@ -227,12 +239,12 @@ def test_sidecars_come_from_the_older_pod_and_from_todays_template():
     ],
     ids=["no evidence", "a suspect", "a rival", "parked", "not replaced", "still running", "successor found"],
 )
-def test_the_plan_names_a_pod_that_a_silent_worker_leaves_unprotected(pods_by_node, live, can_park, host):
+def test_the_plan_lists_a_pod_that_an_unreachable_worker_leaves_unprotected(pods_by_node, live, can_park, host):
     effects = forecast(DB, pods_by_node, live, can_park=can_park).applications.effects
 
-    warnings = [effect.what for effect in effects if "(unreachable)" in effect.what]
-    expected = f"may run twice; a replacement pod may be on {host} (unreachable), and its pod is not parked"
-    assert warnings == ([expected] if host else [])
+    warnings = [effect for effect in effects if "(unreachable)" in effect.what]
+    assert [effect.kind for effect in warnings] == ([EffectKind.RUNS_TWICE] if host else [])
+    assert all(f"on {host} (" in effect.what for effect in warnings)
 
 
 @pytest.mark.parametrize(("newer", "expected"), [([NEW_DB], ("shop/waiting",)), ([], ())])

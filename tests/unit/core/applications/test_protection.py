@@ -1,7 +1,16 @@
 import json
 from itertools import product
 
-from tests.unit.core.applications.objects import DELETING, forecast_input, pod, protect, pvc, stored, volume
+from orchestrator.core.model.applications import EffectKind
+from tests.unit.core.applications.objects import (
+    DELETING,
+    forecast_input,
+    pod,
+    protect,
+    pvc,
+    stored,
+    volume,
+)
 
 POLICIES = ("Delete", "Recycle", "Retain")
 PVC_STATES = ("bound", "terminating", "released")
@@ -74,11 +83,12 @@ def test_an_encrypted_object_is_read_but_never_written():
     assert [effect.is_preventable for effect in forecast.applications.effects] == [False]
 
 
-def test_a_claim_that_was_made_again_keeps_both_disks_and_is_still_named():
+def test_a_recreated_pvc_keeps_both_pvs_and_is_still_reported():
     live = [volume("old", "data"), volume("new", "data", uid="2"), pvc("data", uid="2")]
 
     forecast, restored = protect(forecast_input([volume("old", "data"), pvc("data")], live))
 
     assert [pv.spec.persistentVolumeReclaimPolicy for _, pv in restored.items("PersistentVolume")] == ["Retain"] * 2
     (effect,) = forecast.applications.effects
-    assert effect.what.endswith("will be bound to its older PV old")
+    assert (effect.kind, effect.subject) == (EffectKind.EMPTY_DISK, "claim shop/data")
+    assert "PV old" in effect.what

@@ -20,7 +20,7 @@ def test_backup_without_an_archive_keeps_that_of_the_backup_before_it():
     assert needed_archives(archives, backups, expired=NAMES[:3]) == set(files[2:])
 
 
-def test_archive_of_a_master_that_was_set_up_anew_does_not_fit():
+def test_archive_of_a_master_that_was_reinstalled_does_not_fit():
     about = ArchiveMetadata(cluster="prod-1", taken_at_utc="", folders={}, shared_files={"/ca": "a", "/keys": "b"})
     assert is_of_other_cluster(about, SnapshotTime(0, {"/ca": "x", "/keys": "y"}))
     assert not is_of_other_cluster(about, SnapshotTime(0, {"/ca": "a", "/keys": "y"}))

@@ -29,14 +29,14 @@ def test_comparison_point_is_oldest_revision_and_newest_compaction() -> None:
     assert find_comparison_point([*facts, snapshot_at(200, 101)]) is None
 
 
-def test_equal_hashes_prove_consistency() -> None:
+def test_equal_hashes_verify_consistency() -> None:
     result = compare_snapshots(digests(7, 7, 7), POINT, MASTERS)
     assert result.is_verified
     assert result.equal == MASTERS
     assert "HashKV at revision 100" in result.description
 
 
-def test_differing_snapshot_is_named() -> None:
+def test_differing_snapshot_is_reported() -> None:
     result = compare_snapshots(digests(8, 7, 7), POINT, MASTERS)
     assert not result.is_verified
     assert (result.equal, dict(result.differing)) == (("master-2", "master-3"), {"master-1": "HashKV 8, not 7"})
@@ -44,7 +44,7 @@ def test_differing_snapshot_is_named() -> None:
     assert dict(other.differing) == {"master-2": "cluster id b, not a"}
 
 
-def test_missing_snapshot_or_hash_proves_nothing() -> None:
+def test_missing_snapshot_or_hash_is_inconclusive() -> None:
     incomplete = compare_snapshots(digests(7, 7), POINT, MASTERS)
     assert (incomplete.is_verified, incomplete.missing, dict(incomplete.differing)) == (False, ("master-3",), {})
     without_hashes = compare_snapshots([SnapshotDigest(host, "a", None) for host in MASTERS], None, MASTERS)

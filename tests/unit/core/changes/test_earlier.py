@@ -30,7 +30,7 @@ def deployment(generation, observed=1, **metadata):
         pytest.param(deployment(2, managedFields=[{"time": "2030-01-31T13:00:00Z"}]), False, id="an earlier edit"),
     ],
 )
-def test_update_can_prove_the_backups_value(written, is_verified):
+def test_update_can_verify_the_backups_value(written, is_verified):
     cluster = Cluster([(KEY, b"{}")])
     cluster.write("deployments/pay/web", written)
     cluster.pause()
@@ -44,7 +44,7 @@ def test_update_can_prove_the_backups_value(written, is_verified):
 
 
 @pytest.mark.parametrize(("taken_s", "is_same_history"), [(2, True), (-3600, False), (3600, False)])
-def test_backup_of_another_history_proves_nothing_by_its_revision(taken_s, is_same_history):
+def test_backup_of_another_history_is_not_evaluated_by_its_revision(taken_s, is_same_history):
     lease = b"/registry/leases/kube-system/kube-scheduler"
     server = ApiServer([(KEY, b"{}"), (lease, stored_lease(b"kube-scheduler", START_S))])
     for seconds in (2, 4, 6):

@@ -11,7 +11,7 @@ def warnings(facts_by_host):
     return list(restore_warnings(lasting_blockers(inventory(), snapshot_facts(), facts_by_host, AIDED_METHOD)))
 
 
-def test_neither_a_healthy_quorum_nor_a_silent_master_is_a_lasting_blocker():
+def test_neither_a_healthy_quorum_nor_an_unreachable_master_is_a_lasting_blocker():
     facts_by_host = masters(quorum=True)
     assert warnings(facts_by_host) == []
     del facts_by_host["master-3"]

@@ -79,7 +79,7 @@ def test_left_out_master_counts_as_a_member() -> None:
     assert lost.what == "1 of 3 members responding, on master-1: there is no quorum"
 
 
-def test_restore_is_blocked_while_a_running_majority_cannot_be_asked() -> None:
+def test_restore_is_blocked_while_a_running_majority_cannot_be_queried() -> None:
     def is_blocked(*down: str) -> bool:
         facts = with_down(*down)
         for name, host_facts in facts.items():

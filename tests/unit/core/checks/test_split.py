@@ -1,4 +1,4 @@
-"""How a choice between rivals is made. `diagnosis/test_rules.py` shows that no command makes it unasked."""
+"""How a side of a split brain is chosen. `diagnosis/test_rules.py` shows that no command chooses by itself."""
 
 from dataclasses import replace
 

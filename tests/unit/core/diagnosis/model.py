@@ -102,7 +102,7 @@ def _is_possible(world):
 
 
 def as_it_appears(world):
-    """Take a master that runs alone for the cluster, if no other one has a running member or sound data."""
+    """Take a master that runs alone for the cluster, if no other one has a running member or intact data."""
     alone = world.hosts("forced")
     traces = set(world.masters) - {*ALONE, *UNSEEN, "empty", "damaged"}
     if len(alone) != 1 or traces:

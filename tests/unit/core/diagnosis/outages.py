@@ -1,4 +1,4 @@
-"""Build the clues of an outage, and diagnose them."""
+"""Build the observations of an outage, and diagnose them."""
 
 from dataclasses import replace
 
@@ -18,10 +18,19 @@ from tests.unit.core.diagnosis.recorded_logs import ETCD, LOGS
 BACKUP = "master-1:/var/backups/etcd-prod-1/prod-1-a.db"
 
 
-def diagnosis(facts, *comparison, cluster=None, **changes):
+def _diagnose_with_findings(facts, *comparison, cluster=None, **changes):
     found = observations(facts, cluster, comparison=comparison, **changes)
     findings = (*check_all(found.inventory, None, facts, frozenset()), *comparison)
-    result = diagnose(found, findings)
+    return diagnose(found, findings), findings
+
+
+def decision(facts, *comparison, **changes):
+    result, _ = _diagnose_with_findings(facts, *comparison, **changes)
+    return result
+
+
+def diagnosis(facts, *comparison, **changes):
+    result, findings = _diagnose_with_findings(facts, *comparison, **changes)
     line = render_after("check -i i.yml")(result.next_step) if result.next_step else ""
     return result.text, line, (*cause_findings(result.state), *findings, *verdict_findings(result))
 

@@ -61,14 +61,14 @@ def test_each_usable_and_different_side_is_offered_once(members, expected):
 
 
 @pytest.mark.parametrize(("digest", "count"), [(1, 1), (2, 2)])
-def test_older_backup_is_offered_if_it_differs_from_the_rivals(digest, count):
+def test_older_backup_is_offered_if_it_differs_from_the_split_brain_sides(digest, count):
     facts = {name: alone(found) for name, found in masters(quorum=True).items()}
     readings = {f"{name}:{MEMBER}": holding(1) for name in facts} | {"a.db": holding(digest, 7200)}
     assert len(offered(diagnose(observations(facts, readings=readings, backups=BACKUPS)))) == count
 
 
 @pytest.mark.parametrize(("wal_index", "count"), [(500, 1), (501, 2)])
-def test_stopped_rival_with_more_in_its_wal_is_offered(wal_index, count):
+def test_stopped_side_of_a_split_brain_with_more_in_its_wal_is_offered(wal_index, count):
     facts = {name: alone(found) for name, found in masters(quorum=True).items()}
     facts["master-3"] = altered(facts["master-3"], live=None)
     readings = {f"{name}:{MEMBER}": holding(1) for name in facts}

@@ -35,7 +35,7 @@ def findings(address="10.9.9.9", lease=None, status=200, **changes):
         pytest.param({}, False, id="no answer about the lease"),
     ],
 )
-def test_only_a_key_that_will_not_expire_is_named(lease, is_named):
+def test_only_a_key_that_will_not_expire_is_reported(lease, is_named):
     assert bool(findings(lease=lease)) is is_named
 
 

@@ -27,7 +27,7 @@ def healthy(**changes):
         *("missing-file", "certificate-unread", "certificates", "clock"),
     ],
 )
-def test_harmful_blocker_is_repaired_although_everything_answers(name):
+def test_harmful_blocker_is_repaired_although_everything_responds(name):
     result = diagnose(healthy(), [blocker(name)])
     assert result.verdict.step is Remedy.REPAIR
     assert f"On master-2, {name} is wrong." in result.sentences
@@ -47,7 +47,7 @@ def test_finding_that_a_working_cluster_may_have_leaves_it_fine(findings):
     assert diagnose(healthy(), findings).verdict.step is Remedy.NONE
 
 
-def test_master_with_its_own_service_account_key_is_named():
+def test_master_with_its_own_service_account_key_is_reported():
     serving = masters(quorum=True)
     facts = {
         name: altered(found, live=serving[name].member.live) for name, found in with_trust_files(sa_key="zz").items()
@@ -73,7 +73,8 @@ def test_suspect_is_evidence_only_on_the_broken_host(host, is_mentioned):
     facts = masters(quorum=True) | {"master-2": masters()["master-2"]}
     result = diagnose(observations(facts), [blocker("static-pod-port", host)])
     assert result.verdict.step is Question.WHAT_IS_THE_CAUSE
-    assert ("Possible cause: static-pod-port" in result.text) == is_mentioned
+    suspects = [suspect.finding.name for suspect in result.verdict.suspects]
+    assert ("static-pod-port" in suspects) == is_mentioned
 
 
 def test_defect_that_would_refuse_a_join_is_repaired_first():

@@ -4,6 +4,7 @@ from dataclasses import replace
 
 import pytest
 
+from harness.next_steps import render_after
 from orchestrator.core.backups.retention import backups_to_remove, replaced_backup
 from orchestrator.core.backups.schedule_status import MasterSchedule
 from orchestrator.core.checks.health import skipped_comparison_finding
@@ -12,6 +13,7 @@ from orchestrator.core.checks.preflight import check_all
 from orchestrator.core.checks.split import guard_join
 from orchestrator.core.diagnosis.observations.earlier_data import DataCopy, EarlierData
 from orchestrator.core.diagnosis.observations.symptoms import FileReading, Symptoms, WalFiles
+from orchestrator.core.diagnosis.verdict import Question, Remedy
 from orchestrator.core.hosts.host_facts import Disk, HostFacts
 from orchestrator.core.hosts.kubelet import CONTROLLERS, ControlPlaneComponent
 from orchestrator.core.hosts.trust import Certificate, StartRequirements, Trust
@@ -22,6 +24,7 @@ from tests.support.observations import ENDPOINT, NOW_S, host_health
 from tests.unit.core.diagnosis.outages import (
     BACKUP,
     backup,
+    decision,
     diagnosis,
     hash_findings,
     logged,
@@ -52,7 +55,9 @@ def with_alarm(alarm):
 
 
 def test_healthy_cluster_needs_no_restore():
-    assert diagnosis(masters(quorum=True))[0].startswith("No restore is needed: 3 members are healthy, and so")
+    result = decision(masters(quorum=True))
+    assert result.verdict.step is Remedy.NONE
+    assert len(result.state.serving) == 3
 
 
 @pytest.mark.parametrize("log", ["", "stopped", "panic: something new"])
@@ -153,14 +158,14 @@ def test_deletion_without_history_or_backup_is_noticed():
 
 
 def test_new_installation_is_not_a_loss():
-    sentence = diagnosis(new_cluster(), earlier={"master-1": EarlierData(created_s=NOW_S - 250)})[0]
-    assert sentence.startswith("No restore is needed")
-    assert "only 4m old" in sentence
+    result = decision(new_cluster(), earlier={"master-1": EarlierData(created_s=NOW_S - 250)})
+    assert result.verdict.step is Remedy.NONE
+    assert "only 4m old" in result.text
 
 
 def test_member_whose_wal_is_gone_is_backed_up_at_once():
     facts = masters(1, quorum=True)
-    assert "Do not restart etcd" in diagnosis(facts, host_health=host_health(facts, has_wal=False))[0]
+    assert decision(facts, host_health=host_health(facts, has_wal=False)).verdict.step is Remedy.BACK_UP
 
 
 def test_wal_that_was_begun_again_continues_no_backup():
@@ -201,17 +206,20 @@ def test_backup_of_a_replaced_cluster_warns_and_keeps_the_earlier_ones(uid, keys
 def test_one_master_that_is_off_needs_no_restore():
     facts = masters(quorum=True)
     del facts["master-2"]
-    sentence, command, _ = diagnosis(facts, cluster=inventory())
-    assert sentence.startswith("No restore is needed: 2 of 3 members are healthy. Power on or reconnect master-2")
-    assert command == "orchestrator check -i i.yml"
+    result = decision(facts, cluster=inventory())
+    assert (result.verdict.step, result.verdict.hosts) == (Question.IS_MACHINE_LOST, ("master-2",))
+    assert result.state.has_quorum
+    assert (len(result.state.serving), len(result.state.members)) == (2, 3)
+    assert render_after("check -i i.yml")(result.next_step) == "orchestrator check -i i.yml"
 
 
 @pytest.mark.parametrize("without", [(), ("master-2", "master-3")])
 def test_last_master_has_newer_data_than_the_backup(without):
     facts = {"master-1": altered(without_quorum()["master-1"], data_written_s=NOW_S)}
-    sentence, command, _ = diagnosis(facts, cluster=inventory().leave_out(without), backups={BACKUP: backup()})
-    assert sentence.startswith("etcd has no quorum")
-    assert ("Power on" in sentence) == (not without)
+    result = decision(facts, cluster=inventory().leave_out(without), backups={BACKUP: backup()})
+    assert result.state.has_quorum is False
+    assert result.verdict.step is (Remedy.RESTORE if without else Question.IS_MACHINE_LOST)
+    command = render_after("check -i i.yml")(result.next_step)
     assert command == "orchestrator restore -i i.yml --salvage --without master-2 --without master-3"
 
 
@@ -219,10 +227,11 @@ def test_master_that_its_peers_hear_is_not_taken_for_lost():
     facts = masters(quorum=True)
     heard = host_health(facts)
     del facts["master-2"]
-    assert "Fix SSH access" in diagnosis(facts, cluster=inventory().leave_out(["master-2"]), host_health=heard)[0]
+    result = decision(facts, cluster=inventory().leave_out(["master-2"]), host_health=heard)
+    assert (result.verdict.step, result.verdict.hosts) == (Question.HOW_TO_LOG_IN, ("master-2",))
 
 
-def test_firewall_is_named_with_its_port():
+def test_firewall_is_reported_with_its_port():
     facts = masters(quorum=True) | {"master-3": without_quorum()["master-3"]}
     peers = host_health(facts)["master-1"].peers | {facts["master-3"].member.config.peer_url: False}
     sentence, command, findings = diagnosis(facts, host_health=host_health(facts, peers=peers))
@@ -241,10 +250,10 @@ def test_master_that_was_restored_alone_joins_the_others(changes):
 def test_masters_that_return_after_a_restore_do_not_outvote_it():
     facts = masters(quorum=True)
     facts["master-1"] = altered(alone(facts["master-1"], cluster_id="1", revision=10**9 + 5), bumped_to=10**9)
-    assert diagnosis(facts)[0].startswith("The masters form separate clusters (split brain)")
+    assert decision(facts).state.split_sides
 
 
-def test_controllers_with_an_old_login_are_restarted():
+def test_controllers_with_old_credentials_are_restarted():
     facts = masters(1, quorum=True)
     log = "E1227 13:08:01.1 1 leaderelection.go:448] error retrieving resource lock kube-system/x: Unauthorized"
     stale = host_health(facts, leases=dict.fromkeys(CONTROLLERS, False))
@@ -260,9 +269,9 @@ def test_lost_virtual_address_is_not_blamed_on_the_controllers():
 
 
 def test_failed_queries_are_not_fine():
-    sentence = diagnosis(masters(quorum=True), host_health={})[0]
-    assert "so is the control plane" not in sentence
-    assert "Not confirmed: connectivity" in sentence
+    result = decision(masters(quorum=True), host_health={})
+    assert result.verdict.step is Question.DOES_THE_REST_WORK
+    assert "connectivity" in result.text
 
 
 @pytest.mark.parametrize(
@@ -282,9 +291,9 @@ def test_copy_is_not_moved_back_under_a_member_with_peers():
 
 def test_another_clusters_data_is_only_mentioned():
     earlier = EarlierData(created_s=NOW_S - 250, copies=(DataCopy("/tmp/x/member", NOW_S, False),))
-    sentence = diagnosis(new_cluster(), earlier={"master-1": earlier})[0]
-    assert "so is the control plane" in sentence
-    assert "/tmp/x/member" in sentence
+    result = decision(new_cluster(), earlier={"master-1": earlier})
+    assert result.verdict.step is Remedy.NONE
+    assert "/tmp/x/member" in result.text
 
 
 def test_expired_kubelet_kubeconfig_has_its_own_remedy():
@@ -350,14 +359,14 @@ def test_separate_clusters_are_not_diagnosed_as_healthy():
         name: altered(host_facts, live=replace(host_facts.member.live, cluster_id=name))
         for name, host_facts in facts.items()
     }
-    assert diagnosis(facts)[0].startswith("The masters form separate clusters (split brain)")
+    assert decision(facts).state.split_sides
 
 
 def test_empty_new_cluster_is_not_copied_to_the_others():
     facts = masters()
     single_member = replace(masters(quorum=True)["master-1"].member.live, members={"etcd0": ("https://etcd0:2380",)})
     facts["master-1"] = altered(facts["master-1"], live=single_member)
-    assert diagnosis(facts)[0].startswith("The masters form separate clusters (split brain)")
+    assert decision(facts).state.split_sides
     assert (
         "may be a new, empty cluster"
         in next(guard_join(membership(facts), membership(facts).split_sides(), "master-2")).what
@@ -365,21 +374,19 @@ def test_empty_new_cluster_is_not_copied_to_the_others():
 
 
 def test_members_that_run_without_a_quorum_keep_their_data():
-    assert "no sign of data damage" in diagnosis(without_quorum())[0]
+    assert decision(without_quorum()).verdict.step is Question.WHAT_IS_THE_CAUSE
 
 
 def test_damaged_members_do_not_join_a_cluster_that_has_just_started():
     facts = masters() | new_cluster()
-    assert diagnosis(facts, symptoms=logged("damaged-wal"))[0].startswith(
-        "The masters form separate clusters (split brain)"
-    )
+    assert decision(facts, symptoms=logged("damaged-wal")).state.split_sides
 
 
 @pytest.mark.parametrize(("revision", "is_gone"), [(1, True), (500, False)])
 def test_etcd_without_kube_system_has_lost_its_data_only_if_it_is_empty(revision, is_gone):
     facts = {"master-1": with_live(masters(1, quorum=True)["master-1"], lacks_kube_system=True, revision=revision)}
     earlier = EarlierData(created_s=NOW_S - 250, copies=(DataCopy("/root/member", NOW_S - 300, True),))
-    assert diagnosis(facts, earlier={"master-1": earlier})[0].startswith("The data is gone") == is_gone
+    assert bool(decision(facts, earlier={"master-1": earlier}).state.loss) == is_gone
 
 
 def test_age_of_a_young_cluster_does_not_interrupt_another_verdict():
@@ -392,3 +399,8 @@ def test_age_of_a_young_cluster_does_not_interrupt_another_verdict():
 def test_backup_is_suggested_only_without_a_working_schedule(last, command):
     schedules = {"master-1": MasterSchedule("master-1", {"a.timer": ""}, active=True, last=last)}
     assert diagnosis(masters(quorum=True), schedules=schedules)[1] == f"orchestrator {command}"
+
+
+def test_conclusion_calls_separate_clusters_a_split_brain():
+    facts = {name: with_live(found, cluster_id=name) for name, found in masters(quorum=True).items()}
+    assert "split brain" in decision(facts).sentences[0]

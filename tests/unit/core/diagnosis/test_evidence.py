@@ -184,7 +184,7 @@ def test_old_change_counts_only_after_a_reboot():
     ]
 
 
-def test_order_is_new_differences_then_changes_then_old_differences_then_the_complaint():
+def test_order_is_new_differences_then_changes_then_old_differences_then_the_error_message():
     traces = cluster("master-2")
     traces.observations.symptoms["master-2", ControlPlaneComponent.ETCD] = Symptoms(LogEnd(error_messages=("ouch",)))
     edit(traces, "master-2", "- --name", "- --debug\n    - --name", age_s=30 * 86400)

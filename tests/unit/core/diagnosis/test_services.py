@@ -64,7 +64,7 @@ def test_ready_api_server_must_also_work(changes, expected):
     assert {kind: part.works for kind, part in found.items()} == expected
 
 
-def test_without_a_login_nothing_is_confirmed_or_blamed():
+def test_without_credentials_nothing_is_confirmed_or_blamed():
     assert list(services(api=ApiTrial())) == ["reads", "writes", "node", "pods", "api-services"]
     assert not faults(api=ApiTrial())
 
@@ -110,7 +110,7 @@ def ago(age_s):
         ("True", 30, 60, "own", None),
     ],
 )
-def test_pod_is_judged_as_kubelet_reports_it(ready, since_s, event_age_s, event_uid, ending):
+def test_pod_is_evaluated_as_kubelet_reports_it(ready, since_s, event_age_s, event_uid, ending):
     name = mirror_name(inventory().host("master-2"), PODS[0])
     condition = {"type": "Ready", "status": ready, "lastTransitionTime": ago(since_s)}
     pod = {

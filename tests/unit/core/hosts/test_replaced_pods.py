@@ -1,4 +1,4 @@
-"""The pods that were replaced after the plan, from the answers that the masters have recorded."""
+"""The pods that were replaced after the plan, from the responses that the masters have recorded."""
 
 import json
 from base64 import b64encode

@@ -187,7 +187,7 @@ def test_alternative_group_names_are_recognized(masters: str, workers: str) -> N
     assert [note.partition(":")[0] for note in draft.left_out] == ["g (in the group gpu)"]
 
 
-def test_left_out_settings_are_named_without_their_values() -> None:
+def test_left_out_settings_are_reported_without_their_values() -> None:
     draft, unknown = convert("""
 etcd:
   vars: {ansible_become_password: s3cret, ansible_become: true, ansible_python_interpreter: auto}

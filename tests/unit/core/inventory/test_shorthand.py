@@ -74,7 +74,7 @@ def test_error_shows_its_line_and_the_correction(text: str, fault: str) -> None:
     assert fault in line
 
 
-def test_missing_header_keys_are_named(tmp_path: Path) -> None:
+def test_missing_header_keys_are_reported(tmp_path: Path) -> None:
     (tmp_path / "x.yml").write_text(MASTERS)
     with pytest.raises(UsageError, match=r"(?s)cluster: missing.*distribution: missing.*format: missing"):
         load_inventory(tmp_path / "x.yml")

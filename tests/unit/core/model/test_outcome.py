@@ -17,7 +17,7 @@ def test_reason_is_the_best_explanation_and_never_standard_output(output, reason
     assert output.reason == reason
 
 
-def test_reason_keeps_the_end_of_a_long_complaint():
+def test_reason_keeps_the_end_of_a_long_error_message():
     reason = Output(1, stderr=b"warning\n" * 10_000 + b"disk full").reason
     assert len(reason) <= 1000
     assert reason.endswith("disk full")

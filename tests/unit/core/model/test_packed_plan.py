@@ -1,4 +1,4 @@
-"""A large cluster's plan is stored packed, and comes back as it was."""
+"""A large cluster's plan is stored packed, and is read unchanged."""
 
 from __future__ import annotations
 

@@ -37,7 +37,7 @@ def commands(deletions):
         ({}, "unreadable reclaim policy", True),
     ],
 )
-def test_claim_keeps_its_protection_and_its_volume_is_retained_first(volume, loss, is_patched):
+def test_pvc_keeps_its_protection_and_its_volume_is_retained_first(volume, loss, is_patched):
     pvc = held("kubernetes.io/pvc-protection", volumeName="disk")
     deletions = Deletions({CLAIM: pvc}, {CLAIM: {}}, {VOLUME: volume})
     assert loss in deletions.describe(CLAIM)
@@ -51,7 +51,7 @@ def test_dependents_that_could_not_be_listed_are_detached():
     assert "--cascade=orphan" in commands(deletions)[0]
 
 
-def test_object_that_nothing_would_recover_is_named_but_not_released():
+def test_object_that_nothing_would_recover_is_reported_but_not_released():
     deletions = Deletions({CRD: held()}, {CRD: {DATABASE: held("example.org/drop")}})
     assert "shop/main" in deletions.unblock_steps(UnblockSteps()).before[0]
     assert "main" not in str(commands(deletions))

@@ -1,4 +1,4 @@
-"""What `recover` says about a claim that was created again, on another volume."""
+"""What `recover` says about a PVC that was recreated on another PV."""
 
 import pytest
 
@@ -41,7 +41,7 @@ def test_recovery_with_empty_volumes_can_be_repeated():
     assert item.action is RecoveryAction.DIFFERS
 
 
-def test_what_scaling_cannot_stop_is_named():
+def test_what_scaling_cannot_stop_is_reported():
     def owned(name, kind, owner, spec):
         references = [{"kind": kind, "name": owner, "controller": True}]
         return {"metadata": {"name": name, "ownerReferences": references}, "spec": spec}

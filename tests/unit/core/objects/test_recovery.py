@@ -142,7 +142,7 @@ def volume(pvc: dict[str, Any] | None, policy: str = "Retain") -> dict[str, Any]
 OLD_CLAIM_REF = {"namespace": "shop", "name": "data", "uid": "old"}
 
 
-def test_released_volume_is_rebound_to_the_recovered_claim() -> None:
+def test_released_volume_is_rebound_to_the_recovered_pvc() -> None:
     first, pvc = plan_volume_binding(CLAIM, ApiResponse(200, volume(OLD_CLAIM_REF)), None, allow_empty=False)
     assert (first.action, first.key.name, pvc) == (RecoveryAction.RECONNECT, "pv-1", CLAIM)
     request = write_request(first)
@@ -168,7 +168,7 @@ def test_unreadable_volume_is_a_conflict(status: int) -> None:
     assert pvc.action is RecoveryAction.CONFLICT
 
 
-def test_volume_of_another_claim_is_not_rebound() -> None:
+def test_volume_of_another_pvc_is_not_rebound() -> None:
     (pvc,) = plan_volume_binding(
         CLAIM, ApiResponse(200, volume({**OLD_CLAIM_REF, "name": "other"})), None, allow_empty=True
     )
@@ -184,7 +184,7 @@ def test_deleted_volume_with_retain_policy_is_recreated() -> None:
 
 
 @pytest.mark.parametrize("stored", [None, volume(OLD_CLAIM_REF, "Delete")])
-def test_claim_gets_an_empty_volume_only_on_request(stored: dict[str, Any] | None) -> None:
+def test_pvc_gets_an_empty_volume_only_on_request(stored: dict[str, Any] | None) -> None:
     (pvc,) = plan_volume_binding(CLAIM, NOT_FOUND, stored, allow_empty=False)
     assert pvc.value["spec"] == {"volumeName": "pv-1"}
     (pvc,) = plan_volume_binding(CLAIM, NOT_FOUND, stored, allow_empty=True)

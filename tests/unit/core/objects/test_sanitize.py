@@ -61,7 +61,7 @@ def test_manifest_for_apply_drops_server_set_fields() -> None:
     assert manifest_for_apply(manifest("Service", spec={"clusterIP": "None"}))["spec"] == {"clusterIP": "None"}
 
 
-def test_claim_keeps_its_volume() -> None:
+def test_pvc_keeps_its_volume() -> None:
     assert manifest_for_apply(manifest("PersistentVolumeClaim", spec={"volumeName": "pv-1"}))["spec"] == {
         "volumeName": "pv-1"
     }

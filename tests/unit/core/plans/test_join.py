@@ -294,7 +294,7 @@ def test_new_data_belongs_to_the_user_of_the_hosts_own_unit() -> None:
     assert restored_data_owner(new, [altered(facts, owner="998:998 700 ?")]) == "105:109 700 ?"
 
 
-def test_all_that_an_etcd_unit_lacks_is_named_at_once() -> None:
+def test_all_that_an_etcd_unit_lacks_is_reported_at_once() -> None:
     facts = cluster_facts()["master-1"]
     etcd = replace(etcd_of(facts), program="/usr/bin/etcd")
     installed = altered(facts, config=etcd)

@@ -85,7 +85,7 @@ def test_a_master_that_is_left_out_keeps_its_node():
     assert finding.severity == "block"
 
 
-def test_the_plan_names_the_labels_that_are_lost():
+def test_the_plan_lists_the_labels_that_are_lost():
     *_, last = MovePlanner(LOST, choose_successors(LOST, OTHERS, INVENTORY)).describe()
     assert last.endswith(": rack")
 
@@ -199,7 +199,7 @@ def test_only_an_instance_that_shows_the_old_id_keeps_the_node():
 
 
 @pytest.mark.parametrize(("url", "can_override"), [(ENDPOINT, False), ("https://10.0.0.2:6443", True)])
-def test_an_old_cluster_that_answers_blocks(url, can_override):
+def test_an_old_cluster_that_responds_blocks(url, can_override):
     (finding,) = check_old_cluster_gone(OTHERS, [EndpointView(ENDPOINT, frozenset({"127.0.0.1"}), frozenset({url}))])
     assert finding.severity == "block"
     assert finding.can_override is can_override

@@ -50,7 +50,7 @@ def test_outage_counts_only_the_pods_that_it_waits_for() -> None:
     assert estimate_pod_wait_s(builders.inventory(restart=Restart.NONE), POD_LISTING) == 0
 
 
-def test_plan_names_the_pods_and_the_limit() -> None:
+def test_plan_lists_the_pods_and_the_limit() -> None:
     down = phase_of(builders.plan(with_policy(PodPolicy(grace_limit_s=20)), pods=POD_LISTING), PhaseName.DOWN)
     assert "up to 20s" in down.title
     assert "if shop/db-0 may need longer" in down.note
@@ -94,7 +94,7 @@ def parked_pod_listing(inventory: Inventory, pod_listing: PodListing = POD_LISTI
     )
 
 
-def test_parking_keeps_the_workers_out_of_the_outage_unless_their_volumes_go_back() -> None:
+def test_parking_keeps_the_workers_out_of_the_outage_unless_their_volumes_are_restored() -> None:
     writer = replace(NEWER, volumes=("data",))
     pod_listing = replace(POD_LISTING, by_host={"worker-1": (writer,), "worker-2": ()})
     assert estimate_pod_wait_s(builders.inventory(), parked_pod_listing(builders.inventory(), pod_listing)) == 0

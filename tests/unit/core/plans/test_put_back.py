@@ -45,7 +45,7 @@ def plan(*hosts: str, quorum: bool = False) -> Plan:
     )
 
 
-def test_claim_and_staging_finish_before_any_file_is_written() -> None:
+def test_locking_and_staging_finish_before_any_file_is_written() -> None:
     put_back = plan("master-1", "master-3")
     run_lock, stage, commit, release = put_back.phases
     assert [step.host for step in run_lock.steps] == ["master-1", "master-2", "master-3"]

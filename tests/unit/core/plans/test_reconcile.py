@@ -28,7 +28,7 @@ def forged_plan() -> Plan:
 
 
 def open_runs_for(first: str, second: str, third: str) -> tuple[str, ...]:
-    """Return the open runs, given the run that claims each master. Every master knows the run `real`."""
+    """Return the open runs, given the run that locks each master. Every master knows the run `real`."""
     run_locks = dict(zip(MASTERS, (first, second, third), strict=True))
     return open_runs(
         {name: run for name, run in run_locks.items() if run}, {name: {"real", run_locks[name]} for name in MASTERS}
@@ -40,7 +40,7 @@ def test_run_known_to_one_master_is_not_open() -> None:
     assert open_runs_for("made-up", "real", "real") == ("real",)
 
 
-def test_stale_claim_on_one_master_does_not_hide_open_run() -> None:
+def test_stale_lock_on_one_master_does_not_hide_open_run() -> None:
     runs_by_master = dict.fromkeys(MASTERS, ("old", "real"))
     assert open_runs({"master-1": "old", "master-2": "real", "master-3": "real"}, runs_by_master) == ("real",)
     assert open_runs({"master-1": "old", "master-2": "real"}, runs_by_master) == ("old", "real")
@@ -117,7 +117,7 @@ def test_generated_plans_have_no_foreign_parts() -> None:
     ],
     ids=["script", "new script", "executable", "hook", "environment"],
 )
-def test_foreign_parts_are_named(restore: Plan, part: str) -> None:
+def test_foreign_parts_are_reported(restore: Plan, part: str) -> None:
     assert part in foreign_parts(restore, inventory(volumes=HOOK), scripts())
 
 

@@ -1,4 +1,4 @@
-"""`join` on an empty kubeadm machine: what blocks it, what it removes, and how it is given up."""
+"""`join` on an empty kubeadm machine: what blocks it, what it removes, and how it is abandoned."""
 
 from dataclasses import replace
 
@@ -108,7 +108,7 @@ def test_blockers(new, blocker):
     assert " ".join(finding.name for finding in blockers(findings(new))) == blocker
 
 
-def test_other_static_pods_are_named():
+def test_other_static_pods_are_reported():
     (finding,) = (finding for finding in findings(replacement()) if finding.name == "static-pod-missing")
     assert "kube-vip.yaml" in finding.what
 

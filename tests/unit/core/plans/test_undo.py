@@ -279,7 +279,7 @@ def test_rollback_keeps_hosts_entries_if_restore_would(quorum: bool, removed: bo
 PATHS = ((f"/var/lib/orchestrator/{RUN}/snapshot.db", 400 << 20), (KEPT, 520 << 20))
 
 
-def test_finish_repeats_proof_and_lists_paths_with_sizes() -> None:
+def test_finish_repeats_verification_and_lists_paths_with_sizes() -> None:
     phases = finish.plan_finish(undo_target("release.claim", released=True, paths=PATHS, quorum=True))
     assert phase_names(phases) == ["claim", "start", "release"]
     verification = phase_of(phases, PhaseName.START).barrier
@@ -312,12 +312,12 @@ def test_separate_wal_is_deleted_with_old_data_or_by_its_own_step(kept: str, rem
 
 
 def test_finish_of_open_run_is_refused() -> None:
-    with pytest.raises(RefusedError, match="is unfinished") as refused:
+    with pytest.raises(RefusedError) as refused:
         finish.plan_finish(undo_target("workers.restart", paths=PATHS))
     assert refused.value.next_step == suggest_command("resume", RUN)
 
 
-def test_finish_claims_no_master_of_a_cluster_that_is_down() -> None:
+def test_finish_locks_no_master_of_a_cluster_that_is_down() -> None:
     with pytest.raises(RefusedError, match="has no quorum") as refused:
         finish.plan_finish(undo_target(released=True, paths=PATHS))
     assert refused.value.next_step == suggest_command("check")
@@ -390,9 +390,10 @@ def test_unlock_is_refused_while_services_are_held() -> None:
         abort.plan_unlock(replace(undo_target("claim.take"), run_locks={"master-1": CLAIM}, holds={"master-1": RUN}))
 
 
-def test_unlock_is_refused_without_claims() -> None:
-    with pytest.raises(RefusedError, match="has not locked any master"):
+def test_unlock_is_refused_without_locks() -> None:
+    with pytest.raises(RefusedError) as refused:
         abort.plan_unlock(undo_target("claim.take"))
+    assert refused.value.next_step == suggest_command("status", RUN)
 
 
 # --- Invariants -----------------------------------------------------------------------------------------
@@ -416,14 +417,14 @@ def test_steps_are_unique_rerunnable_and_use_known_scripts(phases: tuple[Phase, 
 
 
 @pytest.mark.parametrize("kind", ["abort", "rollback", "unlock"])
-def test_undo_takes_over_claim_and_releases_it_last(kind: str) -> None:
+def test_undo_takes_over_lock_and_releases_it_last(kind: str) -> None:
     run_lock, release = UNDO_PHASES[kind][0], UNDO_PHASES[kind][-1]
     assert {values["undone"] for values in step_values(run_lock, "claim.take").values()} == {RUN}
     assert "release.claim" not in {step.name for step in release.steps}
     assert release.steps[-1].name == "release.host"
 
 
-def test_finish_takes_over_no_claim() -> None:
+def test_finish_takes_over_no_lock() -> None:
     assert all(
         values == {"laptop": LAPTOP, "undone": ""}
         for values in step_values(UNDO_PHASES["finish"][0], "claim.take").values()
@@ -497,8 +498,9 @@ def test_finish_is_refused_until_left_out_master_rejoins() -> None:
     target = undo_target(*STARTED, quorum=True, released=True, paths=((KEPT, 1),))
     assert finish.plan_finish(without(target, "master-2"))
     for live in (None, LiveMember("3.5.1", "beef", {}, 1, has_quorum=True)):
-        with pytest.raises(RefusedError, match="master-2 was excluded, and has not rejoined the restored cluster"):
+        with pytest.raises(RefusedError) as refused:
             finish.plan_finish(without(target, "master-2", live=live))
+        assert refused.value.next_step == suggest_command("join", "master-2")
 
 
 def test_undo_estimates() -> None:

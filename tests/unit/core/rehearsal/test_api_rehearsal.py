@@ -61,7 +61,7 @@ def test_every_object_in_the_snapshot_must_be_listed() -> None:
 STARTED = "10.5 14.5 Kubernetes v1.34.3\n"
 
 
-def test_listings_from_a_host_are_judged_by_the_same_rules() -> None:
+def test_listings_from_a_host_are_evaluated_by_the_same_rules() -> None:
     output = STARTED + '/pods 200 4 \n/secrets 500 0 {"message":"no key"}\nbatch/jobs 404 0 not found\n'
     result = read_listings(contents(pods=4, secrets=2, jobs=1), output)
     assert result.faults == (

@@ -64,7 +64,7 @@ def test_no_hint_if_the_wal_does_not_continue_the_snapshot(source):
     assert hint(source) == ""
 
 
-def test_replay_is_asked_if_a_restore_may_lie_in_between():
+def test_replay_is_consulted_if_a_restore_may_lie_in_between():
     kept = replace(IN_USE, directory="/data.kr-1/wal", kind=WalPlace.KEPT)
     assert hint(replace(LIVE, begun_s=int(START_S) - 60), live_revision=1225) is None
     assert hint(LIVE, kept, live_revision=1225) is None

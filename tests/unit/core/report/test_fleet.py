@@ -49,7 +49,7 @@ def test_cluster_without_message_has_row() -> None:
 
 
 def test_exit_code_determines_verdict() -> None:
-    """A blocked, halted or unproven cluster is BAD; a cluster that could not be examined is FAILED."""
+    """A blocked, halted or unverified cluster is BAD; a cluster that could not be examined is FAILED."""
     assert {code: verdict_for_exit_code(code) for code in (0, 1, 3, 4, 10, 11, 12, 20, 64)} == {
         0: ClusterVerdict.GOOD,
         **dict.fromkeys((3, 10, 20), ClusterVerdict.BAD),

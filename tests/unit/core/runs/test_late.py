@@ -106,7 +106,7 @@ def test_started_master_is_not_late() -> None:
     assert late_masters(PLAN, done) == frozenset()
 
 
-def test_other_masters_keep_claims_until_late_master_starts() -> None:
+def test_other_masters_keep_locks_until_late_master_starts() -> None:
     release = PLAN.phases[-1]
     trimmed = without_late(release, {"master-3"})
     assert {step.host for step in trimmed.steps} == {"master-1", "master-2"}

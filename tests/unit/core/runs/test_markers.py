@@ -125,5 +125,5 @@ def test_upload_state_is_parsed(output: str, expected: PartialUpload | ActionOut
 @pytest.mark.parametrize(
     ("other", "locks_out"), [("", False), ("1-ffff", False), ("2-c3d4", False), ("2-a1b2", True), ("10-a1b2", True)]
 )
-def test_only_a_newer_or_rival_attempt_locks_out(other: str, locks_out: bool) -> None:
+def test_only_a_newer_or_competing_attempt_locks_out(other: str, locks_out: bool) -> None:
     assert supersedes(other, "2-c3d4") is locks_out

@@ -68,7 +68,7 @@ def test_admission_changes_no_choice(keys):
     assert [word for word in ("128Mi", "Always", "proxy", "mesh", "NonRoot", "cache") if word in text] == []
 
 
-def test_variable_that_kubelet_sent_goes_back():
+def test_variable_that_kubelet_sent_is_reverted():
     own = {"name": "GOGC", "value": "50"}
     container = {"f:name": {}, "f:command": {}, "f:env": {'k:{"name":"GOGC"}': {}}}
     fields = {"f:spec": {"f:nodeName": {}, "f:containers": {'k:{"name":"etcd"}': container}}}

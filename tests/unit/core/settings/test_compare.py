@@ -41,7 +41,7 @@ def test_masters_of_kubeadm_are_equal():
         assert described(kubeadm_master(first), kubeadm_master(second)) == []
 
 
-def test_every_shared_flag_that_is_removed_is_named():
+def test_every_shared_flag_that_is_removed_is_reported():
     own = ("name", "initial-cluster", "initial-cluster-state")
     flags = [name for name, _ in kubeadm_master(1).component(ETCD).flags if name not in own]
     assert len(flags) > 10

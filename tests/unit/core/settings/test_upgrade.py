@@ -1,4 +1,4 @@
-"""A snapshot's settings against a host's: the plan's lines, the blockers, and the manifests that go back."""
+"""A snapshot's settings against a host's: the plan's lines, the blockers, and the manifests that are reverted."""
 
 import json
 from dataclasses import replace
@@ -101,7 +101,7 @@ def test_without_mirror_pods_a_kubelet_shows_only_newer_data(kubelet, blocks):
     assert "unknown" in settings_heading(settings)
 
 
-def test_newer_kubelet_blocks_and_an_unknown_one_is_named():
+def test_newer_kubelet_blocks_and_an_unknown_one_is_reported():
     snapshot = replace(BEFORE, nodes={name: Node(name, "True") for name in ("cp-2", "unlisted")})
     facts = {"cp-2": replace(read(), kubelet=Kubelet(version="1.34.3"))}
     newer, unknown = checks.check_kubelet_versions(snapshot, INVENTORY, facts, "1.33.4")

@@ -226,7 +226,7 @@ def test_result_states_what_was_not_checked_and_why(printed: Printed) -> None:
     assert "master-1, master-2, master-3: there is no /etc/kubernetes/admin.conf" in text
 
 
-def test_result_reports_api_failure_and_etcd_proof(printed: Printed) -> None:
+def test_result_reports_api_failure_and_etcd_verification(printed: Printed) -> None:
     text = result_text(printed, check_api({"renewed": ()}))
     assert "restored: the snapshot's data was verified on every etcd member" in text
     assert "API servers  3 of 3 ready, with 1 error to fix; etcd's data is verified\n" in text
@@ -256,7 +256,7 @@ def test_only_404_means_that_a_resource_is_not_served():
     assert result.unchecked == ()
 
 
-def test_refused_login_fails_the_proof():
+def test_refused_credentials_fail_verification():
     result = check_api({"unasked": "it may not list nodes", "forbidden": "it may not list nodes"})
     assert failure_messages(result) == ["master-1: it may not list nodes (HTTP 403)"]
     assert result.unchecked == ()

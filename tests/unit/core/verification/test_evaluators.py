@@ -1,4 +1,4 @@
-"""How each judge turns the hosts' output into a verdict."""
+"""How each evaluator turns the hosts' output into a verdict."""
 
 from __future__ import annotations
 
@@ -86,17 +86,17 @@ def test_output_of_is_restored_is_parsed() -> None:
     )
 
 
-def test_empty_output_proves_nothing() -> None:
+def test_empty_output_is_inconclusive() -> None:
     verdict = evaluate_probe(probe("a", by=Evaluator.MEMBER, **EXPECT), [Output(1)])
     assert verdict.answer is ProbeAnswer.NO
 
 
-def test_leftover_restore_file_passes_member_proof_but_not_cluster_proof() -> None:
+def test_leftover_restore_file_passes_member_verification_but_not_cluster_verification() -> None:
     output = Output(0, facts_output(**VERIFIED))
     assert evaluate_probe(probe("a", by=Evaluator.MEMBER, **EXPECT), [output]).answer is ProbeAnswer.YES
     assert evaluate_probe(probe("a", "b", by=Evaluator.AGREE, **EXPECT), [output, output]).answer is ProbeAnswer.YES
     armed = Output(0, facts_output(**VERIFIED | {"armed": "restore.db\n"}))
-    # The file that would trigger another restore is removed between the member's proof and the cluster's proof.
+    # The file that would trigger another restore is removed between verifying the member and the cluster.
     assert evaluate_probe(probe("a", by=Evaluator.MEMBER, **EXPECT), [armed]).answer is ProbeAnswer.YES
     assert evaluate_probe(probe("a", "b", by=Evaluator.AGREE, **EXPECT), [output, armed]).answer is ProbeAnswer.NO
 
@@ -109,7 +109,7 @@ def test_unreachable_member_makes_verdict_unknown() -> None:
 
 
 @pytest.mark.parametrize("evaluator", [Evaluator.AGREE, Evaluator.EQUAL])
-def test_member_is_not_proven_until_its_snapshot_is_hashed(evaluator: Evaluator) -> None:
+def test_member_is_not_verified_until_its_snapshot_is_hashed(evaluator: Evaluator) -> None:
     placeholder = "HTTP/1.0 200 OK\r\n\r\n<from snapshot: hash at 0>"
     waiting = Output(0, facts_output(**VERIFIED | {"hashkv": placeholder, "hashkv_now": placeholder}))
     verified = Output(0, facts_output(**VERIFIED))
@@ -164,7 +164,7 @@ def test_node_encrypted_in_etcd_is_read_from_api_server(ready: str, answer: Prob
 @pytest.mark.parametrize(
     ("after_s", "ready", "answer"), [(0, True, ProbeAnswer.YES), (-1, True, ProbeAnswer.NO), (5, False, ProbeAnswer.NO)]
 )
-def test_node_without_lease_is_judged_by_its_heartbeat(after_s: int, ready: bool, answer: ProbeAnswer) -> None:
+def test_node_without_lease_is_evaluated_by_its_heartbeat(after_s: int, ready: bool, answer: ProbeAnswer) -> None:
     node = node_bytes("worker-1", ready, datetime.fromtimestamp(RESTARTED_AT + after_s, UTC))
     assert (
         evaluate_node(Output(0, facts_output(leases=range_response(None), minions=range_response(node))))[0] is answer

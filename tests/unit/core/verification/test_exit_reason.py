@@ -55,7 +55,7 @@ def test_data_that_etcd_rejects_is_a_lasting_exit(error: str) -> None:
     assert explain_lasting_exit(f"panic: {error}")
 
 
-def test_resumed_run_gives_up_only_after_a_new_exit() -> None:
+def test_resumed_run_fails_only_after_a_new_exit() -> None:
     watch = ExitWatch(started_earlier={"m1"})
     old, new = (ProbeVerdict(ProbeAnswer.NO, exits={"m1": line}) for line in ("old", "new"))
     assert not watch.is_hopeless(old, 0)

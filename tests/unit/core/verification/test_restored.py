@@ -1,4 +1,4 @@
-"""The proof that a member was restored: which output is accepted and, above all, which is rejected."""
+"""Verifying that a member was restored: which output is accepted and, above all, which is rejected."""
 
 from __future__ import annotations
 
@@ -278,11 +278,11 @@ def test_late_member_is_queried_again_until_compactions_match() -> None:
     assert evaluate_cluster({"a": RESTORED, "b": COMPACTED}, EXPECTED).answer is ProbeAnswer.NO
 
 
-def test_only_late_members_prove_nothing() -> None:
+def test_late_members_alone_are_not_verified() -> None:
     verdict = evaluate_cluster({"a": COMPACTED, "b": COMPACTED}, EXPECTED)
     assert verdict.answer is ProbeAnswer.WRONG
     assert set(verdict.reasons) == {"a", "b"}
-    # Equal hashes at one revision prove nothing either: both may have restored another file.
+    # Equal hashes at one revision are inconclusive too: both may have restored another file.
     early = replace(RESTORED, hashkv=hashkv(compacted=47000))
     assert evaluate_cluster({"a": early, "b": early}, EXPECTED).answer is ProbeAnswer.WRONG
 
