@@ -20,7 +20,6 @@ from orchestrator.adapters.stores.spool import Spool
 from orchestrator.adapters.user_file import read_file
 from orchestrator.app.session.local_snapshot import LAPTOP, ReadableSnapshot, errors_with_original_name
 from orchestrator.app.session.session import Session
-from orchestrator.app.session.sudo_log import warn_of_sudo_log
 from orchestrator.app.sources.local_paths import resolve_local
 from orchestrator.app.sources.locations import open_remote
 from orchestrator.core.backups.catalog import (
@@ -59,6 +58,8 @@ async def _fetch(location: Location, session: Session) -> ReadableSnapshot:
     spool, name = session.new_spool(), posixpath.basename(str(location))
     async with open_remote(location, cluster) as stored:
         if cluster and isinstance(location, HostLocation):
+            from orchestrator.app.session.sudo_log import warn_of_sudo_log  # a local file needs nothing about hosts
+
             await warn_of_sudo_log(cluster, location.host)
         size_bytes = await stored.size_bytes()
         if reason := spool.disk_space_problem(size_bytes):
