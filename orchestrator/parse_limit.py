@@ -18,8 +18,7 @@ _BYTES_PER_MODEL, _BYTES_PER_FIELD = 3500, 400
 # array or a JSON object. A word separator becomes a space, the start of a group a newline, and any other byte an "a".
 _SEPARATORS = {**dict.fromkeys(b"\0\t\x1f ,./:;=\\\"'", " "), **dict.fromkeys(b"\n\v\f\r\x1c\x1d\x1e[{", "\n")}
 _OUTLINE_TABLE = "".join(_SEPARATORS.get(byte, "a") for byte in range(256)).encode()
-# Every JSON object begins in one of these ways. Any other brace is part of a string, such as `${name}` in a script.
-_OBJECT_STARTS = (b'{"', b"{}", b"{ ", b"{\t", b"{\n", b"{\r")
+_CHUNK_BYTES = 1 << 16
 _FOUR_BYTE_LEADS = range(0xF0, 0xF5)  # the first bytes of characters beyond U+FFFF, in UTF-8
 _OTHER_LINE_ENDS = tuple(end.encode() for end in "\x85\u2028\u2029")
 
@@ -45,5 +44,19 @@ def estimate_model_memory(text: bytes) -> int:
     The estimate is valid only if the JSON is parsed first and validated afterwards. pydantic's `validate_json` does
     both at once, and copies its input into each error.
     """
-    objects = sum(map(text.count, _OBJECT_STARTS))
-    return estimate_parse_memory(text) + objects * _BYTES_PER_MODEL + text.count(b",") * _BYTES_PER_FIELD
+    syntax = _without_strings(text)
+    return estimate_parse_memory(text) + syntax.count(b"{") * _BYTES_PER_MODEL + syntax.count(b",") * _BYTES_PER_FIELD
+
+
+def _without_strings(text: bytes) -> bytes:
+    """Remove the strings from JSON. The braces and commas of a script in a plan do not become models or fields."""
+    if b"\0" in text:  # Python also parses UTF-16, in which the byte of a quote can be half of another character
+        return text
+    unescaped = text.replace(rb"\\", b"").replace(rb"\"", b"")
+    pieces = []
+    quotes = 0
+    for start in range(0, len(unescaped), _CHUNK_BYTES):  # splitting all at once could itself exceed the limit
+        parts = unescaped[start : start + _CHUNK_BYTES].split(b'"')
+        pieces.append(b"".join(parts[quotes % 2 :: 2]))
+        quotes += len(parts) - 1
+    return b"".join(pieces)

@@ -68,6 +68,17 @@ def test_heaviest_response_needs_less_than_150_mb(name: str) -> None:
     assert peak_bytes < 150_000_000
 
 
+@pytest.mark.parametrize(
+    "string", ['"', "\\", "{ a, b; }", '\\"{' * 30_000], ids=["quote", "backslash", "script", "long"]
+)
+def test_strings_neither_count_as_models_nor_hide_them(string: str) -> None:
+    def model_bytes(value: str) -> int:
+        text = json.dumps([value, {}, value, {}]).encode()
+        return estimate_model_memory(text) - estimate_parse_memory(text)
+
+    assert model_bytes(string) == model_bytes("") > 0
+
+
 def test_responses_of_largest_clusters_stay_below_weight_limit() -> None:
     """Kubernetes supports 5,000 Nodes and 10,000 Services. With IPVS, each Service is an address of every host."""
     service = f" |-- 10.100.200.100\n /32 host LOCAL\n{'f' * 32} 04 80 00 80 kube-ipvs0\n"
