@@ -226,6 +226,8 @@ class Connection:
         """Return a new, unopened connection to the same endpoint. This helps if sshd limits sessions per connection."""
         clone = Connection(self.endpoint, self._via, self._timeouts, self._scope)
         clone.peer.priority = self.peer.priority
+        clone._key_sufficed = self._key_sufficed
+        clone._refusal = self._refusal
         return clone
 
     async def ensure_connected(self) -> asyncssh.SSHClientConnection:

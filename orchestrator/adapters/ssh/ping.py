@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 from collections.abc import Callable
 
@@ -20,7 +21,13 @@ async def ping(connection: asyncssh.SSHClientConnection | None) -> bool:
         return False
     with contextlib.suppress(asyncssh.Error, OSError):
         await connection.create_session(_EmptySession, encoding=None)
-    return not connection.is_closed()
+    return not await has_closed(connection)
+
+
+async def has_closed(connection: asyncssh.SSHClientConnection) -> bool:
+    """Tell a broken connection from a refused session. asyncssh raises the same error for both, and closes later."""
+    await asyncio.sleep(0)
+    return bool(connection.is_closed())
 
 
 def call_on_bytes(connection: asyncssh.SSHClientConnection, callback: Callable[[], None]) -> None:

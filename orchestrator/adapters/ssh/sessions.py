@@ -16,6 +16,7 @@ import asyncssh
 from orchestrator.adapters.ssh.connection import Connection, Timeouts
 from orchestrator.adapters.ssh.errors import SshError
 from orchestrator.adapters.ssh.interpreter import MAX_REMEMBERED_BYTES, Interpreter
+from orchestrator.adapters.ssh.ping import has_closed
 from orchestrator.adapters.ssh.streams import Process
 from orchestrator.core.model.outcome import Failure
 
@@ -141,9 +142,9 @@ class SessionOpener:
                 async with self.acknowledgement():
                     process = await client.create_process(command_line, encoding=None)
             except asyncssh.ChannelOpenError:
-                self._on_refused()
-                if client.is_closed() or uplink.host_time_s(name) > deadline_s:
+                if await has_closed(client) or uplink.host_time_s(name) > deadline_s:
                     raise
+                self._on_refused()
             else:
                 uplink.confirm(ticket)
                 return process

@@ -286,3 +286,15 @@ async def test_no_password_for_a_host_that_took_a_key_or_is_unknown(laptop: Lapt
     server.known_hosts.write_text("")
     assert "unknown host key" in await failures()
     assert not server.received
+
+
+@pytest.mark.e2e
+async def test_no_password_on_a_second_connection_to_a_host_that_took_a_key(laptop: Laptop) -> None:
+    server = laptop.serve("m?", "any", options="MaxSessions 1")
+    laptop.store_password(PASSWORD)
+    async with Session(quiet=True), connect() as connections:
+        (server.directory / "authorized_keys").write_text("")
+        outputs = await asyncio.gather(*(connections.query(HOSTS[0], Command(("sleep", "1"))) for _ in range(2)))
+    assert [output.exit_code for output in outputs] == [0, 0]
+    assert "Failed publickey" in server.log
+    assert not server.received
