@@ -20,6 +20,7 @@ from harness.real.contents import contents
 from harness.real.observers import outlived
 from harness.real.scene import EVERYWHERE, Scene
 from harness.real.witnesses import watch_mounts
+from orchestrator.core.model.applications import describe_subject
 from tests.e2e.real.evaluators import BACK_WITHIN_S, Evaluators, Timeline
 from tests.e2e.real.new_worker import assert_node_is_kept, new_worker
 from tests.e2e.real.verdict import Verdict
@@ -78,7 +79,7 @@ def test_plan_names_every_effect_and_suggests_protection(scene, laptop):
     assert planned.code == 0, planned
     assert "--protect" in planned.out.rpartition("next: ")[2], planned
     for _, subject in PREVENTABLE | UNAVOIDABLE:
-        assert subject in planned.out, planned
+        assert describe_subject(subject) in planned.out, planned
 
 
 def test_protected_restore_and_its_rollback_are_resumed_from_fresh_laptops(scene, apps, laptop, tmp_path):
