@@ -169,7 +169,7 @@ TakeOver = Annotated[
     str,
     typer.Option(
         metavar="RUN",
-        help="Replace an earlier run that cannot finish. `status` shows its id.",
+        help="Replace a run that cannot finish. `status` shows its id.",
         autocompletion=complete.run_ids,
     ),
 ]

@@ -156,7 +156,7 @@ class ParkedPods:
         self._record_parked()
 
     def _record_parked(self) -> None:
-        unasked = self._unasked_hosts()
+        unasked = self._unqueried_hosts()
         self.result.parked_pods = tuple(StillParked(pod, self._describe(pod, unasked)) for pod in self._parked.values())
 
     async def _wait(self, task: asyncio.Task[None]) -> None:
@@ -184,13 +184,15 @@ class ParkedPods:
         return any(not self._replacements(pod) for pod in untried)
 
     def _awaited_names(self) -> list[str]:
-        silent = self._unasked_hosts()
-        pods = self._parked.values()
-        return [
-            pod.name for pod in pods if silent.isdisjoint(replacement.host for replacement in self._replacements(pod))
-        ]
+        unqueried = self._unqueried_hosts()
+        names = []
+        for pod in self._parked.values():
+            hosts = {replacement.host for replacement in self._replacements(pod)}
+            if hosts.isdisjoint(unqueried):
+                names.append(pod.name)
+        return names
 
-    def _unasked_hosts(self) -> set[str]:
+    def _unqueried_hosts(self) -> set[str]:
         inventory = self.plan.inventory
         hosts = {host.name for host in inventory.hosts}
         asked = {host.name for host in (*inventory.hosts_to_stop, *inventory.workers)}.difference(self.uncontacted)
@@ -245,7 +247,7 @@ class ParkedPods:
         for pod in self._parked.values():
             for replacement in self._replacements(pod):
                 replacements[replacement.host].add(replacement)
-        asked = replacements.keys() - self._unasked_hosts()
+        asked = replacements.keys() - self._unqueried_hosts()
         return [
             (query, replacements[query.host])
             for query in planned_queries(self.plan, GONE_SCRIPT)

@@ -39,7 +39,8 @@ class Relists:
 
     def before(self, phase: Phase) -> None:
         """Begin with the api phase. A run that is resumed after that phase comes too late to save any time."""
-        if steps := [step for step in phase.pod_steps if step.name in RELIST_STEPS]:
+        steps = [step for step in phase.pod_steps if step.name in RELIST_STEPS]
+        if steps:
             self._dns = asyncio.ensure_future(self._stop_dns(steps, phase))
             self._restarts = asyncio.ensure_future(self._restart_all(steps, phase))
             self._restarts.add_done_callback(lambda _: self._is_dns_due.set())
@@ -104,7 +105,8 @@ class Relists:
     async def _stop_dns(self, steps: Sequence[Step], phase: Phase) -> None:
         with suppress(TimeoutError):
             await asyncio.wait_for(self._is_dns_due.wait(), timeouts.PAUSED_KUBELET_S)
-        due = [step for step in steps if step.name == StepName.API_DNS and step.host not in self.late_masters.hosts]
+        dns_steps = [step for step in steps if step.name == StepName.API_DNS]
+        due = [step for step in dns_steps if step.host not in self.late_masters.hosts]
         await asyncio.gather(*(self.run_step(step, phase) for step in due))
 
     def _batches(self, steps: Sequence[Step]) -> Iterator[Sequence[Step]]:

@@ -186,11 +186,12 @@ class SftpFiles:
 
     async def list_files(self, subdirectory: str = "") -> list[ListedFile]:
         entries = await self._list_entries(subdirectory)
-        return [
-            ListedFile(name, attributes.size or 0, attributes.mtime or 0)
-            for name, attributes in entries.items()
-            if stat.S_ISREG(attributes.permissions or stat.S_IFREG)
-        ]
+        files = []
+        for name, attributes in entries.items():
+            mode = attributes.permissions or stat.S_IFREG  # a server may omit any attribute
+            if stat.S_ISREG(mode):
+                files.append(ListedFile(name, attributes.size or 0, attributes.mtime or 0))
+        return files
 
     async def list_subdirectories(self, subdirectory: str) -> list[str]:
         entries = await self._list_entries(subdirectory)

@@ -97,23 +97,30 @@ async def _gather_forecast_input(
     move = checked.prepared.move
     # A new machine may take the name of a Node that the run deletes.
     replaced_masters = set(move.gone_nodes if move else ()).difference(host.node for host in cluster.inventory.hosts)
+    pods_by_node = {cluster.inventory.host(name).node: pods for name, pods in host_pods.items()}
+    worker_nodes = [host.node for host in cluster.inventory.workers]
+    hosts_by_node = {host.node: host.name for host in cluster.inventory.hosts}
+    inventory_nodes = [host.node for host in cluster.inventory.hosts]
+    lost_nodes = {host.node for host in lost_hosts} | replaced_masters
+    restores_volumes = policies.volumes not in (None, Volumes.NONE)
+    inherited = checked.predecessor.parking if checked.predecessor else Parking()
     forecast_input = ForecastInput(
         snapshot=scan.outlines,
         now_s=now_s,
         live=live,
         live_note=note,
         skipped_database=skipped_database,
-        pods_by_node={cluster.inventory.host(name).node: pods for name, pods in host_pods.items()},
-        workers=[host.node for host in cluster.inventory.workers],
-        hosts_by_node={host.node: host.name for host in cluster.inventory.hosts},
-        listed_nodes=[*(host.node for host in cluster.inventory.hosts), *replaced_masters],
-        lost_nodes={*(host.node for host in lost_hosts), *replaced_masters},
+        pods_by_node=pods_by_node,
+        workers=worker_nodes,
+        hosts_by_node=hosts_by_node,
+        listed_nodes=[*inventory_nodes, *replaced_masters],
+        lost_nodes=lost_nodes,
         restarted_nodes=_restarted_nodes(cluster),
-        stops_for_volumes=policies.pods.stop_for_volumes and policies.volumes not in (None, Volumes.NONE),
+        stops_for_volumes=policies.pods.stop_for_volumes and restores_volumes,
         stopped_s=stopped_at_latest(own, master_count, now_s),
         changed_resources=_changed_resources(scan, costing),
         may_be_restored=is_after_restore(checked, costing),
-        inherited=checked.predecessor.parking if checked.predecessor else Parking(),
+        inherited=inherited,
     )
     return with_earlier_restore(forecast_input, costing.cost, _open_restore(checked))
 

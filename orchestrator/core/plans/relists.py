@@ -95,7 +95,8 @@ class RelistPlanner:
 
     def _spare_nodes(self, services: Sequence[ChangedService]) -> Iterator[str]:
         """Yield the workers that add capacity, unless an avoidable restart could mark a database as unready."""
-        wanted = {node for service in services if service.loses_all for node in service.nodes}
+        without_endpoints = [service for service in services if service.loses_all]
+        wanted = {node for service in without_endpoints for node in service.nodes}
         is_avoidable = self.inventory.policies.workers.restart is Restart.IF_NEEDED
         for node, worker in self._workers.items():
             has_database = any(pod.is_stateful for pod in self.pod_listing.by_host[worker.name])

@@ -101,7 +101,11 @@ def describe_wait(replacements: Iterable[ReplacementPod], silent_hosts: Collecti
 def parked_error(plan: Plan, parked: Iterable[StillParked]) -> HaltedError | None:
     """Return the error that keeps the run open. Only the operator can release a pod that waits for a skipped worker."""
     skipped = {host.name for host in plan.inventory.skipped}
-    waiting = [entry for entry in parked if skipped.isdisjoint(replacement.host for replacement in entry.pod.rivals)]
+    waiting = []
+    for entry in parked:
+        hosts = {replacement.host for replacement in entry.pod.rivals}
+        if hosts.isdisjoint(skipped):
+            waiting.append(entry)
     if not waiting:
         return None
     lines = truncate_list([f"{entry.pod.name}: {entry.reason}" for entry in waiting])

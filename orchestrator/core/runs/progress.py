@@ -288,7 +288,8 @@ def worker_failure_error(failures: Sequence[StepResult], plan: Plan, *, is_resum
     failed = [result for result in failures if result.step.host in workers]
     if any(result.answer is ProbeAnswer.WRONG for result in failed):
         text = with_advice(text, "once you have fixed kubelet's error, `resume` continues with that worker")
-    if maybe_gone := [result for result in failed if result.answer is not ProbeAnswer.WRONG]:
+    maybe_gone = [result for result in failed if result.answer is not ProbeAnswer.WRONG]
+    if maybe_gone:
         flags = " ".join(f"--without {result.step.host}" for result in maybe_gone[:MAX_LISTED])
         text = with_advice(text, f"`resume` retries; to skip a worker that is lost for good, add {flags}")
     skipped = [host.name for host in plan.inventory.skipped]

@@ -44,7 +44,8 @@ def describe_between(differences: Iterable[Difference], first_host: str, second_
 def evaluate_new_master(new_master: NewMasterSettings, facts_by_host: Mapping[str, HostFacts]) -> tuple[bool, str]:
     """Return whether a joined machine has the planned settings, and words that complete "its settings are"."""
     hosts = (new_master.sponsor, new_master.host)
-    if unreachable := [host for host in hosts if host not in facts_by_host]:
+    unreachable = [host for host in hosts if host not in facts_by_host]
+    if unreachable:
         return False, f"not compared: {unreachable[0]} does not respond"
     comparison = compare_peers(*(host_settings(facts_by_host[host]) for host in hosts))
     accepted = {(one.component, one.aspect, one.flag) for one in new_master.accepted}

@@ -33,7 +33,8 @@ def condition_lines(plan: Plan, phase: Phase) -> Lines:
     if phase.order is Order.ROLLING and any(step.requires for step in phase.steps):
         lines.append(("first", "each host's kubelet must reach a ready API server"))
     step_probes = (step.done_if for step in phase.steps if step.done_if)
-    if node_probe := next((probe for probe in step_probes if probe.judge is Evaluator.NODE), None):
+    node_probes = (probe for probe in step_probes if probe.judge is Evaluator.NODE)
+    if node_probe := next(node_probes, None):
         lines.append(("each host", describe_probe(plan, node_probe)))
     if awaited := next((step.awaits for step in phase.steps if step.awaits), None):
         lines.append(
