@@ -173,9 +173,23 @@ def _silent_nodes(forecast_input: ForecastInput) -> tuple[str, ...]:
     return tuple(sorted(nodes.difference(forecast_input.pods_by_node)))
 
 
+def _nodes_by_reason(forecast_input: ForecastInput, silent_nodes: Sequence[str]) -> dict[str, list[str]]:
+    omitted = forecast_input.omitted_nodes()
+    nodes_by_reason: dict[str, list[str]] = {}
+    for node in silent_nodes:
+        if node in forecast_input.lost_nodes:
+            reason = "excluded from this run"
+        elif node in omitted:
+            reason = "not in the inventory"
+        else:
+            reason = "the pods could not be listed"
+        nodes_by_reason.setdefault(reason, []).append(node)
+    return nodes_by_reason
+
+
 def _unknowns(forecast_input: ForecastInput, groups: PodGroups, silent_nodes: Sequence[str]) -> Iterator[str]:
-    if silent_nodes:
-        yield f"unknown: what runs on {join_names(silent_nodes)} (unreachable, or not in the inventory)"
+    for reason, nodes in _nodes_by_reason(forecast_input, silent_nodes).items():
+        yield f"unknown: what runs on {join_names(nodes)} ({reason})"
     if unwatched := unwatched_stateful_sets(forecast_input, groups):
         yield f"unknown: whether a pod of {join_names(unwatched)} will run twice, on a Node not in the inventory"
     if forecast_input.live is None:

@@ -146,7 +146,8 @@ def _describe_replicas(
         return EffectKind.ALL_REPLICAS_STOP, "will stop, because it has no pods in the snapshot"
     if stopping == 1:
         return EffectKind.ALL_REPLICAS_STOP, "will have its only pod replaced; expect a short outage"
-    return EffectKind.ALL_REPLICAS_STOP, f"will have all {stopping} pods replaced at once; expect a short outage"
+    pods = "both pods" if stopping == 2 else f"all {stopping} pods"
+    return EffectKind.ALL_REPLICAS_STOP, f"will have {pods} replaced at once; expect a short outage"
 
 
 def _volume_sources(pod: Outline | None, group: PodGroup) -> set[str]:

@@ -53,7 +53,7 @@ def test_many_effects_of_one_kind_do_not_hide_another_kind():
 
     lines = screen(snapshot, WEB[:2], NEW_WEB)
 
-    assert lines[10].startswith("Deployment shop/web: will have all 2 pods replaced")
+    assert lines[10].startswith("Deployment shop/web: will have both pods replaced")
     assert lines[11] == "and 41 more, which --diff lists"
     assert len(screen(snapshot, WEB[:2], NEW_WEB, shows_all=True)) == 52
 
@@ -63,7 +63,7 @@ def test_either_the_hosts_or_the_live_data_show_a_rollout(live, pods):
     (effect,) = forecast_effects(WEB, live, pods)
 
     assert (effect.kind, effect.subject) == (EffectKind.ALL_REPLICAS_STOP, "Deployment shop/web")
-    assert "2 pods" in effect.what
+    assert "both pods" in effect.what
     assert "app:2 to app:1" in effect.what
 
 
@@ -234,6 +234,18 @@ def test_what_cannot_be_read_is_unknown_and_not_missing():
     assert "etcd is gone" in no_live_data
     assert "1 PersistentVolumeClaim object, 1 Pod object" in unreadable
     assert len(forecast.gaps) == 2
+
+
+def test_a_node_whose_pods_are_unknown_is_listed_with_its_own_reason():
+    nodes = [stored("Node", name) for name in ("w1", "w2", "w3", "w4")]
+
+    lines = screen(nodes, nodes, [], listed_nodes=["w1", "w2"], lost_nodes=["w3"])
+
+    assert lines[1:] == [
+        "unknown: what runs on w2 (the pods could not be listed)",
+        "unknown: what runs on w3 (excluded from this run)",
+        "unknown: what runs on w4 (not in the inventory)",
+    ]
 
 
 def test_the_hosts_overrule_a_member_that_has_fallen_behind():
