@@ -24,8 +24,8 @@ def test_resume_continues_after_laptop_crash_in_every_phase(scene: Scene, thorou
     scene.inventory = thorough
     scene.backup = replace(scene.backup, path=shutil.copyfile(scene.backup.path, tmp_path / "first.db"))
     second = replace(scene, laptop=scene.other)
-    scene.laptop.crash_at("claim.take acting", *scene.restore)
-    scene.laptop.crash_at("safeguard.take acting", *(scene.resuming() if truth.runs(lab) else scene.restore))
+    scene.laptop.crash_at("claim.take done", *scene.restore)  # before the first lock, there is no run to resume
+    scene.laptop.crash_at("safeguard.take acting", *scene.resuming())
     scene.laptop.crash_at("stage.push acting", *scene.resuming())
     run = max(truth.runs(lab))
 
