@@ -33,7 +33,7 @@ def with_take_over(
     changed = []
     for phase in phases:
         if phase.name is PhaseName.CLAIM:
-            title = f"take over every master from run {run}, so that that run cannot continue"
+            title = f"take over every master from run {run}, which then cannot continue"
             changes = {"title": title, "steps": tuple(_run_lock_from(step, run) for step in phase.steps)}
         else:
             changes = {"steps": (*first_steps.get(phase.name, ()), *phase.steps)}

@@ -56,7 +56,7 @@ def undo_claim_phase(target: UndoTarget, masters: Sequence[RunHost], *, takes_ov
     With ``takes_over``, the new locks replace those of the target run.
     """
     ordered = sorted(masters, key=lambda master: master.name)
-    title = f"take over the hosts from run {target.plan.run}, so that that run cannot continue"
+    title = f"take over the hosts from run {target.plan.run}, which then cannot continue"
     values = {"laptop": target.laptop, "undone": target.plan.run if takes_over else ""}
     steps = tuple(
         script_step(StepName.CLAIM_TAKE, master, "lock the host", values, rerunnable=True) for master in ordered
