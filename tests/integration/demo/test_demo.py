@@ -77,7 +77,8 @@ def test_demo_runs_without_namespaces_in_a_path_with_a_space(directory: Path) ->
     assert len(re.findall(r"master-\d: 700 of 700 ConfigMaps as before the disaster, 0 others", output)) == 3
     changes = output.partition("$ orchestrator changes")[2].partition("Disaster")[0]
     assert re.search(r"\d\d:\d\d:\d\dZ", changes) and " ? " not in changes, changes
-    assert "+ configmap demo/before-00000" in changes and "unknown" not in changes, changes
+    assert "+ configmap demo/before-00000" in changes, changes
+    assert "unknown" not in changes.replace("author unknown", ""), changes  # the demo's writes have no author
     assert "on a loopback address" in " ".join(output.split())
     assert (directory / "hosts/master-1").is_dir()
     remove_hosts_directory(directory)
