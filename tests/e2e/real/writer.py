@@ -24,11 +24,11 @@ def writer(real: RealCluster, namespace: str) -> Iterator[list[str]]:
     acknowledged: list[str] = []
     context, stop = _admin_context(real), threading.Event()
 
-    def write(host: str) -> None:
+    def write(index: int, host: str) -> None:
         for number in count():
             if stop.wait(PAUSE_S):
                 return
-            name = f"{host}-{number}"
+            name = f"write-{index}-{number}"  # not the host's name, for which the rebuild's test searches all objects
             connection = HTTPSConnection(real.api_endpoint(host), timeout=5, context=context)
             with suppress(OSError, HTTPException), closing(connection):
                 body, headers = json.dumps({"metadata": {"name": name}}), {"Content-Type": "application/json"}
@@ -36,7 +36,8 @@ def writer(real: RealCluster, namespace: str) -> Iterator[list[str]]:
                 if connection.getresponse().status == 201:
                     acknowledged.append(name)
 
-    threads = [threading.Thread(target=write, args=(host.name,)) for host in real.hosts.servers]
+    servers = enumerate(real.hosts.servers)
+    threads = [threading.Thread(target=write, args=(index, host.name)) for index, host in servers]
     for thread in threads:
         thread.start()
     try:
