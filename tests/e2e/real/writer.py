@@ -28,7 +28,8 @@ def writer(real: RealCluster, namespace: str) -> Iterator[list[str]]:
         for number in count():
             if stop.wait(PAUSE_S):
                 return
-            name = f"write-{index}-{number}"  # not the host's name, for which the rebuild's test searches all objects
+            # These ConfigMaps stay, and test_new_machines.py fails if any object mentions an old master.
+            name = f"write-{index}-{number}"
             connection = HTTPSConnection(real.api_endpoint(host), timeout=5, context=context)
             with suppress(OSError, HTTPException), closing(connection):
                 body, headers = json.dumps({"metadata": {"name": name}}), {"Content-Type": "application/json"}
