@@ -330,6 +330,10 @@ class HostReadError(Exception):
     """A file on a host could not be read."""
 
 
+class BrokenStreamError(HostReadError):
+    """The connection broke in the middle of a query's output. The query can be repeated."""
+
+
 class WallClock(Protocol):
     def now_utc(self) -> str:
         """Return the current UTC time in ISO 8601, for example `2025-01-31T12:00:00Z`."""

@@ -1,12 +1,7 @@
-"""Decides whether a host that was connected has become unreachable. No other module does.
+"""Decides when a silent connection gets a new login, and when its host is unreachable. No other module does.
 
-- A connection on which bytes arrive is alive. A ping causes some, and needs neither a shell nor sudo.
-- If none arrive, a new login races with the old connection, and the first to respond is kept.
-- A host is unreachable if that login fails while its bastion and another host respond.
-- If no host responds, the laptop's own connection is lost.
-
-The host's time limits are paused until then. This module knows nothing of SSH. It counts ticks instead of reading a
-clock, so that a busy or sleeping laptop does not count against a host.
+`docs/architecture.md` shows the states. This module knows nothing of SSH. It counts ticks instead of reading a clock,
+so that a busy or sleeping laptop does not count against a host.
 """
 
 from __future__ import annotations
@@ -15,49 +10,72 @@ import asyncio
 import contextlib
 import math
 from collections import Counter
-from collections.abc import Awaitable, Callable, Coroutine, Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
+from enum import Enum, IntEnum, auto
 from itertools import islice
+from typing import Protocol
 
 from orchestrator.adapters.uplink import Priority, UplinkGate
-from orchestrator.core.timeouts import LINK_LOST_S, PING_S
+from orchestrator.core.timeouts import LINK_LOST_S, PING_S, RECONNECT_S
 
-_TICK_S = 0.25
+TICK_S = 0.25
 _PING_BYTES = 300
 _WITNESSES = 3
 """How many other hosts are pinged to find out whether the route works."""
 
 
+class State(Enum):
+    RESPONSIVE = auto()
+    BLOCKED = auto()  # sshd waits for PAM, or resolves a tunnel's name
+    OVERDUE = auto()
+    RECONNECTING = auto()
+    UNREACHABLE = auto()
+    LOST = auto()  # silent for too long, but the host may not be the cause
+
+    @property
+    def has_failed(self) -> bool:
+        return self in (State.UNREACHABLE, State.LOST)
+
+
+class LoginStage(IntEnum):
+    NONE = auto()
+    DIALING = auto()
+    QUEUED = auto()  # for DNS, a slot or the bastion
+    ACCEPTED = auto()
+    GREETED = auto()
+    REFUSED = auto()  # while the old connection is open
+
+
+class Transport(Protocol):
+    """A connection to a host or a bastion. A new login replaces it only after it has answered a ping."""
+
+    def is_open(self) -> bool: ...
+    async def ping(self) -> bool: ...
+    def start_login(self) -> object: ...
+    def login_stage(self) -> LoginStage: ...
+    def drop_login(self) -> None: ...
+    def abort(self) -> None: ...
+
+
 @dataclass(eq=False, slots=True)
 class WatchedPeer:
-    """A connection to a host or a bastion, and what the monitor knows about it.
-
-    Attributes:
-        send_ping: Returns whether there was a reply. The reply queues behind all data that is in flight.
-        log_in: Replaces the connection, and returns whether that has succeeded.
-        confirmed_s: When the latest ping that got a reply was sent.
-        prompt_s: When the latest reply arrived that was not overdue.
-        route_since_s: Since when the route has worked without a break, while this peer did not respond.
-    """
-
     name: str
     is_host: bool
-    is_open: Callable[[], bool]
-    send_ping: Callable[[], Awaitable[bool]]
-    log_in: Callable[[], Awaitable[bool]]
-    abort: Callable[[], None]
+    transport: Transport
     via: WatchedPeer | None = None
     priority: Priority = Priority.MASTER
-    is_unreachable: bool = False
-    is_pinging: bool = False
-    login: asyncio.Task[None] | None = None
-    heard_s: float = 0.0
-    pinged_s: float = 0.0
-    confirmed_s: float = 0.0
-    prompt_s: float = -math.inf
-    overdue_s: float = -math.inf
-    route_since_s: float = math.inf
-    is_paused: bool = False
+    state: State = State.RESPONSIVE
+    ping: asyncio.Task[None] | None = None
+    pinged_s: float = 0.0  # infinite while the ping waits for the uplink
+    confirmed_s: float = 0.0  # when the latest ping was sent whose reply was not overdue
+    silent_s: float = 0.0
+    blamed_s: float = 0.0  # the time spent reconnecting while the route worked
+    lookups: int = 0
+
+    @property
+    def waits_for_bastion(self) -> bool:
+        return self.via is not None and self.via.state is not State.RESPONSIVE
 
 
 @dataclass
@@ -66,19 +84,18 @@ class LivenessMonitor:
 
     uplink: UplinkGate
     min_ping_s: float = PING_S
+    patience_s: float = RECONNECT_S
     link_lost_s: float = LINK_LOST_S
     note: Callable[[str], None] = lambda _: None
     is_link_lost: bool = False
     peers: dict[str, list[WatchedPeer]] = field(default_factory=dict)
     _users: Counter[str] = field(default_factory=Counter)
     _watched: dict[WatchedPeer, None] = field(default_factory=dict)
-    _tasks: set[asyncio.Task[None]] = field(default_factory=set)
+    _paused: set[WatchedPeer] = field(default_factory=set)
     _ticker: asyncio.Task[None] | None = None
     _now_s: float = 0.0
     _round_trip_s: float = 0.0
     _host_heard_s: float = 0.0
-    _host_prompt_s: float = -math.inf
-    _reconnected: set[WatchedPeer] = field(default_factory=set)
 
     @property
     def ping_s(self) -> float:
@@ -88,180 +105,198 @@ class LivenessMonitor:
     def add(self, peer: WatchedPeer) -> None:
         if peer not in self.peers.setdefault(peer.name, []):
             self.peers[peer.name].append(peer)
-            self._watch(peer)
+            peer.pinged_s = self._now_s
+            peer.state = State.BLOCKED
 
     def remove(self, peer: WatchedPeer) -> None:
         with contextlib.suppress(KeyError, ValueError):
             self.peers[peer.name].remove(peer)
-        self._unwatch(peer)
 
     @contextlib.contextmanager
     def watching(self, name: str) -> Iterator[None]:
         """Watch the host and its bastions, and reconnect them if necessary."""
-        for peer in self.peers.get(name, ()):
-            self._watch(peer)
+        for peer in _with_bastions(list(self.peers.get(name, ()))):
+            if peer not in self._watched and peer.ping is None:
+                peer.pinged_s = self._now_s
+                if peer.state.has_failed:  # it may have returned since its last use
+                    self._reset(peer)
+        if self._ticker is None or self._ticker.done():
+            self._ticker = asyncio.create_task(self._run())
         self._users[name] += 1
         try:
             yield
         finally:
             self._users[name] -= 1
 
+    def is_suspect(self, name: str) -> bool:
+        """Return whether the host ignores both its connection and a new login, although the route works."""
+        peers = self.peers.get(name, ())
+        return any(self._is_to_blame(peer) and peer.transport.login_stage() < LoginStage.GREETED for peer in peers)
+
     async def wait_for_link(self) -> bool:
         """Wait until a connected host responds, if there is one. Return whether the link was lost meanwhile."""
         began_s = self._now_s
         was_lost = self.is_link_lost
-        for witness in self._witnesses():
-            self._ping(witness)
-        while self._host_heard_s < began_s or self.is_link_lost:
-            if not any(peer.is_host for peer in self._watched) or self._now_s - began_s > self.link_lost_s:
-                return False
-            await asyncio.sleep(_TICK_S)
-            was_lost |= self.is_link_lost
-        return was_lost
+        if witness := next(self._hosts(), None):
+            with self.watching(witness.name):
+                self._ping(witness)
+                while (self._host_heard_s < began_s or self.is_link_lost) and not witness.state.has_failed:
+                    await asyncio.sleep(TICK_S)
+                    was_lost |= self.is_link_lost
+        return was_lost and not self.is_link_lost
+
+    async def expect_lookup(self, bastion: WatchedPeer) -> None:
+        """Allow for a tunnel's name. The bastion must respond first, or this would excuse a dead connection."""
+        self._ping(bastion)
+        if bastion.ping:
+            await asyncio.shield(bastion.ping)
+        bastion.lookups += 1
 
     def on_bytes(self, peer: WatchedPeer) -> None:
-        peer.heard_s = self._now_s
-        peer.route_since_s = math.inf
-        peer.is_unreachable = False
+        if peer.state is State.RECONNECTING:  # the old connection has won the race
+            peer.transport.drop_login()
+        self._reset(peer)
         if peer.is_host:
             self._host_heard_s = self._now_s
 
-    def _watch(self, peer: WatchedPeer) -> None:
-        if peer not in self._watched:
-            self._watched[peer] = None
-            peer.heard_s = peer.pinged_s = self._now_s
-            peer.route_since_s = math.inf
-            peer.is_unreachable = False
-        if self._ticker is None or self._ticker.done():
-            self._ticker = self._start(self._run())
-
-    def _unwatch(self, peer: WatchedPeer) -> None:
-        self._watched.pop(peer, None)
-        self._pause(peer, is_paused=False)
-
-    def _start(self, work: Coroutine[None, None, None]) -> asyncio.Task[None]:
-        task = asyncio.create_task(work)
-        self._tasks.add(task)  # asyncio keeps only weak references to tasks
-        task.add_done_callback(self._tasks.discard)
-        return task
+    def _reset(self, peer: WatchedPeer) -> None:
+        peer.state = State.OVERDUE if self._is_overdue(peer, self.ping_s) else State.RESPONSIVE
+        peer.silent_s = peer.blamed_s = 0.0
 
     async def _run(self) -> None:
-        tick_s = min(_TICK_S, self.min_ping_s / 4)
-        while self._watched:
+        while self._users:
+            tick_s = min(TICK_S, self.min_ping_s / 4)
             await asyncio.sleep(tick_s)
             self._now_s += tick_s
-            bastions = {peer.via for peer in self._watched}
-            for peer in list(self._watched):
-                if self._users[peer.name] or peer.is_pinging or peer in bastions:
-                    self._check(peer)
-                else:
-                    self._unwatch(peer)
+            self._users = +self._users
+            watched = self._watched = self._needed()
+            for peer in watched:
+                self._advance(peer, tick_s)
             self._check_link()
+            for peer in watched:
+                is_down = peer.state is State.RECONNECTING or peer.state.has_failed
+                if is_down and peer.transport.login_stage() is LoginStage.NONE:
+                    peer.transport.start_login()
+            self._pause({peer for peer in watched if peer.state is not State.RESPONSIVE and not peer.state.has_failed})
 
-    def _check(self, peer: WatchedPeer) -> None:
-        if peer.via:
-            self._watch(peer.via)
-        if peer.priority is Priority.WORKER and not peer.is_paused and self.uplink.is_waiting(peer.name):
-            peer.heard_s = peer.pinged_s = self._now_s  # its request has not left the laptop yet
-        if self._now_s - peer.pinged_s >= self.ping_s:
+    def _needed(self) -> dict[WatchedPeer, None]:
+        peers = [peer for name in self._users for peer in self.peers.get(name, ())]
+        if peers and self.is_link_lost:  # the hosts in use may be dead, so others must show that the link is back
+            peers += (host for host in self._hosts() if host.priority is Priority.MASTER)
+        return _with_bastions(peers)
+
+    def _advance(self, peer: WatchedPeer, tick_s: float) -> None:
+        if peer.priority is Priority.WORKER and peer not in self._paused and self.uplink.is_waiting(peer.name):
+            return  # its request has not left the laptop yet
+        if peer.lookups or self._now_s - peer.pinged_s >= self.ping_s:
             self._ping(peer)
-        is_overdue = self._is_overdue(peer, self.ping_s)
-        if is_overdue:
-            self._check_overdue(peer)
-        has_time = self._now_s - min(peer.heard_s, self._host_heard_s) < self.link_lost_s
-        self._pause(peer, is_paused=is_overdue and has_time and not peer.is_unreachable)
-        if is_overdue and not has_time:
-            peer.abort()
+        if not self._is_reply_queued(peer):
+            peer.silent_s += tick_s
+        if self._is_to_blame(peer):
+            peer.blamed_s += tick_s
+        state = self._next_state(peer)
+        if state.has_failed and not peer.state.has_failed:
+            peer.transport.abort()
+        peer.state = state
 
-    def _is_overdue(self, peer: WatchedPeer, limit_s: float) -> bool:
-        return not peer.is_open() or (peer.is_pinging and self._now_s - peer.pinged_s >= limit_s)
+    def _is_reply_queued(self, peer: WatchedPeer) -> bool:
+        if peer.waits_for_bastion or peer.pinged_s == math.inf:
+            return True
+        # Until the bastion has answered a later ping, the reply may be behind another host's download.
+        return bool(peer.via and peer.ping and peer.via.confirmed_s <= peer.pinged_s)
 
-    def _check_overdue(self, peer: WatchedPeer) -> None:
-        peer.overdue_s = self._now_s
-        via = peer.via
-        if via and via.confirmed_s <= peer.pinged_s:  # the reply may be queued behind another host's download
-            peer.heard_s = max(peer.heard_s, via.heard_s)
-        peer.route_since_s = min(peer.route_since_s, self._now_s) if self._route_works(peer) else math.inf
-        is_logging_in = peer.login is not None and not peer.login.done()
-        if not is_logging_in and (not peer.is_open() or self._is_long_ago(peer.heard_s)):
-            peer.login = self._start(self._log_in(peer))
+    def _is_to_blame(self, peer: WatchedPeer) -> bool:
+        if peer.state is not State.RECONNECTING or peer.waits_for_bastion:
+            return False
+        return peer.transport.login_stage() is not LoginStage.QUEUED and self._link_works(peer)
 
-    def _is_long_ago(self, heard_s: float) -> bool:
+    def _link_works(self, peer: WatchedPeer) -> bool:
+        if self._now_s - self._host_heard_s < self.ping_s:
+            return True
+        return peer.is_host and all(host.state is State.UNREACHABLE for host in self._hosts() if host.name != peer.name)
+
+    def _next_state(self, peer: WatchedPeer) -> State:
+        if peer.via and peer.via.state.has_failed:
+            return peer.via.state
+        if peer.state.has_failed:
+            return peer.state
+        if peer.state is State.RECONNECTING or not peer.transport.is_open():
+            return self._verdict(peer)
+        if peer.state is State.BLOCKED or (peer.lookups and self._is_overdue(peer, self.ping_s / 2)):
+            limit_s = min(max(peer.lookups, 1) * self.patience_s, self.link_lost_s)
+            return State.BLOCKED if peer.silent_s < limit_s else State.RECONNECTING
+        if not self._is_overdue(peer, self.ping_s):
+            return State.RESPONSIVE
         # While it receives, sshd replies only after every 96 KB. That is 12 s at 64 kbit/s, of which a login takes 2 s.
         pings = 5 if self.uplink.is_busy else 2
-        return self._now_s - heard_s >= pings * self.ping_s
+        return State.OVERDUE if peer.silent_s < pings * self.ping_s else State.RECONNECTING
 
-    def _route_works(self, peer: WatchedPeer) -> bool:
-        recent_s = self._now_s - self.ping_s
-        if peer.via and peer.via.prompt_s < recent_s:
-            return peer.via.is_unreachable
-        if self._host_prompt_s >= recent_s:
-            return True
-        return peer.is_host and all(other.is_unreachable for other in self._hosts() if other.name != peer.name)
+    def _verdict(self, peer: WatchedPeer) -> State:
+        stage = peer.transport.login_stage()
+        if stage <= LoginStage.DIALING and peer.blamed_s >= self.patience_s - self.min_ping_s / 2:
+            return State.UNREACHABLE
+        if stage in (LoginStage.NONE, LoginStage.REFUSED) and peer.silent_s >= self.link_lost_s:
+            return State.LOST
+        return State.RECONNECTING
+
+    def _is_overdue(self, peer: WatchedPeer, limit_s: float) -> bool:
+        return not peer.transport.is_open() or (peer.ping is not None and self._now_s - peer.pinged_s >= limit_s)
 
     def _hosts(self) -> Iterator[WatchedPeer]:
         return (peer for peers in self.peers.values() for peer in peers if peer.is_host)
 
-    def _witnesses(self) -> list[WatchedPeer]:
-        return list(islice((host for host in self._hosts() if not self._is_overdue(host, self.ping_s)), _WITNESSES))
-
     def _check_link(self) -> None:
-        suspects = [
-            peer for peer in self._watched if self._is_overdue(peer, self.ping_s / 2) and not peer.is_unreachable
-        ]
-        if suspects:
-            for witness in (*self._witnesses(), *(peer.via for peer in suspects if peer.via)):
+        overdue = (peer for peer in self._watched if self._is_overdue(peer, self.ping_s / 2))
+        late = [peer for peer in overdue if not peer.state.has_failed]
+        if late:
+            witnesses = islice((host for host in self._hosts() if not self._is_overdue(host, self.ping_s)), _WITNESSES)
+            for witness in (*witnesses, *(peer.via for peer in late if peer.via)):
                 self._ping(witness)
-        if self._now_s - self._host_heard_s >= self.ping_s:
-            is_lost = any(self._is_long_ago(peer.heard_s) and not self._route_works(peer) for peer in suspects)
-            if is_lost and not self.is_link_lost:
-                self.is_link_lost = True
-                self.note("this laptop's connection was lost: reconnecting; steps continue on the hosts")
-        elif self.is_link_lost:
+        for peer in late:
+            is_silent = peer.state is State.RECONNECTING and peer.silent_s >= self.ping_s
+            if is_silent and peer.transport.login_stage() < LoginStage.GREETED and not self._link_works(peer):
+                self._on_lost_link(peer)
+        if self.is_link_lost and self._now_s - self._host_heard_s < self.ping_s:
             self.is_link_lost = False
-            self._reconnected.clear()
             self.note("this laptop is connected again")
-            for host in self._hosts():  # otherwise each idle connection would cause a delay of its own later
+            for host in self._hosts():  # an idle connection that stays silent is replaced sooner when it is needed
                 self._ping(host)
 
+    def _on_lost_link(self, peer: WatchedPeer) -> None:
+        if not self.is_link_lost:
+            self.is_link_lost = True
+            self.note("this laptop's connection was lost: reconnecting; steps continue on the hosts")
+        peer.blamed_s = 0.0
+        has_tried = peer.silent_s > self.patience_s and peer.transport.login_stage() is LoginStage.NONE
+        if peer.via and has_tried and peer.transport.is_open():
+            peer.via.transport.start_login()  # it replies to pings, but may have stopped forwarding
+
     def _ping(self, peer: WatchedPeer) -> None:
-        if peer.is_open() and not peer.is_pinging:
-            self._watch(peer)
-            peer.is_pinging = True
-            peer.pinged_s = self._now_s
-            self._start(self._await_reply(peer))
+        if peer.transport.is_open() and peer.ping is None:
+            peer.pinged_s = math.inf
+            peer.ping = asyncio.create_task(self._await_reply(peer))
 
     async def _await_reply(self, peer: WatchedPeer) -> None:
         ticket = await self.uplink.admit(peer.name, _PING_BYTES, peer.priority)
-        has_replied = await peer.send_ping()
-        peer.is_pinging = False
-        if not has_replied:
-            return
-        self.uplink.confirm(ticket)
-        self._round_trip_s = min(self.uplink.round_trip_s, self._now_s - peer.pinged_s, 2 * self.min_ping_s)
-        peer.confirmed_s = peer.pinged_s
-        if self._now_s - peer.pinged_s < self.ping_s:
-            peer.prompt_s = self._now_s
-            if peer.is_host:
-                self._host_prompt_s = self._now_s
+        peer.pinged_s = self._now_s
+        earlier_lookups = peer.lookups
+        has_replied = await peer.transport.ping()
+        peer.ping = None
+        peer.lookups -= earlier_lookups
+        if has_replied:
+            self.uplink.confirm(ticket)
+            self._round_trip_s = min(self.uplink.round_trip_s, self._now_s - peer.pinged_s, 2 * self.min_ping_s)
+            if self._now_s - peer.pinged_s < self.ping_s:
+                peer.confirmed_s = peer.pinged_s
 
-    async def _log_in(self, peer: WatchedPeer) -> None:
-        began_s = self._now_s
-        if await peer.log_in():
-            return
-        # A refusal comes at once, and sshd may only be restarting.
-        if peer.route_since_s <= min(began_s, self._now_s - 1.5 * self.ping_s):
-            peer.is_unreachable = True
-            peer.abort()
-        via = peer.via
-        if self.is_link_lost and via and via.prompt_s > began_s > via.overdue_s and via not in self._reconnected:
-            self._reconnected.add(via)  # it replies to pings, but may have stopped forwarding
-            via.abort()
-        await asyncio.sleep(began_s + min(self.ping_s, PING_S) - self._now_s)
-
-    def _pause(self, peer: WatchedPeer, *, is_paused: bool) -> None:
-        if is_paused and not peer.is_paused:
+    def _pause(self, peers: set[WatchedPeer]) -> None:
+        for peer in peers - self._paused:
             self.uplink.clocks[peer.name].stop()
-        if peer.is_paused and not is_paused:
+        for peer in self._paused - peers:
             self.uplink.clocks[peer.name].resume()
-        peer.is_paused = is_paused
+        self._paused = peers
+
+
+def _with_bastions(peers: list[WatchedPeer]) -> dict[WatchedPeer, None]:
+    bastions = [peer.via for peer in peers if peer.via]
+    return dict.fromkeys(peers) | (_with_bastions(bastions) if bastions else {})

@@ -226,17 +226,18 @@ SSH_CONFIG_S = 120.0
 """Running `ssh -G` for one host. A `Match exec` may wait for the operator to sign in with a browser."""
 
 CONNECT_S = 10.0
-"""One SSH login, which is tried up to three times. Even a host behind two bastions on a bad link needs only seconds."""
+"""About the interval of a login's tries, which run side by side until sshd greets one. Each stage of a login may take
+three times as long, which allows for the 25 s after which PAM stops waiting for a hung logind."""
 
 APPROVAL_S = 75.0
 """Waiting for a host to verify a password or a second factor. Approval on a phone may take a minute."""
 
-DNS_S = 20.0
+DNS_S = 30.0
 """Resolving a host's name. The resolver waits 5 s for each name server that is down, and knows up to three."""
 
 SILENT_S = 8.0
 """Waiting for a needed host to accept the TCP connection. The request is sent at least four times: after 0, 1, 3 and
-7 s (RFC 6298). A host that accepts it is slow, not dead, and gets all its tries of CONNECT_S."""
+7 s (RFC 6298). A host that accepts it is slow, not dead, and gets all its tries."""
 
 BRIEFLY_SILENT_S = 2.0
 """The value that replaces SILENT_S for an optional host. This allows for one lost packet."""
@@ -252,7 +253,8 @@ LINK_LOST_S = 90.0
 """How long all timeouts are paused while no host responds. That is enough to join another network and its VPN."""
 
 RECONNECT_S = 30.0
-"""Reconnecting to a host that has responded before. A restarting switch or sshd recovers within this time."""
+"""Reconnecting to a host that has responded before, and waiting for a blocked sshd. A restarting switch or sshd
+recovers within this time."""
 
 HEARTBEAT_S = 15.0
 """The interval of SSH keep-alives, and the longest interval of the heartbeats that tell the masters that an attempt is

@@ -15,7 +15,7 @@ from typing import Any, cast
 from unittest.mock import AsyncMock
 
 from orchestrator.adapters.clock import SystemClock
-from orchestrator.adapters.liveness import LivenessMonitor, WatchedPeer
+from orchestrator.adapters.liveness import LivenessMonitor, LoginStage, State, WatchedPeer
 from orchestrator.adapters.push_source import BytesSource
 from orchestrator.adapters.screen.reporters import QuietReporter
 from orchestrator.adapters.templates import read_templates
@@ -27,7 +27,7 @@ from orchestrator.core.inventory.declared import Restart
 from orchestrator.core.model.outcome import ActionOutcome, ActionResult, Command, Failure, Output, SettleResult
 from orchestrator.core.runs.result import RunResult
 from orchestrator.core.scripts import FUNCTION_TEMPLATES
-from orchestrator.core.timeouts import PING_S, SILENT_S
+from orchestrator.core.timeouts import SILENT_S
 from orchestrator.distros import KUBLR
 from orchestrator.engine.coordinator import Coordinator
 from orchestrator.engine.deadline import SharedDeadline
@@ -83,6 +83,9 @@ class Wire:
     def __post_init__(self) -> None:
         self.monitor = LivenessMonitor(self.gate)
 
+    def is_held_up(self, host: str) -> bool:
+        return self.gate.is_waiting(host) and not self.monitor.is_suspect(host)
+
     def call_bytes(self, host: str, command: Command) -> int:
         size_bytes = CALL_BYTES + sum(map(len, command.values.values()))
         if (host, command.script) not in self._known:
@@ -129,16 +132,13 @@ class WiredRemote:
     _closed: asyncio.Event = field(default_factory=asyncio.Event)
 
     def __post_init__(self) -> None:
-        self.peer = WatchedPeer(
-            self.name, True, lambda: not self._closed.is_set(), self._ping, self._log_in, self._closed.set
-        )
-        self.peer.priority = _priority(self.name)
+        self.peer = WatchedPeer(self.name, True, self, priority=_priority(self.name))
 
     @property
     def is_unreachable(self) -> bool:
-        return self.peer.is_unreachable
+        return self.peer.state is State.UNREACHABLE
 
-    async def _ping(self) -> bool:
+    async def ping(self) -> bool:
         await self.wire.carry(CALL_BYTES)
         if self.is_hung:
             await self._closed.wait()
@@ -146,9 +146,16 @@ class WiredRemote:
         self.wire.monitor.on_bytes(self.peer)
         return True
 
-    async def _log_in(self) -> bool:
-        await asyncio.sleep(2 * PING_S)
-        return not self.is_hung
+    def is_open(self) -> bool:
+        return not self._closed.is_set()
+
+    def abort(self) -> None:
+        self._closed.set()
+
+    def login_stage(self) -> LoginStage:
+        """Only a hung host needs a new login, which then gets no response."""
+        assert self.is_hung
+        return LoginStage.DIALING
 
     async def deliver(self, what: str, size_bytes: int) -> None:
         with self.wire.monitor.watching(self.name):
@@ -231,12 +238,13 @@ async def _restore(workers: int, wire: Wire, dead: set[str], hanging: Mapping[st
                 return Connections(failures={name: _SILENCE})
             await remotes[name].deliver("login", LOGIN_BYTES)
             wire.monitor.add(remotes[name].peer)
+            wire.monitor.on_bytes(remotes[name].peer)
         return Connections({name: cast(Remote, remotes[name]) for name in names})
 
     clock = VirtualClock()
     cluster = Cluster(inventory, KUBLR, builders.scripts(), Connections(), cast(SystemClock, clock), QuietReporter())
     cluster.log_in = log_in
-    cluster.deadline = SharedDeadline(remotes=cluster.remotes, is_held_up=wire.gate.is_waiting)
+    cluster.deadline = SharedDeadline(remotes=cluster.remotes, is_held_up=wire.is_held_up)
     await cluster.connect(remotes)
     await cluster.observe([host.name for host in inventory.workers])
     await read_host_pods(cluster)

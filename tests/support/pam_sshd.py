@@ -38,6 +38,10 @@ class PamSshd(Sshd):
         options += "\nUsePAM yes\nPasswordAuthentication yes\nKbdInteractiveAuthentication yes"
         return cls.make(directory, options=f"{options}\nAuthenticationMethods {methods}")
 
+    def delay_sessions(self, seconds: float) -> None:
+        with (self.directory / "pam.d/sshd").open("a") as rules:
+            rules.write(f"session required pam_exec.so quiet type=open_session /bin/sleep {seconds}\n")
+
     @property
     def received(self) -> list[str]:
         return (self.directory / "received").read_text().splitlines()

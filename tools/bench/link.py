@@ -31,12 +31,19 @@ class Link:
     mbit_s: float | None = None
     down_mbit_s: float | None = None
     _network: int = 0
+    _stalled_at_s: float = 0.0
+    _stall_s: float = 0.0
     _free_at_s: float = 0.0
     _lock: threading.Lock = field(default_factory=threading.Lock)
 
     def change_network(self) -> None:
         """Drop all further data of the open connections, as if the laptop had another address."""
         self._network += 1
+
+    def stall(self, seconds: float) -> None:
+        """Hold back the data of the open connections only, as TCP's backoff does after the link has returned."""
+        self._stalled_at_s = time.monotonic()
+        self._stall_s = seconds
 
     @contextmanager
     def proxy(self, address: str, port: int) -> Iterator[int]:
@@ -91,10 +98,13 @@ class Link:
     def _delay(self, read: Callable[[], bytes], receiver: socket.socket) -> None:
         """Pass on what ``read`` returns, and then its end, half a round trip later."""
         network = self._network
+        opened_s = time.monotonic()
         in_flight: SimpleQueue[tuple[float, bytes]] = SimpleQueue()
         delivering = _start(lambda: _deliver(in_flight, receiver))
         with suppress(OSError):
             while chunk := read():
+                if opened_s < self._stalled_at_s:
+                    _sleep_until(self._stalled_at_s + self._stall_s)
                 if network == self._network:
                     in_flight.put((time.monotonic() + self.round_trip_ms / 2000, chunk))
         in_flight.put((time.monotonic() + self.round_trip_ms / 2000, b""))

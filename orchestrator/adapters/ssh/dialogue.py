@@ -8,14 +8,16 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import re
-from collections.abc import AsyncIterator, Iterator, Sequence
+from collections.abc import AsyncIterator, Callable, Iterator, Sequence
 from functools import partial
 
 import asyncssh
 
+from orchestrator.adapters.liveness import LoginStage
 from orchestrator.adapters.ssh.errors import SshError
 from orchestrator.adapters.ssh.known_hosts import HostKeyCheck
 from orchestrator.adapters.ssh.passwords import WrongPasswordError
+from orchestrator.adapters.ssh.ping import call_on_bytes
 from orchestrator.adapters.ssh.route import Endpoint
 from orchestrator.adapters.ssh.scope import LoginScope, Operator
 from orchestrator.core.model.login import Asking, LoginMethod, LoginState, SentPassword
@@ -32,40 +34,59 @@ class LoginDialogue(HostKeyCheck):
     """The client's side of one login. asyncssh calls the methods whose names end in `_requested` or `_received`.
 
     ``state`` decides what is answered. ``key_sufficed`` says that an earlier login to this host needed only a key.
+    Each stage of the login may take ``stage_s``, without the time of the operator.
     """
 
-    def __init__(self, endpoint: Endpoint, certificate_fault: str, scope: LoginScope, *, key_sufficed: bool) -> None:
-        super().__init__(endpoint, certificate_fault)
+    def __init__(self, endpoint: Endpoint, scope: LoginScope, stage_s: float, *, key_sufficed: bool) -> None:
+        super().__init__(endpoint)
         self.state = LoginState(endpoint.settings.user, key_sufficed)
+        self.stage = LoginStage.DIALING
+        self.on_greeting: Callable[[], None] = lambda: None
         self._scope = scope
         self._password_trial = contextlib.AsyncExitStack()
         self._challenges = 0
         self._deadline: asyncio.Timeout | None = None
-        self._approval_s = APPROVAL_S
+        # The ssh_config's ConnectTimeout may only extend our timeout: OpenSSH applies it to just a part of the login.
+        self._stage_s = max(stage_s, endpoint.settings.connect_timeout)
+        self._approval_s = max(APPROVAL_S, self._stage_s)
 
     @contextlib.asynccontextmanager
-    async def within(self, timeout_s: float) -> AsyncIterator[None]:
-        """Limit the login's time, without that of the operator. Raises SshError if the answers were not accepted."""
-        self._approval_s = max(APPROVAL_S, timeout_s)
+    async def time_limit(self) -> AsyncIterator[None]:
+        try:
+            async with asyncio.timeout(self._stage_s) as self._deadline:
+                yield
+        finally:
+            self._deadline = None
+
+    @contextlib.asynccontextmanager
+    async def authenticating(self) -> AsyncIterator[None]:
+        """Raise SshError if the answers were not accepted."""
         async with self._password_trial:
             try:
-                async with asyncio.timeout(timeout_s) as self._deadline:
+                async with self.time_limit():
                     yield
             except (asyncssh.Error, OSError) as error:
                 self._raise_verdict(error)
                 raise
 
-    def end_unless_greeted(self) -> None:
-        if not self.has_greeted():
-            self._allow(0)
+    def postpone(self, seconds: float) -> None:
+        if self._deadline and (when_s := self._deadline.when()):
+            self._allow(when_s + seconds - asyncio.get_running_loop().time())
 
-    def end_unless_prompted(self) -> None:
-        """End the login, but never take a prompt away from an operator who may be typing."""
-        if not self.state.was_asked:
-            self._allow(0)
+    def connection_made(self, conn: asyncssh.SSHClientConnection) -> None:
+        def on_bytes() -> None:
+            if self.stage is LoginStage.ACCEPTED and conn.get_extra_info("server_version"):
+                self.stage = LoginStage.GREETED
+                self._allow(self._stage_s)
+                self.on_greeting()
+
+        super().connection_made(conn)
+        self.stage = LoginStage.ACCEPTED
+        self._allow(self._stage_s)
+        call_on_bytes(conn, on_bytes)
 
     def _raise_verdict(self, error: Exception) -> None:
-        label = self._endpoint.label
+        label = self.endpoint.label
         if interruption := self.state.why_interrupted():
             raise SshError(Failure.UNREACHABLE, f"{label}: {interruption}") from error
         # At MaxAuthTries, sshd reports a protocol error.
@@ -73,7 +94,7 @@ class LoginDialogue(HostKeyCheck):
         refusal = self.state.why_refused(is_denied=is_denied)
         if refusal is None:
             return
-        if self.state.has_password_stopped_working and self._operator.forget_password(self._endpoint):
+        if self.state.has_password_stopped_working and self._operator.forget_password(self.endpoint):
             # This kind of failure is retried, and the next login asks.
             raise WrongPasswordError(Failure.UNREACHABLE, f"{label}: {refusal}") from error
         error_class = WrongPasswordError if self.state.password else SshError
@@ -111,7 +132,7 @@ class LoginDialogue(HostKeyCheck):
         if _REBOOT_NOTICE.search(notice):
             self.state.is_rebooting = True
         elif notice and self._scope.operator:
-            self._scope.operator.tell(self._endpoint, notice)
+            self._scope.operator.tell(self.endpoint, notice)
         if not prompts:
             return []
         with self._answering():
@@ -122,10 +143,10 @@ class LoginDialogue(HostKeyCheck):
         if self.state.asks_for_password(prompt):
             return await self._password(LoginMethod.INTERACTIVE)
         self.state.codes += 1
-        return await self._operator.answer(self._endpoint, prompt)
+        return await self._operator.answer(self.endpoint, prompt)
 
     async def _password(self, method: LoginMethod) -> str:
-        endpoint = self._endpoint
+        endpoint = self.endpoint
         user = endpoint.settings.user
         # asyncssh has no public way to tell that the host has accepted a key and wants more.
         is_second_factor = not getattr(self.connection, "_auth_was_trivial", False)
@@ -152,7 +173,7 @@ class LoginDialogue(HostKeyCheck):
         except LoginError as error:
             self.state.refusal = error.message
         except SshError as error:
-            self.state.refusal = error.detail.removeprefix(f"{self._endpoint.name}: ")
+            self.state.refusal = error.detail.removeprefix(f"{self.endpoint.name}: ")
         self.state.asking = Asking.DONE
         self._allow(self._approval_s)
 

@@ -26,6 +26,10 @@ class ShellStartTimeoutError(SshError):
     """sudo or the login shell hangs, which a new connection would not change."""
 
 
+class NoGreetingError(SshError):
+    """sshd has greeted none of a login's tries in time."""
+
+
 def is_worth_retrying(error: BaseException) -> bool:
     """Return whether a retry can help. A broken network may recover, but a refused login stays refused."""
     return isinstance(error, SshError) and error.failure is Failure.UNREACHABLE

@@ -64,9 +64,9 @@ class HostKeyCheck(asyncssh.SSHClient):
         certificate_fault: Why the previous try rejected the host's certificate. If set, only plain keys are requested.
     """
 
-    def __init__(self, endpoint: Endpoint, certificate_fault: str = "") -> None:
-        self.certificate_fault = certificate_fault
-        self._endpoint = endpoint
+    def __init__(self, endpoint: Endpoint) -> None:
+        self.certificate_fault = ""
+        self.endpoint = endpoint
         self._pins = frozenset(_pin_fingerprint(pin) for pin in endpoint.pins)
         self._address = ""
         self.connection: asyncssh.SSHClientConnection | None = None
@@ -80,14 +80,14 @@ class HostKeyCheck(asyncssh.SSHClient):
         asyncssh on its own requests only the types of the known keys. A rebuilt host may have no key of those types,
         and would then disconnect before it could present its new key.
         """
-        configured = _expand_algorithms(self._endpoint.settings.host_key_algorithms)
+        configured = _expand_algorithms(self.endpoint.settings.host_key_algorithms)
         if self.certificate_fault:
             configured = [name.removesuffix(_CERTIFICATE_SUFFIX) for name in configured]
-        keys, ca_keys, _ = self.known_hosts.match(self._endpoint.known_as, "", self._port)
+        keys, ca_keys, _ = self.known_hosts.match(self.endpoint.known_as, "", self._port)
         preferred = list(_CERTIFICATE_ALGORITHMS if ca_keys and not self.certificate_fault else ())
         for key in keys:
             preferred += _RSA_ALGORITHMS if key.get_algorithm() == "ssh-rsa" else [key.get_algorithm()]
-        if self._endpoint.settings.host_key_algorithms:
+        if self.endpoint.settings.host_key_algorithms:
             plain = [name for name in configured if "-cert-" not in name]
             names = [*(name for name in preferred if name in configured), *plain] or configured
         else:
@@ -134,10 +134,6 @@ class HostKeyCheck(asyncssh.SSHClient):
         """Keep the connection, to look up the host's algorithms later. asyncssh calls this method."""
         self.connection = conn
 
-    def has_greeted(self) -> bool:
-        """Return whether sshd has sent its first line."""
-        return bool(self.connection and self.connection.get_extra_info("server_version"))
-
     def untrusted_key_message(self) -> str:
         if self.certificate_fault:
             return f"host certificate rejected ({self.certificate_fault}); {self._plain_key_message()}"
@@ -164,24 +160,24 @@ class HostKeyCheck(asyncssh.SSHClient):
     @property
     def _port(self) -> int | None:
         """The port in the form that asyncssh expects, which is None for the default port."""
-        return self._endpoint.port if self._endpoint.port != DEFAULT_PORT else None
+        return self.endpoint.port if self.endpoint.port != DEFAULT_PORT else None
 
     def _known_keys_by_file(self) -> dict[Path, list[str]]:
         """Return the types and fingerprints of this host's known keys, by known_hosts file."""
         keys_by_file: dict[Path, list[str]] = {}
-        for path in self._endpoint.known_hosts:
-            keys = _read_known_hosts((path,)).match(self._endpoint.known_as, self._address, self._port)[0]
+        for path in self.endpoint.known_hosts:
+            keys = _read_known_hosts((path,)).match(self.endpoint.known_as, self._address, self._port)[0]
             if keys:
                 keys_by_file[path] = [f"{key.get_algorithm()} {fingerprint(key)}" for key in keys]
         return keys_by_file
 
     def _known_hosts_name(self) -> str:
         """Return the name of this host in a known_hosts file (sshd(8), SSH_KNOWN_HOSTS FILE FORMAT)."""
-        endpoint = self._endpoint
+        endpoint = self.endpoint
         return endpoint.known_as if endpoint.port == DEFAULT_PORT else f"[{endpoint.known_as}]:{endpoint.port}"
 
     def _advice_to_add(self) -> str:
-        endpoint = self._endpoint
+        endpoint = self.endpoint
         file = endpoint.known_hosts[0] if endpoint.known_hosts else Path("~/.ssh/known_hosts")
         scan = f"ssh-keyscan -p {endpoint.port} {endpoint.known_as} >> {shlex.quote(str(file))}"
         if endpoint.proxy_command or endpoint.settings.host_key_alias:  # ssh-keyscan supports neither

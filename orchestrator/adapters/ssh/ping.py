@@ -35,7 +35,7 @@ def call_on_bytes(connection: asyncssh.SSHClientConnection, callback: Callable[[
     receive = connection.data_received
 
     def data_received(data: bytes, datatype: asyncssh.DataType = None) -> None:
-        callback()
         receive(data, datatype)
+        callback()
 
     connection.data_received = data_received  # type: ignore[method-assign]

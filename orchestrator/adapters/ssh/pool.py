@@ -16,6 +16,7 @@ from functools import partial
 from types import TracebackType
 from typing import Self
 
+from orchestrator.adapters.liveness import LoginStage
 from orchestrator.adapters.ssh.compression import BandwidthLimit
 from orchestrator.adapters.ssh.connection import Connection, Timeouts
 from orchestrator.adapters.ssh.distributor import SshFileDistributor
@@ -72,6 +73,7 @@ class ConnectionPool:
         self._cleanup.callback(self._lookups.shutdown, wait=False, cancel_futures=True)
         self._timeouts = timeouts or Timeouts()
         self._scope.monitor.min_ping_s = self._timeouts.ping_s
+        self._scope.monitor.patience_s = self._timeouts.reconnect_s
         self._scope.monitor.link_lost_s = self._timeouts.link_lost_s
         self._scope.monitor.note = note
         self._connections_by_endpoint: dict[Endpoint, Connection] = {}
@@ -114,8 +116,10 @@ class ConnectionPool:
         return opened
 
     def is_held_up(self, name: str) -> bool:
-        """Return whether work on the host is waiting for the link or for sudo, which have their own time limits."""
-        if self._scope.uplink.is_waiting(name):
+        """Return whether work on the host is waiting for the link, a login or sudo, which have their own limits."""
+        if self._scope.monitor.is_suspect(name):
+            return False
+        if self._scope.uplink.is_waiting(name) or (name in self._logins and self._logins[name].is_held_up):
             return True
         if name in self._remotes:
             return self._remotes[name].is_starting_shell
@@ -239,6 +243,11 @@ class PendingLogin:
             await self._connection.wait_for_first_turn()
             await asyncio.wait((self.task,), timeout=_TICK_S)
 
+    @property
+    def is_held_up(self) -> bool:
+        is_authenticating = self._connection.login_stage() is LoginStage.GREETED and self._connection.error is None
+        return is_authenticating or self._connection.peer.waits_for_bastion
+
     def is_overdue(self, *, is_needed: bool) -> bool:
         silent = self._connection.silent_hop
         return silent is not None and self._silent_ticks * _TICK_S >= silent.first_response_timeout_s(
@@ -250,7 +259,7 @@ class PendingLogin:
         reason = "no response in time" if self.is_overdue(is_needed=True) else "no response yet, and not waited for"
         if silent.endpoint.via and is_dns_name(silent.endpoint.settings.hostname):
             reason += f" (or DNS is slow on {silent.endpoint.via.name})"
-        return silent.last_error or f"{silent.endpoint.label}: {reason}"
+        return silent.error.detail if silent.error else f"{silent.endpoint.label}: {reason}"
 
     async def _log_in(self) -> SshError | None:
         self._connection.start_lookup()
@@ -272,6 +281,7 @@ class PendingLogin:
             await self._connection.wait_for_first_turn()
             silent = self._connection.silent_hop
             await asyncio.wait((opening,), timeout=_TICK_S)
-            is_still_silent = silent is not None and silent is self._connection.silent_hop
-            is_to_blame = is_still_silent and not self._connection.monitor.is_link_lost
-            self._silent_ticks = self._silent_ticks + 1 if is_to_blame else 0
+            if silent is None or silent is not self._connection.silent_hop or silent.monitor.is_link_lost:
+                self._silent_ticks = 0
+            elif not silent.peer.waits_for_bastion:
+                self._silent_ticks += 1

@@ -20,6 +20,7 @@ from dataclasses import dataclass, field, replace
 
 import asyncssh
 
+from orchestrator.adapters.liveness import State
 from orchestrator.adapters.ssh.command_text import STDIN_SHELL_ARGV, wrap_script
 from orchestrator.adapters.ssh.compression import BandwidthLimit, CompressionTuner, compressed_frames
 from orchestrator.adapters.ssh.errors import SshError
@@ -271,7 +272,7 @@ class SshChainTransfer:
                 reason = _decode_stderr(stderr) or reason
                 self.hosts[sender]().shell.exit_code(process)
         except (SshError, asyncssh.Error, OSError) as error:
-            if not self.hosts[sender]().shell.connection.peer.is_unreachable:  # only the laptop's connection has broken
+            if self.hosts[sender]().shell.connection.peer.state is not State.UNREACHABLE:  # only our connection broke
                 self._cancel_receiver_soon(receiver)
                 return
             reason = reason_for(error, CONNECTION_LOST)

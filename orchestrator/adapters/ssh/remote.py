@@ -13,6 +13,7 @@ from functools import partial
 
 import asyncssh
 
+from orchestrator.adapters.liveness import State
 from orchestrator.adapters.ssh.command_text import (
     action_script,
     format_function_call,
@@ -39,7 +40,7 @@ from orchestrator.core.model.outcome import (
 from orchestrator.core.runs.markers import count_succeeded, fenced_message, parse_action_output, parse_settle
 from orchestrator.core.scripts import FUNCTION_TEMPLATES
 from orchestrator.core.timeouts import ACTION_GRACE_S, SLACK_S
-from orchestrator.ports import HostReadError, Progress, PushSource
+from orchestrator.ports import BrokenStreamError, HostReadError, Progress, PushSource
 from orchestrator.reasons import reason_for
 
 log = logging.getLogger(__name__)
@@ -64,7 +65,7 @@ class SshRemote:
 
     @property
     def is_unreachable(self) -> bool:
-        return self._shell.connection.peer.is_unreachable
+        return self._shell.connection.peer.state is State.UNREACHABLE
 
     @property
     def is_starting_shell(self) -> bool:
@@ -190,7 +191,7 @@ class SshRemote:
         return self._stream(query_line(self._scale_timeout(command)), f"the output of {command.argv[0]}", max_bytes)
 
     async def _stream(self, script: str, what: str, max_bytes: int, path: str | None = None) -> AsyncIterator[bytes]:
-        """After a broken connection, a file continues. A query is repeated only if none of its output has arrived."""
+        """After a broken connection, a file continues. A query's output may differ, so its reader starts again."""
         done_bytes = 0
         failed_tries = 0
         while True:
@@ -205,16 +206,17 @@ class SshRemote:
                             raise HostReadError(
                                 f"{self.name}: {what} is longer than expected: it is growing, or the host is faulty"
                             )
-                        can_retry = path is not None
                         failed_tries = 0
                         yield chunk
                     message = await self._shell.with_stall_timeout(read_to_end(stderr, MAX_DIAGNOSTIC_BYTES))
                 break
             except SshError as error:
                 failed_tries += 1
+                failure = f"{self.name}: cannot read {what}: {error.detail.removeprefix(f'{self.name}: ')}"
                 if not (can_retry and is_worth_retrying(error)) or failed_tries == MAX_TRIES:
-                    reason = error.detail.removeprefix(f"{self.name}: ")
-                    raise HostReadError(f"{self.name}: cannot read {what}: {reason}") from error
+                    raise HostReadError(failure) from error
+                if done_bytes and not path:
+                    raise BrokenStreamError(failure) from error
             if path:
                 script = format_function_call("tail", "-c", f"+{done_bytes + 1}", "--", path)
         if stdout.exit_code:

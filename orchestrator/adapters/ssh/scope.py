@@ -42,6 +42,9 @@ class Operator(Protocol):
 
     def tell(self, endpoint: Endpoint, text: str) -> None: ...
 
+    def withdraw(self, endpoint: Endpoint) -> None:
+        """Remove the prompt of a login that is no longer needed."""
+
     async def aclose(self) -> None:
         """Withdraw a prompt that is still open."""
 

@@ -139,7 +139,7 @@ class SessionOpener:
                 continue
             ticket = await uplink.admit(name, _OPENING_BYTES, connection.peer.priority)
             try:
-                async with self.acknowledgement():
+                async with self._acknowledgement():
                     process = await client.create_process(command_line, encoding=None)
             except asyncssh.ChannelOpenError:
                 if await has_closed(client) or uplink.host_time_s(name) > deadline_s:
@@ -154,18 +154,32 @@ class SessionOpener:
                 await asyncio.sleep(0.05)
 
     @contextlib.asynccontextmanager
-    async def acknowledgement(self) -> AsyncIterator[None]:
+    async def _acknowledgement(self) -> AsyncIterator[None]:
         """Limit the wait for a reply that takes no work. If there is none, drop the connections and raise SshError.
 
         The limit runs only while pings get replies, so they come from a gateway that has lost the host.
         """
         name = self._first_connection.endpoint.name
         try:
-            async with self._first_connection.uplink.timeout(name, self._timeouts.connect_timeout_s):
+            async with self._first_connection.uplink.timeout(name, self._timeouts.stage_s):
                 yield
         except TimeoutError as error:
             self.abort()
             raise SshError(Failure.UNREACHABLE, f"{name}: the connection stopped responding") from error
+
+    async def read_acknowledgement(self, process: Process) -> None:
+        """Read one byte. If it is late although pings get replies, race it against a new login. Raises SshError."""
+        first = self._first_connection
+        try:
+            async with first.uplink.timeout(first.endpoint.name, self._timeouts.connect_timeout_s):
+                await process.stdout.readexactly(1)
+        except TimeoutError:
+            with contextlib.ExitStack() as logins:
+                for connection in self._connections:
+                    connection.start_login()
+                    logins.callback(connection.drop_login)
+                async with self._acknowledgement():
+                    await process.stdout.readexactly(1)
 
     async def _connect(self, connection: Connection) -> asyncssh.SSHClientConnection | None:
         """Return the open asyncssh connection, or None if the host does not accept an additional connection.

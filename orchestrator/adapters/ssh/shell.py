@@ -232,8 +232,7 @@ class Shell:
         ticket = await self.connection.uplink.admit(peer.name, len(request) + _PACKET_BYTES, peer.priority)
         with _convert_connection_errors(self.connection):
             process.stdin.write(request)
-            async with self._sessions.acknowledgement():
-                await process.stdout.readexactly(1)
+            await self._sessions.read_acknowledgement(process)
             await process.stdout.readexactly(1)
         self.connection.uplink.confirm(ticket)
 

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from orchestrator.adapters.stores.snapshot_file import open_snapshot
-from orchestrator.app.diagnosis.member_files import database_query, downloaded
+from orchestrator.app.session.download import database_query, downloaded
 from orchestrator.app.session.optional import Unavailable, optional
 from orchestrator.app.session.session import Session
 from orchestrator.app.snapshots import SnapshotRequest, load_snapshot

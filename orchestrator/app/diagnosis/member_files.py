@@ -4,16 +4,14 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
-from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
 from dataclasses import replace
 from pathlib import Path
 
 from orchestrator.adapters.replay.segments import unpack_segment
 from orchestrator.adapters.stores.snapshot_file import open_snapshot
-from orchestrator.adapters.stores.spool import private_spool
 from orchestrator.adapters.stores.verification import verify_snapshot
 from orchestrator.app.session.cluster import Cluster
+from orchestrator.app.session.download import database_query, downloaded
 from orchestrator.app.session.sudo_log import warn_of_sudo_log
 from orchestrator.core.diagnosis.observations.symptoms import FileReading, WalFiles, wal_directory
 from orchestrator.core.hosts.etcd_config import EtcdConfig
@@ -24,8 +22,6 @@ from orchestrator.errors import OrchestratorError
 from orchestrator.etcd.wal import WalError
 from orchestrator.etcd.wal_reader import MAX_SEGMENT_BYTES, WalReader
 from orchestrator.ports import HostReadError
-
-_MAX_DATABASE_BYTES = 16 << 30
 
 
 async def read_member_files(cluster: Cluster, host: str, etcd: EtcdConfig, wal: WalFiles) -> FileReading | None:
@@ -44,20 +40,6 @@ async def read_member_files(cluster: Cluster, host: str, etcd: EtcdConfig, wal: 
         cluster.reporter.note(f"{host} was not fully examined: {printable(str(error))}")
         return None
     return with_wal
-
-
-def database_query(member_path: str) -> Script:
-    return Script(file="observe/database.sh", values={"database": f"{member_path}/snap/db"}, timeout_s=COPY_S)
-
-
-@asynccontextmanager
-async def downloaded(cluster: Cluster, host: str, script: Script) -> AsyncIterator[Path]:
-    """Yield a private, temporary file with the database that the script prints."""
-    assert cluster.stream is not None
-    with private_spool() as spool:
-        await warn_of_sudo_log(cluster, host)
-        await spool.receive("db", cluster.stream(host, cluster.command(script), _MAX_DATABASE_BYTES), lambda _: None)
-        yield spool.part_path("db")
 
 
 def _verify_database(path: Path) -> FileReading:

@@ -6,14 +6,11 @@ import asyncio
 from collections.abc import Iterable
 
 from orchestrator.adapters.stores.snapshot_file import open_snapshot
-from orchestrator.adapters.stores.spool import private_spool
 from orchestrator.app.session.cluster import Cluster
-from orchestrator.app.session.sudo_log import warn_of_sudo_log
+from orchestrator.app.session.download import database_query, downloaded
 from orchestrator.core.hosts.history import is_older
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.model.call import Script
 from orchestrator.core.text import format_size
-from orchestrator.core.timeouts import COPY_S
 from orchestrator.errors import OrchestratorError
 from orchestrator.etcd.members import ResponseError
 from orchestrator.etcd.snapshot import SnapshotFacts
@@ -44,17 +41,14 @@ async def _read_database(cluster: Cluster, facts: HostFacts, snapshot: SnapshotF
         return None
     size_bytes = facts.volume.database_bytes
     cluster.reporter.note(f"reading the live objects from the database on {facts.host} ({format_size(size_bytes)})")
-    await warn_of_sudo_log(cluster, facts.host)
-    values = {"database": f"{facts.member.config.member_path}/snap/db"}
-    command = cluster.command(Script(file="observe/database.sh", values=values, timeout_s=COPY_S))
+    script = database_query(facts.member.config.member_path)
     reader = ContentsReader()
+
+    def show_progress(done_bytes: int) -> None:
+        cluster.reporter.transfer_progress(facts.host, done_bytes, size_bytes)
+
     try:
-        with private_spool() as spool:  # the file stays mapped after it is deleted
-            chunks = cluster.stream(facts.host, command, size_bytes)
-            await spool.receive(
-                "db", chunks, lambda done: cluster.reporter.transfer_progress(facts.host, done, size_bytes)
-            )
-            path = spool.part_path("db")
+        async with downloaded(cluster, facts.host, script, size_bytes, show_progress) as path:
             database = await asyncio.to_thread(open_snapshot, path, reader, allow_unhashed=True)
     except (HostReadError, OrchestratorError):
         return None

@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 from orchestrator.adapters.stores.snapshot_file import open_snapshot
 from orchestrator.adapters.stores.spool import private_spool
 from orchestrator.app.session.cluster import Cluster
-from orchestrator.app.session.sudo_log import warn_of_sudo_log
+from orchestrator.app.session.download import MAX_DATABASE_BYTES, downloaded
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.outcome import Output
 from orchestrator.core.model.restored_state import RestoredState
@@ -20,7 +20,6 @@ from orchestrator.errors import OrchestratorError
 from orchestrator.etcd.snapshot import ParsedSnapshot
 from orchestrator.ports import HostReadError
 
-_MAX_SNAPSHOT_BYTES = 16 << 30  # twice the largest database that etcd recommends
 _VALUES = ("member", "client_url", "client_address", "client_ca", "client_cert", "client_key", "peer_cert", "peer_key")
 
 
@@ -41,17 +40,16 @@ class MemberHasher:
         return replace(output, stdout=text.encode())
 
     async def _fill_in(self, host: str, values: Mapping[str, str | tuple[str, ...]], text: str) -> str:
-        assert self.cluster.stream is not None
         script = Script(file="observe/snapshot.sh", values={name: values[name] for name in _VALUES}, timeout_s=COPY_S)
-        await warn_of_sudo_log(self.cluster, host)
-        current = await _receive(self.cluster.stream(host, self.cluster.command(script), _MAX_SNAPSHOT_BYTES))
+        async with downloaded(self.cluster, host, script) as file:
+            current = await asyncio.to_thread(open_snapshot, file)
         text = await asyncio.to_thread(snapshot_hashes.fill_in_hashes, text, current)
         if self.restored is None or current.facts.compacted_revision == self.restored.compacted_revision:
             return text
         if not snapshot_hashes.has_first_snapshot(text):
             return text
         path = f"{values['state']}/{values['run']}/first.db"
-        first = await _receive(self.cluster.remotes[host].read(path, _MAX_SNAPSHOT_BYTES))
+        first = await _receive(self.cluster.remotes[host].read(path, MAX_DATABASE_BYTES))
         return await asyncio.to_thread(snapshot_hashes.fill_in_first_hash, text, first, self.restored.revision)
 
 

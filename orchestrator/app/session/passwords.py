@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from orchestrator.adapters.user_file import read_first_line
-from orchestrator.app.session.terminal import ask_secret, show_on_terminal
+from orchestrator.app.session.terminal import ask_secret, discard_typing, show_on_terminal
 from orchestrator.core.model.login import may_hold_code
 from orchestrator.core.text import printable
 from orchestrator.errors import LoginError, suggest_external
@@ -49,6 +49,7 @@ class LoginPrompts:
         self._always_asked: set[Endpoint] = set()
         self._declined: set[Endpoint | None] = set()  # None stands for all hosts of the cluster
         self._prompt: asyncio.Task[str | None] | None = None
+        self._asker: Endpoint | None = None
 
     async def password(self, endpoint: Endpoint, *, is_second_factor: bool) -> str:
         if file := _password_file(endpoint):
@@ -99,6 +100,12 @@ class LoginPrompts:
             else:
                 self._reporter.note(line)
 
+    def withdraw(self, endpoint: Endpoint) -> None:
+        is_open = self._prompt is not None and not self._prompt.done() and endpoint == self._asker
+        # An answer that has begun is read to its end. Otherwise its rest would be echoed, or go to another host.
+        if self._prompt and is_open and not discard_typing():
+            self._prompt.cancel()
+
     async def aclose(self) -> None:
         if self._prompt and self._prompt.cancel():
             await asyncio.wait((self._prompt,))
@@ -116,6 +123,7 @@ class LoginPrompts:
     async def _ask(self, endpoint: Endpoint, question: str) -> str | None:
         while self._prompt and not self._prompt.done():
             await asyncio.wait((self._prompt,))
+        self._asker = endpoint
         self._prompt = asyncio.create_task(self._ask_unless_declined(endpoint, question))
         # The prompt stays if the host hangs up. Otherwise the rest of the line would be echoed, or go to another host.
         return await asyncio.shield(self._prompt)

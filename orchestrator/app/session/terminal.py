@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import select
 import signal
 import sys
 import termios
@@ -123,6 +124,18 @@ async def _read_hidden(question: str) -> str | None:
         with suppress(termios.error):  # the terminal is gone
             termios.tcsetattr(sys.stdin, termios.TCSAFLUSH, original)
     return line.removesuffix("\n") if line else None
+
+
+def discard_typing() -> bool:
+    """Discard what has been typed without echo, and return whether there was any."""
+    with suppress(termios.error, OSError):
+        original = termios.tcgetattr(sys.stdin)
+        if not original[tty.LFLAG] & termios.ECHO:
+            tty.setcbreak(sys.stdin, termios.TCSANOW)  # an unfinished line is readable only in this mode
+            readable, _, _ = select.select((sys.stdin,), (), (), 0)
+            termios.tcsetattr(sys.stdin, termios.TCSAFLUSH, original)
+            return bool(readable)
+    return False
 
 
 def show_on_terminal(text: str) -> None:

@@ -1,4 +1,4 @@
-"""Whole restores while the laptop changes networks, and with a slow sudo on every host."""
+"""Whole restores while the laptop changes networks, and with a slow sudo or PAM on every host."""
 
 import re
 
@@ -14,6 +14,11 @@ SLOW_SUDO = """
 printf '#!/bin/sh\\nsleep 20\\nexec /usr/bin/sudo "$@"\\n' >/usr/local/bin/sudo
 chmod +x /usr/local/bin/sudo
 """
+SLOW_PAM = """
+echo 'session required pam_exec.so quiet type=open_session /bin/sleep 25' >>/etc/pam.d/sshd
+sshd -T | grep -x 'usepam yes'
+"""
+UNDO = "rm -f /usr/local/bin/sudo; sed -i '/sleep 25/d' /etc/pam.d/sshd"
 
 
 @pytest.mark.parametrize("has_bastion", [False, True], ids=["direct", "bastion"])
@@ -44,7 +49,8 @@ def test_network_changes_blame_no_host(scene, inventory, tmp_path, has_bastion):
         scene.assert_restored()
 
 
-def test_restore_succeeds_with_a_slow_sudo_on_every_host(scene, inventory):
+@pytest.mark.parametrize("slow_down", [SLOW_SUDO, SLOW_PAM], ids=["sudo", "pam"])
+def test_restore_succeeds_if_every_host_is_slow(scene, inventory, slow_down):
     def through_sudo(document):
         document["policies"] = POLICIES
         document["workers"]["settings"]["user"] = "ops"
@@ -52,10 +58,10 @@ def test_restore_succeeds_with_a_slow_sudo_on_every_host(scene, inventory):
 
     scene.inventory = inventory(through_sudo)
     try:
-        each(HOSTS, lambda host: scene.lab.exec(host.name, ["sh", "-c", SLOW_SUDO]))
+        each(HOSTS, lambda host: scene.lab.exec(host.name, ["sh", "-c", slow_down]))
         ended = scene.laptop.run(*scene.restore)
     finally:
-        each(HOSTS, lambda host: scene.lab.exec(host.name, ["rm", "-f", "/usr/local/bin/sudo"]))
+        each(HOSTS, lambda host: scene.lab.exec(host.name, ["sh", "-c", UNDO]))
     assert ended.code == 0, ended
     assert not BLAME.search(ended.err), ended
     scene.assert_restored()

@@ -5,9 +5,9 @@ from contextlib import ExitStack
 
 import pytest
 
-from orchestrator.adapters.liveness import LivenessMonitor, WatchedPeer
+from orchestrator.adapters.liveness import LivenessMonitor, LoginStage, State, WatchedPeer
 from orchestrator.adapters.uplink import UplinkGate
-from orchestrator.core.timeouts import LINK_LOST_S, PING_S
+from orchestrator.core.timeouts import LINK_LOST_S, PING_S, RECONNECT_S
 from tests.sim.clock import run_in_virtual_time
 
 STEP_S = 0.1
@@ -18,7 +18,9 @@ class Network:
 
     def __init__(self, has_bastion, factor=1):
         self.notes = []
-        self.monitor = LivenessMonitor(UplinkGate(), factor * PING_S, note=self.notes.append)
+        self.monitor = LivenessMonitor(
+            UplinkGate(), factor * PING_S, factor * RECONNECT_S, factor * LINK_LOST_S, note=self.notes.append
+        )
         self.number = 0
         self.is_up = True
         self.queue_s = 0.0
@@ -34,7 +36,7 @@ class Network:
             await asyncio.sleep(STEP_S)
             for host in downloading:
                 host.send_bytes()
-            self.blamed |= {host.peer.name for host in self.hosts if host.peer.is_unreachable}
+            self.blamed |= {host.peer.name for host in self.hosts if host.peer.state is State.UNREACHABLE}
 
     @property
     def is_connected(self):
@@ -49,16 +51,18 @@ class Machine:
         self.forwards = True
         self.logins = 0
         self.opened_on = self._route()
-        self.peer = WatchedPeer(name, name != "bastion", self._is_open, self._ping, self._log_in, self._abort)
+        self.peer = WatchedPeer(name, name != "bastion", self)
         self.peer.via = via and via.peer
+        self.login = None
         network.monitor.add(self.peer)
+        self.send_bytes()
 
     def _route(self):
         return self.via.logins if self.via else self.network.number
 
-    def _is_open(self):
+    def is_open(self):
         if self.via:
-            return self.via._is_open() and self.opened_on == self._route()
+            return self.via.is_open() and self.opened_on == self._route()
         return self.opened_on is not None
 
     def _has_path(self):
@@ -74,28 +78,37 @@ class Machine:
         if self.via:
             self.via.send_bytes()
 
-    async def _ping(self):
+    async def ping(self):
         logins = self.logins
         await asyncio.sleep(STEP_S + self.network.queue_s)
-        while self._is_open() and logins == self.logins:
+        while self.is_open() and logins == self.logins:
             if self.responds():
                 self.send_bytes()
                 return True
             await asyncio.sleep(STEP_S)
         return False
 
+    def start_login(self):
+        if self.login_stage() is LoginStage.NONE:
+            self.login = asyncio.create_task(self._log_in())
+
+    def login_stage(self):
+        return LoginStage.DIALING if self.login and not self.login.done() else LoginStage.NONE
+
+    def drop_login(self):
+        self.login.cancel()
+
     async def _log_in(self):
         if not self._has_path() or self.network.queue_s:
             await asyncio.sleep(2 * self.network.monitor.ping_s)
-            return False
+            return
         await asyncio.sleep(6 * STEP_S)
         self.logins += 1
         self.forwards = True
         self.opened_on = self._route()
         self.send_bytes()
-        return True
 
-    def _abort(self):
+    def abort(self):
         self.opened_on = None
 
 
@@ -134,14 +147,14 @@ def test_dead_hosts_are_unreachable_until_they_return(has_bastion, factor, dead)
         await network.run_for(5)
         for host in network.hosts:
             host.is_alive = host.peer.name not in dead
-        await network.run_for(5 * factor)
+        await network.run_for(30 * factor)
         assert not network.blamed
         await network.run_for(8 * factor)
         assert network.blamed == set(dead)
         assert not network.notes
         network.hosts[0].is_alive = True
         await network.run_for(6 * factor)
-        assert not network.hosts[0].peer.is_unreachable
+        assert network.hosts[0].peer.state is State.RESPONSIVE
 
     run_in_virtual_time(scenario())
 
@@ -151,7 +164,7 @@ def test_host_that_dies_during_a_network_change_is_found(has_bastion):
         network = Network(has_bastion)
         network.number += 1
         network.hosts[1].is_alive = False
-        await network.run_for(25)
+        await network.run_for(RECONNECT_S + 15)
         assert network.blamed == {"b"}
 
     run_in_virtual_time(scenario())
@@ -176,7 +189,7 @@ def test_dead_host_is_found_over_a_link_with_seconds_of_latency(has_bastion):
         await network.run_for(10)
         network.notes.clear()
         network.hosts[1].is_alive = False
-        await network.run_for(40)
+        await network.run_for(RECONNECT_S + 30)
         assert network.blamed == {"b"}
         assert not network.notes
 
@@ -198,6 +211,8 @@ def test_bastion_that_stops_forwarding_is_reconnected():
     async def scenario():
         network = Network(has_bastion=True)
         network.bastion.forwards = False
+        await network.run_for(25)
+        assert not network.bastion.logins, "a gap behind the bastion looks the same"
         await network.run_for(20)
         assert network.is_connected
         assert not network.blamed

@@ -9,8 +9,8 @@ from typing import cast
 import pytest
 
 from orchestrator.adapters.ssh.config import HostSettings
-from orchestrator.adapters.ssh.connection import _classify_login_error
 from orchestrator.adapters.ssh.known_hosts import HostKeyCheck
+from orchestrator.adapters.ssh.login import _classify_login_error
 from orchestrator.adapters.ssh.route import Endpoint
 from orchestrator.core.model.outcome import Failure
 

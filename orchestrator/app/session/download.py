@@ -1,0 +1,44 @@
+"""Download a database that a script prints."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from pathlib import Path
+
+from tenacity import AsyncRetrying, retry_if_exception_type, stop_after_attempt
+
+from orchestrator.adapters.stores.spool import private_spool
+from orchestrator.app.session.cluster import Cluster
+from orchestrator.app.session.sudo_log import warn_of_sudo_log
+from orchestrator.core.model.call import Script
+from orchestrator.core.timeouts import COPY_S
+from orchestrator.ports import BrokenStreamError, Progress
+
+MAX_DATABASE_BYTES = 16 << 30  # twice the largest database that etcd recommends
+_TRIES = 5
+
+
+def database_query(member_path: str) -> Script:
+    return Script(file="observe/database.sh", values={"database": f"{member_path}/snap/db"}, timeout_s=COPY_S)
+
+
+@asynccontextmanager
+async def downloaded(
+    cluster: Cluster,
+    host: str,
+    script: Script,
+    max_bytes: int = MAX_DATABASE_BYTES,
+    progress: Progress = lambda _: None,
+) -> AsyncIterator[Path]:
+    """Yield a private, temporary file with the output. A memory map of it stays readable afterwards."""
+    assert cluster.stream is not None
+    await warn_of_sudo_log(cluster, host)
+    tries = AsyncRetrying(
+        stop=stop_after_attempt(_TRIES), retry=retry_if_exception_type(BrokenStreamError), reraise=True
+    )
+    with private_spool() as spool:
+        async for attempt in tries:
+            with attempt:
+                await spool.receive("db", cluster.stream(host, cluster.command(script), max_bytes), progress)
+        yield spool.part_path("db")

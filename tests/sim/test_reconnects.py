@@ -1,0 +1,42 @@
+"""Every call completes, only dead hosts are unreachable, and a fault costs each host at most two logins."""
+
+import pytest
+
+from tests.sim.reconnects import BUSY, Scenario, generate, run
+
+KNOWN = {
+    "slow PAM session": Scenario(delays_s={"master-1": {"session": 6}}),
+    "hung logind everywhere": Scenario(has_bastion=True, delays_s={name: {"session": 25} for name in ("gate", *BUSY)}),
+    "slow DNS on the bastion": Scenario(has_bastion=True, named=("worker-1",), delays_s={"worker-1": {"lookup": 5}}),
+    "expired certificate": Scenario(faulty="master-1", gap_s=8.5, old="stall", can_log_in=False),
+    "drop in a stream": Scenario(faulty="master-1", gap_s=8.5, old="stall"),
+    "idle worker": Scenario(faulty="laptop", old="vanish"),
+}
+
+
+@pytest.mark.parametrize("name", KNOWN)
+def test_known_situation(name):
+    assert run(KNOWN[name]).violations == []
+
+
+def test_prompt_is_withdrawn_when_the_old_connection_recovers():
+    trial = run(Scenario(has_bastion=True, asks_code="gate", typing_s=6, faulty="gate", gap_s=8.5, old="stall"))
+    assert trial.prompts == {"shown": 2, "answered": 1}
+    assert trial.servers["master-1"].logins == 1
+    assert trial.violations == []
+
+
+@pytest.mark.parametrize("has_bastion", [False, True])
+@pytest.mark.parametrize("named", [(), BUSY], ids=["addresses", "names"])
+@pytest.mark.parametrize("gap_s", [0, 4.5, 9, 15, 35, 80])
+def test_change_of_network_costs_at_most_15_seconds(has_bastion, named, gap_s):
+    trial = run(Scenario(has_bastion, named, faulty="laptop", at_s=0, gap_s=gap_s, old="vanish"))
+    assert trial.violations == []
+    assert gap_s < trial.slowest_call_s <= gap_s + 15
+    assert len(trial.notes) == 2
+
+
+@pytest.mark.parametrize("seeds", [range(50), pytest.param(range(50, 1000), marks=pytest.mark.full)], ids=str)
+def test_generated_delays_and_faults(seeds):
+    violations = {seed: run(generate(seed)).violations for seed in seeds}
+    assert {seed: found for seed, found in violations.items() if found} == {}
