@@ -116,7 +116,11 @@ class LivenessMonitor:
     def watching(self, name: str) -> Iterator[None]:
         """Watch the host and its bastions, and reconnect them if necessary."""
         for peer in _with_bastions(list(self.peers.get(name, ()))):
-            if peer not in self._watched and peer.ping is None:
+            if peer in self._watched:
+                continue
+            if self._is_overdue(peer, 2 * self.ping_s) and peer.ping:
+                peer.silent_s = 2 * self.ping_s
+            elif peer.ping is None:
                 peer.pinged_s = self._now_s
                 if peer.state.has_failed:  # it may have returned since its last use
                     self._reset(peer)
@@ -129,9 +133,11 @@ class LivenessMonitor:
             self._users[name] -= 1
 
     def is_suspect(self, name: str) -> bool:
-        """Return whether the host ignores both its connection and a new login, although the route works."""
-        peers = self.peers.get(name, ())
-        return any(self._is_to_blame(peer) and peer.transport.login_stage() < LoginStage.GREETED for peer in peers)
+        """Return whether the route works, but a new login to the host is ignored or has not helped in time."""
+        blamed = filter(self._is_to_blame, self.peers.get(name, ()))
+        return any(
+            peer.transport.login_stage() < LoginStage.GREETED or peer.silent_s > self.patience_s for peer in blamed
+        )
 
     async def wait_for_link(self) -> bool:
         """Wait until a connected host responds, if there is one. Return whether the link was lost meanwhile."""
@@ -188,7 +194,8 @@ class LivenessMonitor:
     def _advance(self, peer: WatchedPeer, tick_s: float) -> None:
         if peer.priority is Priority.WORKER and peer not in self._paused and self.uplink.is_waiting(peer.name):
             return  # its request has not left the laptop yet
-        if peer.lookups or self._now_s - peer.pinged_s >= self.ping_s:
+        holds_others_up = peer.lookups or (peer.state is State.BLOCKED and not peer.is_host)
+        if holds_others_up or self._now_s - peer.pinged_s >= self.ping_s:
             self._ping(peer)
         if not self._is_reply_queued(peer):
             peer.silent_s += tick_s
@@ -253,6 +260,8 @@ class LivenessMonitor:
             for witness in (*witnesses, *(peer.via for peer in late if peer.via)):
                 self._ping(witness)
         for peer in late:
+            if peer.via and peer.via.confirmed_s < self._host_heard_s + self.ping_s / 2:
+                continue  # the bastion is silent too, and may only be blocked
             is_silent = peer.state is State.RECONNECTING and peer.silent_s >= self.ping_s
             if is_silent and peer.transport.login_stage() < LoginStage.GREETED and not self._link_works(peer):
                 self._on_lost_link(peer)

@@ -15,7 +15,7 @@ import threading
 import time
 import zlib
 from collections import deque
-from collections.abc import AsyncIterator
+from collections.abc import AsyncGenerator, AsyncIterator
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 
@@ -118,7 +118,7 @@ class CompressionTuner:
 
 async def compressed_frames(
     source: PushSource, offset: int, compression: TransferCompression, tuner: CompressionTuner
-) -> AsyncIterator[tuple[bytes, int]]:
+) -> AsyncGenerator[tuple[bytes, int]]:
     """Yield the source's bytes from ``offset`` on. Each item is a compressed frame and its uncompressed size.
 
     While one frame is being sent, each thread compresses one of the following frames.

@@ -22,7 +22,7 @@ from orchestrator.adapters.ssh.dialogue import LoginDialogue
 from orchestrator.adapters.ssh.dns import NameLookup, is_dns_name
 from orchestrator.adapters.ssh.errors import NoGreetingError, SshError, is_worth_retrying
 from orchestrator.adapters.ssh.known_hosts import fingerprint
-from orchestrator.adapters.ssh.login import describe_network_error, log_in
+from orchestrator.adapters.ssh.login import Opened, describe_network_error, log_in
 from orchestrator.adapters.ssh.ping import call_on_bytes, ping
 from orchestrator.adapters.ssh.proxy import ProxyProcess
 from orchestrator.adapters.ssh.route import Endpoint
@@ -43,8 +43,6 @@ from orchestrator.core.timeouts import (
     STALLED_S,
 )
 from orchestrator.reasons import CONNECTION_LOST
-
-_Opened = tuple[asyncssh.SSHClientConnection, ProxyProcess | None]
 
 
 @dataclass(frozen=True, slots=True)
@@ -124,9 +122,10 @@ class Connection:
         self.peer = WatchedPeer(endpoint.name, endpoint.is_in_cluster, self)
         self._is_not_queued = asyncio.Event()
         self._is_not_queued.set()
-        self._tries: dict[LoginDialogue, asyncio.Task[_Opened]] = {}
+        self._tries: dict[LoginDialogue, asyncio.Task[Opened]] = {}
         self._best_stage = LoginStage.NONE  # of the logins that have ended
         self._next_login_s = 0.0
+        self._refusals = 0
         self._via = via
         self._timeouts = timeouts
         self._scope = scope or LoginScope()
@@ -202,14 +201,16 @@ class Connection:
         return self._connection is not None and not self._connection.is_closed()
 
     async def wait_until_open(self) -> None:
-        """Wait until the monitor has logged in again, for at least ``reconnect_s``. Raises SshError."""
-        deadline_s = _now_s() + self._timeouts.reconnect_s - self._timeouts.ping_s
+        """Wait until the monitor has logged in again, or until ``reconnect_s`` after its verdict. Raises SshError."""
+        failed_since_s = _now_s()
         with self.monitor.watching(self.endpoint.name):
             while not self.is_open():
                 self.monitor.add(self.peer)  # `close` removes it
                 earlier_error = self.error
                 await asyncio.sleep(TICK_S)
-                is_late = self.peer.state.has_failed and _now_s() > deadline_s
+                if not self.peer.state.has_failed:
+                    failed_since_s = _now_s()
+                is_late = _now_s() - failed_since_s > self._timeouts.reconnect_s - self._timeouts.ping_s
                 if self.error and self.error is not earlier_error and (is_late or not is_worth_retrying(self.error)):
                     raise self.error
 
@@ -239,7 +240,9 @@ class Connection:
     def login_stage(self) -> LoginStage:
         if self._opening and not self._opening.done():
             return max((check.stage for check in self._tries), default=LoginStage.QUEUED)
-        if self.is_open() and self.error and self._opening and not is_worth_retrying(self.error):
+        # One more try allows for a locked agent, or a missed touch of a token.
+        is_retry_due = self._refusals == 1 and _now_s() > self._next_login_s + self._timeouts.connect_timeout_s / 2
+        if self.is_open() and self._refusals and not is_retry_due:
             return LoginStage.REFUSED
         return LoginStage.DIALING if _now_s() < self._next_login_s else LoginStage.NONE
 
@@ -249,6 +252,7 @@ class Connection:
             if self._opening.cancel() and self._scope.operator:
                 self._scope.operator.withdraw(self.endpoint)
             self._opening = None
+            self._refusals = 0
 
     async def create_connection(
         self, factory: Callable[[], asyncssh.SSHTCPSession[bytes]], host: str, port: int
@@ -299,11 +303,13 @@ class Connection:
             connection, proxy = await self._connect()
         except SshError as error:
             self.error = error
+            self._refusals += not is_worth_retrying(error)
             return error
         self.abort()
         self._connection = connection
         self._proxy = proxy
         self._opening = self.error = None
+        self._refusals = 0
         self.login = connection.get_extra_info("username", "")
         key = connection.get_server_host_key()
         self.host_key = fingerprint(key) if key else ""
@@ -313,7 +319,7 @@ class Connection:
         self.monitor.add(self.peer)
         return None
 
-    async def _connect(self) -> _Opened:
+    async def _connect(self) -> Opened:
         # Another try would ask the operator again for each host behind a bastion, or lock the account.
         if self._refusal:
             raise SshError(Failure.LOGIN, self._refusal, is_final=True)
@@ -330,11 +336,12 @@ class Connection:
         async with self._login_turn():
             return await self._race(partial(self._start_try, tunnel, session_command))
 
-    async def _race(self, start_try: Callable[[], None]) -> _Opened:
+    async def _race(self, start_try: Callable[[], None]) -> Opened:
         """Add tries until one is greeted: a silent try may be slow, or on a network that the laptop has left."""
         tries = self._tries
         start_try()
-        interval_s = 0.9 * self._timeouts.connect_timeout_s  # the last try begins just before the first times out
+        # The last try begins just before the first times out.
+        interval_s = max(0.9 * self._timeouts.connect_timeout_s, self.endpoint.settings.connect_timeout)
         waited_s = 0.0
         try:
             while not tries[leader := max(tries, key=lambda check: check.stage)].done():
@@ -392,7 +399,7 @@ class Connection:
             self._is_not_queued.set()
 
 
-def _discard(login: asyncio.Task[_Opened]) -> None:
+def _discard(login: asyncio.Task[Opened]) -> None:
     if not login.cancelled() and login.exception() is None:
         connection, proxy = login.result()
         connection.abort()

@@ -24,12 +24,13 @@ from orchestrator.adapters.ssh.route import Endpoint
 from orchestrator.core.model.outcome import Failure
 from orchestrator.reasons import CONNECTION_LOST, reason_for
 
+Opened = tuple[asyncssh.SSHClientConnection, ProxyProcess | None]
 _HANG_UPS = (asyncssh.KeyExchangeFailed, asyncssh.ConnectionLost, ConnectionResetError, BrokenPipeError)
 
 
 async def log_in(
     check: LoginDialogue, tunnel: object, session_command: str | None, *, keepalive_s: float, must_answer: bool
-) -> tuple[asyncssh.SSHClientConnection, ProxyProcess | None]:
+) -> Opened:
     """Return the connection and its ProxyCommand, after a ping if it ``must_answer``. Raises SshError."""
     endpoint = check.endpoint
     with contextlib.ExitStack() as on_failure:

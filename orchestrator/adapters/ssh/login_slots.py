@@ -13,7 +13,7 @@ from orchestrator.core.timeouts import CONNECT_S
 MAX_CONCURRENT_LOGINS = 16
 """The number of login slots.
 
-An SSH key on a hardware token signs about three logins a second. With many more slots, logins would reach their 10 s
+An SSH key on a hardware token signs about three logins a second. With many more slots, logins would reach their
 timeout while they wait for the token.
 """
 MAX_PROXIED_LOGINS = 8

@@ -295,6 +295,8 @@ class SshChainTransfer:
             process.close()
         except (SshError, asyncssh.Error, OSError) as error:
             log.info("the stream was interrupted: %s", error)
+        finally:
+            await frames.aclose()
 
     # --- helpers ----------------------------------------------------------------------------------------
 

@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from orchestrator.adapters.user_file import read_first_line
-from orchestrator.app.session.terminal import ask_secret, discard_typing, show_on_terminal
+from orchestrator.app.session.terminal import ask_secret, ignore_typing, show_on_terminal
 from orchestrator.core.model.login import may_hold_code
 from orchestrator.core.text import printable
 from orchestrator.errors import LoginError, suggest_external
@@ -101,10 +101,9 @@ class LoginPrompts:
                 self._reporter.note(line)
 
     def withdraw(self, endpoint: Endpoint) -> None:
-        is_open = self._prompt is not None and not self._prompt.done() and endpoint == self._asker
-        # An answer that has begun is read to its end. Otherwise its rest would be echoed, or go to another host.
-        if self._prompt and is_open and not discard_typing():
-            self._prompt.cancel()
+        if self._prompt and endpoint == self._asker and self._prompt.cancel():
+            self._asker = None
+            self._prompt = asyncio.create_task(ignore_typing(f"{endpoint.name} responds again, and needs no answer.\n"))
 
     async def aclose(self) -> None:
         if self._prompt and self._prompt.cancel():

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import select
 import signal
 import sys
 import termios
@@ -19,6 +18,7 @@ from orchestrator.adapters.screen.wrapping import fit_line
 from orchestrator.engine.stop import StopState, record_signal
 
 _SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
+_IGNORE_TYPING_S = 15
 
 
 class stop_on_signals:  # noqa: N801 - used as a statement
@@ -126,16 +126,10 @@ async def _read_hidden(question: str) -> str | None:
     return line.removesuffix("\n") if line else None
 
 
-def discard_typing() -> bool:
-    """Discard what has been typed without echo, and return whether there was any."""
+async def ignore_typing(notice: str) -> None:
+    """Discard the answer to a withdrawn prompt, so that it is neither echoed nor taken for the next answer."""
     with suppress(termios.error, OSError):
-        original = termios.tcgetattr(sys.stdin)
-        if not original[tty.LFLAG] & termios.ECHO:
-            tty.setcbreak(sys.stdin, termios.TCSANOW)  # an unfinished line is readable only in this mode
-            readable, _, _ = select.select((sys.stdin,), (), (), 0)
-            termios.tcsetattr(sys.stdin, termios.TCSAFLUSH, original)
-            return bool(readable)
-    return False
+        await ask_secret(notice, _IGNORE_TYPING_S)
 
 
 def show_on_terminal(text: str) -> None:
