@@ -164,8 +164,9 @@ class Transfer:
             if outcome.result is ActionResult.DONE:
                 self.add_sender(host, path)
                 for sender in failed_senders:
-                    # This sender delivered nothing, but another sender succeeded, so the link was at fault.
-                    if previous and sender != previous.sender:
+                    # This sender delivered nothing, but another sender succeeded, so the link was at fault. But a slow
+                    # host's chain was cut short, perhaps while its PAM still opened the sender's session.
+                    if previous and sender != previous.sender and host not in self.slow:
                         self.disable_link(sender, host, _NO_INTACT_DATA)
             self._schedule_chains()
             return outcome
