@@ -169,6 +169,7 @@ full-kublr: $(VENV_READY)
 
 full-addons: $(VENV_READY)
 	ADDONS=yes $(PYTEST) $(SLOWEST) tests/e2e/real/addons
+	ADDONS=yes CNPG=1.25.1 $(PYTEST) $(SLOWEST) $(addprefix tests/e2e/real/addons/test_,databases.py rolling_update.py)
 
 full-upgrade: $(VENV_READY)
 	LAYOUT=kubeadm KUBERNETES=oldest $(PYTEST) $(SLOWEST) tests/e2e/real/upgrade

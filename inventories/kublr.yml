@@ -32,7 +32,7 @@ policies:
   # The run restarts the workers after the restore, because they still cache state from the old etcd.
   workers:
     batch: 1               # the number of workers to restart at once, or a percentage such as 25%
-    restart: reboot        # the default: reboots each machine, without a drain; also: pods, services (kubelet), none
+    restart: services      # restarts kubelet; also: if-needed, pods, none, and reboot (the default; without a drain)
     max_failures: 0        # after more failures than this, no new batch starts
     ready_timeout_s: 600   # how long a worker may take until its Node is Ready
   # Pods that are not in the snapshot are terminated, each with its grace period.
@@ -40,7 +40,7 @@ policies:
     grace_limit_s: 600       # a stopping pod is killed after this many seconds, whatever its grace period
     ready_timeout_s: 120     # how long the next batch of workers waits for the pods of the previous batch
     park: true               # a restored pod stays Pending until its replacement pod terminates; with false, the
-                             # snapshot's pods are not edited, and replacement pods stop during the outage
+                             # snapshot's objects are not edited, and replacement pods stop during the outage
     stop_for_volumes: false  # true stops every pod with a persistent volume before the volumes are restored
   # A restore raises the revision, so that every watching client relists. `auto` raises it by 1000000000, or past an
   # earlier bump. You can also set a number, or `off`.

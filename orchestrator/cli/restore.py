@@ -25,8 +25,8 @@ Protect = Annotated[
     bool,
     typer.Option(
         "--protect",
-        help="Retain PVs that would be deleted, keep Nodes added since the snapshot, keep the current database "
-        "primaries, and do not rerun finished Jobs.",
+        help="Do not rerun finished Jobs, keep the Nodes and PVs added since the snapshot, and fence a database whose "
+        "primary is unknown.",
     ),
 ]
 WithSecrets = Annotated[
@@ -216,6 +216,7 @@ def restore(
     from orchestrator.app.runs.execute import RunOptions
     from orchestrator.app.salvage.request import narrow_source
     from orchestrator.app.session.session import Session
+    from orchestrator.app.stored_runs.stale import aborting_if_stale
     from orchestrator.cli.exit import run_command, show
 
     overrides = frozenset(override or ())
@@ -245,7 +246,7 @@ def restore(
         gone=gone,
         destroyed=destroyed,
     )
-    show(run_command(use_cases.restore, request, session), session, as_json, print_result)
+    show(run_command(aborting_if_stale(use_cases.restore), request, session), session, as_json, print_result)
 
 
 @commands.command()
@@ -273,6 +274,7 @@ def apply(
     from orchestrator.app.runs.execute import RunOptions
     from orchestrator.app.session.session import Session
     from orchestrator.app.stored_runs import apply as use_cases
+    from orchestrator.app.stored_runs.stale import aborting_if_stale
     from orchestrator.cli.exit import run_command, show
 
     saved = read_plan(planfile)
@@ -289,7 +291,7 @@ def apply(
         gone=saved.inventory.gone,
         destroyed=destroyed,
     )
-    show(run_command(use_cases.apply, request, session), session, as_json, print_result)
+    show(run_command(aborting_if_stale(use_cases.apply), request, session), session, as_json, print_result)
 
 
 def _request_class(*, with_secrets: bool, with_settings: bool) -> type[PlanRequest]:

@@ -41,6 +41,7 @@ def resume(
     from orchestrator.app.session.session import Session
     from orchestrator.app.snapshots import SnapshotRequest
     from orchestrator.app.stored_runs import resume as use_cases
+    from orchestrator.app.stored_runs.stale import aborting_if_stale
     from orchestrator.cli.exit import run_command, show
 
     source = SnapshotRequest.parse(snapshot, identity) if snapshot else None
@@ -56,7 +57,7 @@ def resume(
         workers_later=True,
         destroyed=destroyed,
     )
-    show(run_command(use_cases.resume, request, session), session, as_json, print_result)
+    show(run_command(aborting_if_stale(use_cases.resume), request, session), session, as_json, print_result)
 
 
 @commands.command()

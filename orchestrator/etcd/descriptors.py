@@ -11,12 +11,13 @@ from typing import Any
 from google.protobuf import descriptor_pb2, descriptor_pool, message_factory
 
 
-def message_classes(messages: Mapping[str, str]) -> dict[str, Any]:
+def message_classes(messages: Mapping[str, str], *, checks_text: bool = False) -> dict[str, Any]:
     """Return a class for each message, from its fields: `NUMBER NAME TYPE`, separated by commas.
 
-    Before a type, `[]` marks a repeated field, and `|` a member of the message's oneof.
+    Before a type, `[]` marks a repeated field, and `|` a member of the message's oneof. With ``checks_text``, which
+    rules out `|`, a string that is not UTF-8 fails to decode. Otherwise it is returned as bytes.
     """
-    file = descriptor_pb2.FileDescriptorProto(name="messages.proto")
+    file = descriptor_pb2.FileDescriptorProto(name="messages.proto", syntax="proto3" if checks_text else "proto2")
     for name, fields in messages.items():
         message = file.message_type.add(name=name)
         if "|" in fields:
@@ -30,6 +31,10 @@ def message_classes(messages: Mapping[str, str]) -> dict[str, Any]:
                 field.type, field.type_name = field.TYPE_MESSAGE, f".{type_name}"
             else:
                 field.type = getattr(field, f"TYPE_{type_name.upper()}")
+                if checks_text and not kind.startswith("[]"):  # proto3 records a scalar's presence only in a oneof
+                    field.proto3_optional = True
+                    field.oneof_index = len(message.oneof_decl)
+                    message.oneof_decl.add(name=f"_{field_name}")
     pool: Any = descriptor_pool.DescriptorPool()
     pool.Add(file)
     return {name: message_factory.GetMessageClass(pool.FindMessageTypeByName(name)) for name in messages}

@@ -80,7 +80,7 @@ class OutlineStore:
         try:
             if value.startswith(ENCRYPTED_PREFIX) and kind != CUSTOM:
                 value = self.decrypt(value, self.etcd_key(kind, name))
-            return read_outline(view or kind, value)
+            return read_outline(view or kind, value, checks_text=True)
         except ObjectError:
             self.unreadable.setdefault(kind, set()).add(name)
             return None

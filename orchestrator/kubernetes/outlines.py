@@ -182,7 +182,9 @@ _MESSAGES = {
     "PostgresCluster": "1 metadata LabeledMeta, 2 spec PostgresSpec, 3 status PostgresStatus",
     "PostgresSpec": "1 failoverDelay int32, 2 replica ReplicaCluster",
     "ReplicaCluster": "1 enabled bool, 2 primary string, 3 self string",
-    "PostgresStatus": "1 currentPrimary string, 2 targetPrimary string, 3 timelineID int64, 4 instanceNames []string",
+    "PostgresStatus": "1 currentPrimary string, 2 targetPrimary string, 3 timelineID int64, 4 instanceNames []string, "
+    "5 systemID string, 6 pgDataImageInfo PostgresImage",
+    "PostgresImage": "1 majorVersion int32",
     "MariaDB": "2 spec MariaDBSpec, 3 status MariaDBStatus",
     "MariaDBSpec": "1 replication Switch",
     "Switch": "1 enabled bool",
@@ -211,15 +213,15 @@ _MESSAGES_OF_0_6 = {
 the outlines of the release that introduced it. These are the messages that have grown since 0.6.0."""
 
 
-def read_outline(kind: str, value: bytes) -> Outline:
+def read_outline(kind: str, value: bytes, *, checks_text: bool = False) -> Outline:
     """Decode a stored value. Raises ObjectError if it is encrypted or damaged."""
     if value.startswith(PROTOBUF_PREFIX):
-        return _read_envelope(kind, value, _CLASSES).raw
+        return _read_envelope(kind, value, _checking_classes() if checks_text else _CLASSES).raw
     outline = _CLASSES[kind]()
     document = read_document(value)
     try:
         _merge_into_outline(outline, document)
-    except (TypeError, ValueError, AttributeError, IndexError) as error:
+    except (TypeError, ValueError, AttributeError, IndexError, OverflowError) as error:
         raise ObjectError("a field of the object has the wrong type") from error
     return outline
 
@@ -268,6 +270,11 @@ def short_kind(qualified: str) -> str:
     return qualified if kind in KINDS.values() else kind
 
 
+def display_kind(kind: str) -> str:
+    """Plans store CloudNativePG's kind as `PostgresCluster`, which is the name of another operator's kind."""
+    return "CloudNativePG Cluster" if kind == "PostgresCluster" else kind
+
+
 def is_terminating(outline: Outline) -> bool:
     return bool(outline.metadata.deletionTimestamp.seconds)
 
@@ -281,6 +288,11 @@ def true_conditions(outline: Outline) -> set[str]:
 
 
 @cache
+def _checking_classes() -> Mapping[str, Any]:
+    return message_classes(_MESSAGES | _ENVELOPES, checks_text=True)
+
+
+@cache
 def _classes_of_0_6() -> Mapping[str, Any]:
     return message_classes(_MESSAGES | _MESSAGES_OF_0_6 | _ENVELOPES)
 
@@ -288,11 +300,13 @@ def _classes_of_0_6() -> Mapping[str, Any]:
 def _read_envelope(kind: str, value: bytes, classes: Mapping[str, Any]) -> Outline:
     try:
         return classes[f"Stored{kind}"].FromString(value[len(PROTOBUF_PREFIX) :])
-    except DecodeError as error:
+    except (DecodeError, UnicodeDecodeError) as error:
         raise ObjectError("the object is damaged") from error
 
 
 def _merge_into_outline(outline: Outline, document: Patch) -> None:
+    if not isinstance(document, dict):
+        raise TypeError("not an object")
     for field in outline.DESCRIPTOR.fields:
         if field.name == _INLINED:
             _merge_into_outline(outline.inlined, document)

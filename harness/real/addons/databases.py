@@ -29,6 +29,7 @@ class Database(ABC):
     name: str
     instances: int = 3
     workers: tuple[str, ...] = WORKERS
+    is_synchronous: bool = True
 
     @property
     @abstractmethod
@@ -98,7 +99,7 @@ class Database(ABC):
         )
 
     def is_healthy(self) -> bool:
-        """Return whether all pods are ready and all standbys stream from the primary, at least one synchronously."""
+        """Return whether all pods are ready and all standbys stream from the primary as configured."""
         pods = get(self.real, "pods", f"--selector=database={self.name}")["items"]
         ready = {pod["metadata"]["name"] for pod in pods if is_ready(pod)}
         if not ready.issuperset(self.pods) or not self._is_promoted(self.primary()):
@@ -107,7 +108,7 @@ class Database(ABC):
             return True
         states = self.sql("SELECT sync_state FROM pg_stat_replication WHERE state = 'streaming'", database="postgres")
         is_synchronous = "sync" in states or "quorum" in states
-        return is_synchronous and len(states) == self.instances - 1
+        return is_synchronous == self.is_synchronous and len(states) == self.instances - 1
 
     def wait_healthy(self, within_s: float = TIMEOUT_S) -> None:
         self._wait(self.is_healthy, f"healthy database {self.name}", within_s)
@@ -133,6 +134,11 @@ class Database(ABC):
         self.wait_healthy()
         return candidate
 
+    def hosts_with_primary(self) -> list[str]:
+        """Return the workers on which a server accepts writes. This does not need the API."""
+        script = f"grep -ls '^postgres: {self.name}: walwriter' /proc/[0-9]*/cmdline || true"
+        return [host for host in self.workers if self.real.machines.shell(host, script)]
+
     def _is_promoted(self, pod: str | None) -> bool:
         return pod is not None and self.sql("SELECT pg_is_in_recovery()", pod, "postgres") == ["f"]
 
@@ -151,6 +157,8 @@ class Database(ABC):
 
 @dataclass(frozen=True)
 class CloudNativePG(Database):
+    smart_shutdown_s: int = 5
+
     @property
     def pods(self) -> list[str]:
         return [f"{self.name}-{number}" for number in range(1, self.instances + 1)]
@@ -173,7 +181,7 @@ class CloudNativePG(Database):
 
     def _start(self) -> None:
         synchronous = None
-        if self.instances > 1:
+        if self.instances > 1 and self.is_synchronous:
             # After a failover between two instances no standby is left, so `required` would block all writes.
             durability = "preferred" if self.instances == 2 else "required"
             synchronous = {"method": "any", "number": 1, "dataDurability": durability}
@@ -184,6 +192,7 @@ class CloudNativePG(Database):
             instances=self.instances,
             image=POSTGRES_IMAGE,
             synchronous=json.dumps(synchronous),
+            smart_shutdown_s=self.smart_shutdown_s,
         )
         self.wait_healthy()
 

@@ -76,6 +76,22 @@ def pod_paused(real: RealCluster, host: str, pod: str) -> Iterator[None]:
         _signal(real, host, selector, "SIGCONT")
 
 
+def kill_pod(real: RealCluster, host: str, pod: str) -> None:
+    """Kill the pod's containers, which kubelet then restarts. This does not need the API."""
+    _signal(real, host, f'labels."io.kubernetes.pod.name"=={pod}', "SIGKILL")
+
+
+@contextmanager
+def pods_without_api(real: RealCluster, host: str) -> Iterator[None]:
+    """Reject new connections from the host's pods to the API during the block."""
+    rule = ("FORWARD", "-p", "tcp", "--syn", "--dport", "6443", "-j", "REJECT")
+    real.machines.exec(host, ["iptables", "--insert", *rule])
+    try:
+        yield
+    finally:
+        real.machines.exec(host, ["iptables", "--delete", *rule])
+
+
 def _signal(real: RealCluster, host: str, selector: str, signal: str) -> None:
     """Send a signal to all processes of the selected containers."""
     without_sandboxes = f'{selector},labels."io.cri-containerd.kind"==container'

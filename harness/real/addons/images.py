@@ -22,7 +22,8 @@ FLANNEL_MODULE = "github.com/flannel-io/flannel"
 _QUICK_BUILD = ("-gcflags=all=-l -dwarf=false",)
 _UNUSED_BACKENDS = (f"{FLANNEL_MODULE}/pkg/backend/udp", f"{FLANNEL_MODULE}/pkg/backend/tencentvpc")
 """These need cgo and a cloud's SDK."""
-CNPG = Source(("manager",), "cloudnative-pg", "1.30.2", f"{CNPG_MODULE}/cmd/manager", flags=_QUICK_BUILD)
+_CNPG_VERSION = os.environ.get("CNPG") or "1.30.2"
+CNPG = Source(("manager",), "cloudnative-pg", _CNPG_VERSION, f"{CNPG_MODULE}/cmd/manager", flags=_QUICK_BUILD)
 COREDNS = Source(("coredns",), "coredns", "1.14.7", ".", flags=_QUICK_BUILD)
 FLANNEL = Source(
     ("flanneld",), "flannel", "0.28.11", FLANNEL_MODULE, flags=_QUICK_BUILD, dropped_imports=_UNUSED_BACKENDS

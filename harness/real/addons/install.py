@@ -205,6 +205,7 @@ LAYOUT = replace(
         Path(__file__),
         HERE / "images.py",
         HERE / "clients.yml",
+        SOURCES / CNPG.module / f"{CNPG.version}.mod",
         SOURCES / "coredns" / "main.go",
         *IMAGE_FILES,
         *(HERE / "host").iterdir(),

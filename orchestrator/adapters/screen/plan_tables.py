@@ -65,7 +65,7 @@ def print_plan(console: Console, preview: render.PlanPreview) -> None:
     if plan.cost and shows_cost:
         _print_cost(console, plan.cost, resource_costs)
     if writes := write_lines(plan):
-        print_heading(console, "What --protect will change in the restored data")
+        print_heading(console, "What will change in the restored data, to protect the applications")
         print_columns(console, [("-", line) for line in writes], indent=2)
     print_heading(console, render.plan_headline(plan))
     print_labelled(console, render.summary_lines(plan, names_objects=not shows_cost))

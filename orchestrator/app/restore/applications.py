@@ -113,6 +113,7 @@ async def _gather_forecast_input(
         pods_by_node=pods_by_node,
         workers=worker_nodes,
         hosts_by_node=hosts_by_node,
+        may_edit=policies.pods.park,
         listed_nodes=[*inventory_nodes, *replaced_masters],
         lost_nodes=lost_nodes,
         restarted_nodes=_restarted_nodes(cluster),

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -88,7 +89,8 @@ class RestoreRequest:
 async def restore(request: RestoreRequest, session: Session) -> CompletedRun | PlanPreview:
     source = await load_source(request.plan.snapshot, session)
     cluster = await session.cluster()
-    planned = await make_plan(request.plan, source, session)
+    may_ask = sys.stdin.isatty() and not (session.confirm or request.dry_run)
+    planned = await make_plan(replace(request.plan, may_ask=may_ask), source, session)
     rows = planned.preview.rows if planned.preview.lists_objects else None
     attempt = Attempt(request.options, planned.file, extension=planned.checked.prepared.extension)
     if is_confirmed(session, cluster.inventory.left_out) and not request.dry_run:  # nobody reads advice before the run

@@ -11,17 +11,20 @@ from orchestrator.app.restore.cost import DetailedCost
 from orchestrator.app.runs.leaders import gather_evidence, load_keys_if_needed
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.refusals import describe_blockers
+from orchestrator.app.session.terminal import ask
 from orchestrator.core.applications.forecast import ApplicationForecast
 from orchestrator.core.checks import blockers
 from orchestrator.core.cost.live_keys import is_only_behind
 from orchestrator.core.hosts.history import is_of_other_cluster
 from orchestrator.core.hosts.pods import HostPod
-from orchestrator.core.inventory.declared import Volumes
+from orchestrator.core.inventory.declared import Restart, Volumes
 from orchestrator.core.leaders.protection import LeaderPlanner, check_leaders, endangered
 from orchestrator.core.leaders.table import find_leaders
 from orchestrator.core.leaders.wording import is_preventable
+from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, apply_overrides
 from orchestrator.core.model.leaders import Leader
+from orchestrator.core.text import join_names, printable
 from orchestrator.errors import RefusedError, suggest_retry
 
 
@@ -43,9 +46,35 @@ async def forecast_leaders(
         evidence = replace(evidence, live=forecast.live)
     if is_after_restore(checked, costing):
         evidence = replace(evidence, is_current=False)
-    reverts_volumes = cluster.inventory.policies.volumes not in (None, Volumes.NONE)
-    planner = LeaderPlanner(snapshot, evidence, checked.prepared.request.protects, reverts_volumes)
-    return planner.add_to(forecast, leaders)
+    request = checked.prepared.request
+    policies = cluster.inventory.policies
+    keeps_by_default = policies.pods.park and Check.LEADER_CHANGED not in request.overrides
+    planner = LeaderPlanner(
+        snapshot,
+        evidence,
+        keeps=request.protects or keeps_by_default,
+        delays=request.protects or policies.pods.park,
+        fences=request.protects,
+        reverts_volumes=policies.volumes not in (None, Volumes.NONE),
+        restarts_pods=policies.workers.restart in (Restart.PODS, Restart.REBOOT),
+    )
+    planned = planner.add_to(forecast)
+    if request.may_ask and keeps_by_default and await _wants_fence(cluster, planned.applications.leaders or ()):
+        return replace(planner, fences=True).add_to(forecast)
+    return planned
+
+
+async def _wants_fence(cluster: Cluster, leaders: Sequence[Leader]) -> bool:
+    unknown = [leader.subject for leader in leaders if is_preventable(leader)]
+    if not unknown or not all(map(is_preventable, endangered(leaders))):  # the restore is refused anyway
+        return False
+    question = (
+        f"The primary of {printable(join_names(unknown))} is unknown, so a stale replica may be promoted.\n"
+        "A fenced database loses no writes, but is down until you choose its primary after the restore.\n"
+        "Plan a fence? [Y/n]"
+    )
+    with cluster.reporter.suspended():
+        return (await ask(question)).lower() not in ("n", "no")
 
 
 def refuse_endangered(leaders: Sequence[Leader], overrides: frozenset[str]) -> list[Finding]:

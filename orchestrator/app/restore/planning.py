@@ -209,6 +209,7 @@ def _plan_restore(cluster: Cluster, checked: CheckedRestore, work: _PlanInputs) 
         cost=count_copy(work.cost, sent.contents) if is_copy else work.cost,
         applications=work.forecast.applications,
         protection=_protection(checked, work.forecast),
+        default_writes=() if request.protects else work.forecast.writes,
         parking=work.pods.parking,
         volumes=sent.contents.volumes,
         host_volumes=host_volume_words(work.pods.volumes),

@@ -47,6 +47,7 @@ class PlanRequest:
         take_over: The id of an unfinished run that this restore replaces.
         lists_objects: Whether to list every object that the restore deletes, reverts or recreates.
         protects: Whether to add the writes that prevent irreversible effects.
+        may_ask: Whether the operator can be asked about fencing a database.
         is_for_runbook: Whether a person will run the steps. Nothing would then release a parked pod.
     """
 
@@ -57,6 +58,7 @@ class PlanRequest:
     take_over: str = ""
     lists_objects: bool = False
     protects: bool = False
+    may_ask: bool = False
     is_for_runbook: bool = False
 
     async def prepare(self, source: ReadableSnapshot, cluster: Cluster) -> PreparedRestore:

@@ -1,4 +1,4 @@
-"""Wait for the applications after a restore or a rollback. The run is complete by then, and this changes nothing."""
+"""Wait for the applications after a restore or a rollback. The run is complete by then."""
 
 from __future__ import annotations
 
@@ -8,13 +8,13 @@ from dataclasses import replace
 from functools import partial
 from urllib.parse import quote
 
-from orchestrator.app.runs.databases import find_database_problems
+from orchestrator.app.runs.databases import find_database_problems, reset_failover_delay
 from orchestrator.app.runs.restored_api import PAGE_SIZE, RestoredApi
 from orchestrator.app.runs.webhooks import check_webhooks
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.host_pods import read_container_ids
 from orchestrator.app.session.optional import log_failure
-from orchestrator.core.health.databases import with_databases
+from orchestrator.core.health.databases import is_primary_ready, with_databases, workloads_of
 from orchestrator.core.health.lists import ListError
 from orchestrator.core.health.result import ApplicationHealth, FailingWebhook
 from orchestrator.core.health.statuses import (
@@ -100,11 +100,14 @@ class _Wait:
         self.shortfalls: dict[WorkloadName, Shortfall] = {}
         self.failing_webhooks: tuple[FailingWebhook, ...] = ()
         self.unchecked: list[str] = []
+        self.delayed = [leader for leader in run.plan.leaders if leader.old_failover_delay_s is not None]
+        self.reset_delays: list[str] = []
 
     def health(self) -> ApplicationHealth:
         rest = {
             "failing_webhooks": self.failing_webhooks,
             "unchecked": tuple(self.unchecked),
+            "reset_delays": tuple(self.reset_delays),
             "waited_s": self.clock.monotonic() - self.began_s,
         }
         return summarize(self.total, self.shortfalls.values()).model_copy(update=rest)
@@ -146,7 +149,8 @@ class _Wait:
         health = self.health()
         progress = (describe_progress(health), *map(describe_workload, health.not_back[:1]))
         self.cluster.reporter.step(_LABEL, _LABEL, "waiting", "; ".join(progress))
-        return {outlook for shortfall in self.shortfalls.values() for outlook in shortfall.outlooks}
+        outlooks = {outlook for shortfall in self.shortfalls.values() for outlook in shortfall.outlooks}
+        return outlooks | {PodOutlook.BLOCKED} if self.delayed else outlooks
 
     async def _evaluate_workloads(self) -> None:
         live = unlisted_workloads(ready_workloads(self.plan))
@@ -155,7 +159,8 @@ class _Wait:
             live |= {workload.key: workload for workload in workloads}
         expected = expected_pods(ready_workloads(self.plan), live)
         total = len(expected)
-        if len(self.shortfalls) < self.pages_of_pods:  # querying only the unready workloads takes fewer requests
+        delayed = [key for leader in self.delayed for key in workloads_of(leader)]
+        if len(self.shortfalls) < self.pages_of_pods and not delayed:  # this takes fewer requests
             expected = {key: count for key, count in expected.items() if key in self.shortfalls}
             pods = await self._read_pods_of([live[key] for key in expected if key in live])
         else:
@@ -164,12 +169,19 @@ class _Wait:
         now_s = self.api.now_s
         restored_s = now_s - (self.clock.monotonic() - self.restored_s)
         hosts = Hosts(dict(self.containers), frozenset(self.served.silent_nodes), restored_s, now_s)
-        await self._query_hosts(unconfirmed_nodes(expected, pods, hosts))
+        await self._query_hosts(unconfirmed_nodes({*expected, *delayed}, pods, hosts))
         hosts = replace(hosts, containers=self.containers)
         shortfalls = find_shortfalls(expected, live, pods, hosts, doubts_about(ready_workloads(self.plan)))
         problems = await find_database_problems(self.api, expected, hosts)
         self.shortfalls = with_databases(shortfalls, expected, problems)
         self.total = total
+        await self._reset_delays(pods, hosts)
+
+    async def _reset_delays(self, pods: Sequence[LivePod], hosts: Hosts) -> None:
+        for leader in self.delayed.copy():
+            if is_primary_ready(leader, pods, hosts) and await reset_failover_delay(self.api, leader):
+                self.delayed.remove(leader)
+                self.reset_delays.append(leader.name)
 
     async def _read_pods_of(self, workloads: Sequence[LiveWorkload]) -> list[LivePod]:
         pods: list[LivePod] = []

@@ -1,4 +1,4 @@
-"""Read the status that database operators and Patroni report after a restore or a rollback. This changes nothing."""
+"""Read the status that database operators and Patroni report after a run, and reset a delayed failover."""
 
 from __future__ import annotations
 
@@ -18,6 +18,9 @@ from orchestrator.core.health.databases import (
 from orchestrator.core.health.lists import Item, ListError, Object
 from orchestrator.core.health.statuses import WorkloadName
 from orchestrator.core.health.workloads import Hosts, PodOutlook
+from orchestrator.core.hosts.api_calls import MERGE_PATCH, ApiRequest
+from orchestrator.core.leaders.system import FAILOVER_DELAY_S
+from orchestrator.core.model.leaders import Leader, LeaderState
 
 
 async def find_database_problems(
@@ -29,12 +32,29 @@ async def find_database_problems(
         leases[system] = await _read(api, "/apis/coordination.k8s.io/v1/leases", OPERATOR_LEASES[system], read_lease)
     problems: dict[WorkloadName, tuple[PodOutlook, str]] = {}
     for leader in leaders:
-        group, resource, name = report_location(leader)
-        path = f"{group}/namespaces/{quote(leader.namespace, safe='')}/{resource}"
-        reports = await _read(api, path, name, partial(read_report, leader.system))
-        if problem := evaluate_report(leader, next(iter(reports), None), leases.get(leader.system, ()), hosts):
+        reports = await _read(api, *_locate(leader), partial(read_report, leader.system))
+        problem = evaluate_report(leader, next(iter(reports), None), leases.get(leader.system, ()), hosts)
+        if leader.is_at_risk and leader.state is LeaderState.UNKNOWN and not api.plan.is_undo:
+            problem = problem or (PodOutlook.UNKNOWN, "its primary was unknown, so check that it has the latest writes")
+        if problem:
             problems |= dict.fromkeys(workloads_of(leader), problem)
     return problems
+
+
+async def reset_failover_delay(api: RestoredApi, leader: Leader) -> bool:
+    """Return whether the restore's delay is gone. The operator's webhook rejects the change until it is ready."""
+    path, name = _locate(leader)
+    delays_s = await _read(api, path, name, lambda cluster: cluster["spec"].get("failoverDelay", 0))
+    if delays_s != [FAILOVER_DELAY_S]:  # an earlier attempt or the user has changed it
+        return bool(delays_s)
+    patch = {"spec": {"failoverDelay": leader.old_failover_delay_s}}
+    response = await api.send(ApiRequest("PATCH", f"{path}/{quote(name, safe='')}", patch, MERGE_PATCH))
+    return response.is_success
+
+
+def _locate(leader: Leader) -> tuple[str, str]:
+    group, resource, name = report_location(leader)
+    return f"{group}/namespaces/{quote(leader.namespace, safe='')}/{resource}", name
 
 
 async def _read(api: RestoredApi, path: str, name: str, read_item: Callable[[Object], Item]) -> list[Item]:

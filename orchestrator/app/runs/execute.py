@@ -43,6 +43,7 @@ from orchestrator.app.session.ids import laptop_name, local_run_directory, new_a
 from orchestrator.app.session.member_hashes import MemberHasher
 from orchestrator.app.session.terminal import ask
 from orchestrator.core.inventory.declared import VolumesHook
+from orchestrator.core.leaders.wording import first_release_step
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.component import Component
 from orchestrator.core.model.hooks import PLAN_PATH_ENV, WHOLE_PLAN_FILE, LocalHook
@@ -172,7 +173,7 @@ async def _with_applications(cluster: Cluster, completed: CompletedRun, options:
     health = await check_applications(cluster, completed)
     error = completed.error
     if error is None and options.require_healthy:
-        error = unhealthy_error(health)
+        error = unhealthy_error(health, first_release_step(completed.plan.leaders))
     return replace(completed, health=health, error=error, total_s=cluster.clock.monotonic() - cluster.started_s)
 
 

@@ -25,6 +25,15 @@ from orchestrator.kubernetes.fields import ENCRYPTED_PREFIX, without_keys
 from orchestrator.kubernetes.outline_store import OutlineStore
 
 
+class StaleRunError(HaltedError):
+    """A database has failed over since the plan, and only the API servers have stopped. The run is to be aborted."""
+
+    def __init__(self, plan: Plan, changed: Sequence[Leader]) -> None:
+        super().__init__(_describe(changed), suggest_command("abort", plan.run, without=absent_hosts(plan)))
+        self.run = plan.run
+        self.new_plan = None if any(leader.obstacle for leader in changed) else _plan_again(plan)
+
+
 async def gather_evidence(
     cluster: Cluster,
     leaders: Sequence[Leader],
@@ -38,10 +47,11 @@ async def gather_evidence(
     servers: dict[str, PostgresServer] = {}
 
     async def query(host: str) -> None:
-        running = uids.intersection(pod.uid for pod in host_pods[host] if pod.containers)
-        if running:
-            output = await cluster.query_briefly(host, Script(file="observe/postgres.sh", timeout_s=QUERY_S))
-            servers.update((uid, server) for uid, server in parse_servers(output.text).items() if uid in running)
+        own = uids.intersection(pod.uid for pod in host_pods[host])
+        if own:
+            script = Script(file="observe/postgres.sh", values={"pods": " ".join(sorted(own))}, timeout_s=QUERY_S)
+            output = await cluster.query_briefly(host, script)
+            servers.update((uid, server) for uid, server in parse_servers(output.text).items() if uid in own)
 
     await asyncio.gather(*map(query, host_pods))
     live, has_quorum = await _read_records(cluster, leaders, prefix, masters)
@@ -90,19 +100,16 @@ async def refuse_changed_leaders(cluster: Cluster, plan: Plan) -> None:
 async def halt_on_changed_leaders(cluster: Cluster, plan: Plan) -> None:
     """Raise HaltedError after a later failover. With the API servers stopped, no record can change any more."""
     changed = await _recheck(cluster, plan)
-    if changed == []:
-        return
-    if any(leader.obstacle for leader in changed or ()):
-        advice = "`abort` restarts the API servers; a restore with --override leader-changed accepts the risk"
-        next_step = suggest_command("abort", plan.run, without=absent_hosts(plan))
-    else:
-        advice = "continue with a new plan, or run `abort` to restart the API servers"
+    if changed:
+        raise StaleRunError(plan, changed)
+    if changed is None:  # the API servers could not serve without etcd
         next_step = _plan_again(plan).with_options(take_over=plan.run)
-    raise HaltedError(f"{_describe(changed)}; etcd's data is intact: {advice}", next_step)
+        raise HaltedError(f"{_describe(changed)}; etcd's data is unchanged: continue with a new plan", next_step)
 
 
 def _plan_again(plan: Plan) -> NextStep:
-    return suggest_command("restore", **restore_choices(plan)).with_options(protect=True)
+    again = suggest_command("restore", **restore_choices(plan))
+    return again if plan.inventory.policies.pods.park else again.with_options(protect=True)
 
 
 def _describe(changed: Sequence[Leader] | None) -> str:

@@ -1,4 +1,4 @@
-"""Read lists from the API servers of a restored cluster, and send them dry runs."""
+"""Read lists from the API servers of a restored cluster, and send them single requests."""
 
 from __future__ import annotations
 

@@ -9,6 +9,7 @@ from orchestrator.core.applications.attachments import attachment_harms
 from orchestrator.core.applications.configuration import older_configuration
 from orchestrator.core.applications.cron_jobs import UNTIL_STOP_S, cron_job_harms
 from orchestrator.core.applications.dependencies import deletion_harms, network_harms, webhook_harms
+from orchestrator.core.applications.failures import ForecastFailures
 from orchestrator.core.applications.forecast_input import ForecastInput, Harm
 from orchestrator.core.applications.jobs import job_harms
 from orchestrator.core.applications.nodes import node_harms, unwatched_stateful_sets
@@ -38,7 +39,7 @@ from orchestrator.core.model.applications import (
 from orchestrator.core.model.parking import Parking
 from orchestrator.core.text import format_utc, join_names, pluralize
 from orchestrator.kubernetes.outline_store import OutlineStore
-from orchestrator.kubernetes.outlines import Outline
+from orchestrator.kubernetes.outlines import Outline, display_kind
 from orchestrator.kubernetes.volumes import Volume
 
 _RANKS = {kind: rank for rank, kind in enumerate(EffectKind)}
@@ -46,7 +47,7 @@ _RANKS = {kind: rank for rank, kind in enumerate(EffectKind)}
 
 @dataclass(frozen=True, slots=True)
 class ApplicationForecast:
-    """What a restore does. ``writes`` and ``gaps`` are those of `--protect`, and empty without it.
+    """What a restore does. ``writes`` protect the applications, and ``gaps`` is what `--protect` cannot protect.
 
     Attributes:
         known_by_node: The UIDs that the restored data binds to each Node, or None if no pod can be read.
@@ -77,37 +78,26 @@ def no_forecast(snapshot: OutlineStore, reason: str) -> ApplicationForecast:
 
 def forecast_applications(forecast_input: ForecastInput, *, protects: bool) -> ApplicationForecast:
     groups = PodGroups(forecast_input)
-    doubts = older_configuration(forecast_input, groups)
+    failures = ForecastFailures()
+    doubts: Mapping[Workload, str] = {}
+    with failures.examining("Secrets and ConfigMaps"):
+        doubts = older_configuration(forecast_input, groups)
     endpoints = ServiceForecast(forecast_input, groups)
     harms = [
         *service_harms(endpoints.services),
-        *operator_harms(forecast_input, groups),
-        *volume_harms(forecast_input),
-        *deletion_harms(forecast_input),
-        *job_harms(forecast_input, groups),
-        *cron_job_harms(forecast_input),
-        *workload_harms(forecast_input, groups),
-        *webhook_harms(forecast_input, groups),
-        *node_harms(forecast_input, groups),
-        *network_harms(forecast_input),
+        *_find_harms(forecast_input, groups, failures),
         *(Harm(EffectKind.OLDER_CONFIGURATION, str(workload), what) for workload, what in doubts.items()),
     ]
-    harms += list(attachment_harms(forecast_input, harms))
     choice = choose_parking(forecast_input, groups, _written_pods(harms) if protects else ())
     harms += choice.harms
     harms.sort(key=lambda harm: (_RANKS[harm.kind], harm.subject, harm.what))
-    effects: list[Effect] = []
-    writes: list[ProtectiveWrite] = []
-    for harm in harms:
-        is_writable = bool(harm.writes) and not _is_encrypted(forecast_input, harm)
-        if is_writable:
-            writes += harm.writes
-        is_preventable = is_writable and not harm.remains
-        if not (protects and is_preventable):
-            effects.append(Effect(kind=harm.kind, subject=harm.subject, what=harm.what, is_preventable=is_preventable))
+    default_writes: list[ProtectiveWrite] = []
+    if forecast_input.may_edit and not protects:
+        harms, default_writes = _prevent_by_default(forecast_input, harms)
+    effects, writes = _prevent(forecast_input, harms, protects=protects)
     would_help = bool(writes) or forecast_input.skipped_database
     if not protects:
-        writes.clear()
+        writes = default_writes
     workloads = {f"{kind} {name}" for kind in SERVING_KINDS for name in forecast_input.snapshot.names(kind)}
     silent_nodes = _silent_nodes(forecast_input)
     ready = ready_workloads(forecast_input.snapshot)
@@ -118,7 +108,7 @@ def forecast_applications(forecast_input: ForecastInput, *, protects: bool) -> A
         ready_before=_ready_live_workloads(forecast_input, ready),
         needs_protection=would_help and not protects,
         silent_nodes=silent_nodes,
-        unknown=tuple(_unknowns(forecast_input, groups, silent_nodes)),
+        unknown=(*_unknowns(forecast_input, groups, silent_nodes), *failures.lines),
     )
     gaps = tuple(_gaps(forecast_input, harms)) if protects else ()
     known_by_node = _restored_pods(forecast_input, groups, writes)
@@ -133,6 +123,56 @@ def forecast_applications(forecast_input: ForecastInput, *, protects: bool) -> A
         endpoints.add_to(choice.parking),
         endpoints.services,
     )
+
+
+def _find_harms(forecast_input: ForecastInput, groups: PodGroups, failures: ForecastFailures) -> list[Harm]:
+    generators = {
+        "operators": operator_harms(forecast_input, groups),
+        "PVs": volume_harms(forecast_input),
+        "objects that are being deleted": deletion_harms(forecast_input),
+        "Jobs": job_harms(forecast_input, groups),
+        "CronJobs": cron_job_harms(forecast_input),
+        "workloads": workload_harms(forecast_input, groups),
+        "webhooks": webhook_harms(forecast_input, groups),
+        "Nodes": node_harms(forecast_input, groups),
+        "the pod network": network_harms(forecast_input),
+    }
+    harms: list[Harm] = []
+    for subject, generator in generators.items():
+        with failures.examining(subject):
+            harms += generator
+    with failures.examining("VolumeAttachments"):
+        harms += list(attachment_harms(forecast_input, harms))
+    return harms
+
+
+def _prevent_by_default(
+    forecast_input: ForecastInput, harms: Sequence[Harm]
+) -> tuple[list[Harm], list[ProtectiveWrite]]:
+    remaining = []
+    writes: list[ProtectiveWrite] = []
+    for harm in harms:
+        if harm.default_writes and not edits_encrypted_value(harm.default_writes, forecast_input.snapshot, None):
+            writes += harm.default_writes
+        else:
+            remaining.append(harm)
+    return remaining, writes
+
+
+def _prevent(
+    forecast_input: ForecastInput, harms: Sequence[Harm], *, protects: bool
+) -> tuple[list[Effect], list[ProtectiveWrite]]:
+    """Return the effects that remain, and the writes that `--protect` makes or would make."""
+    effects: list[Effect] = []
+    writes: list[ProtectiveWrite] = []
+    for harm in harms:
+        is_writable = bool(harm.writes) and not _is_encrypted(forecast_input, harm)
+        if is_writable:
+            writes += harm.writes
+        is_preventable = is_writable and not harm.remains
+        if not (protects and is_preventable):
+            effects.append(Effect(kind=harm.kind, subject=harm.subject, what=harm.what, is_preventable=is_preventable))
+    return effects, writes
 
 
 def _with_doubts(ready: Readiness, doubts: Mapping[Workload, str]) -> Iterator[ReadyWorkload]:
@@ -206,7 +246,9 @@ def _describe_unreadable(forecast_input: ForecastInput) -> str | None:
         unreadable = forecast_input.live.unreadable | unreadable
     if not unreadable:
         return None
-    kinds = join_names([pluralize(len(names), f"{kind} object") for kind, names in sorted(unreadable.items())])
+    kinds = join_names(
+        [pluralize(len(names), f"{display_kind(kind)} object") for kind, names in sorted(unreadable.items())]
+    )
     return f"{kinds} (damaged, or encrypted with a key that no master has)"
 
 

@@ -26,6 +26,7 @@ class ForecastInput:
         workers: The Nodes of the inventory's workers.
         hosts_by_node: The name of each Node's host in the inventory.
         can_park: Whether kubelet will see the restored data by itself, and the run can release parked pods.
+        may_edit: Whether objects may be edited without `--protect`.
         listed_nodes: The Nodes of all the inventory's hosts. None stands for every Node.
         lost_nodes: The Nodes of the hosts that the operator has declared lost.
         restarted_nodes: The Nodes on which the run stops even the pods that are in the snapshot.
@@ -47,6 +48,7 @@ class ForecastInput:
     workers: Collection[str] = ()
     hosts_by_node: Mapping[str, str] = field(default_factory=dict)
     can_park: bool = False
+    may_edit: bool = False
     listed_nodes: Collection[str] | None = None
     lost_nodes: Collection[str] = ()
     restarted_nodes: Collection[str] = ()
@@ -104,10 +106,14 @@ class ForecastInput:
 
 @dataclass(frozen=True, slots=True)
 class Harm:
-    """An effect of the restore, and the writes that prevent it, if any can. If it ``remains``, they only reduce it."""
+    """An effect of the restore, and the writes that prevent it, if any can. If it ``remains``, they only reduce it.
+
+    ``default_writes`` prevent it without `--protect`.
+    """
 
     kind: EffectKind
     subject: str
     what: str
     writes: tuple[ProtectiveWrite, ...] = ()
     remains: bool = False
+    default_writes: tuple[ProtectiveWrite, ...] = ()

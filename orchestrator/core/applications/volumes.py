@@ -69,7 +69,7 @@ def _stored_volume_harms(
         yield Harm(EffectKind.EMPTY_DISK, f"claim {pvc}", what, writes, remains=True)
     if release and _is_reclaimed(volume):
         what = f"will be deleted with the data of PVC {pvc}, because {release}"
-        yield Harm(EffectKind.DISK_DELETED, subject, what, writes)
+        yield Harm(EffectKind.DISK_DELETED, subject, what, writes, default_writes=_retain(name, volume))
     elif live_object and _is_reclaimed(volume) and not _is_reclaimed(live_object):
         what = "will lose its `Retain` policy, so deleting its PVC will delete its data"
         yield Harm(EffectKind.DISK_DELETED, subject, what, writes)

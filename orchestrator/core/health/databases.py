@@ -11,8 +11,8 @@ from dataclasses import dataclass
 
 from orchestrator.core.health.lists import Object, quote_message
 from orchestrator.core.health.result import MissingWorkload
-from orchestrator.core.health.statuses import WorkloadName, find_condition, unix_time
-from orchestrator.core.health.workloads import STEADY_S, Hosts, PodOutlook, Shortfall
+from orchestrator.core.health.statuses import LivePod, LiveWorkload, WorkloadName, find_condition, unix_time
+from orchestrator.core.health.workloads import STEADY_S, Hosts, PodOutlook, Shortfall, find_shortfalls
 from orchestrator.core.leaders import cloudnative_pg, patroni
 from orchestrator.core.model.leaders import Leader, SystemName
 
@@ -65,6 +65,12 @@ def read_lease(value: Object) -> OperatorLease:
 def workloads_of(leader: Leader) -> list[WorkloadName]:
     parts = [workload.partition("/") for workload in leader.workloads]
     return [WorkloadName(kind, leader.namespace, name) for kind, _, name in parts]
+
+
+def is_primary_ready(leader: Leader, pods: Sequence[LivePod], hosts: Hosts) -> bool:
+    live = {key: LiveWorkload(key, 1, "", None) for key in workloads_of(leader)}
+    primary = [pod for pod in pods if pod.name == leader.actual]
+    return not find_shortfalls(dict.fromkeys(live, 1), live, primary, hosts, {})
 
 
 def evaluate_report(

@@ -46,6 +46,7 @@ class ApplicationHealth(Frozen):
         unconfirmed: The workloads whose health could not be confirmed.
         unchecked: What else could not be checked, and why.
         waited_s: How long the check took. It does not count as outage.
+        reset_delays: The CloudNativePG Clusters whose `spec.failoverDelay` has its usual value again.
     """
 
     back: int = 0
@@ -54,6 +55,7 @@ class ApplicationHealth(Frozen):
     failing_webhooks: tuple[FailingWebhook, ...] = ()
     unchecked: tuple[str, ...] = ()
     waited_s: float = 0
+    reset_delays: tuple[str, ...] = ()
 
     @property
     def total(self) -> int:

@@ -15,13 +15,17 @@ from orchestrator.core.model.leaders import Leader, SystemName
 from orchestrator.core.text import shell_line
 from orchestrator.frozen import canonical_text
 from orchestrator.kubernetes.outline_store import OutlineStore
-from orchestrator.kubernetes.outlines import as_mapping
+from orchestrator.kubernetes.outlines import CUSTOM, as_mapping
 
 FENCE_ANNOTATION = "cnpg.io/fencedInstances"
 ALL_INSTANCES = '["*"]'
 _KIND = "PostgresCluster"
 _NO_TARGET = "pending"
-"""The operator's own marker for a failover without a candidate. While it is set, no former primary is rewound."""
+"""The operator's own marker for a failover without a candidate. While it is set, no former primary is rewound.
+
+Before 1.30.1 the operator resets it to the stale primary, so the fence also has an annotation of its own.
+"""
+_OUR_FENCE = "orchestrator-fenced"
 _POSITION_SCRIPT = (
     'cd "$PGDATA" && role=primary && if [ -e standby.signal ]; then role=replica; fi && '
     'echo "$POD_NAME $role timeline" $((0x$(ls pg_wal | grep -E "^[0-9A-F]{24}$" | tail -n 1 | cut -c 1-8))) '
@@ -44,15 +48,21 @@ class CloudNativePG(PostgresSystem):
         if cluster is None:
             return None
         status = cluster.status
-        fenced = as_mapping(cluster.metadata.annotations).get(FENCE_ANNOTATION)
+        annotations = as_mapping(cluster.metadata.annotations)
+        is_ours = status.targetPrimary == _NO_TARGET or _OUR_FENCE in annotations
+        is_fenced = is_ours and annotations.get(FENCE_ANNOTATION) == ALL_INSTANCES
+        has_leader = status.currentPrimary == status.targetPrimary and not is_fenced
+        plain = store.get(_KIND, leader.name, CUSTOM)
         replica = cluster.spec.replica
         own_name = replica.self or leader.short_name
         return LeaderRecord(
-            leader=status.currentPrimary if status.currentPrimary == status.targetPrimary else "",
+            leader=status.currentPrimary if has_leader else "",
             timeline=status.timelineID,
-            is_fenced=fenced == ALL_INSTANCES and status.targetPrimary == _NO_TARGET,
+            is_fenced=is_fenced,
             failover_delay_s=cluster.spec.failoverDelay,
             is_standby=replica.enabled or replica.primary not in ("", own_name),
+            system_id=status.systemID,
+            identity={"UID": plain and plain.metadata.uid, "major version": status.pgDataImageInfo.majorVersion},
         )
 
     def keep(self, snapshot: OutlineStore, leader: Leader, record: LeaderRecord) -> Iterator[ProtectiveWrite]:
@@ -72,15 +82,13 @@ class CloudNativePG(PostgresSystem):
         return patch_write(WriteKind.DELAY_FAILOVER, _KIND, leader.name, patch)
 
     def fence(self, snapshot: OutlineStore, leader: Leader) -> Iterator[ProtectiveWrite]:
-        metadata = {"annotations": {FENCE_ANNOTATION: ALL_INSTANCES}}
+        metadata = {"annotations": {FENCE_ANNOTATION: ALL_INSTANCES, _OUR_FENCE: "true"}}
         patch = {"metadata": metadata, "status": {"targetPrimary": _NO_TARGET}}
         yield patch_write(WriteKind.FENCE_DATABASE, _KIND, leader.name, patch)
 
     def compare_advice(self, leader: Leader) -> tuple[str, str]:
         rule = "Choose the highest timeline; on that timeline, the primary, or else the highest location"
-        kubectl = shell_line(("kubectl", "-n", leader.namespace, "exec", "-c", "postgres"))
-        script = shell_line(("sh", "-c", _POSITION_SCRIPT))
-        return rule, f'for pod in {shell_line(leader.instances)}; do {kubectl} "$pod" -- {script}; done'
+        return rule, _in_each_instance(leader, _POSITION_SCRIPT)
 
     def promote_command(self, leader: Leader, instance: str) -> str:
         status = canonical_text({"status": {"currentPrimary": instance, "targetPrimary": instance}})
@@ -89,9 +97,11 @@ class CloudNativePG(PostgresSystem):
         # A replica that started before the primary could be elected in its place.
         commands = (
             _on_cluster(leader, "patch", "--subresource=status", "--type=merge", "-p", status),
+            # An instance checks its role only when its container starts. A deleted pod would not be recreated.
+            _in_each_instance(leader, "kill 1"),
             _on_cluster(leader, "annotate", "--overwrite", f"{FENCE_ANNOTATION}={others}"),
             shell_line(wait),
-            _on_cluster(leader, "annotate", f"{FENCE_ANNOTATION}-"),
+            _on_cluster(leader, "annotate", f"{FENCE_ANNOTATION}-", f"{_OUR_FENCE}-"),
         )
         return " && ".join(commands)
 
@@ -99,6 +109,13 @@ class CloudNativePG(PostgresSystem):
 def reset_delay_command(leader: Leader) -> str:
     patch = canonical_text({"spec": {"failoverDelay": leader.old_failover_delay_s}})
     return _on_cluster(leader, "patch", "--type=merge", "-p", patch)
+
+
+def _in_each_instance(leader: Leader, script: str) -> str:
+    """Return a loop that also succeeds if an instance is lost."""
+    kubectl = shell_line(("kubectl", "-n", leader.namespace, "exec", "-c", "postgres"))
+    command = shell_line(("sh", "-c", script))
+    return f'for pod in {shell_line(leader.instances)}; do {kubectl} "$pod" -- {command} || true; done'
 
 
 def _on_cluster(leader: Leader, verb: str, *arguments: str) -> str:

@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 from collections import defaultdict
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from orchestrator.core.hosts.pods import HostPod
 from orchestrator.core.hosts.postgres import PostgresServer, ServerRole
@@ -21,7 +21,7 @@ from orchestrator.kubernetes.outline_store import OutlineStore
 _INSTANCE_SUFFIX = re.compile(r"-[bcdfghjklmnpqrstvwxz2456789]{4}-0$|-[0-9]+$")
 """A number, or the random part and the ordinal if each instance has a StatefulSet of its own."""
 _Servers = Mapping[str, PostgresServer | None]
-"""A database's servers by instance. None means that no host shows a running server."""
+"""A database's servers by instance. None means that no host shows its server or its volume."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,7 +50,23 @@ class LeaderEvidence:
         live = read_record(self.live, leader)
         if live and not live.is_standby:
             return True
-        return any(server and server.role is ServerRole.PRIMARY for server in self.servers_of(leader).values())
+        return any(server and server.is_primary for server in self.servers_of(leader).values())
+
+    def identity_change(self, leader: Leader, restored: LeaderRecord) -> str | None:
+        """Return why the database is not the one in the snapshot any more, whatever its primary is called."""
+        live = read_record(self.live, leader) or restored
+        on_hosts = {server.system_id for server in self.servers_of(leader).values() if server}
+        system_ids = (on_hosts - {""}) or ({live.system_id} - {""})
+        if restored.system_id and system_ids and restored.system_id not in system_ids:
+            return "it was recreated or upgraded, and has another system identifier"
+        for name, value in restored.identity.items():
+            if value and live.identity[name] and live.identity[name] != value:
+                return f"it was recreated or upgraded, and has another {name}"
+        if restored.is_standby and self.shows_promotion(leader):
+            return "it is a standby cluster in the snapshot"
+        if live.is_standby and not restored.is_standby:
+            return "it has become the standby of another cluster"
+        return None
 
     def candidates_of(self, leader: Leader) -> set[str]:
         """Return the instances that may have the newest data, as far as anything shows them."""
@@ -92,12 +108,16 @@ def compare_leader(leader: Leader, restored: LeaderRecord | None, evidence: Lead
     live = read_record(evidence.live, leader)
     servers = evidence.servers_of(leader)
     actual: str | None
-    if restored.is_standby and not evidence.shows_promotion(leader):  # its timelines are those of its source
+    named = {restored.leader, live.leader if live else "", *servers} - {""}
+    if len(leader.instances) == len(named) == 1:  # a stopped Patroni has released its lock
+        actual = leader.instances[0]
+        restored = replace(restored, leader=actual)
+    elif restored.is_standby and not evidence.shows_promotion(leader):  # its timelines are those of its source
         actual = restored.leader
     elif live and evidence.is_current and _is_credible(live, servers):
         actual = live.leader
     else:
-        actual = _leader_on_hosts(live or restored, servers)
+        actual = _leader_on_hosts(live or restored, servers, restored.timeline)
     if actual:
         has_changed = actual != restored.leader
     else:
@@ -117,15 +137,19 @@ def _is_credible(live: LeaderRecord, servers: _Servers) -> bool:
     timeline = max(live.timeline, own.timeline if own else 0)  # the record's timeline lags a promotion
     others = [server for name, server in servers.items() if server and name != live.leader]
     for other in others:
-        if other.timeline > timeline or (other.timeline == timeline and other.role is ServerRole.PRIMARY):
+        if other.timeline > timeline or (other.timeline == timeline and other.is_primary):
             return False
     return bool(live.leader)
 
 
-def _leader_on_hosts(record: LeaderRecord, servers: _Servers) -> str | None:
+def _leader_on_hosts(record: LeaderRecord, servers: _Servers, snapshot_timeline: int) -> str | None:
     timeline = max(_highest_timeline(servers), record.timeline)
     newest = {name: server for name, server in servers.items() if server and server.timeline == timeline}
-    for role in (ServerRole.PRIMARY, ServerRole.SOURCE):
+    roles = [ServerRole.PRIMARY, ServerRole.SOURCE]
+    # The snapshot's primary looks the same after a failover to an instance that no host shows.
+    if timeline > snapshot_timeline or all(servers.values()):
+        roles.append(ServerRole.STOPPED_PRIMARY)
+    for role in roles:
         if names := [name for name, server in newest.items() if server.role is role]:
             return names[0] if len(names) == 1 else None
     if record.leader not in servers:

@@ -35,7 +35,9 @@ class Patroni(PostgresSystem):
     name = SystemName.PATRONI
 
     def find(self, store: OutlineStore) -> Iterator[Leader]:
-        scopes = list(_find_scopes(store))
+        # After a move from Endpoints to ConfigMaps both exist, but only one lock is renewed.
+        oldest_first = sorted(_find_scopes(store), key=lambda found: _renewed_at(store, *found[:2]))
+        scopes = {scope: (kind, scope, labels) for kind, scope, labels in oldest_first}.values()
         pods_by_namespace = _patroni_pods(store, {scope.partition("/")[0] for _, scope, _ in scopes})
         for kind, scope, labels in scopes:
             pods = pods_by_namespace[scope.partition("/")[0]]
@@ -62,6 +64,7 @@ class Patroni(PostgresSystem):
             is_standby='"standby_cluster":{"' in settings,
             is_paused='"pause":true' in settings,
             synchronous=_synchronous_standbys(sync or {}),
+            system_id=config.get("initialize", ""),
         )
 
     def keep(self, snapshot: OutlineStore, leader: Leader, record: LeaderRecord) -> Iterator[ProtectiveWrite]:
@@ -104,6 +107,11 @@ def _find_scopes(store: OutlineStore) -> Iterator[tuple[str, str, Mapping[str, s
                 yield kind, scope, {}
             elif "initialize" in as_mapping(config.metadata.annotations):
                 yield kind, scope, as_mapping(config.metadata.labels)
+
+
+def _renewed_at(store: OutlineStore, kind: str, scope: str) -> str:
+    lock = _annotations(store, kind, lock_name(kind, scope)) or {}
+    return lock.get("renewTime", "")
 
 
 def _patroni_pods(store: OutlineStore, namespaces: Collection[str]) -> Mapping[str, Mapping[str, Outline]]:

@@ -5,19 +5,21 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
+from orchestrator.core.applications.failures import ForecastFailures
 from orchestrator.core.applications.forecast import ApplicationForecast
-from orchestrator.core.applications.writes import edits_encrypted_value
+from orchestrator.core.applications.writes import edits_encrypted_value, new_values
 from orchestrator.core.hosts.pods import HostPod
 from orchestrator.core.leaders.evidence import LeaderEvidence, compare_leader
 from orchestrator.core.leaders.system import FAILOVER_DELAY_S, LeaderRecord, PostgresSystem
-from orchestrator.core.leaders.table import SYSTEMS, read_record
+from orchestrator.core.leaders.table import SYSTEMS, find_leaders, read_record
 from orchestrator.core.leaders.wording import describe_leader, is_preventable, with_leaders
 from orchestrator.core.model.applications import ProtectiveWrite
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, block
 from orchestrator.core.model.leaders import Leader, LeaderAction, LeaderState
 from orchestrator.core.model.plan import Plan, PlanKind
-from orchestrator.core.text import MAX_LISTED, join_names
+from orchestrator.core.text import join_names
+from orchestrator.kubernetes.fields import ObjectError
 from orchestrator.kubernetes.outline_store import OutlineStore
 from orchestrator.kubernetes.outlines import true_conditions
 
@@ -26,22 +28,39 @@ _Protected = tuple[Leader, Sequence[ProtectiveWrite]]
 
 @dataclass(frozen=True, slots=True)
 class LeaderPlanner:
+    """Decides for each leader. It may make three kinds of edits.
+
+    Attributes:
+        keeps: Whether to write a changed leader's record.
+        delays: Whether to delay a failover.
+        fences: Whether to fence a database whose leader is unknown.
+        restarts_pods: Whether the workers' restart stops every pod.
+    """
+
     snapshot: OutlineStore
     evidence: LeaderEvidence
-    protects: bool
+    keeps: bool
+    delays: bool
+    fences: bool
     reverts_volumes: bool = False
+    restarts_pods: bool = False
 
-    def add_to(self, forecast: ApplicationForecast, leaders: Sequence[Leader]) -> ApplicationForecast:
+    def add_to(self, forecast: ApplicationForecast) -> ApplicationForecast:
+        failures = ForecastFailures()
         decided = []
         writes: list[ProtectiveWrite] = []
-        for found in leaders:
-            leader, own_writes = self._decide(found)
+        for found in find_leaders(self.snapshot, failures):
+            leader = _with(found, obstacle="its objects cannot be read")
+            with failures.examining(found.subject):
+                leader, own_writes = self._decide(found)
+                writes += own_writes
             decided.append(leader)
-            writes += own_writes
         applications = with_leaders(forecast.applications, decided)
-        if any(map(is_preventable, decided)):
-            applications = applications.model_copy(update={"needs_protection": True})
-        return replace(forecast, applications=applications, writes=(*writes, *forecast.writes))
+        needs_protection = applications.needs_protection or any(map(is_preventable, decided))
+        changes = {"needs_protection": needs_protection, "unknown": (*applications.unknown, *failures.lines)}
+        return replace(
+            forecast, applications=applications.model_copy(update=changes), writes=(*writes, *forecast.writes)
+        )
 
     def _decide(self, found: Leader) -> _Protected:
         record = read_record(self.snapshot, found)
@@ -52,19 +71,25 @@ class LeaderPlanner:
         if self.reverts_volumes:
             return _with(leader, action=LeaderAction.REVERTED), ()
         if not isinstance(system, PostgresSystem):
-            return _with(leader, obstacle=f"it does not support {system.name}"), ()
-        if record is None or not leader.instances:
-            return _with(leader, obstacle="the snapshot does not show its instances"), ()
-        if record.is_standby and self.evidence.shows_promotion(leader):
-            obstacle = "it is a standby cluster in the snapshot"
+            return _with(leader, obstacle=f"that is not supported for {system.name}"), ()
+        if record is None:
+            return _with(leader, obstacle="its objects cannot be read"), ()
+        if obstacle := self.evidence.identity_change(leader, record):
             return _with(leader, state=LeaderState.CHANGED, obstacle=obstacle), ()
+        if not any(f"{leader.namespace}/{name}" in self.snapshot.names("Pod") for name in leader.instances):
+            return _with(leader, obstacle="it has no pods in the snapshot"), ()  # a fence could not be released
         leader = self._with_obstacle(leader)
         protected, writes = self._protect(system, leader, record)
         if edits_encrypted_value(writes, self.snapshot, None):
             return _with(leader, obstacle="its objects are encrypted at rest"), ()
         if record.is_paused:
             return _with(leader, obstacle="it is paused in the snapshot"), ()
-        return (protected, writes) if self.protects else (leader, ())
+        try:
+            new_values(writes, self.snapshot, None)
+        except ObjectError:
+            return _with(leader, obstacle="its objects cannot be read"), ()
+        allowed = {LeaderAction.KEPT: self.keeps, LeaderAction.NONE: self.delays, LeaderAction.FENCED: self.fences}
+        return (protected, writes) if allowed[protected.action] else (leader, ())
 
     def _with_obstacle(self, leader: Leader) -> Leader:
         """Treat a leader that was rebuilt on another volume as changed, although it has the same name."""
@@ -94,9 +119,10 @@ class LeaderPlanner:
         is_delayed = (record.failover_delay_s or 0) >= FAILOVER_DELAY_S
         # Patroni's delay ends by itself, so it also covers a kept leader that is only slow to reach the API.
         is_free = leader.action is LeaderAction.KEPT and record.failover_delay_s is None
-        needs_delay = is_free or self._may_start_late(leader)
-        if needs_delay and len(leader.instances) > 1 and not is_delayed:
-            leader = _with(leader, old_failover_delay_s=record.failover_delay_s)
+        is_restarted = self.restarts_pods and record.failover_delay_s is not None  # Patroni's delay would end sooner
+        must_restart = self._may_start_late(leader, is_restarted=is_restarted)
+        if (is_free or must_restart) and len(leader.instances) > 1 and not is_delayed:
+            leader = _with(leader, old_failover_delay_s=record.failover_delay_s, must_restart=must_restart)
             writes.append(system.delay_failover(leader))
         return leader, writes
 
@@ -112,13 +138,13 @@ class LeaderPlanner:
         bound = {volume.spec.claimRef.name for volume in volumes if volume}
         return not mounted or pvcs <= bound
 
-    def _may_start_late(self, leader: Leader) -> bool:
+    def _may_start_late(self, leader: Leader, *, is_restarted: bool) -> bool:
         """Return whether a replica may be ready before the leader, and be promoted without its last writes."""
         on_hosts = self._pods_named(leader, leader.actual)
         pod = self.snapshot.get("Pod", f"{leader.namespace}/{leader.actual}")
         if not on_hosts:  # an unchanged leader on a dead host needs an ordinary failover
             return leader.state is not LeaderState.UNCHANGED
-        if pod is None or "Ready" not in true_conditions(pod):
+        if is_restarted or pod is None or "Ready" not in true_conditions(pod):
             return True
         return not any(other.uid == pod.metadata.uid and other.containers for other in on_hosts)
 
@@ -131,15 +157,17 @@ def _with(leader: Leader, **changes: object) -> Leader:
 
 
 def endangered(leaders: Sequence[Leader]) -> list[Leader]:
-    """Return the leaders that have changed, and whose last writes nothing protects."""
-    changed = [leader for leader in leaders if leader.state is LeaderState.CHANGED]
+    """Return the databases whose leader has changed, and whose last writes nothing protects."""
+    changed = [leader for leader in leaders if leader.is_database and leader.state is LeaderState.CHANGED]
     return [leader for leader in changed if leader.action is LeaderAction.NONE or leader.obstacle]
 
 
 def check_leaders(leaders: Sequence[Leader]) -> Iterator[Finding]:
-    at_risk = sorted(endangered(leaders), key=is_preventable)
-    for leader in at_risk[:MAX_LISTED]:
-        remedy = "use a later snapshot, or switch back first; --override leader-changed accepts the risk"
+    override = "--override leader-changed"
+    if any(leader.action is LeaderAction.KEPT for leader in leaders):  # the override alone would not keep those
+        override = f"--protect {override}"
+    for leader in sorted(endangered(leaders), key=is_preventable):
+        remedy = f"use a later snapshot, or switch back first; {override} accepts the risk"
         if is_preventable(leader):
             remedy = "--protect prevents this"
         yield block(Check.LEADER_CHANGED, "", f"{leader.subject} {describe_leader(leader)}", remedy, can_override=True)
@@ -149,7 +177,8 @@ def leaders_to_recheck(plan: Plan) -> list[Leader]:
     """Return the leaders for which a failover after the plan would make the plan unsafe."""
     if plan.kind is not PlanKind.RESTORE:
         return []
-    leaders = [leader for leader in plan.leaders if leader.recorded is not None or leader.actual]
+    databases = [leader for leader in plan.leaders if leader.is_database]
+    leaders = [leader for leader in databases if leader.recorded is not None or leader.actual]
     leaders = [leader for leader in leaders if leader.action in (LeaderAction.NONE, LeaderAction.KEPT)]
     if Check.LEADER_CHANGED in plan.overrides:
         return [leader for leader in leaders if plan.protection and not leader.obstacle]
@@ -160,7 +189,10 @@ def changed_since_plan(leaders: Sequence[Leader], live: OutlineStore) -> list[Le
     changed = []
     for leader in leaders:
         record = read_record(live, leader)
-        if record and record.leader not in (leader.recorded, leader.actual):
+        harmless = {leader.recorded, leader.actual}
+        if len(leader.instances) == 1:  # it has only stopped
+            harmless.add("")
+        if record and record.leader not in harmless:
             changed.append(leader)
     return changed
 
@@ -170,4 +202,4 @@ def leaders_after_rollback(leaders: Sequence[Leader], evidence: LeaderEvidence) 
     for leader in leaders:
         compared = compare_leader(leader, LeaderRecord(leader.recorded or ""), evidence)
         action = leader.action if leader.action is LeaderAction.REVERTED else LeaderAction.NONE
-        yield _with(compared, action=action, obstacle=None, old_failover_delay_s=None)
+        yield _with(compared, action=action, obstacle=None, old_failover_delay_s=None, must_restart=False)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from orchestrator.core.model.applications import ProtectiveWrite
 from orchestrator.core.model.leaders import Leader, SystemName
@@ -26,6 +26,8 @@ class LeaderRecord:
         is_standby: Whether the whole database replicates another one, and so has no primary.
         is_paused: Whether the system ignores the record, for maintenance.
         synchronous: Patroni's record of the standbys that have every commit, or None in asynchronous mode.
+        system_id: PostgreSQL's system identifier, which `initdb` and `pg_upgrade` change.
+        identity: What else tells this database from another of its name. An empty value is unknown.
     """
 
     leader: str
@@ -35,6 +37,8 @@ class LeaderRecord:
     is_standby: bool = False
     is_paused: bool = False
     synchronous: Mapping[str, str] | None = None
+    system_id: str = ""
+    identity: Mapping[str, object] = field(default_factory=dict)
 
 
 class System(ABC):
@@ -58,7 +62,7 @@ class System(ABC):
 
 
 class PostgresSystem(System):
-    """A system that `--protect` supports. Add one only after it has run in the lab."""
+    """A system whose leader a restore can keep. Add one only after it has run in the lab."""
 
     @abstractmethod
     def keep(self, snapshot: OutlineStore, leader: Leader, record: LeaderRecord) -> Iterator[ProtectiveWrite]:

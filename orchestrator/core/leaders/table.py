@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 
+from orchestrator.core.applications.failures import ForecastFailures
 from orchestrator.core.leaders.cloudnative_pg import CloudNativePG
 from orchestrator.core.leaders.patroni import Patroni
 from orchestrator.core.leaders.system import LeaderRecord, System
@@ -94,8 +95,12 @@ _SYSTEMS = (
 SYSTEMS: dict[SystemName, System] = {system.name: system for system in _SYSTEMS}
 
 
-def find_leaders(snapshot: OutlineStore) -> list[Leader]:
-    leaders = [leader for system in _SYSTEMS for leader in system.find(snapshot)]
+def find_leaders(snapshot: OutlineStore, failures: ForecastFailures | None = None) -> list[Leader]:
+    failures = failures or ForecastFailures()
+    leaders: list[Leader] = []
+    for system in _SYSTEMS:
+        with failures.examining(system.name):
+            leaders += system.find(snapshot)
     return sorted(leaders, key=lambda leader: leader.subject)
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 
 from orchestrator.core.leaders.cloudnative_pg import reset_delay_command
 from orchestrator.core.leaders.system import FAILOVER_DELAY_S, PostgresSystem
@@ -11,6 +11,7 @@ from orchestrator.core.leaders.table import SYSTEMS
 from orchestrator.core.model.applications import Applications, Effect, EffectKind
 from orchestrator.core.model.leaders import Leader, LeaderAction, LeaderState
 from orchestrator.core.text import format_duration, join_names
+from orchestrator.errors import NextStep, suggest_external
 
 EFFECT_KINDS = {
     LeaderState.CHANGED: EffectKind.LEADER_CHANGED,
@@ -18,19 +19,28 @@ EFFECT_KINDS = {
     LeaderState.UNCHANGED: EffectKind.LEADER_UNCHANGED,
 }
 _ACTIONS = {
-    LeaderAction.KEPT: "--protect will keep {actual}",
+    LeaderAction.KEPT: "{actual} will stay the primary",
     LeaderAction.FENCED: "it will be fenced, and will reject writes until you run the commands in the result",
     LeaderAction.REVERTED: "the record will be reverted, so revert all of its volumes too",
 }
+_RESTART = (
+    "the primary's pod must restart, and a failover will be delayed until it is ready; "
+    "open sessions can prolong that outage by minutes"
+)
 
 
 def is_preventable(leader: Leader) -> bool:
-    is_at_risk = leader.state is not LeaderState.UNCHANGED and leader.action is LeaderAction.NONE
-    return is_at_risk and not leader.obstacle
+    return leader.is_at_risk and not leader.obstacle
 
 
 def describe_leader(leader: Leader) -> str:
     """Return the rest of a sentence that starts with the database."""
+    if leader.must_restart:
+        return f"{_describe_state(leader)}; {_RESTART}"
+    return _describe_state(leader)
+
+
+def _describe_state(leader: Leader) -> str:
     system = SYSTEMS[leader.system]
     if leader.state is LeaderState.UNCHANGED:
         state = f"has an unchanged {system.noun}"
@@ -40,21 +50,26 @@ def describe_leader(leader: Leader) -> str:
     elif leader.state is LeaderState.UNKNOWN:
         state = f"may have changed its {system.noun} (unknown)"
     elif leader.actual == leader.restored:
-        state = f"has changed its {system.noun}"
+        state = f"has a {system.noun} of the same name, but with other data"
     elif leader.actual:
         state = f"has changed its {system.noun} from {leader.restored or 'none'} to {leader.actual}"
     else:
         state = f"has changed its {system.noun}, and the current one is unknown"
     outcome = _ACTIONS.get(leader.action, system.risk).format(actual=leader.actual)
     if leader.obstacle:
-        return f"{state}; {outcome}; --protect cannot keep the {system.noun}, because {leader.obstacle}"
+        return f"{state}; {outcome}; the {system.noun} cannot be kept, because {leader.obstacle}"
     return f"{state}; {outcome}"
 
 
 def with_leaders(applications: Applications, leaders: Sequence[Leader], *, is_rollback: bool = False) -> Applications:
-    """Put the leaders at the top of the effects. Equal sentences are merged, as for thousands of Longhorn replicas."""
+    effects = (*leader_effects(leaders, is_rollback=is_rollback), *applications.effects)
+    return applications.model_copy(update={"leaders": tuple(leaders), "effects": effects})
+
+
+def leader_effects(leaders: Sequence[Leader], *, is_rollback: bool = False) -> list[Effect]:
+    """Return the databases first. Equal sentences are merged, as for thousands of Longhorn replicas."""
     groups = defaultdict(list)
-    for leader in sorted(leaders, key=lambda leader: list(LeaderState).index(leader.state)):
+    for leader in sorted(leaders, key=lambda leader: (not leader.is_database, list(LeaderState).index(leader.state))):
         groups[leader.system, describe_leader(leader)].append(leader)
     effects = []
     for (system, description), group in groups.items():
@@ -65,11 +80,18 @@ def with_leaders(applications: Applications, leaders: Sequence[Leader], *, is_ro
         subject = f"{system} {join_names([leader.name for leader in group])}"
         can_protect = is_preventable(first) and not is_rollback
         effects.append(Effect(kind=EFFECT_KINDS[first.state], subject=subject, what=what, is_preventable=can_protect))
-    return applications.model_copy(update={"leaders": tuple(leaders), "effects": (*effects, *applications.effects)})
+    return effects
 
 
-def leader_commands(leaders: Sequence[Leader]) -> Iterator[tuple[str, str]]:
-    """Yield a sentence and a command for each thing that the operator must do after the run."""
+def first_release_step(leaders: Sequence[Leader]) -> NextStep | None:
+    """Return the command that compares the instances of the first fenced database."""
+    for _, command in leader_commands([leader for leader in leaders if leader.action is LeaderAction.FENCED]):
+        return suggest_external(command)
+    return None
+
+
+def leader_commands(leaders: Sequence[Leader], reset: Collection[str] = ()) -> Iterator[tuple[str, str]]:
+    """Yield a sentence and a command for each thing left to the operator. The run has ``reset`` these delays."""
     for leader in leaders:
         system = SYSTEMS[leader.system]
         if leader.action is LeaderAction.FENCED and isinstance(system, PostgresSystem):
@@ -77,7 +99,7 @@ def leader_commands(leaders: Sequence[Leader]) -> Iterator[tuple[str, str]]:
             yield f"{leader.subject} is fenced. Repeat this until it shows every instance's timeline. {rule}:", compare
             for instance in leader.instances:
                 yield f"Only if you chose {instance}, make it the primary:", system.promote_command(leader, instance)
-        if leader.old_failover_delay_s is not None:
+        if leader.old_failover_delay_s is not None and leader.name not in reset:
             delay = format_duration(FAILOVER_DELAY_S)
             sentence = f"{leader.subject} delays a failover by {delay}. Once {leader.actual} is ready, undo that:"
             yield sentence, reset_delay_command(leader)

@@ -39,13 +39,14 @@ class Leader(Frozen):
     Attributes:
         kind: The kind of the object with the record.
         name: The database, as `NAMESPACE/NAME`.
-        restored: The leader in the data that the run restores, without the writes of `--protect`.
+        restored: The leader in the data that the run restores, without the protective writes.
         recorded: The leader in the live objects. It is empty during an election, and null if it was not read.
         actual: The leader according to the hosts and the live objects, or null if they do not show it.
         instances: The names of the database's pods in the snapshot.
         workloads: The controllers of those pods, as `KIND/NAME`.
-        obstacle: Why `--protect` cannot keep the actual leader, as text for the operator.
-        old_failover_delay_s: The snapshot's `spec.failoverDelay`, if `--protect` has raised it.
+        obstacle: Why the actual leader cannot be kept, as text for the operator.
+        old_failover_delay_s: The snapshot's `spec.failoverDelay`, if the restore has raised it.
+        must_restart: Whether the leader's pod must start again.
     """
 
     system: SystemName
@@ -60,6 +61,15 @@ class Leader(Frozen):
     workloads: tuple[str, ...] = ()
     obstacle: str | None = None
     old_failover_delay_s: int | None = None
+    must_restart: bool = False
+
+    @property
+    def is_database(self) -> bool:
+        return self.system in (SystemName.CLOUDNATIVE_PG, SystemName.PATRONI, SystemName.MARIADB)
+
+    @property
+    def is_at_risk(self) -> bool:
+        return self.state is not LeaderState.UNCHANGED and self.action is LeaderAction.NONE
 
     @property
     def namespace(self) -> str:

@@ -55,7 +55,7 @@ from orchestrator.frozen import Frozen, canonical_json, canonical_text
 from orchestrator.kubernetes.volumes import Volume
 from orchestrator.parse_limit import estimate_model_memory, longest_text_within
 
-PLAN_FORMAT = 9
+PLAN_FORMAT = 10
 """The format number of the plans that this release writes.
 
 Format 2 adds the host role `skipped` and the steps `commit.disarm`, `api.wait` and `api.controllers`.
@@ -70,6 +70,7 @@ Format 8 adds to ``rebuild`` how load balancers, kubeconfigs and kubelet's setti
 must run. An older release would derive other files from the archive. It also adds ``identity_path``.
 Format 9 adds the applications' leaders, with their effects and writes. An older release would not check them again.
 It also saves a packed plan in its expanded form, and identifies the plan by the hash of that form.
+Format 10 adds ``default_writes``. An older release could not repeat the copy of the snapshot.
 """
 _FIRST_PACKED_FORMAT = 7
 _FIRST_EXPANDED_FORMAT = 9
@@ -391,6 +392,7 @@ class Plan(Frozen):
         cost: The changes to Kubernetes objects since the snapshot, which the restore reverts.
         applications: What the restore does to the applications.
         protection: What `--protect` has added to the snapshot, or None without that option.
+        default_writes: Without `--protect`, the writes that retain PVs and protect the primaries of databases.
         parking: Which pods are parked. Without it, every worker stops its newer pods during the outage.
         volumes: The persistent volumes in the snapshot.
         host_volumes: `NAME=PATH` for each volume of the type hostPath. A script whose value `host_volumes` is `*` gets
@@ -430,6 +432,7 @@ class Plan(Frozen):
     cost: Cost | None = None
     applications: Applications | None = None
     protection: Protection | None = None
+    default_writes: tuple[ProtectiveWrite, ...] = ()
     parking: Parking | None = None
     volumes: tuple[Volume, ...] = ()
     host_volumes: str = ""
@@ -617,9 +620,12 @@ class Plan(Frozen):
     @property
     def writes(self) -> tuple[ProtectiveWrite, ...]:
         """The changes to objects in the copy of the snapshot, in order."""
-        protective = self.protection.writes if self.protection else ()
         parking = self.parking.writes if self.parking and self.snapshot else ()  # a rollback only releases pods
-        return (*protective, *parking)
+        return (*self.protective_writes, *parking)
+
+    @property
+    def protective_writes(self) -> tuple[ProtectiveWrite, ...]:
+        return self.protection.writes if self.protection else self.default_writes
 
     @property
     def leaders(self) -> tuple[Leader, ...]:

@@ -63,7 +63,9 @@ def volumes_phase(
         note = f"{hook_note(steps)}. An abort or a rollback will {undo}"
         return make_phase(PhaseName.VOLUMES, steps, requires=held, note=note)
     if policy is not Volumes.PAUSE:
-        return make_phase(PhaseName.VOLUMES, (), note="policy `none`: persistent volumes will not be changed")
+        return make_phase(
+            PhaseName.VOLUMES, (), note="policy `none`: the data in persistent volumes will not be restored"
+        )
     question = "Restore the persistent volumes now. All masters are down and will stay down. Done?"
     pause = pause_step(masters[0].name, "wait until the persistent volumes are restored", question)
     return make_phase(PhaseName.VOLUMES, (pause,), requires=held)

@@ -7,6 +7,7 @@ import json
 import pytest
 
 from orchestrator.core.hosts.pods import HostPod, PodParser, parse_container_ids
+from orchestrator.core.hosts.postgres import PostgresServer, parse_servers
 from orchestrator.core.verification.old_pods import ContainerAges, read_ages
 from tests.integration.templates.host import OTHER_RUN, RUN
 from tests.integration.templates.pods import KUBELET, MIXED, STATIC_UID, SYSTEMD, UID, Pods, start_ticks, until_signal
@@ -132,6 +133,25 @@ def test_host_describes_its_pods_without_their_environment(pods: Pods) -> None:
         HostPod(UID.format(3), "pay", "job-x"),
     )
     assert PodParser().parse(text[:-50]) is None
+
+
+def test_host_reads_the_volumes_of_stopped_databases(pods: Pods) -> None:
+    layouts = {1: ["a"], 2: ["pgroot/data"], 3: ["a", "a.failed"], 4: []}
+    volumes = {}
+    for number, names in layouts.items():
+        add_volume(pods, number, "csi/pv/mount")
+        (volumes[number],) = pods.host.root.glob(f"var/lib/kubelet/pods/{UID.format(number)}/volumes/*/pv/mount")
+        for name in names:
+            for file in ("global/pg_control", f"pg_wal/{1:08X}{9:016X}", f"pg_wal/{10:08X}{9:016X}"):
+                (volumes[number] / name / file).parent.mkdir(parents=True, exist_ok=True)
+                (volumes[number] / name / file).write_bytes((77).to_bytes(8, "little"))
+    (volumes[2] / "pgroot/data/standby.signal").touch()
+    (volumes[4] / "a").symlink_to(volumes[1] / "a")
+    text = pods.host.look("observe/postgres.sh", pods=" ".join(map(UID.format, layouts))).stdout
+    assert parse_servers(text) == {
+        UID.format(1): PostgresServer("stopped-primary", 10, "77"),
+        UID.format(2): PostgresServer("detached", 10, "77"),
+    }
 
 
 def test_host_lists_its_containers(pods: Pods) -> None:

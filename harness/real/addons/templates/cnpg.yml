@@ -10,7 +10,7 @@ spec:
   inheritedMetadata:
     labels: {database: "${name}"}
   storage: {size: 1Gi, storageClass: local}
-  smartShutdownTimeout: 5
+  smartShutdownTimeout: ${smart_shutdown_s}
   postgresql:
     synchronous: ${synchronous}
     parameters: {shared_buffers: 16MB, jit: "off"}

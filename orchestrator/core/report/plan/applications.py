@@ -1,4 +1,4 @@
-"""Sentences about what a restore does to the applications, and about what `--protect` changes."""
+"""Sentences about what a restore does to the applications, and about what it changes to protect them."""
 
 from __future__ import annotations
 
@@ -7,7 +7,8 @@ from collections import Counter
 from collections.abc import Collection, Sequence
 
 from orchestrator.core.applications.writes import written_kind
-from orchestrator.core.leaders.wording import EFFECT_KINDS, leader_commands
+from orchestrator.core.health.result import ApplicationHealth
+from orchestrator.core.leaders.wording import EFFECT_KINDS, leader_commands, leader_effects
 from orchestrator.core.model.applications import (
     Applications,
     Effect,
@@ -21,6 +22,7 @@ from orchestrator.core.model.plan import Plan
 from orchestrator.core.report.output import Lines
 from orchestrator.core.runs.timeline import to_unix_time
 from orchestrator.core.text import pluralize, printable, shell_line
+from orchestrator.kubernetes.outlines import display_kind
 
 MAX_SHOWN_EFFECTS = 10
 _MINOR = (EffectKind.RETURNS, EffectKind.SOME_REPLICAS_STOP)
@@ -56,11 +58,12 @@ _WRITES = {
 
 
 def effect_lines(plan: Plan) -> tuple[str, ...]:
-    """Return every effect, every write of `--protect`, and what is unknown."""
+    """Return every effect, every protective write, and what is unknown."""
     if plan.applications is None:
         return ()
     lines = [*map(_describe_effect, plan.applications.effects), *plan.applications.unknown]
-    lines += [f"--protect: {line}" for line in (*write_lines(plan), *_gap_lines(plan))]
+    label = "--protect" if plan.protection else "protection"
+    lines += [f"{label}: {line}" for line in (*write_lines(plan), *_gap_lines(plan))]
     return tuple(map(printable, lines))
 
 
@@ -86,6 +89,8 @@ def application_lines(plan: Plan, *, shows_all: bool) -> Lines:
             ("--protect", f"will make {pluralize(count, 'change')}, listed above" if count else "has nothing to change")
         )
         lines += [("", line) for line in _gap_lines(plan)]
+    elif plan.default_writes:
+        lines.append(("protection", f"will make {pluralize(len(plan.default_writes), 'change')}, listed above"))
     return tuple(lines)
 
 
@@ -130,9 +135,9 @@ def _gap_lines(plan: Plan) -> list[str]:
 
 
 def write_lines(plan: Plan) -> tuple[str, ...]:
-    if plan.protection is None or plan.is_undo:
+    if plan.is_undo:
         return ()
-    return tuple(printable(_describe_write(write)) for write in plan.protection.writes)
+    return tuple(printable(_describe_write(write)) for write in plan.protective_writes)
 
 
 def _describe_write(write: ProtectiveWrite) -> str:
@@ -141,13 +146,15 @@ def _describe_write(write: ProtectiveWrite) -> str:
     if write.kind is WriteKind.KEEP_INDEXES:
         count = json.loads(write.argument)["succeeded"]
         return f"Job {write.name} will keep its completed indexes ({count:,} in total)"
-    return _WRITES[write.kind].format(kind=written_kind(write), name=write.name, argument=write.argument)
+    kind = display_kind(written_kind(write))
+    return _WRITES[write.kind].format(kind=kind, name=write.name, argument=write.argument)
 
 
 def effects_to_check(plan: Plan) -> tuple[Effect, ...]:
     """Return the effects that the operator must check after the run, because readiness does not reveal them."""
     effects = plan.applications.effects if plan.applications else ()
-    return tuple(effect for effect in effects if effect.kind in _TO_CHECK)
+    at_risk = leader_effects([leader for leader in plan.leaders if leader.is_at_risk])
+    return (*at_risk, *(effect for effect in effects if effect.kind in _TO_CHECK))
 
 
 def effects_by_subject(effects: Sequence[Effect]) -> dict[str, str]:
@@ -167,11 +174,11 @@ def check_lines(plan: Plan, listed: Collection[str] = ()) -> Lines:
     return tuple(("check", text) for text in texts)
 
 
-def release_lines(plan: Plan) -> tuple[tuple[str, str], ...]:
-    """Return a sentence and a command for each object that `--protect` has suspended, retained or fenced."""
-    releases = list(leader_commands(plan.leaders))
-    if plan.protection and not plan.is_undo:
-        releases += filter(None, map(_release, plan.protection.writes))
+def release_lines(plan: Plan, health: ApplicationHealth | None = None) -> tuple[tuple[str, str], ...]:
+    """Return a sentence and a command for each object that the restore has suspended, retained or fenced."""
+    releases = list(leader_commands(plan.leaders, health.reset_delays if health else ()))
+    if not plan.is_undo:
+        releases += filter(None, map(_release, plan.protective_writes))
     return tuple((printable(sentence), printable(command)) for sentence, command in releases)
 
 

@@ -88,11 +88,11 @@ def investigate(health: ApplicationHealth) -> NextStep | None:
     return None
 
 
-def unhealthy_error(health: ApplicationHealth | None) -> UnhealthyError | None:
+def unhealthy_error(health: ApplicationHealth | None, remedy: NextStep | None = None) -> UnhealthyError | None:
     """``health`` is None if no API server could be queried."""
     problems = describe_problems(health) if health else _UNCONFIRMED
     if problems is None:
         return None
     next_step = investigate(health) if health else None
     show_pods = suggest_external("kubectl", "get", "pods", "--all-namespaces")
-    return UnhealthyError(f"the run is complete, but {problems}", next_step or show_pods)
+    return UnhealthyError(f"the run is complete, but {problems}", remedy or next_step or show_pods)

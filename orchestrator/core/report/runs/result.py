@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from orchestrator.core.backups.catalog import archive_directory
 from orchestrator.core.health.result import ApplicationHealth
 from orchestrator.core.inventory.declared import Restart
-from orchestrator.core.leaders.wording import leader_commands
+from orchestrator.core.leaders.wording import first_release_step, leader_commands
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.plan import Plan, PlanKind
 from orchestrator.core.model.restored_state import RestoredState, VerifiedHash
@@ -166,7 +166,7 @@ class CompletedRun(Summary, Suggesting):
         lines += [(DOWN_LABEL, line) for line in down_lines(result.down)]
         lines += [("static pods", line) for line in group_reasons(self.static_pods)]
         lines += released_lines(plan, result.parked_pods)
-        lines += _held_back_lines(plan)
+        lines += _held_back_lines(plan, self.health)
         lines += self._workload_lines()
         lines += still_parked_lines(result.parked_pods)
         lines += [("report", self.report)] if self.report else []
@@ -207,7 +207,9 @@ class CompletedRun(Summary, Suggesting):
             healthy=self.health.is_healthy if self.health else None,
             applications=self.health,
             to_check=effects_to_check(plan),
-            held_back=tuple(SuggestedCommand(command=command, meaning=text) for text, command in release_lines(plan)),
+            held_back=tuple(
+                SuggestedCommand(command=command, meaning=text) for text, command in release_lines(plan, self.health)
+            ),
         )
 
 
@@ -222,8 +224,8 @@ def _missed_host_lines(result: RunResult) -> Lines:
     return tuple(lines)
 
 
-def _held_back_lines(plan: Plan) -> Lines:
-    releases = release_lines(plan)
+def _held_back_lines(plan: Plan, health: ApplicationHealth | None) -> Lines:
+    releases = release_lines(plan, health)
     lines = []
     # A fenced database is down until the operator acts, so its commands are never left to the report.
     limit = MAX_LISTED + len(list(leader_commands(plan.leaders)))
@@ -304,6 +306,8 @@ def next_command(
         return suggest_command("join", next(iter(result.down)))
     if served and served.next_step:
         return served.next_step
+    if release := first_release_step(plan.leaders):
+        return release
     if result.old_pods:
         return RESTART_OLD_PODS
     if health and (details := investigate(health)):
@@ -378,6 +382,8 @@ def _verdict(plan: Plan, result: RunResult, late_masters: tuple[str, ...]) -> st
         verdict += "; the other members have the snapshot's data"
     if plan.protection and plan.protection.writes:
         verdict += ", with the changes made by --protect"
+    elif plan.default_writes:
+        verdict += ", with the plan's protective changes"
     if _lacks_quorum(plan):
         verdict = f"undone: run {plan.undoes} is undone, but too few masters are left for a quorum; restore on them"
     elif plan.kind.reverts_a_run and plan.rebuild and plan.rebuild.hosts:

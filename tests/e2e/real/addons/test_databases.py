@@ -10,7 +10,7 @@ import pytest
 from harness.commands import each
 from harness.real.addons.clients import Clients
 from harness.real.addons.databases import CloudNativePG, Patroni
-from harness.real.addons.faults import mark_unready, operator_stopped, pod_paused, power_off, power_on
+from harness.real.addons.faults import kill_pod, mark_unready, operator_stopped, pod_paused, power_off, power_on
 from harness.real.addons.install import MASTER, WORKERS
 from harness.real.addons.objects import kubectl
 from harness.real.scene import Scene
@@ -115,12 +115,14 @@ def test_a_failover_survives_the_loss_of_etcd(user, clients, databases):
     steady_since = start_times(steady)
     options = fail_over_and_destroy_etcd(user, clients, changing)
 
-    refused = user.laptop.run("restore", *options, *user.confirmation)
-    assert refused.code == 3, refused
-    result = restore_with_head_start(user, user.next_arguments(refused), databases)
+    for database in changing[:2]:  # their primaries stop in a longer outage of the API
+        for host in database.hosts_with_primary():
+            kill_pod(user.real, host, database.pods[WORKERS.index(host)])
 
-    # Once Patroni has demoted a primary without replicas, nothing shows that it was the leader.
-    assert user.release(result, databases) <= {"pat-cm"}
+    result = restore_with_head_start(user, ("restore", *options, *user.confirmation), databases)
+
+    assert result["held_back"] == []
+    each(databases, lambda database: database.wait_healthy())
     assert_no_loss(clients, databases)
     assert start_times(steady) == steady_since
 
@@ -133,9 +135,7 @@ def test_a_switchover_is_kept_without_a_second_failover(user, clients, databases
     undisturbed = (*changing[:2], steady)  # Patroni restarts its primary in any outage of the API
     running_since = list(map(start_times, undisturbed))
 
-    refused = user.laptop.run("restore", *options, *HEALTHY, *user.confirmation)
-    assert refused.code == 3, refused
-    result = user.follow(refused)
+    result = user.laptop.json("restore", *options, *HEALTHY, *user.confirmation)
 
     assert result["healthy"], result["applications"]
     assert result["held_back"] == []
@@ -156,7 +156,7 @@ def test_a_failover_after_the_plan_is_kept_although_the_new_primarys_pod_is_recr
     for database in (cnpg, patroni):
         kubectl(user.real, "delete", "pod", *database.synchronous_standbys())
     each((cnpg, patroni), lambda database: database.wait_healthy())
-    user.laptop.json("plan", *options, *HEALTHY, "--protect", "-o", saved)
+    user.laptop.json("plan", *options, *HEALTHY, "-o", saved)
     patroni.switchover()
 
     stale = user.laptop.run("apply", saved, *user.confirmation)
@@ -166,9 +166,11 @@ def test_a_failover_after_the_plan_is_kept_although_the_new_primarys_pod_is_recr
     expected = primaries(databases)
     halted = user.laptop.run("resume", "-i", user.real.inventory, *user.confirmation)
     assert halted.code == 10, halted
+    assert user.real.kubectl("get", "--raw", "/readyz") == "ok"
     result = user.follow(halted)
 
-    assert not user.release(result, databases)
+    assert result["held_back"] == []
+    each(databases, lambda database: database.wait_healthy())
     assert primaries(databases) == expected
     assert cnpg.cluster()["spec"].get("failoverDelay", 0) == 0
     assert_no_loss(clients, databases)

@@ -4,6 +4,7 @@ import json
 import os
 import re
 import shlex
+from concurrent.futures import ThreadPoolExecutor, wait
 from dataclasses import dataclass
 
 from harness.commands import each, run
@@ -44,9 +45,6 @@ class User:
         fenced = [database for database in databases if any(f"/{database.name} is fenced" in text for text in advice)]
         each(fenced, lambda database: self._unfence(database, advice))
         each(databases, lambda database: database.wait_healthy())
-        for meaning, command in advice.items():
-            if "delays a failover" in meaning:
-                self.shell(command)
         return {database.name for database in fenced}
 
     def _unfence(self, database, advice):
@@ -61,7 +59,12 @@ class User:
         chosen = max(positions, key=positions.get)
         print(f"chose {chosen} from {positions}")
         (promote,) = (command for text, command in advice.items() if f"chose {chosen}," in text)
-        self.shell(promote)
+        with ThreadPoolExecutor() as threads:
+            released = threads.submit(lambda: (self.shell(promote), database.wait_healthy()))
+            while wait([released], timeout=2).not_done:
+                assert database.hosts_with_primary() in ([], [database.host_of(chosen)])
+        released.result()
+        assert database.hosts_with_primary() == [database.host_of(chosen)]
 
 
 def read_positions(text):

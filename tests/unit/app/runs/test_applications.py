@@ -290,9 +290,9 @@ def test_result_and_report_name_what_needs_attention(world):
     assert "Job shop/&lt;mail&gt;: runs again" in page
 
 
-def database_health(world, others_at, system="CloudNativePG", kind="PostgresCluster"):
+def database_health(world, others_at, system="CloudNativePG", kind="PostgresCluster", state="unchanged"):
     world.others_at = others_at
-    leader = Leader(system=system, kind=kind, name="shop/web", workloads=("Deployment/web",))
+    leader = Leader(system=system, kind=kind, name="shop/web", state=state, workloads=("Deployment/web",))
     return world.wait(lambda _: [pod()], plan_with(ready=ready("web"), leaders=(leader,)))
 
 
@@ -325,6 +325,12 @@ def test_the_wait_outlasts_a_failover_with_ready_pods(world):
 
     assert health.is_healthy
     assert health.waited_s >= 90
+
+
+def test_a_database_whose_primary_was_unknown_stays_unconfirmed(world):
+    health = database_health(world, lambda _: {"clusters": [postgres_cluster(True, 0)]}, state="unknown")
+
+    assert len(health.unconfirmed) == 1
 
 
 def test_a_fenced_database_is_not_waited_for(world):

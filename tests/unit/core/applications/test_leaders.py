@@ -1,78 +1,44 @@
 import json
+from dataclasses import replace
 
 import pytest
 
 from orchestrator.core.applications.forecast import ApplicationForecast, forecast_applications
 from orchestrator.core.applications.writes import new_values
 from orchestrator.core.hosts.postgres import PostgresServer, ServerRole
-from orchestrator.core.leaders.evidence import LeaderEvidence, instance_pods
 from orchestrator.core.leaders.protection import (
     LeaderPlanner,
     changed_since_plan,
+    check_leaders,
     endangered,
     leaders_after_rollback,
+    leaders_to_recheck,
 )
 from orchestrator.core.leaders.table import find_leaders, read_record
-from orchestrator.core.leaders.wording import leader_commands
+from orchestrator.core.leaders.wording import first_release_step, leader_commands
 from orchestrator.core.model.applications import Applications, EffectKind, WriteKind
-from tests.unit.core.applications.objects import forecast_input, pod, running, store, stored, volume
-
-INSTANCES = ("db-1", "db-2", "db-3")
-LABELS = {"application": "patroni", "cluster-name": "db"}
-
-
-def instance(name, owner, **metadata):
-    spec = {"nodeName": "w1", "volumes": [{"persistentVolumeClaim": {"claimName": name}}]}
-    status = {"conditions": [{"type": "Ready", "status": "True"}]}
-    return [stored("Pod", f"shop/{name}", spec, status, owner=owner, **metadata), volume(f"pv-{name}", name)]
-
-
-def cloudnative_pg(primary="db-1", timeline=1, instances=INSTANCES):
-    status = {"currentPrimary": primary, "targetPrimary": primary, "timelineID": timeline, "instanceNames": instances}
-    objects = [
-        stored("PostgresCluster", "shop/db", {"instances": len(instances)}, status),
-        stored("Lease", "shop/db", {"holderIdentity": primary}),
-    ]
-    for name in instances:
-        objects += instance(name, "Cluster.postgresql.cnpg.io db", labels={"app": "db"})
-    return objects
+from orchestrator.core.report.plan.applications import effects_to_check
+from tests.support import builders
+from tests.unit.core.applications.databases import (
+    INSTANCES,
+    LABELS,
+    cloudnative_pg,
+    evidence,
+    instance,
+    kubevirt,
+    longhorn,
+    mariadb,
+    patroni,
+    rook,
+)
+from tests.unit.core.applications.objects import forecast_input, pod, running, store, stored
 
 
-def patroni(primary="db-1", timeline=1, instances=INSTANCES, **settings):
-    standby = {"sync_standby": instances[-1]} if instances[1:] else {}
-    history = json.dumps([[ended, 500, "no recovery target specified"] for ended in range(1, timeline)])
-    objects = [
-        stored(
-            "ConfigMap",
-            "shop/db-config",
-            labels=LABELS,
-            annotations={"initialize": "7", "history": history, "config": json.dumps(settings)},
-        ),
-        stored("ConfigMap", "shop/db-leader", annotations={"leader": primary, "ttl": "30"}),
-        stored("ConfigMap", "shop/db-sync", annotations={"leader": primary, **standby}),
-    ]
-    for name in instances:
-        objects += instance(name, "StatefulSet db", labels=LABELS, annotations={"status": "{}"})
-    return objects
-
-
-def evidence(snapshot, servers="", live=None, is_current=True, pods=None):
-    """``servers`` has a word for each instance: ROLE@TIMELINE, or `-` if no host runs it."""
-    found = {}
-    for number, word in enumerate(servers.split(), 1):
-        role, _, timeline = word.partition("@")
-        if timeline:
-            found[f"shop/db-{number}"] = PostgresServer(ServerRole(role), int(timeline))
-    pods = pods or [running(uid.removeprefix("shop/")) for uid in found]
-    by_leader = instance_pods(find_leaders(snapshot), {"w1": pods}, snapshot.names("Pod"))
-    return LeaderEvidence(live and store(live), is_current, by_leader, found)
-
-
-def decide(objects, *arguments, protects=True, reverts_volumes=False, **fields):
+def decide(objects, *arguments, protects=True, keeps=True, reverts_volumes=False, **fields):
     """Return the only leader, the writes, and the copy of the snapshot."""
     snapshot = store(objects) if isinstance(objects, list) else objects
-    planner = LeaderPlanner(snapshot, evidence(snapshot, *arguments, **fields), protects, reverts_volumes)
-    forecast = planner.add_to(ApplicationForecast(Applications(), {}), find_leaders(snapshot))
+    planner = LeaderPlanner(snapshot, evidence(snapshot, *arguments, **fields), keeps, keeps, protects, reverts_volumes)
+    forecast = planner.add_to(ApplicationForecast(Applications(), {}))
     (leader,) = forecast.applications.leaders
     assert [effect.kind for effect in forecast.applications.effects] == [f"leader-{leader.state}"]
     return leader, forecast.writes, snapshot.with_changes(new_values(forecast.writes, snapshot, None))
@@ -100,6 +66,12 @@ def database(request):
         ("detached@1 - -", "unknown", None),
         ("- - replica@1", "unknown", None),
         ("- - -", "unknown", None),
+        ("- stopped-primary@2 -", "changed", "db-2"),
+        ("stopped-primary@1 stopped-primary@2 detached@2", "changed", "db-2"),
+        ("- stopped-primary@2 stopped-primary@2", "changed", None),
+        ("- stopped-primary@2 replica@3", "changed", None),
+        ("stopped-primary@1 - replica@1", "unknown", None),
+        ("stopped-primary@1 detached@1 detached@1", "unchanged", "db-1"),
     ],
 )
 def test_without_live_objects_the_hosts_show_the_primary_or_it_is_fenced(database, servers, state, primary):
@@ -161,8 +133,8 @@ def test_patronis_neighbours_are_not_its_instances():
 
 
 @pytest.mark.parametrize(("servers", "is_refused"), [("- primary@2 -", True), ("- - -", False)])
-def test_without_protection_only_a_known_change_refuses(database, servers, is_refused):
-    leader, writes, _ = decide(database(), servers, protects=False)
+def test_without_any_edits_only_a_known_change_refuses(database, servers, is_refused):
+    leader, writes, _ = decide(database(), servers, protects=False, keeps=False)
 
     assert not writes
     assert bool(endangered([leader])) is is_refused
@@ -201,7 +173,7 @@ def test_a_primary_on_a_newer_volume_cannot_be_kept(database, primary):
 def test_no_replica_is_promoted_while_the_primarys_pod_is_recreated(database):
     pods = [running("db-1", uid="newer", volumes=("pv-db-1",))]
 
-    _, writes, _ = decide(database(), live=database(), pods=pods)
+    _, writes, _ = decide(database(), live=database(), pods=pods, protects=False)
 
     assert [write.kind for write in writes] == [WriteKind.DELAY_FAILOVER]
 
@@ -265,22 +237,6 @@ def test_a_paused_patroni_would_not_promote_the_kept_leader():
     assert endangered([leader])
 
 
-def mariadb(index):
-    return stored("MariaDB", "shop/db", {"replication": {"enabled": True}}, {"currentPrimaryPodIndex": index})
-
-
-def longhorn(failures):
-    return stored("LonghornReplica", "shop/r", {"healthyAt": "2030", "failedAt": "2031" * failures})
-
-
-def rook(number):
-    return "ConfigMap", "shop/rook-ceph-mon-endpoints", {"data": {"data": f"a=mon-{number}:6789"}}
-
-
-def kubevirt(number):
-    return stored("VirtualMachineInstance", "shop/vm", status={"nodeName": f"w{number}"})
-
-
 @pytest.mark.parametrize("record", [mariadb, longhorn, rook, kubevirt])
 def test_other_known_systems_are_compared_but_never_written(record):
     for live, state in (([record(0)], "unchanged"), ([record(1)], "changed"), (None, "unknown")):
@@ -288,7 +244,7 @@ def test_other_known_systems_are_compared_but_never_written(record):
 
         assert leader.state == state
         assert not writes
-        assert bool(endangered([leader])) == (state == "changed")
+        assert bool(endangered([leader])) == (state == "changed" and record is mariadb)
 
 
 def test_unknown_operators_share_one_warning():
@@ -319,3 +275,101 @@ def test_a_rollback_compares_with_the_primary_before_the_restore(database, prima
     (compared,) = leaders_after_rollback([leader], evidence(copy, live=database(primary, 3)))
 
     assert compared.state == state
+
+
+@pytest.mark.parametrize(
+    ("servers", "action", "is_refused"),
+    [("- primary@2 -", "kept", False), ("- - -", "none", False), ("- detached@2 -", "none", True)],
+)
+def test_by_default_a_known_primary_is_kept_but_nothing_is_fenced(database, servers, action, is_refused):
+    leader, writes, _ = decide(database(), servers, protects=False)
+
+    assert leader.action == action
+    assert bool(writes) == (action == "kept")
+    assert bool(endangered([leader])) is is_refused
+
+
+@pytest.mark.parametrize("primary", ["db-1", "db-2"])
+@pytest.mark.parametrize(
+    ("part", "field", "old", "new"),
+    [
+        ("metadata", "uid", "a", "b"),
+        ("status", "systemID", "7", "8"),
+        ("status", "pgDataImageInfo", {"majorVersion": 16}, {"majorVersion": 17}),
+        ("spec", "replica", {"primary": "db"}, {"primary": "other-site"}),
+    ],
+)
+def test_another_database_of_the_same_name_is_never_edited(primary, part, field, old, new):
+    snapshot = cloudnative_pg()
+    live = cloudnative_pg(primary)
+    snapshot[0][2][part][field] = old
+    live[0][2][part][field] = new
+
+    leader, writes, _ = decide(snapshot, live=live)
+
+    assert not writes
+    assert endangered([leader])
+
+
+@pytest.mark.parametrize(("system_id", "is_other"), [("7", False), ("", False), ("8", True)])
+def test_the_hosts_show_an_upgrade_without_the_live_objects(system_id, is_other):
+    snapshot = store(patroni())
+    servers = {"shop/db-1": PostgresServer(ServerRole.PRIMARY, 1, system_id)}
+    found = replace(evidence(snapshot, "primary@1"), servers=servers)
+    (leader,) = find_leaders(snapshot)
+
+    assert bool(found.identity_change(leader, read_record(snapshot, leader))) is is_other
+
+
+@pytest.mark.parametrize(("restored", "live"), [("", None), ("", ""), ("db-1", "")])
+def test_a_stopped_lone_patroni_is_left_alone(restored, live):
+    stopped = patroni("", instances=("db-1",))
+
+    leader, writes, _ = decide(patroni(restored, instances=("db-1",)), live=None if live is None else stopped)
+
+    assert leader.state == "unchanged"
+    assert not writes
+    assert not changed_since_plan([leader], store(stopped))
+
+
+def test_a_hibernated_cluster_is_left_alone():
+    leader, writes, _ = decide([entry for entry in cloudnative_pg() if entry[0] != "Pod"])
+
+    assert not writes
+    assert not endangered([leader])
+
+
+@pytest.mark.parametrize(("renewed", "kind"), [("2029", "ConfigMap"), ("2031", "Endpoints")])
+def test_only_the_renewed_lock_counts_after_a_move_between_kinds(renewed, kind):
+    objects = patroni()
+    objects[1][2]["metadata"]["annotations"]["renewTime"] = "2030"
+    objects.append(("Endpoints", *objects[0][1:]))
+    objects.append(stored("Endpoints", "shop/db", annotations={"leader": "db-1", "renewTime": renewed}))
+
+    assert decide(objects)[0].kind == kind
+
+
+def test_a_fence_is_recognized_after_an_older_operator_has_reset_the_target():
+    _, _, copy = decide(cloudnative_pg())
+    copy.put("PostgresCluster", "shop/db", copy.value("PostgresCluster", "shop/db").replace(b"pending", b"db-1"))
+
+    leader, _, _ = decide(copy, protects=False)
+
+    assert leader.action == "fenced"
+    assert "pg_controldata" in first_release_step([leader]).command
+
+
+def test_storage_only_warns_and_never_hides_a_database():
+    def objects(changes):
+        replicas = [("LonghornReplica", f"shop/r{number}", longhorn(changes)[2]) for number in range(10)]
+        return [*replicas, kubevirt(changes), *patroni(INSTANCES[changes], changes + 1)]
+
+    snapshot = store(objects(0))
+    planner = LeaderPlanner(snapshot, evidence(snapshot, live=objects(1)), keeps=True, delays=True, fences=False)
+    applications = planner.add_to(ApplicationForecast(Applications(), {})).applications
+    plan = builders.plan().model_copy(update={"applications": applications})
+
+    assert not list(check_leaders(applications.leaders))
+    assert applications.effects[0].subject == "Patroni shop/db"
+    assert [leader.action for leader in leaders_to_recheck(plan)] == ["kept"]
+    assert [effect.subject.split()[0] for effect in effects_to_check(plan)] == ["KubeVirt", "Longhorn"]

@@ -1,6 +1,9 @@
 import json
 from itertools import product
 
+import pytest
+
+from orchestrator.core.applications.forecast import forecast_applications
 from orchestrator.core.model.applications import EffectKind
 from tests.unit.core.applications.objects import (
     DELETING,
@@ -92,3 +95,14 @@ def test_a_recreated_pvc_keeps_both_pvs_and_is_still_reported():
     (effect,) = forecast.applications.effects
     assert (effect.kind, effect.subject) == (EffectKind.EMPTY_DISK, "claim shop/data")
     assert "PV old" in effect.what
+
+
+@pytest.mark.parametrize("may_edit", [True, False])
+def test_a_pv_that_would_be_deleted_is_retained_by_default(may_edit):
+    given = forecast_input([volume("disk", "gone")], may_edit=may_edit)
+
+    forecast = forecast_applications(given, protects=False)
+
+    assert bool(forecast.writes) is may_edit
+    assert bool(forecast.applications.effects) is not may_edit
+    assert forecast.applications.needs_protection is not may_edit

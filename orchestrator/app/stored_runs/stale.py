@@ -1,0 +1,47 @@
+"""Abort a run whose plan has become stale, so that the API servers do not stay down."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Coroutine
+from typing import Any, TypeVar
+
+from orchestrator.app.runs.execute import run_plan
+from orchestrator.app.runs.leaders import StaleRunError
+from orchestrator.app.session.session import Session
+from orchestrator.errors import HaltedError, OrchestratorError, RefusedError
+
+_Request = TypeVar("_Request")
+_Result = TypeVar("_Result")
+
+
+def aborting_if_stale(
+    use_case: Callable[[_Request, Session], Awaitable[_Result]],
+) -> Callable[[_Request, Session], Coroutine[Any, Any, _Result]]:
+    async def run(request: _Request, session: Session) -> _Result:
+        try:
+            return await use_case(request, session)
+        except StaleRunError as stale:
+            raise await _abort(stale, session) from stale
+
+    return run
+
+
+async def _abort(stale: StaleRunError, session: Session) -> OrchestratorError:
+    """Return the error with which the command ends."""
+    from orchestrator.app.stored_runs.undo import fence_and_replan, plan_undo
+
+    session.reporter.note(f"{stale.message}: aborting the run, which starts the API servers again")
+    try:
+        undo = await plan_undo(await session.cluster(), "abort", stale.run)
+    except RefusedError as refusal:
+        stale.message += f"; the run cannot be aborted: {refusal.message}"
+        stale.next_step = stale.new_plan.with_options(take_over=stale.run) if stale.new_plan else refusal.next_step
+        return stale
+    aborted = await run_plan(undo.target.cluster, await fence_and_replan(undo))
+    error = HaltedError(f"{stale.message}; the run was aborted, and etcd's data is unchanged")
+    if stale.new_plan:
+        error.next_step = stale.new_plan.with_options(take_over=None)
+    else:
+        error.message += "; switch back first, or accept the risk with --override leader-changed"
+    error.down = aborted.result.down
+    return aborted.error or error
