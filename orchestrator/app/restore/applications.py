@@ -62,7 +62,7 @@ async def forecast_restore(
         return forecast
     if protects:
         raise RefusedError(f"--protect cannot examine the applications: {forecast.reason}", suggest_retry(protect=None))
-    return no_forecast(checked.scan.outlines, forecast.reason)
+    return no_forecast(checked.scan.outlines, forecast.reason, may_edit=cluster.inventory.policies.pods.park)
 
 
 async def _gather_forecast_input(

@@ -104,7 +104,8 @@ async def halt_on_changed_leaders(cluster: Cluster, plan: Plan) -> None:
         raise StaleRunError(plan, changed)
     if changed is None:  # the API servers could not serve without etcd
         next_step = _plan_again(plan).with_options(take_over=plan.run)
-        raise HaltedError(f"{_describe(changed)}; etcd's data is unchanged: continue with a new plan", next_step)
+        advice = "continue with a new plan, or run `abort` to restart the API servers"
+        raise HaltedError(f"{_describe(changed)}; etcd's data is unchanged: {advice}", next_step)
 
 
 def _plan_again(plan: Plan) -> NextStep:

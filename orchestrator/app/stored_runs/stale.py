@@ -35,7 +35,9 @@ async def _abort(stale: StaleRunError, session: Session) -> OrchestratorError:
         undo = await plan_undo(await session.cluster(), "abort", stale.run)
     except RefusedError as refusal:
         stale.message += f"; the run cannot be aborted: {refusal.message}"
-        stale.next_step = stale.new_plan.with_options(take_over=stale.run) if stale.new_plan else refusal.next_step
+        stale.next_step = stale.new_plan.with_options(take_over=stale.run) if stale.new_plan else None
+        if stale.next_step is None:
+            stale.message += f"; a restore with --take-over {stale.run} --override leader-changed accepts the risk"
         return stale
     aborted = await run_plan(undo.target.cluster, await fence_and_replan(undo))
     error = HaltedError(f"{stale.message}; the run was aborted, and etcd's data is unchanged")

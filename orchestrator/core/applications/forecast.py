@@ -65,15 +65,21 @@ class ApplicationForecast:
     services: tuple[ChangedService, ...] = ()
 
 
-def no_forecast(snapshot: OutlineStore, reason: str) -> ApplicationForecast:
-    """Return only what the steps need: which pods may keep running."""
+def no_forecast(snapshot: OutlineStore, reason: str, *, may_edit: bool = False) -> ApplicationForecast:
+    """Return only what needs nothing but the snapshot: which pods may keep running, and which PVs to retain."""
     known_by_node: dict[str, list[str]] = {}
     for _, pod in snapshot.items("Pod"):
         known_by_node.setdefault(pod.spec.nodeName, []).append(pod.metadata.uid)
     unknown = f"unknown: how the restore will affect them, because {reason}"
     consequence = "pods will not be parked, and newer pods will be stopped during the control plane outage"
-    applications = Applications(unknown=(f"{unknown}; {consequence}",))
-    return ApplicationForecast(applications, None if snapshot.is_all_unreadable("Pod") else known_by_node)
+    failures = ForecastFailures([f"{unknown}; {consequence}"])
+    writes: list[ProtectiveWrite] = []
+    if may_edit:
+        with failures.examining("PVs"):
+            alone = ForecastInput(snapshot, now_s=0)
+            _, writes = _prevent_by_default(alone, list(volume_harms(alone)))
+    known = None if snapshot.is_all_unreadable("Pod") else known_by_node
+    return ApplicationForecast(Applications(unknown=tuple(failures.lines)), known, tuple(writes))
 
 
 def forecast_applications(forecast_input: ForecastInput, *, protects: bool) -> ApplicationForecast:

@@ -13,8 +13,9 @@ class ServerRole(StrEnum):
     """Patroni restarts its primary as a standby without an upstream when it cannot reach the API server."""
 
     PRIMARY = "primary"
-    SOURCE = "source"  # a standby without an upstream, from which others stream, or which Patroni has demoted
+    SOURCE = "source"  # a standby without an upstream, from which others stream
     DETACHED = "detached"  # a standby without an upstream, or a stopped standby
+    DEMOTED = "demoted"  # a standby without an upstream, which Patroni last logged as the leader
     REPLICA = "replica"
     STOPPED_PRIMARY = "stopped-primary"
 

@@ -20,6 +20,7 @@ from orchestrator.kubernetes.outline_store import OutlineStore
 
 _INSTANCE_SUFFIX = re.compile(r"-[bcdfghjklmnpqrstvwxz2456789]{4}-0$|-[0-9]+$")
 """A number, or the random part and the ordinal if each instance has a StatefulSet of its own."""
+_FORMER_PRIMARY = (ServerRole.STOPPED_PRIMARY, ServerRole.DEMOTED)
 _Servers = Mapping[str, PostgresServer | None]
 """A database's servers by instance. None means that no host shows its server or its volume."""
 
@@ -62,6 +63,10 @@ class LeaderEvidence:
         for name, value in restored.identity.items():
             if value and live.identity[name] and live.identity[name] != value:
                 return f"it was recreated or upgraded, and has another {name}"
+        return None
+
+    def site_change(self, leader: Leader, restored: LeaderRecord) -> str | None:
+        live = read_record(self.live, leader) or restored
         if restored.is_standby and self.shows_promotion(leader):
             return "it is a standby cluster in the snapshot"
         if live.is_standby and not restored.is_standby:
@@ -129,7 +134,9 @@ def compare_leader(leader: Leader, restored: LeaderRecord | None, evidence: Lead
     elif restored.leader and actual:
         state = LeaderState.UNCHANGED
     names = {"restored": restored.leader or None, "recorded": live.leader if live else None, "actual": actual}
-    return leader.model_copy(update={"state": state, **names})
+    newest = live or restored
+    identity = {"is_standby": newest.is_standby, "system_id": newest.system_id or None}
+    return leader.model_copy(update={"state": state, **names, **identity})
 
 
 def _is_credible(live: LeaderRecord, servers: _Servers) -> bool:
@@ -137,7 +144,7 @@ def _is_credible(live: LeaderRecord, servers: _Servers) -> bool:
     timeline = max(live.timeline, own.timeline if own else 0)  # the record's timeline lags a promotion
     others = [server for name, server in servers.items() if server and name != live.leader]
     for other in others:
-        if other.timeline > timeline or (other.timeline == timeline and other.is_primary):
+        if other.timeline > timeline or (other.timeline == timeline and other.role is ServerRole.PRIMARY):
             return False
     return bool(live.leader)
 
@@ -145,13 +152,15 @@ def _is_credible(live: LeaderRecord, servers: _Servers) -> bool:
 def _leader_on_hosts(record: LeaderRecord, servers: _Servers, snapshot_timeline: int) -> str | None:
     timeline = max(_highest_timeline(servers), record.timeline)
     newest = {name: server for name, server in servers.items() if server and server.timeline == timeline}
-    roles = [ServerRole.PRIMARY, ServerRole.SOURCE]
-    # The snapshot's primary looks the same after a failover to an instance that no host shows.
-    if timeline > snapshot_timeline or all(servers.values()):
-        roles.append(ServerRole.STOPPED_PRIMARY)
-    for role in roles:
+    for role in (ServerRole.PRIMARY, ServerRole.SOURCE):
         if names := [name for name, server in newest.items() if server.role is role]:
             return names[0] if len(names) == 1 else None
+    former = [name for name, server in newest.items() if server.role in _FORMER_PRIMARY]
+    # A former primary looks the same after a failover to an instance that no host shows. So it must be the newest
+    # promotion that anything records.
+    is_latest = 0 < snapshot_timeline < timeline and (timeline > record.timeline or former == [record.leader])
+    if former and (is_latest or all(servers.values())):
+        return former[0] if len(former) == 1 else None
     if record.leader not in servers:
         return None
     own = servers[record.leader]

@@ -9,6 +9,7 @@ from orchestrator.core.applications.failures import ForecastFailures
 from orchestrator.core.applications.forecast import ApplicationForecast
 from orchestrator.core.applications.writes import edits_encrypted_value, new_values
 from orchestrator.core.hosts.pods import HostPod
+from orchestrator.core.hosts.postgres import ServerRole
 from orchestrator.core.leaders.evidence import LeaderEvidence, compare_leader
 from orchestrator.core.leaders.system import FAILOVER_DELAY_S, LeaderRecord, PostgresSystem
 from orchestrator.core.leaders.table import SYSTEMS, find_leaders, read_record
@@ -74,11 +75,17 @@ class LeaderPlanner:
             return _with(leader, obstacle=f"that is not supported for {system.name}"), ()
         if record is None:
             return _with(leader, obstacle="its objects cannot be read"), ()
-        if obstacle := self.evidence.identity_change(leader, record):
+        if obstacle := self.evidence.site_change(leader, record):
             return _with(leader, state=LeaderState.CHANGED, obstacle=obstacle), ()
+        if obstacle := self.evidence.identity_change(leader, record):
+            if len(leader.instances) == 1:  # it has no replica to rewind
+                return _with(leader, state=LeaderState.UNKNOWN, obstacle=obstacle), ()
+            leader = _with(leader, state=LeaderState.CHANGED, obstacle=obstacle)
         if not any(f"{leader.namespace}/{name}" in self.snapshot.names("Pod") for name in leader.instances):
             return _with(leader, obstacle="it has no pods in the snapshot"), ()  # a fence could not be released
-        leader = self._with_obstacle(leader)
+        return self._edit(system, leader if leader.obstacle else self._with_obstacle(leader), record)
+
+    def _edit(self, system: PostgresSystem, leader: Leader, record: LeaderRecord) -> _Protected:
         protected, writes = self._protect(system, leader, record)
         if edits_encrypted_value(writes, self.snapshot, None):
             return _with(leader, obstacle="its objects are encrypted at rest"), ()
@@ -89,7 +96,11 @@ class LeaderPlanner:
         except ObjectError:
             return _with(leader, obstacle="its objects cannot be read"), ()
         allowed = {LeaderAction.KEPT: self.keeps, LeaderAction.NONE: self.delays, LeaderAction.FENCED: self.fences}
-        return (protected, writes) if allowed[protected.action] else (leader, ())
+        if allowed[protected.action]:
+            return protected, writes
+        if protected.action is LeaderAction.FENCED and leader.state is LeaderState.UNCHANGED:
+            return _with(leader, state=LeaderState.UNKNOWN), ()  # it is gone, and its successor may lag
+        return leader, ()
 
     def _with_obstacle(self, leader: Leader) -> Leader:
         """Treat a leader that was rebuilt on another volume as changed, although it has the same name."""
@@ -144,7 +155,10 @@ class LeaderPlanner:
         pod = self.snapshot.get("Pod", f"{leader.namespace}/{leader.actual}")
         if not on_hosts:  # an unchanged leader on a dead host needs an ordinary failover
             return leader.state is not LeaderState.UNCHANGED
-        if is_restarted or pod is None or "Ready" not in true_conditions(pod):
+        server = self.evidence.servers_of(leader).get(leader.actual or "")
+        if is_restarted or (server and server.role is ServerRole.STOPPED_PRIMARY):
+            return True
+        if pod is None or "Ready" not in true_conditions(pod):
             return True
         return not any(other.uid == pod.metadata.uid and other.containers for other in on_hosts)
 
@@ -186,15 +200,18 @@ def leaders_to_recheck(plan: Plan) -> list[Leader]:
 
 
 def changed_since_plan(leaders: Sequence[Leader], live: OutlineStore) -> list[Leader]:
-    changed = []
-    for leader in leaders:
-        record = read_record(live, leader)
-        harmless = {leader.recorded, leader.actual}
-        if len(leader.instances) == 1:  # it has only stopped
-            harmless.add("")
-        if record and record.leader not in harmless:
-            changed.append(leader)
-    return changed
+    records = {leader: read_record(live, leader) for leader in leaders}
+    return [leader for leader, record in records.items() if record and _has_changed(leader, record)]
+
+
+def _has_changed(leader: Leader, record: LeaderRecord) -> bool:
+    if leader.is_standby not in (None, record.is_standby):
+        return True
+    if len(leader.instances) == 1:  # it may only have stopped
+        return record.leader not in ("", leader.recorded, leader.actual)
+    if leader.system_id and record.system_id not in ("", leader.system_id):
+        return True
+    return record.leader not in (leader.recorded, leader.actual)
 
 
 def leaders_after_rollback(leaders: Sequence[Leader], evidence: LeaderEvidence) -> Iterator[Leader]:

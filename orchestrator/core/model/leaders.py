@@ -47,6 +47,8 @@ class Leader(Frozen):
         obstacle: Why the actual leader cannot be kept, as text for the operator.
         old_failover_delay_s: The snapshot's `spec.failoverDelay`, if the restore has raised it.
         must_restart: Whether the leader's pod must start again.
+        is_standby: Whether the database replicates another site. Null if the plan does not record that.
+        system_id: PostgreSQL's system identifier, if the record has it.
     """
 
     system: SystemName
@@ -62,6 +64,8 @@ class Leader(Frozen):
     obstacle: str | None = None
     old_failover_delay_s: int | None = None
     must_restart: bool = False
+    is_standby: bool | None = None
+    system_id: str | None = None
 
     @property
     def is_database(self) -> bool:

@@ -49,8 +49,10 @@ role_of() { # PROCESS
         echo primary
     elif has_upstream "$1"; then
         echo replica
-    elif has_followers "$1" || was_demoted "$1"; then
+    elif has_followers "$1"; then
         echo source
+    elif was_demoted "$1"; then
+        echo demoted
     else
         echo detached
     fi

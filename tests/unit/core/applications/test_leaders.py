@@ -66,6 +66,8 @@ def database(request):
         ("detached@1 - -", "unknown", None),
         ("- - replica@1", "unknown", None),
         ("- - -", "unknown", None),
+        ("demoted@1 - -", "unknown", None),
+        ("- demoted@2 -", "changed", "db-2"),
         ("- stopped-primary@2 -", "changed", "db-2"),
         ("stopped-primary@1 stopped-primary@2 detached@2", "changed", "db-2"),
         ("- stopped-primary@2 stopped-primary@2", "changed", None),
@@ -95,6 +97,9 @@ def test_without_live_objects_the_hosts_show_the_primary_or_it_is_fenced(databas
         ("- detached@2 -", False, None),
         ("primary@1 - -", False, None),
         ("- - -", False, None),
+        ("- - stopped-primary@2", True, "db-2"),
+        ("- - stopped-primary@2", False, None),
+        ("- stopped-primary@2 -", False, "db-2"),
     ],
 )
 def test_live_objects_count_only_as_far_as_the_hosts_allow(database, servers, is_current, primary):
@@ -299,13 +304,13 @@ def test_by_default_a_known_primary_is_kept_but_nothing_is_fenced(database, serv
         ("spec", "replica", {"primary": "db"}, {"primary": "other-site"}),
     ],
 )
-def test_another_database_of_the_same_name_is_never_edited(primary, part, field, old, new):
+def test_another_database_of_the_same_name_is_not_kept(primary, part, field, old, new):
     snapshot = cloudnative_pg()
     live = cloudnative_pg(primary)
     snapshot[0][2][part][field] = old
     live[0][2][part][field] = new
 
-    leader, writes, _ = decide(snapshot, live=live)
+    leader, writes, _ = decide(snapshot, live=live, protects=False)
 
     assert not writes
     assert endangered([leader])
@@ -330,6 +335,16 @@ def test_a_stopped_lone_patroni_is_left_alone(restored, live):
     assert leader.state == "unchanged"
     assert not writes
     assert not changed_since_plan([leader], store(stopped))
+
+
+def test_no_replica_is_promoted_while_a_stopped_primary_starts(database):
+    assert decide(database(), "- stopped-primary@2 replica@2", protects=False)[0].must_restart
+
+
+def test_a_demotion_after_the_plan_is_noticed():
+    leader, _, _ = decide(patroni(), live=patroni())
+
+    assert changed_since_plan([leader], store(patroni(standby_cluster={"host": "source"})))
 
 
 def test_a_hibernated_cluster_is_left_alone():
