@@ -80,7 +80,7 @@ def test_without_live_objects_the_hosts_show_the_primary_or_it_is_fenced(databas
     leader, writes, copy = decide(database(), servers)
 
     assert leader.state == state
-    assert bool(writes) == (state != "unchanged")
+    assert bool(writes) == (state != "unchanged" or leader.must_restart)
     assert read_record(copy, leader).leader == (primary or "")
     assert read_record(copy, leader).is_fenced == (primary is None)
     assert not endangered([leader])
