@@ -139,9 +139,10 @@ e2e-kublr e2e-kubeadm: $(VENV_READY)
 	LAYOUT=$(@:e2e-%=%) LAPTOP_PROGRAM="$(WHEEL)/venv/bin/orchestrator" \
 		$(PYTEST) $(SLOWEST) tests/e2e/real/stories/test_$(@:e2e-%=%).py
 
-.PHONY: e2e-full full-other-linux full-loopback full-lab full-cgroup2
+.PHONY: e2e-full full-other-linux full-loopback full-manual-restores full-lab full-cgroup2
 .PHONY: full-addons full-kubeadm full-upgrade full-kublr full-external-etcd
-STAGES := full-lab full-cgroup2 full-kubeadm full-addons full-upgrade full-kublr full-external-etcd full-loopback full-other-linux
+STAGES := full-lab full-cgroup2 full-kubeadm full-addons full-upgrade full-kublr full-external-etcd
+STAGES += full-loopback full-manual-restores full-other-linux
 e2e-full:
 	@sh tests/e2e/prepare.sh full
 	@sh .ci/stages e2e-images $(STAGES)
@@ -157,6 +158,9 @@ full-loopback: $(PUBLISH_READY) programs
 		tests/e2e/loopback tests/integration tests/unit/core/diagnosis tests/sim
 	$(PYTEST) -n 2 $(SLOWEST) tests/integration/demo
 	$(PYTEST) $(SLOWEST) tests/e2e/test_*.py
+
+full-manual-restores: programs
+	$(PYTEST) -n 3 $(SLOWEST) tests/e2e/manual_restores
 
 full-lab: programs
 	$(PYTEST) $(SLOWEST) --ignore tests/e2e/lab/test_cgroup2.py tests/e2e/lab

@@ -66,6 +66,7 @@ jobs:
           - full-kublr
           - full-external-etcd
           - full-loopback
+          - full-manual-restores
           - full-other-linux
     steps:
       - uses: actions/checkout@v5

@@ -43,7 +43,7 @@ def missing_etcd_fault(host: Host, facts: HostFacts, what: str) -> Finding:
         return config_fault(host, what)
     remedy = (
         "if the machine is empty, `join` it while the others have a quorum, or restore --with-secrets; "
-        "otherwise move its manifests back, or set `paths.manifests` in the inventory"
+        "otherwise stop kubelet before you move its manifests back, or set `paths.manifests` in the inventory"
     )
     return config_fault(host, what, remedy)
 

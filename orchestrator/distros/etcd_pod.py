@@ -64,7 +64,8 @@ class PodOrUnitEtcd(WithoutAgent):
     def add_facts(self, host: Host, host_facts: HostFacts, facts: Mapping[str, str]) -> HostFacts:
         """Add the member to ``host_facts``, or a fault if the host has both a pod and a unit, or neither."""
         unit, files = service_name(host.units.etcd), manifest_names(host_facts.pods, ControlPlaneComponent.ETCD)
-        if not common.has_usable_unit(host_facts, unit) and not files:
+        has_manifest = files or manifest_names(host_facts.moved_pods, ControlPlaneComponent.ETCD)
+        if not common.has_usable_unit(host_facts, unit) and not has_manifest:
             what = f"no file in {host.paths.manifests} runs etcd, and there is no unit {unit}"
             return replace(host_facts, faults=(*host_facts.faults, common.missing_etcd_fault(host, host_facts, what)))
         if not common.has_usable_unit(host_facts, unit):
@@ -73,7 +74,9 @@ class PodOrUnitEtcd(WithoutAgent):
             what = f"etcd is both a static pod, {host.paths.manifests}/{files[0]}, and the unit {unit}"
             remedy = f"move the file away, or run: systemctl disable --now {unit} && systemctl mask {unit}"
             return replace(host_facts, faults=(*host_facts.faults, common.config_fault(host, what, remedy)))
-        return self.unit.add_facts(host, host_facts, facts)
+        # A manifest of etcd remains from before the move to a unit.
+        moved = tuple(pod for pod in host_facts.moved_pods if pod.component is not ControlPlaneComponent.ETCD)
+        return self.unit.add_facts(host, replace(host_facts, moved_pods=moved), facts)
 
     def etcd_units(self, host: Host) -> tuple[tuple[str, ...], ...]:
         """Return etcd's unit. A restore skips units that do not exist on the host."""

@@ -6,7 +6,7 @@ import hashlib
 import json
 import posixpath
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 
 from orchestrator.core.hosts.etcd_config import EtcdConfig
@@ -14,6 +14,7 @@ from orchestrator.core.hosts.host_facts import ApiServerFacts, HostFacts, Member
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent, StaticPod
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.check_name import Check
+from orchestrator.core.model.finding import Finding
 from orchestrator.distros.common import config_fault, missing_etcd_fault, with_port
 from orchestrator.distros.pod import Container, ManifestError, Pod, parse_pod
 from orchestrator.distros.settings import (
@@ -23,7 +24,7 @@ from orchestrator.distros.settings import (
     certificate_path_mapper,
     data_directory,
 )
-from orchestrator.distros.static_pods import etcd_config_texts, manifest_texts
+from orchestrator.distros.static_pods import etcd_config_texts
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,6 +40,7 @@ class _DataLocation:
     root: str
     data_dir: str
     is_guess: bool = False
+    wrong_mount: tuple[str, str] | None = None
 
 
 def read_member(
@@ -51,11 +53,12 @@ def read_member(
     """
     if any(fault.name == Check.ETCD_AMBIGUOUS for fault in host_facts.faults):
         return host_facts
-    etcd_pod = next((pod for pod in host_facts.pods if pod.component is ControlPlaneComponent.ETCD), None)
+    pods = (*host_facts.pods, *host_facts.moved_pods)
+    etcd_pod = next((pod for pod in pods if pod.component is ControlPlaneComponent.ETCD), None)
     if etcd_pod is None:
         what = f"no file in {host.paths.manifests} runs etcd"
         return replace(host_facts, faults=(*host_facts.faults, missing_etcd_fault(host, host_facts, what)))
-    text, paths, files = manifest_texts(facts)[etcd_pod.path], host.paths, etcd_config_texts(facts)
+    text, paths, files = etcd_pod.text, host.paths, etcd_config_texts(facts)
     try:
         config = parse_manifest(
             text, path=etcd_pod.path, certificates=paths.certificates, data=paths.data, volume=volume, files=files
@@ -72,9 +75,19 @@ def read_member(
     sha256 = hashlib.sha256(json.dumps(hashed).encode()).hexdigest()
     return replace(
         host_facts,
+        faults=(*host_facts.faults, *_start_faults(host, host_facts, etcd_pod, config)),
         referenced_files=(*host_facts.referenced_files, *files),
         member=MemberFacts(config=config, manifest_sha256=sha256),
     )
+
+
+def _start_faults(host: Host, facts: HostFacts, pod: StaticPod, config: EtcdConfig) -> Iterator[Finding]:
+    remedy = "`check` prints the commands that correct this without starting an empty cluster"
+    if pod in facts.moved_pods:
+        yield config_fault(host, f"no file in {host.paths.manifests} runs etcd, but {pod.path} would", remedy)
+    if config.wrong_mount:
+        mount_path, data_dir = config.wrong_mount
+        yield config_fault(host, f"{pod.path}: etcd's --data-dir={data_dir} is outside mountPath {mount_path}", remedy)
 
 
 def parse_manifest(
@@ -107,7 +120,11 @@ def parse_manifest(
             raise
         location = _DataLocation(data, data, is_guess=bool(volume))
     if data:
-        location = _declared_location(data, location) if volume else _DataLocation(data, data)
+        location = (
+            _declared_location(data, location)
+            if volume
+            else replace(location, root=data, data_dir=data, is_guess=False)
+        )
     config = build_etcd_config(
         settings,
         path,
@@ -119,7 +136,7 @@ def parse_manifest(
         image=container.image,
         owner=f"{container.context.get('runAsUser', 0)}:{container.context.get('runAsGroup', 0)}",
     )
-    return replace(config, seeks_member=location.is_guess)
+    return replace(config, seeks_member=location.is_guess, wrong_mount=location.wrong_mount)
 
 
 def _configured_location(
@@ -134,6 +151,11 @@ def _configured_location(
     data_dir = data_directory(settings, container.working_directory)
     host_dir = container.mounted_host_path(data_dir)
     if not host_dir:
+        source = pod.volumes.get(volume or "etcd-data")  # kubeadm's name
+        mounts = [mount_path for mount_path, host_path in container.volumes.items() if host_path == source]
+        if source and mounts and "data-dir" in settings:
+            source = posixpath.normpath(source)
+            return _DataLocation(source, source, wrong_mount=(mounts[0], data_dir))
         raise ManifestError(f"{path}: etcd's --data-dir={data_dir} is not in a `hostPath` volume; set `paths.data`")
     host_dir = posixpath.normpath(host_dir)
     return _DataLocation(root or host_dir, host_dir, is_guess="data-dir" not in settings)

@@ -10,7 +10,7 @@ import hashlib
 import json
 import posixpath
 import shlex
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from itertools import islice
@@ -32,7 +32,11 @@ _MAX_FILES, _MAX_CHARACTERS = 100, 100_000
 
 def manifest_texts(facts: Mapping[str, str]) -> dict[str, str]:
     """Return the text of each manifest, by its path."""
-    texts = (text.partition("\n") for name, text in facts.items() if name.startswith("static_pod_"))
+    return _by_path(text for name, text in facts.items() if name.startswith("static_pod_"))
+
+
+def _by_path(reports: Iterable[str]) -> dict[str, str]:
+    texts = (report.partition("\n") for report in reports)
     return {path: text for path, _, text in islice(texts, _MAX_FILES) if len(text) <= _MAX_CHARACTERS}
 
 
@@ -44,7 +48,23 @@ def etcd_config_texts(facts: Mapping[str, str]) -> dict[str, str]:
 
 def with_static_pods(host: Host, host_facts: HostFacts, facts: Mapping[str, str]) -> HostFacts:
     pods, findings = read_pods(host, facts)
-    return replace(host_facts, pods=pods, faults=findings)
+    return replace(host_facts, pods=pods, faults=findings, moved_pods=_moved_pods(host, pods, facts))
+
+
+def _moved_pods(host: Host, in_place: Sequence[StaticPod], facts: Mapping[str, str]) -> tuple[StaticPod, ...]:
+    """Return one manifest for each missing component, and those that were in a renamed directory with them."""
+    # A file that is in place but invalid was not moved, and must not be replaced by a copy.
+    taken = {posixpath.basename(path).partition(".")[0] for path in manifest_texts(facts)}
+    found = []
+    for path, text in _by_path(text for name, text in facts.items() if name.startswith("moved_pod_")).items():
+        with suppress(ManifestError):
+            if path.isprintable() and posixpath.basename(path).partition(".")[0] not in taken:
+                found.append(read_static_pod(path, text))
+    present = {pod.component for pod in in_place}
+    moved = {pod.component: pod for pod in reversed(found) if pod.component and pod.component not in present}
+    renamed = {posixpath.dirname(pod.path) for pod in moved.values() if pod.path.startswith(host.paths.manifests)}
+    others = [pod for pod in found if not pod.component and posixpath.dirname(pod.path) in renamed]
+    return (*moved.values(), *(() if in_place else others))
 
 
 def read_pods(host: Host, facts: Mapping[str, str]) -> tuple[tuple[StaticPod, ...], tuple[Finding, ...]]:

@@ -30,9 +30,9 @@ def test_services_are_printed_under_the_names_that_are_read() -> None:
 
 def test_wildcard_facts_do_not_overlap_plain_facts() -> None:
     patterns = {name for names in _printed().values() for name in names if "*" in name}
-    assert patterns == {"*_unit", "*_environment_*", "file:*", "static_pod_*", "pod_config_*", "rendered_*"} | {
-        f"wal_{part}_*" for part in ("directory", "files", "begun", "head", "tail", "images")
-    }
+    pods = {"static_pod_*", "moved_pod_*", "pod_config_*", "rendered_*"}
+    wal = {f"wal_{part}_*" for part in ("directory", "files", "begun", "head", "tail", "images")}
+    assert patterns == {"*_unit", "*_environment_*", "file:*", *pods, *wal}
     plain = {name for names in _printed().values() for name in names} - patterns
     assert not [name for name in plain for pattern in patterns if fnmatchcase(name, pattern)]
 

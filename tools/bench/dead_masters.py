@@ -30,7 +30,7 @@ def measure_dead_masters(real: RealCluster, laptop: Laptop) -> list[str]:
     real.wait(lambda: not real.ready(survivor), "the outage")
     refused_s = _time_check_without_waiting(real, laptop, dead)
     check_s, checked = _time(laptop, 4, "check", "-i", real.inventory)
-    suggestion = checked.out.rpartition("next: ")[2]
+    suggestion = checked.out.rpartition("if lost for good: ")[2]
     restore_s, restore_waited_s = _time_restore(real, laptop, suggestion, dead)
     real.wait(lambda: real.ready(survivor), "the API server")
     return [

@@ -51,10 +51,12 @@ def print_diagnosis(console: Console, diagnosis: Diagnosis, render: Render) -> N
         console.print()
     for sentence in diagnosis.sentences:
         print_text(console, printable(sentence))
-    for condition, step in diagnosis.choices:
-        _print_step(console, step, render, f"{condition}: ")
+    steps = list(diagnosis.choices)
     if diagnosis.next_step and render(diagnosis.next_step):
-        _print_step(console, diagnosis.next_step, render, "next: ")
+        # Waiting for a machine loses nothing, so it comes before the commands that give the machine up.
+        steps.insert(0 if diagnosis.verdict.if_lost else len(steps), ("next", diagnosis.next_step))
+    for label, step in steps:
+        _print_step(console, step, render, f"{label}: ")
     if diagnosis.evidence:
         console.print()
         print_text(console, "Evidence, most relevant first:", style="bold")

@@ -60,7 +60,11 @@ def check_data_volume(host: Host, facts: HostFacts, method: RestoreMethod) -> It
     # If a member runs but its data volume is empty, a path from the inventory is probably wrong. A path from etcd's
     # own settings is still right: the data was deleted while etcd ran, and etcd will use that path at its next start.
     is_misnamed = host.paths.data and facts.member.live and not facts.volume.members_on_disk
-    if facts.volume.is_unused or is_misnamed:
+    if facts.volume.open_member and not host.paths.data:
+        what = f"etcd's current data is in {facts.volume.open_member}, not in {etcd.member_path}"
+        remedy = "move it back with the commands that `check` prints, so that a rollback returns to it"
+        yield block(Check.DATA_UNUSED, host.name, what, remedy)
+    elif facts.volume.is_unused or is_misnamed:
         what = f"its member responds, but does not use {etcd.member_path}: a restore would replace the wrong data"
         remedy = "correct `paths.data`; if etcd's next start does use this directory: --override data-unused"
         yield block(Check.DATA_UNUSED, host.name, what, remedy, can_override=True)

@@ -8,7 +8,15 @@ from dataclasses import dataclass, replace
 from orchestrator.core.diagnosis.assembly import assemble_state
 from orchestrator.core.diagnosis.observed import Observations
 from orchestrator.core.diagnosis.state import ClusterState, Indication, Source, SourceKind
-from orchestrator.core.diagnosis.verdict import FollowUp, Question, Remedy, Restore, Verdict, decide
+from orchestrator.core.diagnosis.verdict import (
+    FollowUp,
+    Question,
+    Remedy,
+    Restore,
+    Verdict,
+    decide,
+    restore_of_newest_copy,
+)
 from orchestrator.core.diagnosis.wording import candidate_labels, describe
 from orchestrator.core.hosts.etcdctl import etcdctl_command
 from orchestrator.core.hosts.host_facts import HostFacts
@@ -17,6 +25,8 @@ from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.finding import Finding
 from orchestrator.errors import Change, NextStep, suggest_command, suggest_external, suggest_variant
 from orchestrator.etcd.legacy import lacks_cluster_option
+
+_IF_LOST = "if lost for good"
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,7 +53,8 @@ class Diagnosis:
 
     @property
     def candidates(self) -> tuple[Source, ...]:
-        return self.state.candidates if self.verdict.chooses_data else ()
+        is_unexplained = self.verdict.step is Question.WHAT_IS_THE_CAUSE and not self.state.has_quorum
+        return self.state.candidates if self.verdict.chooses_data or is_unexplained else ()
 
     def undo(self, evidence: Indication) -> NextStep | None:
         return evidence.undo or suggest_on_host(evidence.host, evidence.commands, self.inventory)
@@ -54,7 +65,7 @@ def diagnose(observations: Observations, findings: Sequence[Finding] = ()) -> Di
     verdict = decide(state)
     step = _command(verdict, state, observations)
     choices = tuple(_choices(verdict, state, observations))
-    if step and not verdict.can_start:
+    if step and not (verdict.can_start or verdict.if_lost):
         choices += (("then", step),)
         step = None
     return Diagnosis(state, verdict, describe(state, verdict), observations.inventory, step, choices)
@@ -67,8 +78,8 @@ def _etcdctl_master(state: ClusterState, observations: Observations) -> HostFact
 def _command(verdict: Verdict, state: ClusterState, observations: Observations) -> NextStep | None:
     if verdict.cause:
         return suggest_on_host(verdict.hosts[0], verdict.cause.commands, observations.inventory)
-    if restore := (verdict.if_lost or verdict).restore:
-        return _restore(restore)
+    if verdict.restore:
+        return _restore(verdict.restore)
     if verdict.replaces:
         return suggest_command("join", verdict.hosts[0], gone=[verdict.replaces])
     match verdict.step:
@@ -94,8 +105,6 @@ def _follow_up(verdict: Verdict, inventory: Inventory) -> NextStep | None:
             return suggest_variant("check")
         case FollowUp.CHECK_ANEW:
             return suggest_command("check")
-        case FollowUp.DECLARE_LOST:
-            return suggest_variant("check", without=verdict.hosts)
         case FollowUp.JOIN:
             return suggest_command("join", verdict.hosts[0])
         case FollowUp.PLAN:
@@ -113,7 +122,13 @@ def _follow_up(verdict: Verdict, inventory: Inventory) -> NextStep | None:
 
 
 def _choices(verdict: Verdict, state: ClusterState, observations: Observations) -> Iterator[tuple[str, NextStep]]:
-    if offers := (verdict.if_lost or verdict).offers:
+    if newest := restore_of_newest_copy(state, verdict):
+        yield "to keep the newest data", _restore(newest)
+    if verdict.if_lost and verdict.if_lost.restore:
+        yield _IF_LOST if verdict.can_start else "then", _restore(verdict.if_lost.restore)
+    elif verdict.if_lost and verdict.if_lost.step is Remedy.REMOVE_MEMBER:
+        yield _IF_LOST, suggest_variant("check", without=verdict.hosts)
+    elif offers := (verdict.if_lost or verdict).offers:
         labels = candidate_labels(state)
         for offer in offers:
             yield f"to keep {labels[offer.source.address]}", _restore(offer)

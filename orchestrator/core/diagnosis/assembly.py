@@ -12,6 +12,7 @@ from orchestrator.core.diagnosis.candidates import find_candidates
 from orchestrator.core.diagnosis.defects import read_defects
 from orchestrator.core.diagnosis.lost_data import find_data_loss
 from orchestrator.core.diagnosis.members import find_split_sides, read_members
+from orchestrator.core.diagnosis.misplaced import find_misplacements
 from orchestrator.core.diagnosis.observed import Observations
 from orchestrator.core.diagnosis.services import read_services
 from orchestrator.core.diagnosis.sources import (
@@ -52,6 +53,7 @@ def assemble_state(observations: Observations, findings: Sequence[Finding] = ())
         has_working_schedule=observations.has_working_schedule,
         may_hide_quorum=membership.may_hide_quorum,
         needs_manual_strategy=observations.is_aided and not observations.inventory.is_majority(restorable),
+        misplacements=tuple(find_misplacements(observations)),
     )
     if serving:
         state = _with_live_data(state, observations, serving)
@@ -100,9 +102,11 @@ def _way_back(copy: Source, observations: Observations) -> Cause | None:
     facts = observations.facts[host]
     if facts.member.config is None or "member" in facts.volume.data_entries:
         return None
+    if not copy.written_s:  # a manual restore lacks the revision bump, and often has the wrong members
+        return None
     path = facts.member.config.member_path
     return Cause(
-        f"{directory} has this cluster's data from{format_utc(copy.written_s)}",
+        f"{directory} has this cluster's data from {format_utc(copy.written_s)}",
         "move it back, unless you have a newer backup elsewhere; then check again",
         (shell_line(("mkdir", "-p", posixpath.dirname(path))), shell_line(("mv", "-T", directory, path))),
     )

@@ -10,7 +10,7 @@ from orchestrator.core.checks import blockers
 from orchestrator.core.checks.snapshot import check_snapshot_matches
 from orchestrator.core.diagnosis.data_summary import DataSummary
 from orchestrator.core.diagnosis.observed import Observations
-from orchestrator.core.diagnosis.state import ClusterState, Flaw, Source, SourceKind
+from orchestrator.core.diagnosis.state import ClusterState, Flaw, Member, Outlook, Source, SourceKind
 from orchestrator.core.model.check_name import Check
 
 _MAX_COPIES = 6
@@ -19,7 +19,7 @@ _MAX_COPIES = 6
 
 def find_candidates(state: ClusterState, observations: Observations) -> tuple[Source, ...]:
     """Return nothing if the members' own data, or the dates of backups, settle what a restore would take."""
-    if state.named or state.open_run:
+    if state.open_run or (state.named and state.split_sides):
         return ()
     ours = [source for source in state.sources if source.is_ours]
     ours.sort(key=lambda source: source.newness, reverse=True)
@@ -27,10 +27,15 @@ def find_candidates(state: ClusterState, observations: Observations) -> tuple[So
     members = [source for source in ours if source.is_of_member]
     if state.split_sides:
         members = list(_split_side_members(state, observations))
-    elif not copies or ours[0] in members:
+    elif not copies or (ours[0] in members and not any(map(_is_unexplained, state.members))):
         return ()
     found = (*members, *copies[:_MAX_COPIES], *_newest_backups(ours, observations))
     return tuple(_with_reading(source, observations) for source in found)
+
+
+def _is_unexplained(member: Member) -> bool:
+    # An etcd that exits at every start keeps touching its files, however old their contents are.
+    return member.fault is not None and member.fault.outlook is Outlook.UNKNOWN
 
 
 def _split_side_members(state: ClusterState, observations: Observations) -> Iterator[Source]:

@@ -5,11 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from orchestrator.core.diagnosis.advice import Diagnosis
-from orchestrator.core.diagnosis.state import Cause, ClusterState, Data, Member, Service, ServiceKind
+from orchestrator.core.diagnosis.state import Cause, ClusterState, Data, Member, Service, ServiceKind, SourceKind
 from orchestrator.core.diagnosis.verdict import Remedy
 from orchestrator.core.diagnosis.wording import instruction, told_causes
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, warn
+from orchestrator.core.text import format_utc
 
 
 def verdict_findings(diagnosis: Diagnosis) -> Iterator[Finding]:
@@ -18,6 +19,10 @@ def verdict_findings(diagnosis: Diagnosis) -> Iterator[Finding]:
     if state.open_run:
         return
     is_being_followed = diagnosis.verdict.step is Remedy.RESTORE and state.named
+    newest = state.newest_source
+    if newest and newest.kind is SourceKind.COPY and newest.written_s and state.named:
+        what = f"{newest.address} has this cluster's data, last written at {format_utc(newest.written_s)}"
+        yield warn(Check.DIAGNOSIS, "", what, "if that is after the snapshot, `check` shows how to keep it")
     yield warn(
         Check.DIAGNOSIS, "", diagnosis.summary, "" if is_being_followed else instruction(state, diagnosis.verdict)
     )

@@ -173,6 +173,8 @@ def _why_foreign(facts: HostFacts, membership: Membership) -> str:
         return "etcd runs as a separate cluster"
     if membership.view and facts.host not in membership.keys and facts.volume.members_on_disk:
         return "the data belongs to a member that is not in the member list"
+    if facts.volume.is_unstarted_restore and not facts.member.has_quorum:
+        return "etcd's data is a manually restored snapshot that has never served"
     return ""
 
 
@@ -200,7 +202,8 @@ def _while_running(member: Member, observations: Observations, membership: Membe
     if any(finding.checked and finding.host == member.host for finding in comparison):
         return Data.DIVERGED, Cause("the data differs from the other members' data", outlook=Outlook.REJECTED)
     # With `paths.data`, it is more likely that this path is wrong.
-    if member.serves and not (facts.volume.members_on_disk or observations.inventory.host(member.host).paths.data):
+    is_detached = facts.volume.is_unused or not facts.volume.members_on_disk
+    if member.serves and is_detached and not observations.inventory.host(member.host).paths.data:
         summary = f"etcd runs on files that are no longer in {facts.member.config.member_path}"
         return Data.ABSENT, Cause(f"{summary}, and would lose its data on restart", outlook=Outlook.LOST)
     host_health = observations.host_health.get(member.host, HostHealth())

@@ -82,9 +82,11 @@ def earlier_data_queries(observations: Observations) -> dict[str, Script]:
             return False
         if observations.membership.split_sides() and facts.host not in serving:
             return True
+        if facts.volume.is_unstarted_restore and not serving:
+            return True
         if facts.member.live:
             return facts.host in serving and may_be_new(facts, observations.now_s)
-        return not facts.volume.members_on_disk or not (serving or observations.snapshot)
+        return not facts.volume.members_on_disk or not serving
 
     return {name: earlier_data_query(facts) for name, facts in observations.masters.items() if is_needed(facts)}
 

@@ -51,6 +51,21 @@ class Cause:
 
 
 @dataclass(frozen=True, slots=True)
+class Misplacement:
+    """A master's manifests or data are not where etcd's next start needs them.
+
+    Attributes:
+        risks_data: Whether that start would open other data than the current.
+        needs_backup: Whether the repair discards data that a running member serves.
+    """
+
+    host: str
+    cause: Cause
+    risks_data: bool = False
+    needs_backup: bool = False
+
+
+@dataclass(frozen=True, slots=True)
 class Indication:
     """Something that differs or has changed, and may or may not be the cause.
 
@@ -224,7 +239,7 @@ class Source:
     Attributes:
         address: The value of `--snapshot` for a backup, and otherwise `HOST:DIRECTORY`.
         is_ours: Whether it is confirmed to belong to this cluster.
-        written_s: When its database was written.
+        written_s: When its database was written; 0 if only its contents can tell.
         wal_until_s: When the WAL that continues it was last written; 0 if there is none.
         precedes_upgrade: Whether an upgrade has begun since this backup, so that it is not rolled forward.
         needs_settings: Whether it is to be restored with `--with-settings`.
@@ -258,10 +273,14 @@ class Source:
         return self.address.endswith(".age")
 
     @property
-    def reach_s(self) -> float:
-        """The time of its last write. The contents are more reliable for this than the file's mtime."""
+    def date_s(self) -> float:
+        """The time of its database's last write. The contents are more reliable for this than the file's mtime."""
         date_s = self.data_summary.date_s if self.data_summary else 0
-        return max(date_s or self.written_s, self.wal_until_s)
+        return date_s or self.written_s
+
+    @property
+    def reach_s(self) -> float:
+        return max(self.date_s, self.wal_until_s)
 
     def has_same_objects(self, other: Source) -> bool:
         is_partly_read = self.may_hold_more or other.may_hold_more
@@ -330,6 +349,7 @@ class ClusterState:
     has_working_schedule: bool = False
     may_hide_quorum: bool = False
     needs_manual_strategy: bool = False
+    misplacements: tuple[Misplacement, ...] = ()
 
     @property
     def voters(self) -> list[Member]:
@@ -360,6 +380,13 @@ class ClusterState:
     def newest_source(self) -> Source | None:
         ours = (source for source in self.sources if source.is_ours)
         return max(ours, key=lambda source: source.newness, default=None)
+
+    @property
+    def newest_copy(self) -> Source | None:
+        """The newest intact data, if it was read and is in a directory that no etcd uses."""
+        intact = [source for source in self.candidates if source.data_summary and not source.flaw]
+        newest = max(intact, key=lambda source: (source.date_s, source.written_s), default=None)
+        return newest if newest and newest.kind is SourceKind.COPY else None
 
     def has_alarm(self, name: str) -> bool:
         return name in (self.alarms or ())

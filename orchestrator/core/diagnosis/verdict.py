@@ -7,6 +7,7 @@ These rules hold for every state:
 3. The smallest remedy wins: a repair, then `join`, then a restore.
 4. The newest data of this cluster wins. The operator chooses only between usable data that differs.
 5. Every step makes progress, towards a healthy cluster or a question that only the operator can answer.
+6. Nothing starts etcd before it is known to open the cluster's data.
 """
 
 from __future__ import annotations
@@ -68,7 +69,6 @@ class FollowUp(Enum):
 
     CHECK_AGAIN = auto()
     CHECK_ANEW = auto()  # without the options of the typed command
-    DECLARE_LOST = auto()
     JOIN = auto()
     PLAN = auto()
     BACK_UP = auto()
@@ -157,6 +157,11 @@ class Verdict:
 def decide(state: ClusterState) -> Verdict:
     if state.open_run:
         return Verdict(Remedy.CONTINUE_RUN)
+    if state.misplacements:
+        misplaced = state.misplacements[0]
+        if misplaced.needs_backup and not state.has_fresh_backup:
+            return Verdict(Remedy.BACK_UP, (misplaced.host,))
+        return Verdict(Remedy.REPAIR, (misplaced.host,), misplaced.cause)
     if state.split_sides:
         return _reunite(state)
     # Every other step may restart a member, which then loses what it serves from deleted files.
@@ -193,7 +198,8 @@ def _steps_with_quorum(state: ClusterState) -> Iterator[Verdict]:
     yield from _replace_members(state)
     yield from _resolve_corruption(state)
     yield from _repair_defects_behind(state, state.own_services)
-    yield from _repairs(state.own_services)
+    without_data = _hosts(member for member in state.members if member.data is Data.ABSENT)
+    yield from _repairs(service for service in state.own_services if service.host not in without_data)
     yield from _ask_about_members(state, kept)
     lost = _hosts(member for member in state.members if member.is_lost)
     if lost:
@@ -300,8 +306,7 @@ def _ask_about_unseen(state: ClusterState) -> Iterator[Verdict]:
     if silent:
         members = tuple(replace(member, is_lost=member.is_lost or member.is_silent) for member in state.members)
         if_lost = decide(replace(state, members=members))
-        follow_up = FollowUp.DECLARE_LOST if if_lost.step is Remedy.REMOVE_MEMBER else FollowUp.CHECK_AGAIN
-        yield Verdict(Question.IS_MACHINE_LOST, silent, if_lost=if_lost, follow_up=follow_up)
+        yield Verdict(Question.IS_MACHINE_LOST, silent, if_lost=if_lost, follow_up=FollowUp.CHECK_AGAIN)
     if strangers:
         if len(strangers) == 1 and (successor := _successor(state, state.member(strangers[0]))):
             yield Verdict(Question.WHICH_HOST, (successor,), replaces=strangers[0])
@@ -379,7 +384,7 @@ def _restore(state: ClusterState) -> Verdict:
     left_out = _hosts(member for member in masters if not member.can_be_restored)
     if len(left_out) == len(masters):
         return _rebuild(state, masters)
-    if state.candidates:
+    if state.candidates and not state.named:
         return _choose_data(state, left_out)
     if source := state.named or state.newest_source:
         return Verdict(Remedy.RESTORE, left_out, restore=_restore_from(source, left_out, state))
@@ -436,6 +441,14 @@ def _rebuild(state: ClusterState, masters: Sequence[Member]) -> Verdict:
     if source is None or source.kind is not SourceKind.BACKUP:
         return _ask_for_backup(state)
     return Verdict(Remedy.RESTORE, lost, restore=replace(_restore_from(source, lost, state), with_secrets=True))
+
+
+def restore_of_newest_copy(state: ClusterState, verdict: Verdict) -> Restore | None:
+    """Return the restore of the newest intact data, if the verdict passes that data over."""
+    source = state.newest_copy
+    if source is None or not (state.named or verdict.step is Question.WHAT_IS_THE_CAUSE):
+        return None
+    return replace(_restore_from(source, (), state), names_data=True)
 
 
 def _requested_restore(state: ClusterState) -> Restore | None:

@@ -15,7 +15,7 @@ from orchestrator.core.diagnosis.state import (
     Source,
     SourceKind,
 )
-from orchestrator.core.diagnosis.verdict import Question, Remedy, Verdict, has_no_agreed_data
+from orchestrator.core.diagnosis.verdict import Question, Remedy, Verdict, has_no_agreed_data, restore_of_newest_copy
 from orchestrator.core.text import agree, format_duration, format_utc, join_names, pluralize
 
 _MAX_CAUSES = 3
@@ -80,6 +80,10 @@ def _conditions(state: ClusterState, verdict: Verdict) -> Iterator[str]:
 
 
 def conclusion(state: ClusterState, verdict: Verdict) -> str:
+    if state.misplacements and state.misplacements[0].risks_data:
+        return "The data is at risk: a manual restore is unfinished."
+    if state.misplacements and not state.has_quorum:
+        return "etcd has no quorum, and its files are not in place."
     if state.split_sides:
         return f"The masters form separate clusters (split brain): {' | '.join(map(join_names, state.split_sides))}."
     if state.loss:
@@ -122,6 +126,8 @@ def _will_serve(member: Member) -> bool:
 
 def told_causes(state: ClusterState, verdict: Verdict) -> list[dict[str, Cause]]:
     """Return the causes to print, grouped by the hosts that share them. The verdict's is last, next to its remedy."""
+    if state.misplacements and verdict.cause:  # the other faults follow from these
+        return [{misplaced.host: misplaced.cause} for misplaced in state.misplacements[:1]]
     members = list(state.members)
     if state.split_sides:  # nothing shows which side is the foreign one
         members = [member for member in members if member.data is not Data.FOREIGN]
@@ -165,6 +171,9 @@ def _remarks(state: ClusterState, verdict: Verdict) -> Iterator[str]:
         other = max(others, key=lambda source: source.newness)
         more = f" (and {len(others) - 1} more)" if len(others) > 1 else ""
         yield f"Also found, but not confirmed as this cluster's current data: {other.address}{more}."
+    if newest := restore_of_newest_copy(state, verdict):
+        date = format_utc(newest.source.date_s)
+        yield f"The newest intact data on the masters is {newest.source.address}, from {date}."
     if may_be_emptied:
         age = format_duration(state.young_s)
         yield f"The cluster is only {age} old. If you installed it earlier, etcd has lost its data: restore a backup."
@@ -200,6 +209,7 @@ def _remedy(state: ClusterState, verdict: Verdict, cause: Cause) -> str:
     sentence = _capitalized(f"{cause.remedy}.")
     faults = [(service.host, service.fault.summary) for service in state.own_services if service.fault]
     alike = [host for host, summary in faults if summary == cause.summary]
+    alike += [misplaced.host for misplaced in state.misplacements if misplaced.cause.summary == cause.summary]
     others = [host for host in dict.fromkeys(alike) if host not in verdict.hosts]
     if others and verdict.step is Remedy.REPAIR:
         return f"{sentence} Do the same on {join_names(others)}."

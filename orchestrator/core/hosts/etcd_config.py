@@ -53,6 +53,7 @@ class EtcdConfig:
         other_peer_urls: The member's peer URLs after ``peer_url``.
         server_files: The member's server certificates and keys, if it has separate certificates for acting as a client.
         settings: All of its settings, as flags.
+        wrong_mount: The data volume's `mountPath` and etcd's --data-dir, if etcd cannot see that volume.
     """
 
     member: str
@@ -81,6 +82,7 @@ class EtcdConfig:
     other_peer_urls: tuple[str, ...] = ()
     client_ports: frozenset[int] = frozenset()
     server_files: tuple[Tls, ...] = ()
+    wrong_mount: tuple[str, str] | None = None
     settings: FlagPairs | None = field(default=None, repr=False, compare=False)
 
     @property

@@ -232,6 +232,8 @@ class VolumeFacts:
         keeps_beside: Whether a restore can move the old data to a directory next to the data volume. This requires that
             the volume is not a mount point and is on the same disk as its parent directory.
         is_unused: Whether the member responds but does not have this database open.
+        open_member: The `member` directory that it has open instead, if that was found.
+        is_unstarted_restore: Whether the data comes from `snapshot restore`, and has never served.
         owner: The ownership of etcd's `member` directory as `UID:GID MODE LABEL`. MODE is octal, and LABEL is the
             SELinux label or `?`.
         members_on_disk: The paths of the `member` directories in the data volume that contain a database.
@@ -249,6 +251,8 @@ class VolumeFacts:
     data_placed_s: int = 0
     keeps_beside: bool = True
     is_unused: bool = False
+    open_member: str | None = None
+    is_unstarted_restore: bool = False
     owner: str = ""
     members_on_disk: tuple[str, ...] = ()
     data_entries: tuple[str, ...] = ()
@@ -357,6 +361,7 @@ class HostFacts:
 
     Attributes:
         host: The host's name in the inventory.
+        moved_pods: The manifests that kubelet's directory lacks, and that were found elsewhere.
         referenced_files: The files that the units and configuration of its control plane refer to.
         needs: The files, certificates and images that its control plane needs in order to start again.
         faults: Findings that explain why a configuration could not be read or used.
@@ -383,6 +388,7 @@ class HostFacts:
     seeders: dict[str, str] = field(default_factory=dict)
     is_rebuilt: bool = False
     renewal: tuple[str, ...] = ()
+    moved_pods: tuple[StaticPod, ...] = ()
     wal_archivers: str = ""  # unparsed, because only `check` needs it: see `core.backups.wal_archive`
 
     def pod_flags(self, component: ControlPlaneComponent) -> dict[str, str]:

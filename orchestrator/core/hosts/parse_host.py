@@ -100,6 +100,7 @@ def read_volume(host_facts: HostFacts, facts: dict[str, str]) -> HostFacts:
     counts_inodes = len(inodes) > 3 and inodes[1] != "0"  # btrfs has no inode limit, and reports 0 of 0
     kib = facts.get("data_kib", "").split()
     owner = _OWNER.fullmatch(facts.get("owner", "").strip())
+    open_member = facts.get("open_members", "").strip()  # several lines are not printable
     volume = VolumeFacts(
         data_disk=parse_disk(facts.get("data_disk", "")),
         parent_disk=parse_disk(facts.get("parent_disk", "")),
@@ -110,6 +111,8 @@ def read_volume(host_facts: HostFacts, facts: dict[str, str]) -> HostFacts:
         data_placed_s=to_int(facts.get("data_placed", "")),
         keeps_beside=bool(stat) and stat[0] == facts.get("parent_device", "").strip(),
         is_unused="database_unused" in facts,
+        open_member=open_member if open_member.startswith("/") and open_member.isprintable() else None,
+        is_unstarted_restore="unstarted_restore" in facts,
         members_on_disk=tuple(facts.get("members_on_disk", "").split()),
         data_entries=tuple(facts.get("data_entries", "").splitlines()),
         member_links=tuple(facts.get("member_links", "").splitlines()),

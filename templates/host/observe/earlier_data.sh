@@ -8,6 +8,7 @@
 #   own_url    the member's peer URL, unless it is etcd's default
 {% include "host/lib/facts/facts.sh" %}
 {% include "host/lib/data/has_database_header.sh" %}
+{% include "host/lib/data/nearby_databases.sh" %}
 {% include "host/lib/etcd/query_client.sh" %}
 unmounted_disks() { # Prints the configured mount points at or above MEMBER on which nothing is mounted.
     {
@@ -19,8 +20,6 @@ unmounted_disks() { # Prints the configured mount points at or above MEMBER on w
         cut -d ' ' -f 5 /proc/self/mountinfo | grep -qxF "${point%/}" || echo "${point%/}"
     done
 }
-
-contains() { grep -qzaF -e "$2" "$1"; } # FILE TEXT: -z keeps a long run of empty pages from being one line in memory.
 
 # whose DATABASE: prints `ours`, `other` or `unknown`. Kubernetes keeps its CA in ConfigMaps. A database that shows no
 # certificate at all is identified by its list of members.
@@ -40,20 +39,23 @@ whose() {
 
 # other_databases: prints the time of the last write, the owner and the directory of each unused database.
 # While the member is healthy, what a run has set aside does not count: it was replaced on purpose.
-# Any user can write to /tmp, so a database counts only if root or the owner of etcd's data owns it.
+# A restore that has never started counts as unused even in MEMBER. Its time is 0, because its files say nothing.
 other_databases() {
-    owner=$(stat -c %u "$data" 2>/dev/null)
-    timeout 10 find "$data" "${data%/*}/" /var/lib/etcd* /var/backups /root /home /tmp /var/tmp -xdev -maxdepth 5 \
-        \( -name containerd -o -name docker -o -name kubelet \) -prune -o \
-        -type f -path '*/snap/db' \( -user 0 -o -user "${owner:-0}" \) -print 2>/dev/null | sort -u | head -n 20 |
+    nearby_databases "$data" |
         while IFS= read -r database; do
             case $database in *.kr-*) [ -z "$revision" ] || continue ;; esac
+            written_s=$(stat -c %Y "$database")
             # shellcheck disable=SC3013 # every shell has -ef
-            if [ "$database" -ef "$member/snap/db" ] || ! has_database_header "$database"; then continue; fi
+            if is_unstarted_restore "${database%/snap/db}"; then
+                written_s=0
+            elif [ "$database" -ef "$member/snap/db" ]; then
+                continue
+            fi
+            has_database_header "$database" || continue
             flock -n "$database" true || continue # A second etcd uses it.
             contains "$database" "$prefix/" || continue
             if [ -n "$uid" ] && contains "$database" "$uid"; then continue; fi
-            echo "$(stat -c %Y "$database") $(whose "$database") ${database%/snap/db}"
+            echo "$written_s $(whose "$database") ${database%/snap/db}"
         done
 }
 

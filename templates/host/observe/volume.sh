@@ -17,6 +17,7 @@
 {% include "host/lib/facts/side_by_side.sh" %}
 {% include "host/lib/facts/encryption_facts.sh" %}
 {% include "host/lib/facts/parent_disk.sh" %}
+{% include "host/lib/data/nearby_databases.sh" %}
 {% include "host/lib/etcd/query_peer.sh" %}
 {% include "host/lib/etcd/query_client.sh" %}
 {% include "host/lib/etcd/restore_tools.sh" %}
@@ -42,10 +43,17 @@ disk_facts() {
     begin_fact data_placed && stat -c '%Z' "$member" 2>/dev/null
     begin_fact data_written && stat -c '%Y' "$member/snap/db" 2>/dev/null
     end_fact
+    if is_unstarted_restore "$member"; then fact unstarted_restore echo yes; fi
     # Nothing can be renamed out of a mount point, even to another directory on the same disk.
     if ! cut -d ' ' -f 5 /proc/self/mountinfo | grep -qxF "$data"; then
         fact parent_device stat -c '%d' "${data%/*}" # the device of the parent directory
     fi
+}
+
+open_members() { # Prints the other directories in which an etcd runs that has this member in its list.
+    nearby_databases "$data" | while IFS= read -r database; do
+        if ! flock -n "$database" true && contains "$database" "\"$peer_url\""; then echo "${database%/snap/db}"; fi
+    done
 }
 
 peer_facts() {
@@ -53,6 +61,9 @@ peer_facts() {
     # A running etcd locks its database. If this one is unlocked, the member runs on other data or has just exited.
     if [ -e "$member/snap/db" ] && flock -n "$member/snap/db" true && [ -n "$(query_peer /version)" ]; then
         fact database_unused echo yes
+        fact open_members open_members
+    elif [ ! -e "$member/snap/db" ]; then
+        fact open_members open_members
     fi
 }
 

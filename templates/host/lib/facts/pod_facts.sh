@@ -15,6 +15,36 @@ static_pod_facts() {
         fi
     done
     fact unread_pods printf %s "$unread"
+    for component in etcd kube-apiserver kube-controller-manager kube-scheduler; do
+        if ! has_manifest "$component"; then
+            moved_pod_facts
+            break
+        fi
+    done
+}
+has_manifest() { # COMPONENT
+    for file in "$manifests/$1"* "$manifests".kr-*/"$1"*; do
+        if [ -f "$file" ]; then return 0; fi
+    done
+    return 1
+}
+# moved_pod_facts: reports the manifests that somebody may have moved away: first those in a directory beside MANIFESTS,
+# then the most recently moved. Without the cluster's CA, they remain from before a reset. Only root may have written them.
+moved_pod_facts() (
+    parent=${manifests%/*}
+    [ -e "$parent/pki/ca.crt" ] || [ -e "$parent/ssl/ca.crt" ] || exit 0
+    number=0
+    {
+        root_files "$manifests"?* -maxdepth 1
+        root_files "$parent" /root /tmp /var/tmp /opt /home/* -xdev -maxdepth 2 \( -name 'etcd*' -o -name 'kube-*' \)
+    } | grep -E '\.(yaml|yml|manifest)[^/]*$' | grep -vF -e "$manifests/" -e .kr- | head -n 30 | while IFS= read -r file; do
+        number=$((number + 1))
+        if grep -qE '^kind: *Pod' "$file"; then fact "moved_pod_$number" print_with_path "$file"; fi
+    done
+)
+root_files() { # FIND_ARGUMENT...
+    timeout 5 find "$@" -type f -user 0 ! -perm -002 ! -path '*[!A-Za-z0-9_./:+-]*' -size -100k \
+        -exec stat -c '%Z %n' {} + 2>/dev/null | sort -rn | cut -d ' ' -f 2
 }
 print_with_path() { echo "$1" && cat "$1"; }
 # pod_configs MANIFEST: reports the files on this host that may be the --config-file of the pod's etcd. The laptop knows the

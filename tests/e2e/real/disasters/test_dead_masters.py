@@ -21,7 +21,7 @@ def test_one_survivor_grows_back_to_three_masters_and_loses_no_write(scene, lapt
         real.machines.kill(second.name)
 
         checked = laptop.run("check", "-i", real.inventory)
-        restore = shlex.split((checked.err + checked.out).rpartition("next: ")[2].splitlines()[0])[1:]
+        restore = shlex.split((checked.err + checked.out).rpartition("if lost for good: ")[2].splitlines()[0])[1:]
         assert "--salvage" in restore, checked
         point_endpoint(real.machines, real.hosts.workers[0].name, survivor.name)
         laptop.json(*restore, "--destroyed", first.name, "--destroyed", second.name, "--confirm", real.machines.name)

@@ -56,7 +56,8 @@ def test_backups_of_an_emptied_cluster_are_passed_over(uids, chosen):
 
 def test_revision_outranks_a_clock_that_is_behind():
     facts = {"master-1": altered(without_quorum()["master-1"], data_written_s=1000)}
-    assert "salvage" in diagnosis(facts, cluster=inventory(), backups={BACKUP: backup()})[1]
+    cluster = inventory().leave_out(["master-2", "master-3"])
+    assert "salvage" in diagnosis(facts, cluster=cluster, backups={BACKUP: backup()})[1]
 
 
 def test_deleted_files_are_backed_up_before_a_renewal_restarts_etcd():

@@ -219,7 +219,9 @@ def test_last_master_has_newer_data_than_the_backup(without):
     result = decision(facts, cluster=inventory().leave_out(without), backups={BACKUP: backup()})
     assert result.state.has_quorum is False
     assert result.verdict.step is (Remedy.RESTORE if without else Question.IS_MACHINE_LOST)
-    command = render_after("check -i i.yml")(result.next_step)
+    steps = (result.next_step, *dict(result.choices).values())
+    *lossless, command = map(render_after("check -i i.yml"), steps)
+    assert lossless == ([] if without else ["orchestrator check -i i.yml"])
     assert command == "orchestrator restore -i i.yml --salvage --without master-2 --without master-3"
 
 

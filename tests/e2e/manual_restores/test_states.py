@@ -1,0 +1,17 @@
+"""From each unfinished manual restore, the printed commands reach a serving cluster with the newest data."""
+
+import shutil
+import subprocess
+import sys
+
+import pytest
+
+from tests.e2e.manual_restores.procedures import STATES
+from tools.demo.hosts import LAPTOP_NAMESPACES
+
+
+@pytest.mark.parametrize("state", STATES)
+def test_printed_commands_lead_to_a_serving_cluster(state, tmp_path):
+    trial = [sys.executable, "-m", "tests.e2e.manual_restores.trial", state, tmp_path]
+    assert subprocess.run([*LAPTOP_NAMESPACES, *trial], check=False, timeout=900).returncode == 0
+    shutil.rmtree(tmp_path / "hosts")  # each member preallocates 128 MB
