@@ -42,7 +42,9 @@ was_demoted() ( # PROCESS: succeeds if Patroni has logged no role since it gave 
     # shellcheck disable=SC2012 # kubelet chooses these names
     log=$(ls -t /var/log/pods/*_"$(pod_of "$1")"/*/*.log 2>/dev/null | xargs -r grep -ls 'DCS is not accessible' | head -n 1)
     [ -n "$log" ] || exit 1
-    grep -aE 'INFO: (Lock owner: |no action\. |demot(ed|ing) self because DCS)' "$log" | tail -n 1 | grep -q 'because DCS'
+    # Its cached lock still names it after the demotion.
+    grep -aE 'INFO: (Lock owner: |no action\. |demot(ed|ing) self because DCS)' "$log" |
+        grep -av 'Lock owner: \(.*\); I am \1$' | tail -n 1 | grep -q 'because DCS'
 )
 role_of() { # PROCESS
     if ! is_standby "$1"; then
