@@ -59,10 +59,13 @@ VIEWS = {
     "CronJobUses": "CronJob",
     "DaemonSetUses": "DaemonSet",
     "DeploymentUses": "Deployment",
+    "EndpointSliceAddresses": "EndpointSlice",
     "EndpointsMetadata": "Endpoints",
     "NodeImages": "Node",
+    "PodAddresses": "Pod",
     "PodImages": "Pod",
     "PodMetadata": "Pod",
+    "PodReport": "Pod",
     "PodUses": "Pod",
     "StatefulSetUses": "StatefulSet",
 }
@@ -176,6 +179,16 @@ _MESSAGES = {
     "EndpointSlice": "1 metadata LabeledMeta, 2 endpoints []Endpoint",
     "Endpoint": "2 conditions EndpointConditions, 4 targetRef Reference, 6 nodeName string",
     "EndpointConditions": "1 ready bool, 2 serving bool",
+    "EndpointSliceAddresses": "2 endpoints []AddressedEndpoint",
+    "AddressedEndpoint": "1 addresses []string, 2 conditions EndpointConditions, 4 targetRef Reference",
+    "PodAddresses": "1 metadata Meta, 3 status ReportedAddresses",
+    "ReportedAddresses": "6 podIP string, 12 podIPs []PodIP",
+    "PodIP": "1 ip string",
+    "PodReport": "3 status KubeletReport",
+    "KubeletReport": "2 conditions bytes, 3 message bytes, 4 reason bytes, 5 hostIP bytes, 6 podIP bytes, "
+    "7 startTime bytes, 8 containerStatuses bytes, 10 initContainerStatuses bytes, 12 podIPs bytes, "
+    "13 ephemeralContainerStatuses bytes, 14 resize bytes, 16 hostIPs bytes, 17 observedGeneration int64, "
+    "19 allocatedResources bytes, 20 resources bytes, 22 volumeHealth bytes",
     "Lease": "2 spec LeaseSpec",
     "LeaseSpec": "1 holderIdentity string",
     # Custom resources are never stored as protobuf, so their field numbers are arbitrary.
@@ -238,6 +251,12 @@ def patch_object(kind: str, value: bytes, patch: Patch, *, as_of_0_6: bool = Fal
         _merge_into_outline(envelope.raw, patch)
         return PROTOBUF_PREFIX + bytes(envelope.SerializeToString(deterministic=True))
     return json.dumps(_merge_documents(read_document(value), patch)).encode()
+
+
+def without_kubelet_report(pod: bytes) -> bytes:
+    """Keep only the status that kubelet would not write again, such as the scheduler's claims for devices."""
+    fields = _CLASSES["KubeletReport"].DESCRIPTOR.fields_by_name
+    return patch_object("PodReport", pod, {"status": dict.fromkeys(fields)})
 
 
 def as_document(outline: Outline) -> dict[str, Any]:

@@ -6,13 +6,20 @@ scheduler it names (kubernetes/kubernetes, pkg/registry/core/pod/storage/storage
 
 from __future__ import annotations
 
-from orchestrator.kubernetes.outlines import Outline, patch_object, read_outline
+from orchestrator.kubernetes.outlines import Outline, patch_object, read_outline, without_kubelet_report
 
 SCHEDULER = "orchestrator-parked"
 
 
 def parked_pod(value: bytes, node: str) -> bytes:
     """Return the stored pod, parked. It records ``node``, in case a backup of the parked pod is restored later."""
+    spec = {"nodeName": None, "schedulerName": SCHEDULER}
+    status = {"phase": "Pending", "nominatedNodeName": node or None}
+    return patch_object("Pod", without_kubelet_report(value), {"spec": spec, "status": status})
+
+
+def parked_pod_without_status(value: bytes, node: str) -> bytes:
+    """Return the bytes that a plan before format 10 expects."""
     # The QoS class is immutable. Without it, the API server would refuse every status that kubelet sends.
     status = {"phase": "Pending", "qosClass": read_outline("Pod", value).status.qosClass or None}
     if node:

@@ -68,8 +68,12 @@ def _has_no_server(forecast_input: ForecastInput, hook: Outline, gone_pods: Coll
     return all(f"{target.namespace}/{target.name}" in gone_pods for target in targets)
 
 
+def reverted_network_plugins(forecast_input: ForecastInput) -> list[str]:
+    changed = set(forecast_input.changed_resources)
+    return [plugin for plugin, resources in _ADDRESS_RECORDS.items() if changed.intersection(resources)]
+
+
 def network_harms(forecast_input: ForecastInput) -> Iterator[Harm]:
-    for plugin, resources in _ADDRESS_RECORDS.items():
-        if any(resource in forecast_input.changed_resources for resource in resources):
-            what = "will revert to older IP allocations, and may assign an address that is in use"
-            yield Harm(EffectKind.NETWORK_RECORDS, f"network plugin {plugin}", what)
+    what = "will revert to older IP allocations, and may assign an address that is in use"
+    for plugin in reverted_network_plugins(forecast_input):
+        yield Harm(EffectKind.NETWORK_RECORDS, f"network plugin {plugin}", what)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
+from orchestrator.core.applications.addresses import AddressForecast
 from orchestrator.core.applications.attachments import attachment_harms
 from orchestrator.core.applications.configuration import older_configuration
 from orchestrator.core.applications.cron_jobs import UNTIL_STOP_S, cron_job_harms
@@ -95,6 +96,9 @@ def forecast_applications(forecast_input: ForecastInput, *, protects: bool) -> A
         *(Harm(EffectKind.OLDER_CONFIGURATION, str(workload), what) for workload, what in doubts.items()),
     ]
     choice = choose_parking(forecast_input, groups, _written_pods(harms) if protects else ())
+    parking, unallocated = _correct_addresses(forecast_input, groups, endpoints.add_to(choice.parking), failures)
+    doubts = {**doubts, **unallocated}
+    harms += [Harm(EffectKind.ADDRESS_UNALLOCATED, str(workload), what) for workload, what in unallocated.items()]
     harms += choice.harms
     harms.sort(key=lambda harm: (_RANKS[harm.kind], harm.subject, harm.what))
     default_writes: list[ProtectiveWrite] = []
@@ -126,9 +130,20 @@ def forecast_applications(forecast_input: ForecastInput, *, protects: bool) -> A
         forecast_input.live,
         tuple(newer_volumes(forecast_input)),
         find_sidecars(forecast_input, groups),
-        endpoints.add_to(choice.parking),
+        parking,
         endpoints.services,
     )
+
+
+def _correct_addresses(
+    forecast_input: ForecastInput, groups: PodGroups, parking: Parking, failures: ForecastFailures
+) -> tuple[Parking, Mapping[Workload, str]]:
+    unallocated = {}
+    with failures.examining("the pods' addresses"):
+        addresses = AddressForecast(forecast_input, groups)
+        parking = parking.model_copy(update={"addresses": addresses.writes({pod.name for pod in parking.pods})})
+        unallocated = addresses.unallocated()
+    return parking, unallocated
 
 
 def _find_harms(forecast_input: ForecastInput, groups: PodGroups, failures: ForecastFailures) -> list[Harm]:
@@ -224,7 +239,7 @@ def _nodes_by_reason(forecast_input: ForecastInput, silent_nodes: Sequence[str])
     nodes_by_reason: dict[str, list[str]] = {}
     for node in silent_nodes:
         if node in forecast_input.lost_nodes:
-            reason = "excluded from this run"
+            reason = "lost, or not part of this run"
         elif node in omitted:
             reason = "not in the inventory"
         else:

@@ -79,6 +79,7 @@ class ParkingChoice:
     @property
     def parking(self) -> Parking:
         return Parking(
+            keeps_status=True,
             pods=tuple(sorted(self.pods, key=lambda pod: pod.name)),
             grace_s=self.grace_s,
             stopping={host: tuple(sorted(uids)) for host, uids in sorted(self.stopping.items())},

@@ -3,8 +3,11 @@
 from __future__ import annotations
 
 import re
+from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
+from ipaddress import IPv6Address, ip_address
 
 from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.inventory.inventory import Host
@@ -16,6 +19,7 @@ _RUNNING = re.compile(
     r"^([0-9a-f-]{36}) (yes|no) ([a-z0-9-]*)/([a-z0-9.-]*) ([0-9]{1,18}) ([!-~]+) ([0-9a-f,-]+) ([!-~]+)$", re.MULTILINE
 )
 _ENDED = re.compile(r"^([a-z0-9-]+)_([a-z0-9.-]+)_([0-9a-f-]{36})$", re.MULTILINE)
+_ADDRESS = re.compile(r"^([0-9a-f-]{36}) ([0-9.]{7,15}|[0-9a-f]{32})$", re.MULTILINE)
 _CONTAINER_ID = re.compile(r"^[0-9a-f]{64}$", re.MULTILINE)
 _PROVISIONED = re.compile(r"pvc-[0-9a-f-]{36}")
 _LONGEST_GENERATED_NAME = 63
@@ -32,6 +36,7 @@ class HostPod:
         images: The image of each running container by the container's name, if the runtime reports it.
         has_identity: Whether it belongs to a StatefulSet.
         volumes: The names of the PersistentVolumes that it mounts.
+        addresses: Empty if it uses the host's network, or if they are unknown.
     """
 
     uid: str
@@ -42,6 +47,7 @@ class HostPod:
     grace_s: int = 30
     has_identity: bool = False
     volumes: tuple[str, ...] = ()
+    addresses: tuple[str, ...] = ()
 
     @property
     def is_stateful(self) -> bool:
@@ -112,6 +118,7 @@ class PodParser:
         rows = _RUNNING.findall(facts["running"])
         if len(rows) < facts["running"].count("\n"):
             return None
+        addresses = _parse_addresses(facts.get("pod_addresses", ""))
         pods = [
             HostPod(
                 uid=uid,
@@ -122,6 +129,7 @@ class PodParser:
                 grace_s=int(grace_s),
                 has_identity=identity == "yes",
                 volumes=_items(volumes),
+                addresses=tuple(addresses.get(uid, ())),
             )
             for uid, identity, namespace, name, grace_s, volumes, containers, images in rows
         ]
@@ -133,6 +141,14 @@ class PodParser:
             pairs = (item.partition("=") for item in _items(text))
             self._images[text] = {container: image for container, _, image in pairs}
         return self._images[text]
+
+
+def _parse_addresses(text: str) -> dict[str, list[str]]:
+    by_pod = defaultdict(list)
+    for uid, address in _ADDRESS.findall(text):
+        with suppress(ValueError):
+            by_pod[uid].append(str(ip_address(address) if "." in address else IPv6Address(int(address, 16))))
+    return by_pod
 
 
 def _items(text: str) -> tuple[str, ...]:

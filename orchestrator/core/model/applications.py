@@ -29,6 +29,7 @@ class EffectKind(StrEnum):
     DISK_MISSING = "disk-missing"
     DISK_MOVED = "disk-moved"
     OLDER_CONFIGURATION = "older-configuration"
+    ADDRESS_UNALLOCATED = "address-unallocated"
     NODE_LEFT = "node-left"
     DNS_DOWN = "dns-down"
     SERVICE_DOWN = "service-down"
@@ -153,6 +154,8 @@ class WriteKind(StrEnum):
     DELAY_FAILOVER = "delay-failover"
     FENCE_DATABASE = "fence-database"
     MARK_UNREADY = "mark-unready"
+    CORRECT_ADDRESS = "correct-address"
+    PARK_WITH_STATUS = "park-with-status"
 
 
 class ProtectiveWrite(Frozen):

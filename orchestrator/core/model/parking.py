@@ -56,6 +56,8 @@ class Parking(Frozen):
         unscheduled: The snapshot's pods without a Node, which the scheduler may give a parked pod's resources.
         unready: The writes that remove terminated stateless pods from their Services, until they have started again.
         service_nodes: For a rollback: the Nodes that ran the newer pods of each Service.
+        addresses: The writes that give pods and their endpoints the addresses that the hosts report.
+        keeps_status: Whether a parked pod keeps the fields of its status that kubelet does not own.
     """
 
     pods: tuple[ParkedPod, ...] = ()
@@ -72,8 +74,11 @@ class Parking(Frozen):
     unscheduled: tuple[str, ...] = ()
     unready: tuple[ProtectiveWrite, ...] = ()
     service_nodes: dict[str, tuple[str, ...]] = Field(default_factory=dict)
+    addresses: tuple[ProtectiveWrite, ...] = ()
+    keeps_status: bool = False
 
     @property
     def writes(self) -> tuple[ProtectiveWrite, ...]:
-        parked = [ProtectiveWrite(kind=WriteKind.PARK_POD, name=pod.name, argument=pod.node) for pod in self.pods]
-        return (*parked, *self.unready)
+        kind = WriteKind.PARK_WITH_STATUS if self.keeps_status else WriteKind.PARK_POD
+        parked = [ProtectiveWrite(kind=kind, name=pod.name, argument=pod.node) for pod in self.pods]
+        return (*parked, *self.unready, *self.addresses)

@@ -70,7 +70,8 @@ Format 8 adds to ``rebuild`` how load balancers, kubeconfigs and kubelet's setti
 must run. An older release would derive other files from the archive. It also adds ``identity_path``.
 Format 9 adds the applications' leaders, with their effects and writes. An older release would not check them again.
 It also saves a packed plan in its expanded form, and identifies the plan by the hash of that form.
-Format 10 adds ``default_writes``. An older release could not repeat the copy of the snapshot.
+Format 10 adds ``default_writes``, and ``addresses`` and ``keeps_status`` in ``parking``. An older release could not
+repeat the copy of the snapshot.
 """
 _FIRST_PACKED_FORMAT = 7
 _FIRST_EXPANDED_FORMAT = 9

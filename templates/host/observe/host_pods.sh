@@ -4,7 +4,22 @@
 {% include "host/lib/kubernetes/pods.sh" %}
 {% include "host/lib/services/inspect_container.sh" %}
 {% include "host/lib/kubernetes/describe_pods.sh" %}
+# pod_addresses: prints POD_UID ADDRESS from the pods' network namespaces. Unlike the plugin's files, these cannot be stale.
+pod_addresses() {
+    containers_of_pods | sort -u -k 3,3 | while read -r _ pid pod _; do
+        [ "/proc/$pid/ns/net" -ef /proc/self/ns/net ] || echo "$pod /proc/$pid/net"
+    done | awk '{
+        pod = $1; ipv4 = $2 "/fib_trie"; ipv6 = $2 "/if_inet6"
+        while ((getline <ipv4) > 0) {
+            if ($1 == "|--") address = $2
+            if ($1 == "/32" && $3 == "LOCAL") print pod, address
+        }
+        while ((getline <ipv6) > 0) print pod, $1
+        close(ipv4); close(ipv6)
+    }' | grep -vE ' (127\.|169\.254\.|0000|fe80)' | sort -u
+}
 running=$(running_pods)
+fact pod_addresses pod_addresses
 fact running describe_pods $running
 begin_fact ended
 for directory in /var/log/pods/*_*_*-*; do # NAMESPACE_NAME_UID

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import json
 from collections import Counter
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterator, Sequence
 
+from orchestrator.core.applications.workloads import SERVING_KINDS
 from orchestrator.core.applications.writes import written_kind
 from orchestrator.core.health.result import ApplicationHealth
 from orchestrator.core.leaders.wording import EFFECT_KINDS, leader_commands, leader_effects
@@ -32,6 +33,7 @@ _TO_CHECK = (
     EffectKind.CUT_OFF,
     EffectKind.FALSE_SUCCESS,
     EffectKind.DISK_MOVED,
+    EffectKind.ADDRESS_UNALLOCATED,
     EffectKind.NODE_LEFT,
     EffectKind.NODE_RESTRICTIONS,
 )
@@ -61,7 +63,7 @@ def effect_lines(plan: Plan) -> tuple[str, ...]:
     """Return every effect, every protective write, and what is unknown."""
     if plan.applications is None:
         return ()
-    lines = [*map(_describe_effect, plan.applications.effects), *plan.applications.unknown]
+    lines = [*_describe_effects(plan.applications.effects), *plan.applications.unknown]
     label = "--protect" if plan.protection else "protection"
     lines += [f"{label}: {line}" for line in (*write_lines(plan), *_gap_lines(plan))]
     return tuple(map(printable, lines))
@@ -73,7 +75,7 @@ def application_lines(plan: Plan, *, shows_all: bool) -> Lines:
     if applications is None:
         return ()
     shown = applications.effects if shows_all else _worst(applications.effects)
-    texts = [_describe_effect(effect) for effect in shown]
+    texts = _describe_effects(shown)
     if hidden_count := len(applications.effects) - len(shown):
         texts.append(f"and {hidden_count:,} more, which --diff lists")
     texts += applications.unknown
@@ -122,10 +124,13 @@ def _worst(effects: Sequence[Effect]) -> list[Effect]:
     return [effects[index] for index in sorted(chosen)]
 
 
-def _describe_effect(effect: Effect) -> str:
-    if effect.is_preventable:
-        return f"{describe_subject(effect.subject)}: {effect.what} (--protect prevents this)"
-    return f"{describe_subject(effect.subject)}: {effect.what}"
+def _describe_effects(effects: Sequence[Effect]) -> list[str]:
+    """Return one line for each object, in the place of its worst effect."""
+    grouped: dict[str, list[str]] = {}
+    for effect in effects:
+        text = f"{effect.what} (--protect prevents this)" if effect.is_preventable else effect.what
+        grouped.setdefault(describe_subject(effect.subject), []).append(text)
+    return [f"{subject}: {'; '.join(texts)}" for subject, texts in grouped.items()]
 
 
 def _gap_lines(plan: Plan) -> list[str]:
@@ -179,7 +184,19 @@ def release_lines(plan: Plan, health: ApplicationHealth | None = None) -> tuple[
     releases = list(leader_commands(plan.leaders, health.reset_delays if health else ()))
     if not plan.is_undo:
         releases += filter(None, map(_release, plan.protective_writes))
+        releases += recreation_advice(effects_to_check(plan))
     return tuple((printable(sentence), printable(command)) for sentence, command in releases)
+
+
+def recreation_advice(effects: Sequence[Effect]) -> Iterator[tuple[str, str]]:
+    """Advise a rolling restart, which keeps the workload available. Only these kinds have one."""
+    for effect in effects:
+        kind, _, full_name = effect.subject.partition(" ")
+        if effect.kind is EffectKind.ADDRESS_UNALLOCATED and kind in SERVING_KINDS:
+            namespace, _, name = full_name.partition("/")
+            rollout = ("kubectl", "-n", namespace, "rollout")
+            commands = [shell_line((*rollout, verb, f"{kind.lower()}/{name}")) for verb in ("restart", "status")]
+            yield f"{effect.subject} needs new addresses. Recreate its pods:", " && ".join(commands)
 
 
 def _release(write: ProtectiveWrite) -> tuple[str, str] | None:

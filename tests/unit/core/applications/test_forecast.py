@@ -243,7 +243,7 @@ def test_a_node_whose_pods_are_unknown_is_listed_with_its_own_reason():
 
     assert lines[1:] == [
         "unknown: what runs on w2 (the pods could not be listed)",
-        "unknown: what runs on w3 (excluded from this run)",
+        "unknown: what runs on w3 (lost, or not part of this run)",
         "unknown: what runs on w4 (not in the inventory)",
     ]
 

@@ -1,0 +1,92 @@
+"""A pod keeps its UID when its host reboots, but gets another address.
+
+Until kubelet reports, the restored data sends that pod's requests to its old address, which another pod may have.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Collection, Iterator, Sequence
+
+from orchestrator.core.applications.dependencies import reverted_network_plugins
+from orchestrator.core.applications.forecast_input import ForecastInput
+from orchestrator.core.applications.pod_groups import PodGroups, Workload
+from orchestrator.core.applications.writes import edits_encrypted_value, patch_write
+from orchestrator.core.model.applications import ProtectiveWrite, WriteKind
+from orchestrator.core.text import join_names
+from orchestrator.kubernetes.outlines import Outline, Patch
+
+
+def current_address(stored: str, actual: Sequence[str]) -> str | None:
+    """Return None if the address has changed, and the pod has several that could have replaced it."""
+    same_family = [address for address in actual if (":" in address) == (":" in stored)]
+    if stored in same_family or not same_family:
+        return stored
+    return same_family[0] if len(same_family) == 1 else None
+
+
+class AddressForecast:
+    def __init__(self, forecast_input: ForecastInput, groups: PodGroups) -> None:
+        self._forecast_input = forecast_input
+        self._groups = groups
+        running = [pod for pod in forecast_input.running_pods() if pod.addresses]
+        self._users = {address: f"{pod.namespace}/{pod.name}" for pod in running for address in pod.addresses}
+        self._changes: dict[str, dict[str, str | None]] = {}
+        for pod in running:
+            name = f"{pod.namespace}/{pod.name}"
+            stored = forecast_input.snapshot.get("Pod", name, "PodAddresses")
+            if stored and stored.metadata.uid == pod.uid:
+                changes = {entry.ip: current_address(entry.ip, pod.addresses) for entry in stored.status.podIPs}
+                if any(old != new for old, new in changes.items()):
+                    self._changes[name] = changes
+
+    def writes(self, parked: Collection[str]) -> tuple[ProtectiveWrite, ...]:
+        if not (self._forecast_input.can_park and self._users):
+            return ()
+        writes = (*self._pod_writes(parked), *self._endpoint_writes())
+        snapshot = self._forecast_input.snapshot
+        return tuple(write for write in writes if not edits_encrypted_value([write], snapshot, None))
+
+    def unallocated(self) -> dict[Workload, str]:
+        """Describe the workloads with addresses that the restored records of their network plugin lack."""
+        # Flannel records only the Nodes' ranges.
+        plugins = [plugin for plugin in reverted_network_plugins(self._forecast_input) if plugin != "Flannel"]
+        if not plugins:
+            return {}
+        pods = defaultdict(list)
+        for name in sorted(self._changes):
+            pods[self._groups.workload_of_name(name)].append(name.partition("/")[2])
+        reason = f"the restored records of {join_names(plugins)} lack the current address"
+        return {
+            workload: f"may be unreachable from other Nodes until you recreate {join_names(names)}: {reason}"
+            for workload, names in pods.items()
+        }
+
+    def _pod_writes(self, parked: Collection[str]) -> Iterator[ProtectiveWrite]:
+        for name, changes in sorted(self._changes.items()):
+            addresses = list(changes.values())
+            if name not in parked and all(addresses):
+                status = {"podIP": addresses[0], "podIPs": [{"ip": address} for address in addresses]}
+                yield patch_write(WriteKind.CORRECT_ADDRESS, "PodAddresses", name, {"status": status})
+
+    def _endpoint_writes(self) -> Iterator[ProtectiveWrite]:
+        snapshot = self._forecast_input.snapshot
+        for name in snapshot.names("EndpointSlice"):
+            endpoint_slice = snapshot.get("EndpointSlice", name, "EndpointSliceAddresses")
+            patches = {}
+            for position, endpoint in enumerate(endpoint_slice.endpoints if endpoint_slice else ()):
+                if patch := self._endpoint_patch(name.partition("/")[0], endpoint):
+                    patches[str(position)] = patch
+            if patches:
+                yield patch_write(WriteKind.CORRECT_ADDRESS, "EndpointSliceAddresses", name, {"endpoints": patches})
+
+    def _endpoint_patch(self, namespace: str, endpoint: Outline) -> Patch | None:
+        target = endpoint.targetRef
+        if target.kind != "Pod" or not endpoint.addresses:
+            return None
+        pod, old = f"{namespace}/{target.name}", endpoint.addresses[0]
+        new = self._changes.get(pod, {}).get(old, old)
+        if new and new != old:
+            return {"addresses": [new]}
+        is_taken = target.uid not in self._groups.running and self._users.get(old, pod) != pod
+        return {"conditions": {"ready": False, "serving": False}} if is_taken or new is None else None
