@@ -6,32 +6,13 @@
 #   since     the run's id, which begins with its time. A pod that was unready before then is not waited for.
 {% include "host/lib/kubernetes/pods.sh" %}
 {% include "host/lib/kubernetes/as_kubelet.sh" %}
+{% include "host/lib/kubernetes/unready_pods.sh" %}
 {% include "host/lib/kubernetes/kubelet_exits.sh" %}
 if kubelet_exits "$kubelet" "$private/steps/api.relist"; then exit 1; fi
 [ -n "$kubeconfig$(running_pods)" ] || exit 0 # This kubelet has neither credentials nor pods.
-bound=$(list_bound_pods "$private") || { echo "kubelet's credentials cannot list its pods"; exit 2; }
-# A pod keeps its old status until kubelet reports. A fresh status names containers that run on this host.
-running=$(containers_of_pods | cut -d ' ' -f 4 | tr '\n' ' ')
+unready=$(unready_pods "$private" "$since") || { echo "the API server does not respond, or refuses kubelet's credentials"; exit 2; }
 uids=all
 if [ -e "$only" ]; then uids=$(tr '\n' ' ' <"$only"); fi
-echo "$bound" | awk -F '"' -v uids="$uids" -v running="$running" -v since="${since%%z*}" '
-    function digits(time) { gsub(/[^0-9]/, "", time); return time + 0 }
-    function is_awaited() {
-        if (uids != "all" && !index(uids, pod["uid"])) return 0
-        if (pod["deletionTimestamp"] != "" || pod["phase"] ~ /Succeeded|Failed/) return 0
-        if (pod["ready.status"] == "False") return digits(pod["ready.lastTransitionTime"]) >= digits(since)
-        return pod["ready.status"] != "True" || pod["is_stale"]
-    }
-    { depth = length($1) / 2 }
-    NF > 1 && depth == 4 { field = $2; pod[field] = $4 }
-    field == "conditions" && $2 == "type" { condition = $4 }
-    field == "conditions" && condition == "Ready" { pod["ready." $2] = $4 }
-    field == "containerStatuses" && depth == 6 && $2 == "containerID" {
-        sub(/.*\//, "", $4)
-        if (!index(running, $4)) pod["is_stale"] = 1
-    }
-    /^    }/ {
-        if (is_awaited()) { print pod["namespace"] "/" pod["name"] " is not ready"; code = 1 }
-        split("", pod)
-    }
+echo "$unready" | awk -v uids="$uids" -v before="$(cat "$private/pods.unready" 2>/dev/null)" '
+    $1 == "since" && !index(before, $2) && (uids == "all" || index(uids, $2)) { print $3 " is not ready"; code = 1 }
     END { exit code }'

@@ -12,6 +12,7 @@
 {% include "host/lib/kubernetes/stale_containers.sh" %}
 {% include "host/lib/kubernetes/await_kubelet.sh" %}
 {% include "host/lib/kubernetes/restored_pods.sh" %}
+{% include "host/lib/kubernetes/unready_pods.sh" %}
 trap release_kubelet EXIT # Neither a failure nor the step's timeout may leave kubelet down.
 trap 'exit 1' TERM
 let_kubelet_work() { # Succeeds if kubelet needs no restart afterwards.
@@ -31,6 +32,8 @@ restart_units() {
         touch "$STATE/$RUN/kubelet.fresh"
         return
     fi
+    # A restarted kubelet may give these pods a new transition time, and the next batch would then wait for them.
+    unready_pods "$STATE/$RUN" "$RUN" | awk '$1 == "before" { printf "%s ", $2 }' >>"$STATE/$RUN/pods.unready"
     if [ "$*" = "$kubelet_units" ]; then
         stopping=$(newer_pods "$newer")
     else

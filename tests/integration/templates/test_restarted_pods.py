@@ -277,7 +277,7 @@ def test_batch_waits_for_a_fresh_ready_status(pods: Pods) -> None:
         condition = {"type": "Ready", "status": ready, "lastTransitionTime": f"2026-11-{day}T04:00:00Z"}
         statuses = [{"name": "app", "containerID": f"containerd://{container:064x}"}]
         status = {"phase": phase, "conditions": [condition], "containerStatuses": statuses}
-        return {"metadata": {"name": name, "namespace": "shop"}, "status": status}
+        return {"metadata": {"name": name, "namespace": "shop", "uid": name}, "status": status}
 
     pods.run(1, "back")
     kubeconfig = pods.serve(
@@ -291,6 +291,10 @@ def test_batch_waits_for_a_fresh_ready_status(pods: Pods) -> None:
     result = pods.host.look("workers/are_pods_ready.sh", **values)
     assert result.returncode == 1
     assert result.stdout.splitlines() == ["shop/stale is not ready", "shop/starting is not ready"]
+
+    pods.restart(kubeconfig=kubeconfig)
+    values["kubeconfig"] = pods.serve(listed("broken-before", "False", 3))
+    assert pods.host.look("workers/are_pods_ready.sh", **values).returncode == 0
 
 
 def test_sidecars_stop_last_and_in_reverse_order(pods: Pods) -> None:

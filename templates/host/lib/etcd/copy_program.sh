@@ -3,7 +3,7 @@
 # image, the first of the binaries NAMES that exists is used. RUNTIME is kubelet's container runtime, if it is known.
 # A running container is read through /proc, because its image may have neither a shell nor `cp`.
 # Needs etcd_tools.sh. OPTION is the command-line option with which the operator can supply the binary instead.
-rm -rf "$copy.part" "$copy.image"
+rm -rf "$copy.part"
 paths_in_image() {
     for name in $names; do echo "/usr/local/bin/$name" "/usr/bin/$name"; done
 }
@@ -23,15 +23,17 @@ from_docker() { # Uses a container that is never started.
     [ -s "$copy.part" ]
 }
 from_containerd() { # Mounts the image read-only for the duration of the copy.
-    if ! mkdir "$copy.image" || ! ctr --namespace k8s.io images mount "${full_image:-$path}" "$copy.image" >/dev/null; then
-        rmdir "$copy.image"
+    # containerd 2.4 refuses a path that it has only just unmounted.
+    mounted=$(mktemp -d "$copy.image.XXXXXX") || return 1
+    if ! ctr --namespace k8s.io images mount "${full_image:-$path}" "$mounted" >/dev/null; then
+        rmdir "$mounted"
         return 1
     fi
     for inside in $(paths_in_image); do
-        if [ -e "$copy.image$inside" ] && cp "$copy.image$inside" "$copy.part"; then break; fi
+        if [ -e "$mounted$inside" ] && cp "$mounted$inside" "$copy.part"; then break; fi
     done
-    ctr --namespace k8s.io images unmount --rm "$copy.image" >/dev/null 2>&1 || umount "$copy.image"
-    rmdir "$copy.image" 2>/dev/null
+    ctr --namespace k8s.io images unmount --rm "$mounted" >/dev/null 2>&1 || umount "$mounted"
+    rmdir "$mounted" 2>/dev/null
     [ -s "$copy.part" ]
 }
 from_image() {

@@ -20,7 +20,7 @@ newer_among() (
 )
 newer_pods() ( # [PLANNED]: prints the running pods that are known to be newer.
     if ! newer_among "$(running_pods)" "${1:-}"; then
-        echo "kubelet's credentials cannot list its pods, so no pod was stopped;" \
+        echo "the API server does not respond, or refuses kubelet's credentials, so no pod was stopped;" \
             "kubelet will terminate pods that are not in the cluster with a 2 s grace period" >&2
     fi
 )
