@@ -49,7 +49,7 @@ SUMMARIES = {
     },
     "Repair without a snapshot": {
         "join": "Add one master's etcd to the running cluster.",
-        "reinit": "Replace one failed etcd member.",
+        "reinit": "Alias of `join`.",
         "salvage": "Create a snapshot from a master's data, without a quorum.",
         "put-back": "Restore the masters' certificates and keys from an archive.",
     },

@@ -279,6 +279,6 @@ Etcd = Annotated[
     typer.Option(
         "--etcd",
         metavar="FILE",
-        help="etcd binary for verifying a WAL replay or syncing a new member; default: the masters' own.",
+        help="etcd binary for a WAL replay (default: from PATH, or a master's) or a new member (default: its own).",
     ),
 ]

@@ -148,6 +148,5 @@ def join(
 
 commands.command(
     "reinit",
-    help="Replace one failed etcd member. This is an alias of `join`.\n\n"
-    "Example: orchestrator reinit master-2 -i cluster.yml",
+    help="Alias of `join`.\n\nExample: orchestrator reinit master-2 -i cluster.yml",
 )(join)

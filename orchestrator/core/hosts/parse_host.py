@@ -160,7 +160,8 @@ def with_real_paths(member: MemberFacts, text: str) -> MemberFacts:
 
 def parse_versions(text: str) -> dict[str, tuple[int, int]]:
     """Parse `--version` lines such as `systemd 219`, `stat (GNU coreutils) 8.22` and `flock from util-linux 2.23.2`."""
-    matches = re.findall(r"\b(systemd|coreutils|util-linux)\)? ([0-9]{1,6})(?:\.([0-9]{1,6}))?", text)
+    # uutils has its own version numbers.
+    matches = re.findall(r"\b(systemd|(?<=GNU )coreutils|util-linux)\)? ([0-9]{1,6})(?:\.([0-9]{1,6}))?", text)
     return {name: (int(major), int(minor or 0)) for name, major, minor in matches}
 
 

@@ -21,7 +21,7 @@ from orchestrator.kubernetes.registry import ObjectKey
 
 Json = Any
 
-_TRANSIENT_RESOURCES = ("events", "leases", "masterleases", "ranges")
+_TRANSIENT_RESOURCES = ("events", "leases", "masterleases", "peerserverleases", "ranges")
 _API_SERVER_RESOURCES = ("services", "endpoints", "endpointslices")
 """The resources in which the API server maintains its own object, `default/kubernetes`."""
 _RECREATES = {

@@ -87,4 +87,4 @@ def _amount(snapshot: SnapshotFacts, source: WalSource, live_revision: int | Non
     if source.kind is WalPlace.LIVE and live_revision:
         revisions = live_revision - snapshot.revision
         return pluralize(revisions, "revision") if revisions > 0 else None
-    return f"up to {pluralize(entries, 'write')}"
+    return f"the writes in {pluralize(entries, 'log record')}"  # not every record is a write, or gets a revision

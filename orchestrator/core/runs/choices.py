@@ -40,7 +40,8 @@ def restore_choices(plan: Plan) -> dict[str, Change]:
         choices["at"] = str(plan.replay.revision)
         choices["wal"] = Exactly(plan.replay.wal_directories)
     # The distribution's agent may wait for the masters that an undo has excluded. The manual strategy does not.
-    if plan.strategy == "manual" or (plan.is_undo and plan.inventory.left_out):
+    is_manual = plan.strategy == "manual" or (plan.is_undo and plan.inventory.left_out)
+    if is_manual and plan.inventory.distribution == "kublr":  # the others have no other strategy
         choices["strategy"] = "manual"
     if plan.tool:
         choices["etcdutl"] = plan.tool.path

@@ -83,12 +83,11 @@ def rehearsal_lines(rehearsal: Rehearsal) -> Iterator[tuple[str, str]]:
     restore_time, start_time = format_duration(rehearsal.restore_s), format_duration(rehearsal.start_s)
     yield "time", f"{restore_time} to restore, {start_time} until etcd responded"
     if rehearsal.is_good:
-        manual = format_duration(rehearsal.outage_s("manual"))
+        outage = format_duration(rehearsal.outage_s("manual"))
         aided = format_duration(rehearsal.outage_s("aided"))
-        yield (
-            "downtime",
-            f"control plane outage of about {manual} in a real restore ({aided} if aided), on equally fast masters",
-        )
+        if aided != outage:  # a snapshot's facts do not show the distribution
+            outage += f" ({aided} with Kublr's agent)"
+        yield "downtime", f"control plane outage of about {outage} in a real restore, on equally fast masters"
     if rehearsal.api:
         yield from _api_lines(rehearsal.api)
     if rehearsal.is_good and not snapshot.hashed:

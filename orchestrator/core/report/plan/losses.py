@@ -18,7 +18,7 @@ _NAMESPACES = "namespaces"
 """Deleted namespaces are listed first, because an operator who deleted one by mistake looks for its name."""
 _IRREPLACEABLE = ("secrets", VOLUMES, "persistentvolumeclaims", "namespaces")
 """Resources that applying a file cannot recreate, worst loss first. Custom resources rank right after these."""
-EPHEMERAL = frozenset(("events", "leases", "masterleases"))
+EPHEMERAL = frozenset(("events", "leases", "masterleases", "peerserverleases"))
 """Resources that Kubernetes itself rewrites every few seconds."""
 _REPORTED_AS_EFFECTS = frozenset(
     "certificatesigningrequests controllerrevisions cronjobs csinodes daemonsets deployments endpoints endpointslices "  # noqa: SIM905

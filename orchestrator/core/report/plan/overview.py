@@ -415,6 +415,8 @@ def plan_headline(plan: Plan) -> str:
         parts.append("files to write")
     elif phase or not plan.undoes:
         verb = "reboot" if reboots_workers(plan) else "restart"
+        if phase and any(isinstance(step.act, Script) and step.act.values.get("if_needed") for step in phase.steps):
+            verb = "restart if needed"
         parts.append(f"{pluralize(len(restarted_workers(plan)), 'worker')} to {verb}")
     parts += [f"{format_size(plan.estimate.upload_bytes)} to send"] if plan.estimate.upload_bytes else []
     return f"Plan: {', '.join(parts)}."

@@ -25,7 +25,7 @@ from orchestrator.kubernetes.contents import ContentsReader
 from tests.support import builders
 from tests.support.builders import REVISION, masters, snapshot_facts
 
-HINT = "would save up to 400 writes"
+HINT = "would save the writes in 400 log records"
 DOWN = builders.plan().model_copy(update={"wal_hint": HINT, "snapshot_path": "a.db"})
 HEALTHY = builders.plan(views=masters(quorum=True)).model_copy(update={"wal_hint": HINT})
 TYPED = ["plan", "a.db", "-i", "c.yml", "--etcd", "etcd"]
