@@ -102,3 +102,4 @@ def test_versions_of_old_and_new_tools_are_parsed() -> None:
     output = "systemd 219\nstat (GNU coreutils) 8.22\nflock from util-linux 2.23.2\n"
     assert parse_versions(output) == {"systemd": (219, 0), "coreutils": (8, 22), "util-linux": (2, 23)}
     assert parse_versions("systemd 252 (252.39-1~deb12u1)\nBusyBox v1.36.1\n") == {"systemd": (252, 0)}
+    assert parse_versions("stat (uutils coreutils) 0.12.0\n") == {}
