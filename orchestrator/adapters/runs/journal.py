@@ -15,6 +15,7 @@ import fcntl
 import hashlib
 import json
 import os
+import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
@@ -37,8 +38,7 @@ class FileJournal:
         self._directory = directory
         self._now_utc = now_utc
         self._file = os.open(directory / "journal.jsonl", os.O_RDWR | os.O_CREAT | os.O_APPEND, 0o600)
-        with contextlib.suppress(OSError):  # another process holds the lock, or the filesystem has no locks
-            fcntl.flock(self._file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        _lock(self._file)
         size = os.fstat(self._file).st_size
         self._is_torn = size > 0 and os.pread(self._file, 1, size - 1) != b"\n"
 
@@ -64,17 +64,24 @@ class FileJournal:
         os.close(self._file)
 
 
+def _lock(file: int) -> None:
+    """Try repeatedly, because `status` holds the lock for a moment when it tests it."""
+    for _ in range(10):
+        with contextlib.suppress(OSError):  # another process holds the lock, or the filesystem has no locks
+            fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            return
+        time.sleep(0.01)
+
+
 def is_abandoned(directory: Path, attempt: str) -> bool:
     """Return whether ``attempt`` is the latest attempt in the journal, and its process has exited."""
-    attempts = [event["attempt"] for event in read_journal(directory) if event["kind"] == "attempt"]
-    if not attempts or attempts[-1] != attempt:
+    try:
+        with (directory / "journal.jsonl").open("rb") as file:
+            fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
+        attempts = [event["attempt"] for event in read_journal(directory) if event["kind"] == "attempt"]
+    except OSError:
         return False
-    with (directory / "journal.jsonl").open("rb") as file:
-        try:
-            fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except OSError:
-            return False
-    return True
+    return attempts[-1:] == [attempt]
 
 
 def read_journal(directory: Path) -> Iterator[dict[str, Any]]:

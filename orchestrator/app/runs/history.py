@@ -9,9 +9,11 @@ import asyncio
 import hashlib
 from collections import Counter
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
+from orchestrator.adapters.runs.journal import is_abandoned
 from orchestrator.app.session.cluster import Cluster
+from orchestrator.app.session.ids import local_run_directory
 from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.hosts.host_facts import RunLock
 from orchestrator.core.hosts.parse_host import parse_run_lock
@@ -278,7 +280,7 @@ def build_run_state(run: str, facts: dict[str, dict[str, str]], cluster: Cluster
             holds[host.name] = parse_hold(facts[host.name]["hold"])
     records = {name: parse_action_records(fact.get("acts", "")) for name, fact in facts.items()}
     undos = open_runs(undone, runs_by_witness)
-    return RunState(
+    state = RunState(
         run=run,
         run_locks=run_locks,
         records=records,
@@ -288,6 +290,12 @@ def build_run_state(run: str, facts: dict[str, dict[str, str]], cluster: Cluster
         undone_by=undos[0] if undos else "",
         events=_step_events(facts, records, cluster.clock.time()),
     )
+    # A process that is killed, or whose terminal hangs up, leaves a fresh heartbeat on the masters.
+    is_held = any(run_lock.is_held for run_lock in run_locks.values())
+    if is_held and is_abandoned(local_run_directory(cluster.inventory.cluster, run), state.newest_name):
+        exited = {name: replace(run_lock, silent_s=None) for name, run_lock in run_locks.items()}
+        return replace(state, run_locks=exited)
+    return state
 
 
 def _step_events(

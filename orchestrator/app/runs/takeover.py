@@ -89,7 +89,9 @@ async def refuse_open_run(cluster: Cluster, observation: Observation, taken_over
         refuse_locked(observation, taken_over)
     except LockedError as error:
         run_locks = [facts.markers.run_lock for facts in observation.facts_by_host.values() if facts.markers.run_lock]
-        is_running = any(run_lock.is_held for run_lock in run_locks)
+        name = cluster.inventory.cluster
+        held = [run_lock for run_lock in run_locks if run_lock.is_held]
+        is_running = not all(is_abandoned(local_run_directory(name, lock.run), lock.attempt) for lock in held)
         runs = {run_lock.run for run_lock in run_locks}
         if taken_over or is_running or len(runs) > 1:
             raise
@@ -132,9 +134,6 @@ async def wait_until_abandoned(cluster: Cluster, state: RunState) -> RunState:
     heartbeat_age_s = -1
     while run_lock := median_live_run_lock(state.run_locks.values()):
         assert run_lock.silent_s is not None
-        if is_abandoned(local_run_directory(cluster.inventory.cluster, state.run), state.newest_name):
-            cluster.reporter.note(f"run {state.run}: its process on this laptop has exited; taking over")
-            break
         if run_lock.silent_s <= heartbeat_age_s:  # an unchanged age counts as alive, or this loop might never end
             refuse_live_holder(state)
         heartbeat_age_s = run_lock.silent_s
