@@ -15,7 +15,8 @@ from orchestrator.adapters.stores.spool import cannot_write_error, create_privat
 from orchestrator.app.replay.request import Confirmation, ReplayRequest
 from orchestrator.app.session.local_snapshot import ReadableSnapshot, errors_with_original_name
 from orchestrator.app.session.session import Session
-from orchestrator.app.sources.fetch import load_stored, locate_snapshot
+from orchestrator.app.sources.fetch import load_stored
+from orchestrator.app.sources.locate import locate_snapshot
 from orchestrator.core.backups.locations import (
     LatestScheduled,
     Location,

@@ -59,6 +59,12 @@ ADVICE_S = 15.0
 DIAGNOSIS_S = 45.0
 """How long `status` and `join` wait for the diagnosis. It also tries API servers and ports that may never respond."""
 
+COMPARE_FILES_S = 10.0
+"""How long snapshots without metadata are read, to find the newest. Names and file times order the remaining files."""
+
+FIRST_FILE_S = 300.0
+"""How long `check` tries to read one usable snapshot without metadata, if the cluster has no better data."""
+
 NOTIFY_S = 30.0
 """Running the operator's notification command at the end of a run. The operator has to wait for it."""
 

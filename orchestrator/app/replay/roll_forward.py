@@ -13,7 +13,8 @@ from orchestrator.app.replay.wal import open_wal
 from orchestrator.app.session.encryption_keys import KeySource
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.session import Session
-from orchestrator.app.sources.fetch import load_stored, locate_snapshot
+from orchestrator.app.sources.fetch import load_stored
+from orchestrator.app.sources.locate import locate_snapshot
 from orchestrator.core.backups.locations import LatestScheduled, LocalLocation, Location, NewestInDirectory
 from orchestrator.core.replay.bases import BaseChoice
 from orchestrator.core.replay.point import AtRevision, BeforeDeletion

@@ -19,7 +19,7 @@ from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.session import Session
 from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
 from orchestrator.app.sources.catalog import find_local_backups
-from orchestrator.app.sources.fetch import locate_snapshot
+from orchestrator.app.sources.locate import locate_snapshot
 from orchestrator.app.sources.remote_snapshot import SnapshotJobError, remote_snapshot_job, take_snapshot
 from orchestrator.core import timeouts
 from orchestrator.core.backups.locations import HostLocation, LatestScheduled, LocalLocation, NewestInDirectory

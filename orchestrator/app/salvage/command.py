@@ -6,11 +6,8 @@
 
 from __future__ import annotations
 
-import hashlib
-from contextlib import suppress
 from dataclasses import replace
 
-from orchestrator.adapters.objects.kubernetes_schema import read_schema
 from orchestrator.adapters.stores.directory import BackupDirectory
 from orchestrator.app.diagnosis.split_brain import confirm_split_brain
 from orchestrator.app.replay.wal import WalAccess
@@ -23,6 +20,7 @@ from orchestrator.app.session import refusals
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.refusals import enforce_guard
+from orchestrator.app.session.root_ca import RootCaReader
 from orchestrator.app.session.session import Session
 from orchestrator.app.session.snapshot_settings import SettingsReader
 from orchestrator.app.snapshots import save_snapshot
@@ -36,11 +34,6 @@ from orchestrator.core.replay.sources import is_within
 from orchestrator.core.report.backups.results import SalvageResult
 from orchestrator.engine.observe import Observation
 from orchestrator.errors import OrchestratorError
-from orchestrator.etcd.live import read_value
-from orchestrator.kubernetes.fields import ObjectError
-
-_KEY = b"/configmaps/kube-system/kube-root-ca.crt"
-"""The controller manager copies its `--root-ca-file` into this ConfigMap, byte for byte."""
 
 
 async def salvage(request: SalvageRequest, session: Session) -> SalvageResult:
@@ -116,18 +109,3 @@ async def _observe_masters(cluster: Cluster, request: SalvageRequest) -> Observa
         membership = Membership(cluster.inventory, observation.facts_by_host)
         enforce_guard(guard_salvage(membership, await confirm_split_brain(cluster, membership), request.only_host))
     return observation
-
-
-class RootCaReader:
-    """Receives a snapshot's live keys. ``sha256`` stays empty if the ConfigMap is missing, encrypted or damaged."""
-
-    def __init__(self) -> None:
-        self.sha256 = ""
-
-    def add(self, user_key: bytes, pair: memoryview, _mod_revision: int) -> None:
-        if not user_key.endswith(_KEY):
-            return
-        with suppress(ObjectError, ValueError):
-            match read_schema().decode(read_value(pair)).value:
-                case {"data": {"ca.crt": str(certificate)}}:
-                    self.sha256 = hashlib.sha256(certificate.encode()).hexdigest()

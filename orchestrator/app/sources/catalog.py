@@ -27,7 +27,15 @@ from orchestrator.core.backups.catalog import (
     newer_faulty_backups,
     newest_good_backup,
 )
-from orchestrator.core.backups.foreign import Skipped, Survey, describe_skipped, newest_of_each_series, promising
+from orchestrator.core.backups.foreign import (
+    Skipped,
+    SnapshotLikelihood,
+    Survey,
+    describe_skipped,
+    newest_of_each_cluster,
+    order_by_content,
+    promising,
+)
 from orchestrator.core.backups.locations import (
     HostLocation,
     LatestScheduled,
@@ -183,15 +191,26 @@ async def _newest_in_directory(directory: Location, session: Session, pick: Back
         return _announce_choice(session, *_pick_from(survey, directory, name, cluster, pick, session.reporter))
     direct = [file for file in candidates if "/" not in file]
     if len(direct) != 1:
-        raise _choice_error(directory, candidates, promising(survey.unused(candidates)))
+        raise await _choice_error(directory, candidates, promising(survey.unused(candidates)), session)
     _warn_skipped(session.reporter, describe_skipped(promising(survey.unused(direct))))
     session.reporter.note(f"snapshot: {printable(direct[0])}, the only one in {directory}")
     return directory.child(direct[0])
 
 
-def _choice_error(directory: Location, names: Sequence[str], skipped: Sequence[Skipped]) -> UsageError:
-    """Make the operator choose: copying changes a file's time, and the files may be from different clusters."""
-    newest = newest_of_each_series(names)
+async def _choice_error(
+    directory: Location, files: Sequence[str], skipped: Sequence[Skipped], session: Session
+) -> UsageError:
+    """Make the operator choose, because the files may be from another cluster. Suggest the newest intact file."""
+    from orchestrator.app.sources.foreign import read_foreign, read_in_order
+
+    session.reporter.note(f"comparing the snapshots in {directory}")
+    read, unread = await read_in_order(files, lambda file: read_foreign(file, directory.child(file), session))
+    skipped = [*unread, *skipped]
+    unusable = {skip.name for skip in unread if skip.prospect is SnapshotLikelihood.UNREADABLE}
+    names = order_by_content([file for file in files if file not in unusable], read)
+    if not names:
+        return UsageError(_with_skipped(f"{directory} has no usable snapshot", skipped))
+    newest = newest_of_each_cluster(names, read)
     typed = str(directory.child("") if isinstance(directory, ObjectStoreLocation) else directory)
     next_step = replace(suggest_retry(), replaced_value=(typed, str(directory.child(names[0]))))
     message = f"{directory} has several backups without metadata, so specify one; "

@@ -1,4 +1,4 @@
-"""Locate a stored snapshot, download it to the laptop, verify its checksum, and decrypt and decompress it."""
+"""Download a stored snapshot to the laptop, verify its checksum, and decrypt and decompress it."""
 
 from __future__ import annotations
 
@@ -20,23 +20,18 @@ from orchestrator.adapters.stores.spool import Spool
 from orchestrator.adapters.user_file import read_file
 from orchestrator.app.session.local_snapshot import LAPTOP, ReadableSnapshot, errors_with_original_name
 from orchestrator.app.session.session import Session
-from orchestrator.app.sources.local_paths import resolve_local
 from orchestrator.app.sources.locations import open_remote
 from orchestrator.core.backups.catalog import (
     CHECKSUM_SUFFIX,
     MAX_CHECKSUM_BYTES,
-    BackupPicker,
     describe_stored_backup,
-    newest_good_backup,
     recorded_checksums,
     stored_file_mismatch_error,
 )
 from orchestrator.core.backups.locations import (
     HostLocation,
-    LatestScheduled,
     LocalLocation,
     Location,
-    NewestInDirectory,
 )
 from orchestrator.core.text import printable
 from orchestrator.errors import RefusedError, UsageError
@@ -113,20 +108,6 @@ def _replace_copy(old: Path, new: Path, spool: Spool) -> Path:
     if old.parent == spool.path:
         old.unlink()
     return new
-
-
-async def locate_snapshot(
-    requested: Location | NewestInDirectory | LatestScheduled, session: Session, pick: BackupPicker = newest_good_backup
-) -> Location:
-    """Resolve the request to a single file. A missing local file is rejected before connecting to any host."""
-    requested = resolve_local(requested, session)
-    if session.needs_hosts:
-        _ = session.inventory  # refuse a bad inventory or a wrong --confirm before a long download
-    if isinstance(requested, NewestInDirectory | LatestScheduled):
-        from orchestrator.app.sources.catalog import choose_newest
-
-        return await choose_newest(requested, session, pick)
-    return requested
 
 
 def verify_checksum(address: str, content: bytes | None, sha256: Callable[[], str], reporter: Reporter) -> None:

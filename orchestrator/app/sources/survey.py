@@ -56,12 +56,12 @@ async def survey_directory(
             if not reads_left:
                 return Skipped(file.name, "not opened", SnapshotLikelihood.UNDECIDED)
             reads_left -= 1
-            return await _recognise(directory, file)
+            return await recognise(directory, file)
 
     results = await asyncio.gather(*map(examine, newest_first(files)))
     backups = tuple(result for result in results if isinstance(result, StoredBackup))
     skipped += [result for result in results if isinstance(result, Skipped)]
-    return Survey(backups, tuple(skipped))
+    return Survey(backups, tuple(skipped), tuple(files))
 
 
 async def _walk(directory: ReadableDirectory) -> tuple[list[ListedFile], list[Skipped]]:
@@ -107,7 +107,7 @@ async def _describe(directory: ReadableDirectory, file: ListedFile, metadata_byt
     return describe_stored_backup(file.name, file.size_bytes, text)
 
 
-async def _recognise(directory: ReadableDirectory, file: ListedFile) -> StoredBackup | Skipped:
+async def recognise(directory: ReadableDirectory, file: ListedFile) -> StoredBackup | Skipped:
     from orchestrator.adapters.stores.codec import skip_by_content
 
     if not file.size_bytes:

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import posixpath
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
+from datetime import datetime
 from enum import Enum, auto
 
 from orchestrator.core.backups.catalog import (
@@ -18,6 +19,7 @@ from orchestrator.core.backups.catalog import (
 )
 from orchestrator.core.backups.wal_archive import ARCHIVE_DIRECTORY
 from orchestrator.core.text import join_names, printable
+from orchestrator.etcd.snapshot import SnapshotFacts
 
 _MAX_DEPTH = 5
 _MAX_REASONS = 6
@@ -28,6 +30,7 @@ _DATE = re.compile(
 """A date that starts with the year, and an optional time. In any other order, day and month can be confused."""
 _OTHER_TIME = re.compile(r"\d\d[-_.]\d\d[-_.]20\d\d([-_.: T]?\d\d){0,3}|(?<!\d)1\d{9}(?!\d)")
 """A date that ends with the year, or seconds since 1970."""
+_YEAR_LAST = re.compile(r"(?<!\d)(?<!20\d\d[-_.])([0-3]\d)[-_.]([0-3]\d)[-_.](20\d\d)(?!\d)")
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,6 +38,26 @@ class ListedFile:
     name: str
     size_bytes: int
     modified_s: float
+
+
+@dataclass(frozen=True, slots=True)
+class ForeignSnapshot:
+    """What an intact snapshot without metadata says about itself."""
+
+    facts: SnapshotFacts
+    root_ca_sha256: str = ""
+    kubernetes_versions: tuple[str, ...] = ()
+
+    @property
+    def date_s(self) -> float:
+        """When a kubelet last renewed its lease; 0 if none has."""
+        renewal = self.facts.newest_renewal_utc
+        return datetime.fromisoformat(renewal).timestamp() if renewal else 0
+
+    @property
+    def newness(self) -> tuple[float, int]:
+        """A restore resets the revision, so it only decides between snapshots with the same date."""
+        return self.date_s, self.facts.revision if self.date_s else 0
 
 
 class SnapshotLikelihood(Enum):
@@ -62,6 +85,7 @@ class Survey:
 
     backups: tuple[StoredBackup, ...]
     skipped: tuple[Skipped, ...] = ()
+    files: tuple[ListedFile, ...] = ()
 
     @property
     def top_level(self) -> list[StoredBackup]:
@@ -137,18 +161,45 @@ def skip_directory(path: str, siblings: Iterable[ListedFile]) -> Skipped | None:
 def newest_first(files: Iterable[ListedFile]) -> list[ListedFile]:
     """Sort by modification time. Files with a date in their path sort by that date, which survives copying."""
     by_time = sorted(files, key=lambda file: (file.modified_s, file.name), reverse=True)
-    dates = {file: max(_DATE.findall(file.name), default=()) for file in by_time}
+    names = _with_year_first([file.name for file in by_time])
+    dates = {file: max(_DATE.findall(name), default=()) for file, name in zip(by_time, names, strict=True)}
     by_date = iter(sorted(by_time, key=lambda file: dates[file], reverse=True))
     return [next(by_date) if dates[file] else file for file in by_time]
 
 
-def newest_of_each_series(paths: Sequence[str]) -> list[str]:
-    """Return the first of the paths that differ only in a date. Each series may be from a different cluster."""
+def _with_year_first(names: list[str]) -> list[str]:
+    """Rewrite the dates that end with the year, if a day above 12 shows which field is the month."""
+    dates = _YEAR_LAST.findall("\n".join(names))
+    is_day_first = any(int(first) > 12 for first, _, _ in dates)
+    is_month_first = any(int(second) > 12 for _, second, _ in dates)
+    if is_day_first == is_month_first:
+        return names
+    template = r"\3-\2-\1" if is_day_first else r"\3-\1-\2"
+    return [_YEAR_LAST.sub(template, name) for name in names]
+
+
+def order_by_content(paths: Sequence[str], read: Mapping[str, ForeignSnapshot]) -> list[str]:
+    """Correct the order of ``newest_first``. A file that was not read keeps its position."""
+    by_content = iter(sorted(read, key=lambda path: read[path].newness, reverse=True))
+    return [next(by_content) if path in read else path for path in paths]
+
+
+def newest_of_each_cluster(paths: Sequence[str], read: Mapping[str, ForeignSnapshot]) -> list[str]:
+    """Return the first path of each cluster. Without a UID, paths that differ only in a date count as one cluster."""
+    series = {path: _OTHER_TIME.sub("", _DATE.sub("", path)) if "/" in path else "" for path in paths}
+    uids = {path: found.facts.kube_system_uid for path, found in read.items() if found.facts.kube_system_uid}
+    uid_by_series = {series[path]: uid for path, uid in uids.items()}
     newest: dict[str, str] = {}
     for path in paths:
-        series = _OTHER_TIME.sub("", _DATE.sub("", path)) if "/" in path else ""
-        newest.setdefault(series, path)
+        presumed = uid_by_series.get(series[path], series[path])
+        newest.setdefault(uids.get(path, presumed), path)
     return list(newest.values())
+
+
+def may_be_cron_snapshot(path: str) -> bool:
+    """Return whether `check` may open a file that it has found. /var/backups also holds a copy of /etc/shadow."""
+    is_other_file = re.search(r"/member/|/pki/|\.(key|pem|crt|conf|ya?ml|log|txt|sh)$", path)
+    return not is_other_file and bool(re.search(r"etcd|snap|kube|k8s|\.db\b", path, re.IGNORECASE))
 
 
 def has_own_backups(backups: Iterable[StoredBackup]) -> bool:

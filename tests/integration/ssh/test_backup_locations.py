@@ -35,7 +35,7 @@ from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.session import Session
 from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
 from orchestrator.app.sources.catalog import list_backups_at, query_schedules, warn_of_unused_backups
-from orchestrator.app.sources.fetch import locate_snapshot
+from orchestrator.app.sources.locate import locate_snapshot
 from orchestrator.app.sources.locations import open_backup_store, open_location
 from orchestrator.core.backups.catalog import (
     BackupMetadata,

@@ -5,7 +5,7 @@ from hashlib import sha256
 import pytest
 
 from harness.kubernetes_objects import configmap_bytes, pair_of
-from orchestrator.app.salvage.command import RootCaReader
+from orchestrator.app.session.root_ca import RootCaReader
 
 CA = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n"
 CONFIGMAP = configmap_bytes("kube-system", "kube-root-ca.crt", "a-uid", {"ca.crt": CA})

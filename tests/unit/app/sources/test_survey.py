@@ -16,11 +16,13 @@ from orchestrator.app.backups.listing import list_backups
 from orchestrator.app.session.session import Session
 from orchestrator.app.sources import survey
 from orchestrator.app.sources.catalog import newest_backup_at
-from orchestrator.app.sources.fetch import locate_snapshot
+from orchestrator.app.sources.foreign import read_in_order
+from orchestrator.app.sources.locate import locate_snapshot
 from orchestrator.core.backups.catalog import describe_backup, format_metadata, make_backup_name
 from orchestrator.core.backups.locations import LocalLocation, parse_snapshot
 from orchestrator.errors import UsageError
 from tests.support.builders import masters, snapshot_facts
+from tests.support.cron_snapshots import cron_snapshot
 
 SNAPSHOT = snapshot_bytes(base_buckets())
 
@@ -141,3 +143,30 @@ async def test_prefixes_of_a_bucket_are_searched(prefix, monkeypatch):
     monkeypatch.setattr(objects, "open_client", lambda *_: bucket)
     found = await list_backups(f"s3://bucket/{prefix}", Session(None, needs_hosts=False))
     assert [backup.file for backup in found.backups] == ["2026/12/30/day 2", "2026/12/29/s.db"]
+
+
+@pytest.mark.parametrize("old", ["etcd-31-12-2025.db", "etcd-12.31.2025.db"])
+async def test_a_day_above_12_shows_the_order_of_the_fields(old):
+    write(old, modified_s=2)
+    write("etcd-01-01-2026.db")
+    assert (await refusal()).next_step.replaced_value[1] == "b/etcd-01-01-2026.db"
+
+
+async def test_leases_outweigh_revisions_and_file_times_and_a_truncated_file_is_skipped():
+    write("fri.db", cron_snapshot(3)[:-5000], modified_s=3)
+    write("wed.db", cron_snapshot(1, writes=9), modified_s=2)
+    write("thu.db", cron_snapshot(2))
+    error = await refusal()
+    assert error.next_step.replaced_value[1] == "b/thu.db"
+    assert "skipped fri.db" in error.message
+
+
+async def test_content_tells_clusters_apart():
+    write("a.db", cron_snapshot(1))
+    write("b.db", cron_snapshot(2, uid="other"))
+    assert (await refusal()).next_step.command == "backup list"
+
+
+async def test_files_beyond_the_time_limit_are_reported():
+    _, (skipped,) = await read_in_order(["a.db"], pytest.fail, limit_s=0)
+    assert "not read" in skipped.reason
