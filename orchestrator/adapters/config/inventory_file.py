@@ -52,7 +52,14 @@ def read_and_detect_format(path: Path) -> tuple[str, MarkedDocument, HostFileKin
     kind = detect_file_kind(text, document.data)
     if kind in UNSUPPORTED_REASONS:
         raise UsageError(f"{path} is {kind}: {UNSUPPORTED_REASONS[kind]}, and this program cannot restore that yet")
+    if kind is HostFileKind.KUBLR:
+        raise no_hosts_error(f"{path} is {kind}, which cannot be converted to an inventory")
     return text, document, kind
+
+
+def no_hosts_error(problem: str) -> UsageError:
+    advice = "To discover the hosts from one master, run `orchestrator init USER@MASTER`."
+    return UsageError(f"{problem}\n  {advice}", suggest_external("orchestrator", "init", "--help"))
 
 
 def _is_empty(text: str) -> bool:

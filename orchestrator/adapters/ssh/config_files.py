@@ -13,7 +13,7 @@ import os
 import re
 import shlex
 import subprocess
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from fnmatch import fnmatchcase
 from pathlib import Path
 
@@ -51,6 +51,23 @@ def read_config(files: Sequence[str], address: str, user: str | None = None, por
         for file in files:
             reader.read(Path(file))
     return reader.builder.build()
+
+
+def list_aliases(path: Path, depth: int = 0) -> Iterator[tuple[str, str]]:
+    """Yield each `Host` name with the `HostName` of its block. Conditions are ignored. Raises OSError or ValueError."""
+    names: list[str] = []
+    for line in filter(None, map(_LINE.match, read_lines(path))):
+        match line["option"].lower():
+            case "host":
+                names = [name for name in _split_words("host", line) if re.fullmatch(r"\w[\w.-]*", name)]
+            case "match":
+                names = []
+            case "hostname":
+                yield from ((name, _split_words("hostname", line)[0]) for name in names)
+            case "include" if depth < _MAX_INCLUDE_DEPTH:
+                for pattern in _split_words("include", line):
+                    for file in _find_files(pattern):
+                        yield from list_aliases(file, depth + 1)
 
 
 class _Reader:

@@ -5,11 +5,12 @@ from __future__ import annotations
 import os
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
+from itertools import count
 from pathlib import Path
 from typing import Any, cast
 
 from orchestrator.adapters.config.drafts import offer_groups, read_ansible, with_absolute_paths
-from orchestrator.adapters.config.inventory_file import read_and_detect_format
+from orchestrator.adapters.config.inventory_file import no_hosts_error, read_and_detect_format
 from orchestrator.adapters.listing import suggest_listing
 from orchestrator.adapters.objects.kubectl import Kubectl
 from orchestrator.adapters.templates import read_templates
@@ -31,7 +32,7 @@ from orchestrator.core.inventory.values import parse_login
 from orchestrator.core.report.init_result import InitResult
 from orchestrator.distros import DISTROS
 from orchestrator.distros.recognition import DEFAULT_DISTRIBUTION, guess_from_labels
-from orchestrator.errors import UnreachableError, UsageError
+from orchestrator.errors import UnreachableError, UsageError, suggest_retry
 
 _GROUPS_NEED_ANSIBLE = "--masters and --workers need --from with an Ansible inventory"
 
@@ -51,7 +52,9 @@ class InitRequest:
 
     def __post_init__(self) -> None:
         if self.out.exists():
-            raise UsageError(f"{self.out} already exists: choose another name with -o")
+            names = (self.out.parent / f"{self.out.stem}-{number}{self.out.suffix}" for number in count(2))
+            unused = next(name for name in names if not os.path.lexists(name))
+            raise UsageError(f"{self.out} already exists: choose another name with -o", suggest_retry(out=str(unused)))
         check_distribution(self.distribution)
         if self.groups and not self.described:
             raise UsageError(_GROUPS_NEED_ANSIBLE)
@@ -117,7 +120,7 @@ async def draft_from_file(path: Path, name: str, groups: GroupChoice | None = No
             raise faults_error(str(path), document.faults)
         case _:
             formats = "an Ansible inventory, a kubeconfig, or the JSON of `ansible-inventory` or `terraform output`"
-            raise UsageError(f"{path} does not list any hosts (expected {formats})", suggest_listing(path))
+            raise no_hosts_error(f"{path} does not list any hosts (expected {formats})")
 
 
 async def _draft_from_api(kubeconfig: Path, name: str) -> Draft:

@@ -7,11 +7,15 @@ import sys
 from collections.abc import AsyncIterator, Mapping
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field, replace
+from pathlib import Path
 
 from orchestrator.adapters.config.drafts import load_draft
 from orchestrator.adapters.stores.snapshot_file import open_snapshot
+from orchestrator.app.init.ssh_aliases import with_ssh_aliases
 from orchestrator.app.session.cluster import Cluster, open_cluster
+from orchestrator.app.session.download import database_query, downloaded
 from orchestrator.app.session.live_nodes import read_live_nodes
+from orchestrator.app.session.optional import Unavailable, optional
 from orchestrator.app.session.session import Session
 from orchestrator.app.session.terminal import ask
 from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
@@ -19,6 +23,7 @@ from orchestrator.core.hosts.discovery import (
     Members,
     discover_hosts,
     known_members,
+    members_with_stored,
     recorded_members,
     unstarted_member_notes,
 )
@@ -33,12 +38,14 @@ from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.inventory.values import Login
 from orchestrator.core.model.outcome import Failure
 from orchestrator.core.text import with_alias
+from orchestrator.core.timeouts import ADVICE_S
 from orchestrator.distros import DISTROS
 from orchestrator.distros.recognition import describe_etcd_setup, detect_distribution
 from orchestrator.engine.observe import observe, raise_if_unreachable
 from orchestrator.etcd.members import ResponseError
 from orchestrator.etcd.snapshot import read_learners
 from orchestrator.kubernetes.nodes import Node, NodesReader
+from orchestrator.reasons import reason_for
 
 _SINGLE_MASTER_HINT = (
     "whether there are more masters: a master whose etcd disk was replaced does not know the others; if there are "
@@ -71,10 +78,14 @@ class ClusterDiscovery:
 
 async def read_topology(snapshot: SnapshotRequest, session: Session) -> SnapshotTopology:
     """Read the members and Nodes from a local or remote snapshot. Raises OrchestratorError."""
-    reader = NodesReader()
     source = await load_snapshot(snapshot, session)
     session.reporter.note(f"reading {source.address}")
-    opened = open_snapshot(source.path, reader, allow_unhashed=True)
+    return _read_file(source.path)
+
+
+def _read_file(path: Path) -> SnapshotTopology:
+    reader = NodesReader()
+    opened = open_snapshot(path, reader, allow_unhashed=True)
     members = recorded_members(opened.facts, read_learners(opened.database))
     return SnapshotTopology(members, tuple(reader.nodes))
 
@@ -94,9 +105,9 @@ async def discover_cluster(
     async with _connect(seed, session) as (cluster, seed):
         raise_if_unreachable(cluster.connections.failures, "")
         distribution, facts = await _detect_distribution(cluster, seed)
-        nodes, unknown = await _list_nodes(cluster, facts) if backup is None else (backup.nodes, ())
-        members = backup.members if backup else known_members(facts)
-        hosts = discover_hosts(facts, login.address, members, nodes)
+        topology, unknown = (backup, ()) if backup else await _query_topology(cluster, facts)
+        members = topology.members
+        hosts = discover_hosts(facts, login.address, members, topology.nodes)
     unknown += unstarted_member_notes(members)
     confirmed_key = seed.masters[0].host_key
     masters = tuple(
@@ -112,6 +123,10 @@ async def discover_cluster(
         workers=hosts.workers,
         etcd=describe_etcd_setup(distribution, facts),
     )
+    try:
+        draft = await asyncio.to_thread(with_ssh_aliases, draft)
+    except (OSError, ValueError) as error:
+        unknown += (f"the hosts' aliases: cannot read the ssh_config: {reason_for(error, 'it is invalid')}",)
     async with _connect(draft, session) as (cluster, draft):
         unreachable = {host: output.reason for host, output in cluster.connections.failures.items()}
     return ClusterDiscovery(
@@ -183,13 +198,25 @@ async def _detect_distribution(cluster: Cluster, seed: Draft) -> tuple[str, Host
     return detected, facts_by_distribution[detected]
 
 
-async def _list_nodes(cluster: Cluster, facts: HostFacts) -> tuple[tuple[Node, ...], tuple[str, ...]]:
-    """Return the cluster's Nodes and any hints for the operator.
-
-    If the Nodes cannot be read, return no Nodes and one hint for ``ClusterDiscovery.unknown``.
-    """
+async def _query_topology(cluster: Cluster, facts: HostFacts) -> tuple[SnapshotTopology, tuple[str, ...]]:
+    """Query etcd, or else read its database. If both fail, also return a hint for ``ClusterDiscovery.unknown``."""
+    members = known_members(facts)
     try:
-        return await read_live_nodes(cluster, facts), ()
+        return SnapshotTopology(members, await read_live_nodes(cluster, facts)), ()
     except ResponseError as error:
-        hint = f"the workers: cannot read the Nodes from etcd on {facts.host} ({error}); pass a backup with --snapshot"
-        return (), (hint,)
+        problem = f"cannot read the Nodes from etcd on {facts.host} ({error})"
+    config = facts.member.config
+    if config and config.member_path in facts.volume.members_on_disk:
+        stored = await optional(_read_database(cluster, facts.host, config.member_path), ADVICE_S)
+        if isinstance(stored, Unavailable):
+            cluster.reporter.note(f"the database was not read: {stored.reason}")
+        elif stored.nodes:
+            return SnapshotTopology(members_with_stored(facts, stored.members), stored.nodes), ()
+    hint = f"the workers: {problem}; repeat this command with --snapshot BACKUP and -o NEW_FILE"
+    return SnapshotTopology(members, ()), (hint,)
+
+
+async def _read_database(cluster: Cluster, host: str, member_path: str) -> SnapshotTopology:
+    cluster.reporter.note(f"reading the Nodes from {host}:{member_path}")
+    async with downloaded(cluster, host, database_query(member_path)) as path:
+        return await asyncio.to_thread(_read_file, path)

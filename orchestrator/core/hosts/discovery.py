@@ -79,6 +79,14 @@ def known_members(facts: HostFacts) -> Members:
     return {name: (url,) for name, url in facts.member.config.initial_cluster.items()}
 
 
+def members_with_stored(facts: HostFacts, stored: Members) -> Members:
+    """Prefer a stopped member's database to its flags if it has more members. A manual restore may leave fewer."""
+    known = known_members(facts)
+    if facts.member.live or len(stored) <= len(known):
+        return known
+    return stored
+
+
 def recorded_members(snapshot: SnapshotFacts, learners: Collection[str]) -> Members:
     """Return a snapshot's members. etcd 3.5 may not have stored a voter's name, so its host's name stands in."""
     may_lack_names = (snapshot.cluster_version or "").startswith("3.5.")

@@ -18,6 +18,7 @@ class HostFileKind(StrEnum):
     ANSIBLE = "an Ansible inventory"
     KUBECONFIG = "a kubeconfig"
     TERRAFORM = "Terraform's output"
+    KUBLR = "a Kublr cluster specification"
     RKE = "an RKE configuration"
     K0SCTL = "a k0sctl configuration"
 
@@ -44,6 +45,8 @@ def detect_file_kind(text: str, data: object) -> HostFileKind | None:
         return HostFileKind.KUBECONFIG
     if str(data.get("apiVersion")).startswith("k0sctl."):
         return HostFileKind.K0SCTL
+    if data.get("kind") == "Cluster" and as_mapping(data.get("spec")).keys() & {"locations", "master"}:
+        return HostFileKind.KUBLR
     nodes = data.get("nodes")
     is_rke = isinstance(nodes, list) and any(isinstance(node, Mapping) and "role" in node for node in nodes)
     return HostFileKind.RKE if is_rke else None

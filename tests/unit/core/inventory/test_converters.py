@@ -33,6 +33,7 @@ FILES = {
     HostFileKind.TERRAFORM: json.dumps(
         {"kubeone_hosts": {"type": "object", "value": {"control_plane": CONTROL_PLANE}}}
     ),
+    HostFileKind.KUBLR: "kind: Cluster\nspec: {master: {minNodes: 1}}\n",
     HostFileKind.RKE: "nodes: [{address: 10.0.0.1, role: [etcd]}]\n",
     HostFileKind.K0SCTL: "apiVersion: k0sctl.k0sproject.io/v1beta1\nkind: Cluster\n",
 }
