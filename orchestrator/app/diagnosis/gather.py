@@ -10,13 +10,16 @@ from typing import TypeVar
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.health import compare_members
 from orchestrator.app.sources.catalog import Schedules, find_local_backups, list_scheduled_backups, query_schedules
-from orchestrator.core.backups.catalog import StoredBackup
+from orchestrator.core.backups.catalog import BackupMetadata, StoredBackup
+from orchestrator.core.checks.cluster import check_unlisted_nodes
 from orchestrator.core.checks.preflight import check_all
+from orchestrator.core.cost.live_keys import key_page_query, read_key_page
 from orchestrator.core.diagnosis import queries
 from orchestrator.core.diagnosis.advice import Diagnosis, diagnose
 from orchestrator.core.diagnosis.assembly import assemble_state
 from orchestrator.core.diagnosis.defects import MEANINGS
 from orchestrator.core.diagnosis.findings import verdict_findings
+from orchestrator.core.diagnosis.foreign_search import files_to_read, needs_foreign_backups
 from orchestrator.core.diagnosis.observations.earlier_data import read_earlier_data
 from orchestrator.core.diagnosis.observations.host_health import read_host_health
 from orchestrator.core.diagnosis.observations.symptoms import read_symptoms
@@ -26,9 +29,12 @@ from orchestrator.core.hosts.kubelet import ControlPlaneComponent
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.finding import Finding
 from orchestrator.core.settings.upgrade import Versions
-from orchestrator.core.timeouts import MAX_CLOCK_AHEAD_S
+from orchestrator.core.timeouts import COMPARE_FILES_S, FIRST_FILE_S, MAX_CLOCK_AHEAD_S
 from orchestrator.engine.observe import Observation
 from orchestrator.errors import OrchestratorError
+from orchestrator.etcd.members import ResponseError
+
+_MAX_UNLISTED_NODES = 500
 
 _Key = TypeVar("_Key", bound=str | tuple[str, str])
 _Answer = TypeVar("_Answer")
@@ -74,7 +80,9 @@ async def examine_and_compare(cluster: Cluster, observations: Observations, *, e
     return replace(examined, comparison=comparison)
 
 
-async def investigate(cluster: Cluster, observations: Observations, *, reads_files: bool = True) -> Observations:
+async def investigate(
+    cluster: Cluster, observations: Observations, *, reads_files: bool = True, backups_s: float = FIRST_FILE_S
+) -> Observations:
     """Follow up on ``examine``: read the files and logs of what does not work, and look for data if it is needed."""
     if observations.open_run:
         return observations
@@ -88,19 +96,35 @@ async def investigate(cluster: Cluster, observations: Observations, *, reads_fil
         **observations.symptoms,
         **await ask(cluster, queries.service_queries(observations, state), read_symptoms),
     }
+    observations = replace(observations, symptoms=symptoms)
     if queries.may_need_backup(observations, state):
         schedules, unread = await query_schedules(cluster)
         observations = replace(
             observations, schedules=schedules, backups=await find_backups(cluster, (schedules, unread))
         )
-    return replace(observations, symptoms=symptoms)
+        if reads_files:
+            observations = await with_cron_backups(cluster, observations, backups_s)
+    return observations
+
+
+async def with_cron_backups(cluster: Cluster, observations: Observations, limit_s: float) -> Observations:
+    draft = diagnose(observations)
+    if not needs_foreign_backups(draft, observations):
+        return observations
+    from orchestrator.app.diagnosis.cron_backups import list_cron_files, read_cron_backups
+
+    if not draft.verdict.chooses_data:  # the cluster may simply be new
+        limit_s = COMPARE_FILES_S
+    files = files_to_read(await list_cron_files(cluster, observations), draft, observations.now_s)
+    found = await read_cron_backups(cluster, observations, files, limit_s)
+    return replace(observations, backups={**observations.backups, **found})
 
 
 async def diagnose_control_plane(cluster: Cluster) -> Diagnosis:
     """Diagnose without comparing the members' data, which would pause their writes."""
     observation = await cluster.observe_until_quorum([host.name for host in cluster.inventory.hosts_to_stop])
     observations = await examine(cluster, first_observations(cluster, observation))
-    observations = await investigate(cluster, observations)
+    observations = await investigate(cluster, observations, backups_s=COMPARE_FILES_S)
     # What would block a restore depends on options that only `check` and `plan` have.
     findings = check_all(cluster.inventory, None, observations.facts, frozenset())
     return diagnose(observations, [finding for finding in findings if finding.name in MEANINGS])
@@ -154,3 +178,35 @@ async def find_backups(cluster: Cluster, known: Schedules | None = None) -> dict
     found |= {str(path): backup for path, backup in find_local_backups(cluster.inventory.cluster).items()}
     latest_s = cluster.clock.time() + MAX_CLOCK_AHEAD_S
     return {address: backup for address, backup in found.items() if backup.good and backup.taken_at_s <= latest_s}
+
+
+async def find_unlisted_nodes(cluster: Cluster, observations: Observations) -> tuple[Finding, ...]:
+    """Compare the inventory with the Nodes of the data that the cluster would continue with."""
+    if observations.open_run:
+        return ()
+    verdict = diagnose(observations).verdict
+    source = (verdict.if_lost or verdict).source
+    backup = observations.backups.get(source.address) if source else None
+    nodes: Sequence[str] | None
+    if observations.snapshot_facts:
+        nodes = observations.snapshot_facts.nodes
+    elif backup and isinstance(backup.metadata, BackupMetadata):
+        nodes = backup.metadata.snapshot.nodes
+    else:
+        nodes = await _read_node_names(cluster, observations)
+    unseen = {host.name for host in cluster.inventory.hosts} - observations.facts.keys()
+    return tuple(check_unlisted_nodes(cluster.inventory, nodes, unseen))
+
+
+async def _read_node_names(cluster: Cluster, observations: Observations) -> list[str] | None:
+    member = next(iter(observations.membership.serving.values()), None)
+    if member is None:
+        return None
+    prefix = f"{observations.etcd_prefix.rstrip('/')}/minions/".encode()
+    query = key_page_query(member, prefix, 0, limit=len(cluster.inventory.hosts) + _MAX_UNLISTED_NODES)
+    try:
+        page = read_key_page((await cluster.query(member.host, query)).stdout)
+    except ResponseError as error:
+        cluster.reporter.note(f"the inventory was not compared with the Nodes: {error}")
+        return None
+    return [key.removeprefix(prefix).decode(errors="replace") for key, _ in page.keys if key.startswith(prefix)]

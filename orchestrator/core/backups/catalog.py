@@ -120,6 +120,7 @@ class StoredBackup:
         taken_at_s: When the backup was taken, or 0 if neither its name nor its metadata gives the time.
         good: Whether the backup has metadata and its file has the recorded size.
         metadata_error: Why the metadata file cannot be read, if it exists but is invalid.
+        is_ours: For another tool's snapshot, whether its content shows that it is this cluster's; None if it may be.
     """
 
     name: str
@@ -129,6 +130,7 @@ class StoredBackup:
     size_bytes: int = 0
     metadata: BackupMetadata | ScheduledBackupMetadata | None = None
     metadata_error: str = ""
+    is_ours: bool | None = True
 
     @property
     def kubernetes_versions(self) -> tuple[str, ...]:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 
 from orchestrator.core.checks.manual import RestoreMethod
 from orchestrator.core.hosts.host_facts import HostFacts
@@ -14,11 +14,11 @@ from orchestrator.core.hosts.network import (
     peer_addresses,
     url_host,
 )
-from orchestrator.core.inventory.inventory import Host, Inventory
+from orchestrator.core.inventory.inventory import Host, Inventory, Role
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, block, unchecked, warn
 from orchestrator.core.model.outcome import Failure, Output
-from orchestrator.core.text import agree, pluralize
+from orchestrator.core.text import agree, join_names, pluralize
 
 
 def check_policies(inventory: Inventory) -> Iterator[Finding]:
@@ -30,6 +30,25 @@ def check_policies(inventory: Inventory) -> Iterator[Finding]:
             "`policies.volumes` is not set: an etcd snapshot does not contain persistent volumes",
             "set `policies.volumes` in the inventory: pause (restore them while the run waits), none, or a hook",
         )
+
+
+def check_unlisted_nodes(
+    inventory: Inventory, nodes: Collection[str] | None, unseen: Collection[str]
+) -> Iterator[Finding]:
+    """Warn about Nodes that the inventory lacks. ``nodes`` is None if they could not be read."""
+    hosts = [host for host in inventory.hosts if host.role is not Role.BASTION]
+    if nodes is None:
+        if not any(host.role in (Role.WORKER, Role.SKIPPED) for host in hosts):
+            what = "whether the cluster has workers: the inventory has none, and the Nodes cannot be read"
+            yield unchecked(Check.OTHER_NODES, "", what, "add --snapshot to compare it with a backup's Nodes")
+        return
+    unlisted = sorted(set(nodes) - {host.node for host in hosts} - set(inventory.gone))
+    # A host that was not examined may have a Node of another name.
+    unmatched = {host.node for host in hosts if host.name in unseen} - set(nodes)
+    if len(unlisted) > len(unmatched):
+        what = f"the inventory lacks these Nodes, so a restore would not restart them: {join_names(unlisted)}"
+        remedy = "add the hosts that still exist to the inventory, or repeat `init` (with --snapshot if etcd is down)"
+        yield warn(Check.OTHER_NODES, "", what, remedy)
 
 
 def missing_hook_finding(host: str, program: str) -> Finding:

@@ -7,7 +7,9 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from orchestrator.core.backups.catalog import BackupMetadata, StoredBackup, cluster_uid
+from orchestrator.core.backups.foreign import ForeignSnapshot, ListedFile
 from orchestrator.core.backups.retention import has_replaced
+from orchestrator.core.checks.origin import is_data_of_master
 from orchestrator.core.checks.settings import should_restore_settings
 from orchestrator.core.diagnosis.lineage import may_continue
 from orchestrator.core.diagnosis.observations.symptoms import Symptoms, WalFiles
@@ -16,6 +18,7 @@ from orchestrator.core.diagnosis.state import Answer, Data, Member, Outlook, Sou
 from orchestrator.core.hosts.new_cluster import NEW_CLUSTER_S
 from orchestrator.core.replay.forecast import began_later, snapshot_time_s
 from orchestrator.core.settings.upgrade import Versions, has_newer_manifests, has_upgrade_begun
+from orchestrator.core.text import format_utc
 from orchestrator.etcd.snapshot import SnapshotFacts
 
 
@@ -111,6 +114,8 @@ def named_source(observations: Observations, members: Sequence[Member]) -> Sourc
 
 def is_our_backup(observations: Observations, backup: StoredBackup) -> Answer:
     """Trust the cluster's name in a backup, unless another CA shows that the cluster was reinstalled."""
+    if not backup.is_ours:
+        return backup.is_ours
     recorded = backup.metadata.shared_files if backup.metadata else {}
     matches = []
     for facts in observations.facts.values():
@@ -118,6 +123,36 @@ def is_our_backup(observations: Observations, backup: StoredBackup) -> Answer:
         if path in recorded and path in facts.member.trust.files:
             matches.append(recorded[path] == facts.member.trust.files[path])
     return any(matches) or not matches
+
+
+def is_our_snapshot(observations: Observations, snapshot: ForeignSnapshot) -> Answer:
+    """Only the CA confirms it. Clusters may share names and addresses, so those only make it possible."""
+    masters = observations.masters.values()
+    if any(is_data_of_master(snapshot.facts, snapshot.root_ca_sha256, facts) for facts in masters):
+        return True
+    recorded = {url for member in snapshot.facts.members for url in member.peer_urls}.union(snapshot.facts.nodes)
+    ours = {facts.member.config.peer_url for facts in masters if facts.member.config}
+    ours.update(host.node for host in observations.master_hosts)
+    return None if ours & recorded else False
+
+
+def describe_foreign(observations: Observations, file: ListedFile, snapshot: ForeignSnapshot) -> StoredBackup:
+    """Give another tool's snapshot the metadata that it lacks, so that the rules for backups apply to it."""
+    taken_s = min(snapshot.date_s or math.inf, file.modified_s)  # a kubelet's clock may be ahead
+    metadata = BackupMetadata(
+        cluster=observations.inventory.cluster,
+        taken_at_utc=format_utc(taken_s),
+        host="",
+        member="",
+        etcd_version=snapshot.facts.cluster_version or "",
+        cluster_id="",
+        shared_files={},
+        encryption_keys=(),
+        kubernetes_versions=snapshot.kubernetes_versions,
+        snapshot=snapshot.facts,
+    )
+    is_ours = is_our_snapshot(observations, snapshot)
+    return StoredBackup(file.name, taken_s, True, file.name, file.size_bytes, metadata, is_ours=is_ours)
 
 
 def _wals(observations: Observations, members: Sequence[Member]) -> list[WalFiles]:

@@ -1,0 +1,91 @@
+"""The diagnosis finds a cron job's snapshots behind a real sshd. Only the master's facts are made up."""
+
+import gzip
+import hashlib
+import os
+from dataclasses import replace
+
+import pytest
+
+from harness.next_steps import choices_of, render_after
+from orchestrator.adapters.screen.reporters import QuietReporter
+from orchestrator.app.diagnosis import cron_backups
+from orchestrator.app.diagnosis.gather import find_unlisted_nodes, with_cron_backups
+from orchestrator.app.session.cluster import open_cluster
+from orchestrator.app.session.session import Session
+from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
+from orchestrator.core.diagnosis.advice import diagnose
+from orchestrator.core.diagnosis.observations.earlier_data import EarlierData
+from tests.integration.ssh.conftest import host, inventory
+from tests.support.builders import altered, masters
+from tests.support.cron_snapshots import CA, cron_snapshot
+from tests.support.observations import NOW_S, observations
+
+WIPED = altered(masters(1)["master-1"], members_on_disk=(), data_entries=())
+
+
+@pytest.fixture
+async def cluster(sshd):
+    async with open_cluster(inventory(host(sshd)), QuietReporter()) as opened:
+        await opened.wait_for_silent()
+        yield opened
+
+
+@pytest.fixture
+def search(cluster, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(cron_backups, "_PARENTS", (str(tmp_path / "missing"), str(tmp_path / "var")))
+
+    async def run(files, facts=WIPED, **changes):
+        for name, content in files.items():
+            path = tmp_path / "var/backups/etcd" / name
+            path.parent.mkdir(parents=True, exist_ok=True)
+            path.write_bytes(content)
+            os.utime(path, (NOW_S - 3600, NOW_S - 3600))
+        changes.setdefault("earlier", {"master-1": EarlierData()})
+        trust = replace(facts.member.trust, files={"/ca.crt": hashlib.sha256(CA.encode()).hexdigest()})
+        facts = replace(altered(facts, trust=trust), api=replace(facts.api, client_ca="/ca.crt"))
+        return await with_cron_backups(cluster, observations({"master-1": facts}, cluster.inventory, **changes), 60)
+
+    return run
+
+
+async def test_newest_intact_snapshot_of_this_cluster_is_offered(search, cluster, capsys):
+    found = await search(
+        {
+            "week 1/tuesday.gz": gzip.compress(cron_snapshot(2)),
+            "monday.db": cron_snapshot(1, writes=9),
+            "cut.db": cron_snapshot(3)[:-5000],
+            "cut.db.gz": gzip.compress(cron_snapshot(3))[:-20],
+            "unhashed.db": cron_snapshot(3)[:-32],
+            "staging.db": cron_snapshot(4, uid="other", ca="other"),
+        }
+    )
+    command = choices_of(render_after()(diagnose(found).next_step).removeprefix("orchestrator "))
+    assert command.command == "restore"
+    session = Session.on(cluster)
+    async with session.cleanup:
+        loaded = await load_snapshot(SnapshotRequest.parse(command.options["snapshot"][0], None), session)
+        assert loaded.path.read_bytes() == cron_snapshot(2)
+    assert capsys.readouterr().err.count("skipped") == 3
+    (finding,) = await find_unlisted_nodes(cluster, found)
+    assert finding.what.endswith(": worker-1")
+
+
+async def test_snapshot_of_another_cluster_is_not_offered(search, cluster):
+    found = await search({"a.db": cron_snapshot(1, member="other", master="other")})
+    assert "snapshot" not in diagnose(found).next_step.options
+    (finding,) = await find_unlisted_nodes(cluster, found)
+    assert not finding.checked
+
+
+async def test_cluster_that_started_empty_gets_the_backup_from_before(search):
+    facts = masters(1, quorum=True)["master-1"]
+    live = replace(facts.member.live, kube_system_uid="new", kube_system_created_s=NOW_S - 600)
+    files = {"before.db": cron_snapshot(1), "after.db": cron_snapshot(2, uid="new")}
+    found = await search(files, altered(facts, live=live), earlier={"master-1": EarlierData(created_s=NOW_S - 660)})
+    assert diagnose(found).next_step.options["snapshot"].endswith("/before.db")
+
+
+async def test_nothing_is_read_while_a_member_has_its_data(search):
+    assert not (await search({"a.db": cron_snapshot(1)}, masters(1)["master-1"])).backups
