@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from orchestrator.app.diagnosis.gather import examine_and_compare, first_observations, investigate
+from orchestrator.app.diagnosis.gather import examine_and_compare, find_unlisted_nodes, first_observations, investigate
 from orchestrator.app.session import checking
 from orchestrator.app.session.health import report_full_database
 from orchestrator.app.session.optional import Unavailable, optional
@@ -75,9 +75,11 @@ async def check_cluster(request: CheckRequest, session: Session) -> CheckResult:
         *check_configured_version(configured, observations.facts),
     )
     observations = await investigate(cluster, observations)
+    findings += await find_unlisted_nodes(cluster, observations)
     observations = await _prepare_advice(observations, diagnose(observations, findings), request, session)
     diagnosis = diagnose(observations, findings)
-    if (diagnosis.verdict.if_lost or diagnosis.verdict).step is Question.WHERE_IS_A_BACKUP:
+    needs_backup = (diagnosis.verdict.if_lost or diagnosis.verdict).step is Question.WHERE_IS_A_BACKUP
+    if needs_backup and not diagnosis.state.possible_backup:
         await warn_of_unused_backups(cluster, observations.schedules or {})
     restore = diagnosis.verdict.restore
     if restore and restore.with_secrets:

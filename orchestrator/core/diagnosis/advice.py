@@ -92,6 +92,8 @@ def _command(verdict: Verdict, state: ClusterState, observations: Observations) 
             return suggest_on_host(
                 facts.host, _etcdctl_commands(verdict, state, facts, observations), observations.inventory
             )
+        case Question.WHERE_IS_A_BACKUP if state.possible_backup:
+            return suggest_variant("check", snapshot=state.possible_backup.address)
         case Remedy.COMPARE_DATA:
             return suggest_variant("check", compare_data=True)
         case Remedy.BACK_UP:

@@ -388,6 +388,13 @@ class ClusterState:
         newest = max(intact, key=lambda source: (source.date_s, source.written_s), default=None)
         return newest if newest and newest.kind is SourceKind.COPY else None
 
+    @property
+    def possible_backup(self) -> Source | None:
+        """The newest backup that may be this cluster's, but is not confirmed."""
+        backups = (source for source in self.sources if source.kind is SourceKind.BACKUP)
+        possible = (source for source in backups if source.is_ours is None)
+        return max(possible, key=lambda source: source.written_s, default=None)
+
     def has_alarm(self, name: str) -> bool:
         return name in (self.alarms or ())
 

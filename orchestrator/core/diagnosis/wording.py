@@ -255,6 +255,9 @@ def _question(state: ClusterState, verdict: Verdict) -> str:
             return f"Set up a machine for {hosts}, and add it with `join`."
         case Question.WHICH_NEW_MACHINE:
             return "Set up new machines with the same packages, and rebuild the masters with `restore --with-secrets`."
+        case Question.WHERE_IS_A_BACKUP if state.possible_backup:
+            date = format_utc(state.possible_backup.written_s)
+            return f"If the backup of {date} is this cluster's, check it. Otherwise, specify one with --snapshot."
         case Question.WHERE_IS_A_BACKUP if not any(member.configured for member in state.members):
             return (
                 "The masters are empty, and no backup was found here. `restore --with-secrets` needs a backup with its "

@@ -89,3 +89,9 @@ async def test_cluster_that_started_empty_gets_the_backup_from_before(search):
 
 async def test_nothing_is_read_while_a_member_has_its_data(search):
     assert not (await search({"a.db": cron_snapshot(1)}, masters(1)["master-1"])).backups
+
+
+async def test_unconfirmed_snapshot_is_only_checked(search):
+    step = diagnose(await search({"a.db": cron_snapshot(1, ca="other")})).next_step
+    assert step.command == "check"
+    assert step.options["snapshot"].endswith("/a.db")
