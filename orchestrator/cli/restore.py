@@ -216,7 +216,7 @@ def restore(
     from orchestrator.app.runs.execute import RunOptions
     from orchestrator.app.salvage.request import narrow_source
     from orchestrator.app.session.session import Session
-    from orchestrator.app.stored_runs.stale import aborting_if_stale
+    from orchestrator.app.stale_runs import aborting_if_stale
     from orchestrator.cli.exit import run_command, show
 
     overrides = frozenset(override or ())
@@ -273,8 +273,8 @@ def apply(
     from orchestrator.app.restore.saved_plan import read_plan
     from orchestrator.app.runs.execute import RunOptions
     from orchestrator.app.session.session import Session
+    from orchestrator.app.stale_runs import aborting_if_stale
     from orchestrator.app.stored_runs import apply as use_cases
-    from orchestrator.app.stored_runs.stale import aborting_if_stale
     from orchestrator.cli.exit import run_command, show
 
     saved = read_plan(planfile)

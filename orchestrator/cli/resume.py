@@ -40,8 +40,8 @@ def resume(
     from orchestrator.app.runs.execute import RunOptions
     from orchestrator.app.session.session import Session
     from orchestrator.app.snapshots import SnapshotRequest
+    from orchestrator.app.stale_runs import aborting_if_stale
     from orchestrator.app.stored_runs import resume as use_cases
-    from orchestrator.app.stored_runs.stale import aborting_if_stale
     from orchestrator.cli.exit import run_command, show
 
     source = SnapshotRequest.parse(snapshot, identity) if snapshot else None

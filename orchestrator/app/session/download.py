@@ -6,8 +6,6 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from pathlib import Path
 
-from tenacity import AsyncRetrying, retry_if_exception_type, stop_after_attempt
-
 from orchestrator.adapters.stores.spool import private_spool
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.sudo_log import warn_of_sudo_log
@@ -34,11 +32,12 @@ async def downloaded(
     """Yield a private, temporary file with the output. A memory map of it stays readable afterwards."""
     assert cluster.stream is not None
     await warn_of_sudo_log(cluster, host)
-    tries = AsyncRetrying(
-        stop=stop_after_attempt(_TRIES), retry=retry_if_exception_type(BrokenStreamError), reraise=True
-    )
     with private_spool() as spool:
-        async for attempt in tries:
-            with attempt:
+        for tries_left in reversed(range(_TRIES)):
+            try:
                 await spool.receive("db", cluster.stream(host, cluster.command(script), max_bytes), progress)
+                break
+            except BrokenStreamError:
+                if not tries_left:
+                    raise
         yield spool.part_path("db")
