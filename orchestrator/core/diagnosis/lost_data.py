@@ -39,7 +39,8 @@ def find_data_loss(
     serving: Mapping[str, HostFacts], observations: Observations, sources: Sequence[Source]
 ) -> tuple[DataLoss, list[Source]] | None:
     """Return the loss, if there is one, and the sources from before it."""
-    traces = {host: observations.earlier[host] for host in serving if host in observations.earlier}
+    new = [host for host, facts in serving.items() if may_be_new(facts, observations.now_s)]
+    traces = {host: observations.earlier[host] for host in new if host in observations.earlier}
     if not traces:
         return None
     facts = serving[next(iter(traces))]
@@ -66,7 +67,8 @@ def find_data_loss(
     backups = _backups_before(observations, sources, live)
     # Without a UID, a plain copy of the live data looks like earlier data.
     has_started_empty = is_new_member and (bool(live.kube_system_uid) or live.revision < _EARLY_REVISION)
-    copies = _our_sources(sources, SourceKind.COPY) if has_started_empty else []
+    has_traces = any(earlier.has_replaced_cluster for earlier in observations.earlier.values())
+    copies = _our_sources(sources, SourceKind.COPY) if has_started_empty and has_traces else []
     follows_backups = backups and all(backup.written_s < started_s for backup in backups)
     if copies or follows_backups:
         what = f"{age}, because etcd has started empty"

@@ -115,7 +115,9 @@ class _Master:
     def _serves_known_data(self) -> bool:
         is_new = may_be_new(self.facts, self.observations.now_s)
         earlier = self.observations.earlier.get(self.host.name)
-        may_have_started_empty = is_new and (earlier is None or bool(earlier.copies) or bool(self.etcd.wrong_mount))
+        may_have_started_empty = is_new and (
+            earlier is None or earlier.has_replaced_cluster or bool(self.etcd.wrong_mount)
+        )
         return self.host.name in self.observations.membership.serving and not may_have_started_empty
 
     @property

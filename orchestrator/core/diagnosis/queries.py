@@ -76,11 +76,12 @@ def idle_member_queries(observations: Observations) -> ComponentQueries:
 
 def earlier_data_queries(observations: Observations) -> dict[str, Script]:
     serving = observations.membership.serving
+    is_split = bool(observations.membership.split_sides())
 
     def is_needed(facts: HostFacts) -> bool:
         if facts.member.config is None:
             return False
-        if observations.membership.split_sides() and facts.host not in serving:
+        if is_split:
             return True
         if facts.volume.is_unstarted_restore and not serving:
             return True
@@ -88,7 +89,8 @@ def earlier_data_queries(observations: Observations) -> dict[str, Script]:
             return facts.host in serving and may_be_new(facts, observations.now_s)
         return not facts.volume.members_on_disk or not serving
 
-    return {name: earlier_data_query(facts) for name, facts in observations.masters.items() if is_needed(facts)}
+    needed = filter(is_needed, observations.masters.values())
+    return {facts.host: earlier_data_query(facts, is_split=is_split) for facts in needed}
 
 
 def service_queries(observations: Observations, state: ClusterState) -> ComponentQueries:

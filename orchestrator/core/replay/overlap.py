@@ -118,7 +118,8 @@ def has_last_puts(database: ParsedSnapshot, last_segment: memoryview) -> bool:
     recent = RecentEntries()
     reader = WalReader()
     for entry in chain(reader.read(last_segment, is_last=True), reader.pending):
-        recent.add(entry)
+        if entry.raft_index <= (database.facts.consistent_index or 0):  # a running member keeps writing
+            recent.add(entry)
     writes = (write for entry in recent.entries for write in _writes(decode_or_none(entry)))
     puts = [write for write in writes if isinstance(write, Put)][-_LAST_PUTS:]
     return any(may_have_written(put, version) for version in _newest_versions(database) for put in puts)

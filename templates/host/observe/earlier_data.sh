@@ -1,10 +1,11 @@
 # Looks for the data that an etcd member had before: on a disk that is not mounted, in a directory that was
 # moved away, and in the member's own history. Changes nothing.
-# values: data member prefix [uid] [revision] [cluster_ca] [own_url]
+# values: data member prefix [uid] [is_split] [revision] [cluster_ca] [own_url]
 # values: client_url client_address client_ca client_cert client_key peer_cert peer_key
 #   uid        the UID of the member's kube-system namespace; a database that has it is only a copy
 #   revision   the revision from which to search the history backwards, if the member is healthy
 #   cluster_ca the file with the CA of the API server's clients
+#   is_split   not empty to list the copies of the live cluster too, which may be from before a manual restore
 #   own_url    the member's peer URL, unless it is etcd's default
 {% include "host/lib/facts/facts.sh" %}
 {% include "host/lib/data/has_database_header.sh" %}
@@ -54,8 +55,11 @@ other_databases() {
             has_database_header "$database" || continue
             flock -n "$database" true || continue # A second etcd uses it.
             contains "$database" "$prefix/" || continue
-            if [ -n "$uid" ] && contains "$database" "$uid"; then continue; fi
-            echo "$written_s $(whose "$database") ${database%/snap/db}"
+            if [ -z "$uid" ] || ! contains "$database" "$uid"; then
+                echo "$written_s $(whose "$database") ${database%/snap/db}"
+            elif [ -n "$is_split" ]; then
+                echo "$written_s same ${database%/snap/db}"
+            fi
         done
 }
 

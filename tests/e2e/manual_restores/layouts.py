@@ -38,6 +38,13 @@ def _remove_kublr(root):
     (root / DATA[1:]).rename(root / "var/lib/etcd")
 
 
+def speed_up_systemctl(root):
+    """`check` asks about a dozen units that do not exist, and each call would start Python."""
+    wrapper = root / BIN_DIRECTORY[1:] / "systemctl"
+    shortcut = f'case $* in is-*" --quiet orchestrator-"*) [ -e "/{UNITS}/$3" ] || exit 3 ;; esac'
+    wrapper.write_text(wrapper.read_text().replace("\nexec ", f"\n{shortcut}\nexec "))
+
+
 def as_kubeadm(root):
     _remove_kublr(root)
     _write_unit(root, "kubelet", ["/opt/kublr/bin/kubelet"], requires="Wants=docker.service")

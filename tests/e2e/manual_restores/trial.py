@@ -12,7 +12,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 from harness.kubernetes_objects import node_bytes, object_bytes
-from tests.e2e.manual_restores.layouts import LAYOUTS
+from tests.e2e.manual_restores.layouts import LAYOUTS, speed_up_systemctl
 from tests.e2e.manual_restores.procedures import SCOPES, STATES
 from tools.demo import laptop
 from tools.demo.cluster import Cluster, hosts
@@ -61,6 +61,7 @@ class Trial:
         laptop.install_commands(self.cluster)
         names = "".join(f"{host.address} {self.site.peer_name(host)}\n" for host in self.masters)
         for host in self.masters:
+            speed_up_systemctl(host_path(self.site, host, "/"))
             LAYOUTS[self.state.procedure](host_path(self.site, host, "/"))
             host_path(self.site, host, "/etc/hosts").write_text(f"127.0.0.1 localhost\n{names}")
         await self.cluster.switch_on()

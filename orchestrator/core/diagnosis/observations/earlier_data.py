@@ -13,8 +13,8 @@ from orchestrator.core.hosts.queries import client_values
 from orchestrator.core.model.call import Script
 from orchestrator.core.text import printable, to_int
 
-_COPY = re.compile(r"^([0-9]{1,12}) (ours|other|unknown) (/.{1,1000})$", re.MULTILINE)
-_IS_OURS = {"ours": True, "other": False, "unknown": None}
+_COPY = re.compile(r"^([0-9]{1,12}) (same|ours|other|unknown) (/.{1,1000})$", re.MULTILINE)
+_IS_OURS = {"same": True, "ours": True, "other": False, "unknown": None}
 
 
 @dataclass(frozen=True, slots=True)
@@ -24,6 +24,7 @@ class DataCopy:
     directory: str
     written_s: int
     is_ours: bool | None
+    has_live_uid: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,14 +43,19 @@ class EarlierData:
     deleted_at: int = 0
     keys_before: int = 0
 
+    @property
+    def has_replaced_cluster(self) -> bool:
+        return any(not copy.has_live_uid for copy in self.copies)
 
-def earlier_data_query(facts: HostFacts) -> Script:
+
+def earlier_data_query(facts: HostFacts, *, is_split: bool = False) -> Script:
     etcd = facts.member.config
     live = facts.member.live
     assert etcd is not None
     values = {**client_values(etcd), "data": etcd.data, "member": etcd.member_path, "prefix": facts.api.etcd_prefix}
     values["cluster_ca"] = facts.api.client_ca
     values["own_url"] = "" if url_host(etcd.peer_url) == "localhost" else etcd.peer_url
+    values["is_split"] = "yes" if is_split else ""
     if live and facts.member.has_quorum:
         # The API server recreates kube-system soon after a deletion, when there are still few other keys.
         values |= {"uid": live.kube_system_uid or "", "revision": str(live.kube_system_revision or live.revision or "")}
@@ -57,12 +63,13 @@ def earlier_data_query(facts: HostFacts) -> Script:
 
 
 def read_earlier_data(facts: Mapping[str, str]) -> EarlierData:
-    copies = _COPY.findall(facts.get("other_databases", "")[:20_000])
+    rows = _COPY.findall(facts.get("other_databases", "")[:20_000])
+    copies = [DataCopy(path, int(time), _IS_OURS[owner], owner == "same") for time, owner, path in rows]
     revision, before, after = (*map(to_int, facts.get("key_drop", "")[:100].split()), 0, 0, 0)[:3]
     return EarlierData(
         unmounted=printable(facts.get("unmounted", "")[:1000].strip().partition("\n")[0]),
         created_s=to_int(facts.get("member_created", "")),
-        copies=tuple(DataCopy(path, int(time), _IS_OURS[owner]) for time, owner, path in copies if path.isprintable()),
+        copies=tuple(copy for copy in copies if copy.directory.isprintable()),
         deleted_at=revision if before > 10 * after else 0,
         keys_before=before,
     )

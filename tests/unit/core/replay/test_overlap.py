@@ -61,6 +61,11 @@ def test_own_wal_is_accepted_whichever_requests_failed() -> None:
         assert stop_reason(history, history) == "", seed
 
 
+def test_wal_may_have_grown_since_the_database_was_copied() -> None:
+    history = [put(b"a"), put(b"b")]
+    assert has_last_puts(snapshot_after(history), memoryview(segment(history + [put(b"later")] * 100)))
+
+
 @pytest.mark.parametrize(("in_wal", "is_found"), [([put(b"a"), b""], True), ([put(b"x")], False), ([b""], False)])
 def test_database_ahead_of_a_wal_must_have_its_last_puts(in_wal: list[bytes], is_found: bool) -> None:
     database = snapshot_after([put(b"a"), put(b"b"), put(b"c")])
