@@ -10,16 +10,17 @@ from collections.abc import Iterable, Mapping
 
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent, manifest_names
-from orchestrator.core.hosts.network import url_host
+from orchestrator.core.hosts.network import is_loopback, url_host
 from orchestrator.core.inventory.ansible_groups import AnsibleInventory
 from orchestrator.distros.control_kublr import AGENT_CONFIG_DIR
 from orchestrator.errors import RefusedError
 
 
-def detect_distribution(facts_by_distro: Mapping[str, HostFacts]) -> str:
+def detect_distribution(facts_by_distro: Mapping[str, HostFacts], *, has_remains: bool = False) -> str:
     """Return the name of a master's distribution, such as `kubeadm`.
 
     ``facts_by_distro`` maps each distribution's name to the facts that its parser read from this master.
+    ``has_remains`` says that it has a member's data or keys, which make it a master even without etcd's settings.
 
     Raises RefusedError if the host has no etcd member. The message says where etcd runs, if the host's API server
     reveals that.
@@ -28,7 +29,11 @@ def detect_distribution(facts_by_distro: Mapping[str, HostFacts]) -> str:
     if kublr.member.config and _has_unit(kublr, "kublr.service"):
         return "kublr"
     if kubeadm.member.config is None:
-        raise RefusedError(_no_member_message(kubeadm))
+        if not has_remains or _other_etcd_hosts(kubeadm):
+            raise RefusedError(_no_member_message(kubeadm))
+        if _has_unit(facts_by_distro["systemd"], "kube-apiserver.service"):
+            return "systemd"
+        return "kublr" if _has_unit(kublr, "kublr.service") else "kubeadm"
     return "systemd" if _runs_as_units(facts_by_distro["systemd"], kubeadm) else "kubeadm"
 
 
@@ -42,18 +47,25 @@ def _runs_as_units(systemd: HostFacts, kubeadm: HostFacts) -> bool:
 
 def describe_etcd_setup(distribution: str, facts: HostFacts) -> str:
     """Describe what starts etcd on this master, or return an empty string if the distribution already implies it."""
-    if distribution != "kubeadm":
+    if distribution != "kubeadm" or facts.member.config is None:
         return ""
-    return "a static pod" if manifest_names(facts.pods, ControlPlaneComponent.ETCD) else "a systemd unit"
+    pods = (*facts.pods, *facts.moved_pods)
+    return "a static pod" if manifest_names(pods, ControlPlaneComponent.ETCD) else "a systemd unit"
 
 
 def _has_unit(facts: HostFacts, unit: str) -> bool:
     return facts.machine.units.get(unit, "not-found") != "not-found"
 
 
+def _other_etcd_hosts(facts: HostFacts) -> list[str]:
+    """Return the hosts whose etcd the API server uses, unless its own host is among them."""
+    hosts = {url_host(url) for url in facts.api.etcd_servers}
+    is_local = any(map(is_loopback, hosts)) or hosts & {"localhost", *facts.machine.own_addresses}
+    return [] if is_local else sorted(hosts)
+
+
 def _no_member_message(facts: HostFacts) -> str:
-    elsewhere = ", ".join(sorted({url_host(url) for url in facts.api.etcd_servers}))
-    if elsewhere:
+    if elsewhere := ", ".join(_other_etcd_hosts(facts)):
         return f"{facts.host} has no etcd member: its API server uses the etcd on {elsewhere}; use one of these hosts"
     reason = "; ".join(fault.what for fault in facts.faults) or "no etcd was found"
     return f"{facts.host} is not a master: {reason}; use a host with an etcd member"

@@ -19,6 +19,7 @@ from orchestrator.app.session.optional import Unavailable, optional
 from orchestrator.app.session.session import Session
 from orchestrator.app.session.terminal import ask
 from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
+from orchestrator.core.hosts.bare import stray_data_query
 from orchestrator.core.hosts.discovery import (
     Members,
     discover_hosts,
@@ -27,6 +28,7 @@ from orchestrator.core.hosts.discovery import (
     recorded_members,
     unstarted_member_notes,
 )
+from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.draft import (
     Draft,
@@ -194,20 +196,34 @@ async def _detect_distribution(cluster: Cluster, seed: Draft) -> tuple[str, Host
     facts_by_distribution = dict(
         zip(DISTROS, await asyncio.gather(*(observe_as(name) for name in DISTROS)), strict=True)
     )
-    detected = detect_distribution(facts_by_distribution)
+    has_remains = False
+    if facts_by_distribution["kubeadm"].member.config is None:
+        has_remains = any(await _find_remains(cluster))
+    detected = detect_distribution(facts_by_distribution, has_remains=has_remains)
     return detected, facts_by_distribution[detected]
+
+
+async def _find_remains(cluster: Cluster) -> tuple[list[str], list[str]]:
+    """Return the member directories and the keys on a host without etcd's settings."""
+    host = cluster.inventory.masters[0]
+    facts = parse_facts((await cluster.query(host.name, stray_data_query(host))).text)
+    return facts.get("members", "").splitlines(), facts.get("member_keys", "").splitlines()
 
 
 async def _query_topology(cluster: Cluster, facts: HostFacts) -> tuple[SnapshotTopology, tuple[str, ...]]:
     """Query etcd, or else read its database. If both fail, also return a hint for ``ClusterDiscovery.unknown``."""
     members = known_members(facts)
-    try:
-        return SnapshotTopology(members, await read_live_nodes(cluster, facts)), ()
-    except ResponseError as error:
-        problem = f"cannot read the Nodes from etcd on {facts.host} ({error})"
-    config = facts.member.config
-    if config and config.member_path in facts.volume.members_on_disk:
-        stored = await optional(_read_database(cluster, facts.host, config.member_path), ADVICE_S)
+    if config := facts.member.config:
+        try:
+            return SnapshotTopology(members, await read_live_nodes(cluster, facts)), ()
+        except ResponseError as error:
+            problem = f"cannot read the Nodes from etcd on {facts.host} ({error})"
+        directories = [path for path in facts.volume.members_on_disk if path == config.member_path]
+    else:
+        problem = f"etcd's settings are missing on {facts.host}"
+        directories, _ = await _find_remains(cluster)
+    if len(directories) == 1:
+        stored = await optional(_read_database(cluster, facts.host, directories[0]), ADVICE_S)
         if isinstance(stored, Unavailable):
             cluster.reporter.note(f"the database was not read: {stored.reason}")
         elif stored.nodes:

@@ -75,7 +75,8 @@ def known_members(facts: HostFacts) -> Members:
     """
     if facts.member.live:
         return facts.member.live.members
-    assert facts.member.config is not None
+    if facts.member.config is None:
+        return {}
     return {name: (url,) for name, url in facts.member.config.initial_cluster.items()}
 
 
@@ -129,6 +130,7 @@ def discover_hosts(facts: HostFacts, address: str, members: Members, nodes: Iter
     drafts = [
         _draft_master(facts, address, name, urls, nodes) for name, urls in members.items() if has_started(name, urls)
     ]
+    drafts = drafts or [DraftHost(to_valid_name(facts.machine.hostname or address), address)]
     masters = tuple(sorted(drafts, key=lambda host: host.name))
     master_names = {host.name for host in masters}
     others = tuple(node for node in nodes if node.name not in master_names)
@@ -142,12 +144,16 @@ def _draft_master(
     facts: HostFacts, address: str, member: str, urls: Sequence[str], nodes: tuple[Node, ...]
 ) -> DraftHost:
     """Return the inventory entry for one member's host. ``facts`` and ``address`` belong to the queried master."""
-    assert facts.member.config is not None
-    names, aliases = [url_host(url) for url in urls], facts.member.config.aliases
+    config = facts.member.config
+    names, aliases = [url_host(url) for url in urls], config.aliases if config else {}
     candidates = [
         candidate for name in names for candidate in (*facts.machine.resolves.get(name, ()), aliases.get(name, name))
     ]
-    if member == facts.member.config.member or facts.member.config.peer_url in urls:
+    if config:
+        is_own = member == config.member or config.peer_url in urls
+    else:
+        is_own = member == facts.machine.hostname or not facts.machine.own_addresses.isdisjoint(candidates)
+    if is_own:
         node = _find_node_name({*candidates, *facts.machine.own_addresses}, facts.machine.hostname, nodes)
         return DraftHost(node or member, address)
     best_address = next(
