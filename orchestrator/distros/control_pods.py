@@ -37,7 +37,7 @@ class StaticPodControlPlane:
         host_facts = with_static_pods(host, host_facts, facts)
         kubelet = service_name(host.units.kubelet)
         if not host_facts.pods and host.role is not Role.API and not common.has_usable_unit(host_facts, kubelet):
-            return replace(host_facts, api=read_api(()))  # this host runs only etcd
+            return replace(host_facts, api=read_api(()), moved_pods=())  # this host runs only etcd
         missing = common.missing_unit_findings(host, host_facts, kubelet)
         return replace(
             host_facts,

@@ -49,6 +49,7 @@ class SystemdControlPlane:
         return replace(
             host_facts,
             api=api,
+            moved_pods=(),
             referenced_files=referenced_files,
             faults=(*host_facts.faults, *missing, *_check_api_server_unit(host, unit, argv)),
         )

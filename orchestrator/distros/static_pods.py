@@ -60,6 +60,7 @@ def _moved_pods(host: Host, in_place: Sequence[StaticPod], facts: Mapping[str, s
         with suppress(ManifestError):
             if path.isprintable() and posixpath.basename(path).partition(".")[0] not in taken:
                 found.append(read_static_pod(path, text))
+    found = [pod for pod in found if "force-new-cluster" not in dict(pod.flags)]  # from an earlier emergency
     present = {pod.component for pod in in_place}
     moved = {pod.component: pod for pod in reversed(found) if pod.component and pod.component not in present}
     renamed = {posixpath.dirname(pod.path) for pod in moved.values() if pod.path.startswith(host.paths.manifests)}

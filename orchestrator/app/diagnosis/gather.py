@@ -62,7 +62,7 @@ async def examine(cluster: Cluster, observations: Observations, *, tests_api: bo
     host_health, symptoms, earlier, stray_data = await asyncio.gather(
         ask(cluster, queries.host_health_queries(observations, tests_api=tests_api), read_host_health),
         ask(cluster, queries.member_queries(observations), read_symptoms),
-        ask(cluster, queries.earlier_data_queries(observations), read_earlier_data),
+        ask(cluster, queries.earlier_data_queries(observations, is_brief=not tests_api), read_earlier_data),
         ask(cluster, queries.stray_data_queries(observations), lambda facts: facts.get("members", "").splitlines()),
     )
     return replace(
@@ -131,13 +131,18 @@ async def diagnose_control_plane(cluster: Cluster) -> Diagnosis:
 
 
 async def diagnose_for_plan(
-    cluster: Cluster, observation: Observation, findings: Sequence[Finding], snapshot: str, versions: Versions
+    cluster: Cluster,
+    observation: Observation,
+    findings: Sequence[Finding],
+    snapshot: str,
+    versions: Versions,
+    snapshot_s: float,
 ) -> tuple[Finding, ...]:
     """Return what `check` would say about an outage, as findings for the plan."""
     # Waiting for an API server without its etcd, or for a download, would lengthen the outage.
     observations = await examine(cluster, first_observations(cluster, observation, snapshot, versions), tests_api=False)
     observations = await investigate(cluster, observations, reads_files=False)
-    return tuple(verdict_findings(diagnose(observations, findings)))
+    return tuple(verdict_findings(diagnose(observations, findings), snapshot_s))
 
 
 async def _with_files_read(cluster: Cluster, observations: Observations, host: str) -> Observations:

@@ -39,8 +39,8 @@ from orchestrator.core.inventory.draft import (
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.inventory.values import Login
 from orchestrator.core.model.outcome import Failure
-from orchestrator.core.text import with_alias
-from orchestrator.core.timeouts import ADVICE_S
+from orchestrator.core.text import join_names, printable, with_alias
+from orchestrator.core.timeouts import reading_s
 from orchestrator.distros import DISTROS
 from orchestrator.distros.recognition import describe_etcd_setup, detect_distribution
 from orchestrator.engine.observe import observe, raise_if_unreachable
@@ -223,11 +223,15 @@ async def _query_topology(cluster: Cluster, facts: HostFacts) -> tuple[SnapshotT
         problem = f"etcd's settings are missing on {facts.host}"
         directories, _ = await _find_remains(cluster)
     if len(directories) == 1:
-        stored = await optional(_read_database(cluster, facts.host, directories[0]), ADVICE_S)
+        limit_s = reading_s(facts.volume.database_bytes)
+        stored = await optional(_read_database(cluster, facts.host, directories[0]), limit_s)
         if isinstance(stored, Unavailable):
             cluster.reporter.note(f"the database was not read: {stored.reason}")
         elif stored.nodes:
-            return SnapshotTopology(members_with_stored(facts, stored.members), stored.nodes), ()
+            merged = members_with_stored(facts, stored.members)
+            added = printable(join_names(sorted(merged.keys() - members.keys())))
+            doubt = f"whether each of {added} is still a master: etcd is down, and its database may list former members"
+            return SnapshotTopology(merged, stored.nodes), (doubt,) if added else ()
     hint = f"the workers: {problem}; repeat this command with --snapshot BACKUP and -o NEW_FILE"
     return SnapshotTopology(members, ()), (hint,)
 

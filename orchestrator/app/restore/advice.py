@@ -19,6 +19,7 @@ from orchestrator.core.hosts.history import doubt_about_history, revisions_since
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, unchecked
 from orchestrator.core.model.plan import Plan
+from orchestrator.core.replay.forecast import snapshot_time_s
 from orchestrator.core.runs.timeline import event_time
 from orchestrator.core.settings.upgrade import has_upgrade_begun
 from orchestrator.core.text import pluralize
@@ -94,7 +95,10 @@ async def _diagnose(checked: CheckedRestore, cluster: Cluster) -> tuple[Finding,
 
     preflight = checked.preflight
     versions = checked.scan.versions(checked.source.metadata)
-    return await diagnose_for_plan(cluster, preflight.observation, preflight.findings, checked.source.address, versions)
+    taken_s = snapshot_time_s(checked.scan.facts) or 0
+    return await diagnose_for_plan(
+        cluster, preflight.observation, preflight.findings, checked.source.address, versions, taken_s
+    )
 
 
 async def _advise_on_wals(checked: CheckedRestore, cluster: Cluster) -> Advice:

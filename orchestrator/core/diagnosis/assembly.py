@@ -27,6 +27,7 @@ from orchestrator.core.hosts.bare import can_sponsor
 from orchestrator.core.hosts.host_facts import HostFacts, LiveMember
 from orchestrator.core.hosts.new_cluster import NEW_CLUSTER_S
 from orchestrator.core.model.finding import Finding
+from orchestrator.core.replay.forecast import snapshot_time_s
 from orchestrator.core.text import format_utc, shell_line
 
 _FRESH_BACKUP_S = 120
@@ -53,6 +54,7 @@ def assemble_state(observations: Observations, findings: Sequence[Finding] = ())
         has_working_schedule=observations.has_working_schedule,
         may_hide_quorum=membership.may_hide_quorum,
         needs_manual_strategy=observations.is_aided and not observations.inventory.is_majority(restorable),
+        named_s=(snapshot_time_s(observations.snapshot_facts) or 0) if observations.snapshot_facts else 0,
         misplacements=tuple(find_misplacements(observations)),
     )
     if serving:

@@ -13,14 +13,14 @@ from orchestrator.core.model.finding import Finding, warn
 from orchestrator.core.text import format_utc
 
 
-def verdict_findings(diagnosis: Diagnosis) -> Iterator[Finding]:
+def verdict_findings(diagnosis: Diagnosis, snapshot_s: float = 0) -> Iterator[Finding]:
     """Yield the verdict as a finding, for a plan that is made during an outage."""
     state = diagnosis.state
     if state.open_run:
         return
     is_being_followed = diagnosis.verdict.step is Remedy.RESTORE and state.named
     newest = state.newest_source
-    if newest and newest.kind is SourceKind.COPY and newest.written_s and state.named:
+    if newest and newest.kind is SourceKind.COPY and newest.written_s > snapshot_s and state.named:
         what = f"{newest.address} has this cluster's data, last written at {format_utc(newest.written_s)}"
         yield warn(Check.DIAGNOSIS, "", what, "if that is after the snapshot, `check` shows how to keep it")
     yield warn(

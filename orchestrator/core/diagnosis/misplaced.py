@@ -36,6 +36,16 @@ def find_misplacements(observations: Observations) -> Iterator[Misplacement]:
             yield misplacement
 
 
+def _standard_name(file: str) -> str:
+    """Drop a suffix such as `.bak`."""
+    return re.sub(r"(\.(?:yaml|yml|manifest)).+", r"\1", file)
+
+
+def _end_etcd(mapped: str) -> str:
+    """Return a line that ends the etcd whose memory map has this shell word. Applications may run an etcd too."""
+    return f"for p in $(pgrep ^etcd); do if grep -qF {mapped} /proc/$p/maps; then kill $p; fi; done"
+
+
 @dataclass(frozen=True, slots=True)
 class _Master:
     observations: Observations
@@ -49,14 +59,14 @@ class _Master:
             return None
         directory = self.host.paths.manifests
         places = join_names(sorted({posixpath.dirname(pod.path) for pod in pods}))
-        summary = f"{directory} lacks {join_names([pod.file for pod in pods])}, found in {places}"
-        move = (
-            shell_line(("mkdir", "-p", directory)),
-            shell_line(("mv", "-n", *(pod.path for pod in pods), directory)),
-        )
+        summary = f"{directory} lacks {join_names([_standard_name(pod.file) for pod in pods])}, found in {places}"
+        move = [shell_line(("mkdir", "-p", directory))]
+        move += [shell_line(("mv", "-n", pod.path, f"{directory}/{_standard_name(pod.file)}")) for pod in pods]
         if self._serves_known_data and all(pod.component is not _ETCD for pod in pods):
-            return Misplacement(self.host.name, Cause(summary, "move the manifests back", move))
-        remedy = f"stop kubelet and move the manifests back; {_THEN_CHECK}"
+            return Misplacement(
+                self.host.name, Cause(summary, "if they are current, move the manifests back", tuple(move))
+            )
+        remedy = f"if they are current, stop kubelet and move the manifests back; {_THEN_CHECK}"
         hold = self._hold(self._pod_starters)
         return Misplacement(self.host.name, Cause(summary, remedy, (*hold, *move)))
 
@@ -75,7 +85,8 @@ class _Master:
         mount_path, data_dir = self.etcd.wrong_mount
         summary = f"{pod.path} has --data-dir={data_dir}, but mountPath {mount_path}, so etcd does not see its data"
         remedy = f"stop kubelet, etcd and the API server, and set that mountPath to {data_dir}; {_THEN_CHECK}"
-        commands = [*self._hold(), f"{end_processes_command(_ETCD, ControlPlaneComponent.API_SERVER)} || true"]
+        commands = [*self._hold(), _end_etcd(shell_line((f"{data_dir}/member/snap/db",)))]
+        commands.append(f"{end_processes_command(ControlPlaneComponent.API_SERVER)} || true")
         if _PLAIN_PATH.fullmatch(mount_path + data_dir):
             edit = rf"s#(mountPath\W+){mount_path[1:]}/?([^-./_[:alnum:]]|$)#\1{data_dir[1:]}\2#"
             commands.append(shell_line(("sed", "-i", "-E", edit, pod.path)))
@@ -91,14 +102,17 @@ class _Master:
         member = self.etcd.member_path
         commands = list(self._hold())
         if pod_of(self.facts, _ETCD):
-            commands.append(end_processes_command(_ETCD))
+            inode = shell_line(("stat", "-c", "%i", f"{current}/snap/db"))
+            commands.append(_end_etcd(f'" $({inode}) "'))
         commands.append(shell_line(("flock", "-w", "120", f"{current}/snap/db", "true")))
         if member in self.facts.volume.members_on_disk:
             commands.append(self._set_aside(member))
         commands += [self._make_directory(), shell_line(("mv", "-T", current, member))]
         commands.append(shell_line(("systemctl", "start", "--no-block", *self._starters)))
         summary = f"etcd's current data is in {current}, but its next start would use {member}"
-        remedy = "stop etcd, move the current data there, and start it again; nothing is deleted"
+        remedy = (
+            "stop etcd, move the current data there, and start it again; this may pause the API, but deletes nothing"
+        )
         return Misplacement(self.host.name, Cause(summary, remedy, tuple(commands)), risks_data=True)
 
     def missing_directory(self) -> Misplacement | None:
@@ -106,6 +120,9 @@ class _Master:
         earlier = self.observations.earlier.get(self.host.name)
         is_missing = self.facts.volume.data_disk is None and self.facts.volume.parent_disk is not None
         if not is_missing or earlier is None or earlier.unmounted or self.observations.membership.serving:
+            return None
+        # The inventory may have a typo, and an agent may mount a disk that /etc/fstab lacks.
+        if self.host.paths.data or (self.observations.is_aided and not earlier.copies):
             return None
         remedy = f"mount its disk if it has one, or else keep etcd stopped and create it; {_THEN_CHECK}"
         commands = (*self._hold(), self._make_directory())

@@ -15,6 +15,7 @@ from orchestrator.core.hosts.etcdctl import has_etcdctl
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent
 from orchestrator.core.model.call import Script
+from orchestrator.core.timeouts import ADVICE_S
 
 ComponentQueries = dict[tuple[str, ControlPlaneComponent], Script]
 
@@ -74,7 +75,7 @@ def idle_member_queries(observations: Observations) -> ComponentQueries:
     return queries
 
 
-def earlier_data_queries(observations: Observations) -> dict[str, Script]:
+def earlier_data_queries(observations: Observations, *, is_brief: bool = False) -> dict[str, Script]:
     serving = observations.membership.serving
     is_split = bool(observations.membership.split_sides())
 
@@ -89,8 +90,13 @@ def earlier_data_queries(observations: Observations) -> dict[str, Script]:
             return facts.host in serving and may_be_new(facts, observations.now_s)
         return not facts.volume.members_on_disk or not serving
 
+    def query(facts: HostFacts) -> Script:
+        script = earlier_data_query(facts, is_split=is_split)
+        is_optional = facts.volume.members_on_disk and not facts.member.live
+        return script.model_copy(update={"timeout_s": ADVICE_S // 3}) if is_brief and is_optional else script
+
     needed = filter(is_needed, observations.masters.values())
-    return {facts.host: earlier_data_query(facts, is_split=is_split) for facts in needed}
+    return {facts.host: query(facts) for facts in needed}
 
 
 def service_queries(observations: Observations, state: ClusterState) -> ComponentQueries:
@@ -122,6 +128,6 @@ def members_to_read(observations: Observations, state: ClusterState) -> list[str
 def may_need_backup(observations: Observations, state: ClusterState) -> bool:
     if state.split_sides or not state.has_quorum:
         return bool(observations.masters) and not observations.snapshot
-    if state.data_agrees is False:
+    if state.data_agrees is False or any(misplaced.needs_backup for misplaced in state.misplacements):
         return True
     return any(member.host in observations.earlier or member.data is Data.ABSENT for member in state.serving)

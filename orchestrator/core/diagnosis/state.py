@@ -350,6 +350,7 @@ class ClusterState:
     may_hide_quorum: bool = False
     needs_manual_strategy: bool = False
     misplacements: tuple[Misplacement, ...] = ()
+    named_s: float = 0
 
     @property
     def voters(self) -> list[Member]:
@@ -383,10 +384,10 @@ class ClusterState:
 
     @property
     def newest_copy(self) -> Source | None:
-        """The newest intact data, if it was read and is in a directory that no etcd uses."""
+        """The newest intact data, if it is in a directory that no etcd uses, and not older than the named snapshot."""
         intact = [source for source in self.candidates if source.data_summary and not source.flaw]
         newest = max(intact, key=lambda source: (source.date_s, source.written_s), default=None)
-        return newest if newest and newest.kind is SourceKind.COPY else None
+        return newest if newest and newest.kind is SourceKind.COPY and newest.date_s >= self.named_s else None
 
     @property
     def possible_backup(self) -> Source | None:

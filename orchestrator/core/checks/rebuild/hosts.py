@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Mapping
 
 from orchestrator.core.backups.host_changes import FileState
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.hosts.kubelet import node_name
+from orchestrator.core.hosts.kubelet import ControlPlaneComponent, node_name
 from orchestrator.core.hosts.network import is_address, is_loopback
 from orchestrator.core.hosts.rebuild.lost_cluster import EndpointView
 from orchestrator.core.inventory.inventory import Host, Role
@@ -22,7 +22,8 @@ def has_lost_files(host: Host, facts: HostFacts) -> bool:
     if facts.needs.missing_files or facts.member.missing_certificates:
         return True
     if host.role is Role.MASTER:
-        return facts.member.config is None
+        has_only_a_copy = any(pod.component is ControlPlaneComponent.ETCD for pod in facts.moved_pods)
+        return facts.member.config is None or has_only_a_copy
     return not facts.api.is_installed
 
 

@@ -8,7 +8,7 @@ from tests.support.builders import altered, etcd_of, masters
 from tests.unit.core.diagnosis.outages import decision, diagnosis
 from tests.unit.distros import kubeadm_host
 
-MOVED = {"moved_pod_1": f"/root/etcd.yaml\n{kubeadm_host.manifest()}", "units": kubeadm_host.RUNNING}
+MOVED = {"moved_pod_1": f"/root/etcd.yaml.bak\n{kubeadm_host.manifest()}", "units": kubeadm_host.RUNNING}
 
 
 def test_manifests_return_only_after_kubelet_has_stopped():
@@ -17,7 +17,7 @@ def test_manifests_return_only_after_kubelet_has_stopped():
     master = altered(masters(1)["master-1"], moved_pods=found.moved_pods, units={})
     *_, stop, _, move = decision({"master-1": master}).verdict.cause.commands
     assert stop == "systemctl stop kublr-kubelet.service"
-    assert move == "mv -n /root/etcd.yaml /etc/kubernetes/manifests"
+    assert move == "mv -n /root/etcd.yaml.bak /etc/kubernetes/manifests/etcd.yaml"
 
 
 @pytest.mark.parametrize("in_place", [kubeadm_host.manifest(), "{"], ids=["valid", "invalid"])
