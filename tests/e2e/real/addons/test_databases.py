@@ -163,10 +163,11 @@ def test_a_failover_after_the_plan_is_kept_although_the_new_primarys_pod_is_recr
     assert stale.code == 5, stale
     Scene(user.real).abandon_in("safeguard", user.laptop, *user.next_arguments(stale))
     cnpg.switchover()
-    expected = primaries(databases)
     halted = user.laptop.run("resume", "-i", user.real.inventory, *user.confirmation)
     assert halted.code == 10, halted
     assert user.real.kubectl("get", "--raw", "/readyz") == "ok"
+    each(databases, lambda database: database.wait_healthy())
+    expected = primaries(databases)  # Patroni may hold an election when the API returns
     result = user.follow(halted)
 
     assert result["held_back"] == []
