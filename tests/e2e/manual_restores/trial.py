@@ -41,13 +41,14 @@ class Trial:
         await self._back_up()
         await asyncio.gather(*map(self._follow_guide, self.changed))
         await asyncio.sleep(SETTLE_S)
+        self._shell(f"orchestrator init root@{self.masters[0].address} --name demo -o demo.yml --snapshot backup.db")
+        result = self._check()
         served = self._served()
         # If most masters serve the snapshot, the operator has done what they set out to do.
         is_restored = 2 * served.count({BEFORE}) > len(served)
         empty = self._databases(b"") - self._databases(BEFORE.encode())
 
-        self._shell(f"orchestrator init root@{self.masters[0].address} --name demo -o demo.yml --snapshot backup.db")
-        await self._follow_advice()
+        await self._follow_advice(result)
 
         assert self._databases(b"") - self._databases(BEFORE.encode()) <= empty, "an empty cluster was started"
         assert self._databases(AFTER.encode()), "the newest data was destroyed"
@@ -88,11 +89,14 @@ class Trial:
         variables = f"PATH={ETCD_DIRECTORY}:$PATH MEMBER={host.member} CLUSTER={cluster} PEER_URL={urls[host.member]}"
         await self.cluster.run(host, f"{variables}\n{self.state.script}")
 
-    async def _follow_advice(self):
+    def _check(self):
+        result = json.loads(self._shell("orchestrator check -i demo.yml --json", may_fail=True))
+        print(result["diagnosis"], result["choices"], flush=True)
+        return result
+
+    async def _follow_advice(self, result):
         idle_checks = 0
         for _ in range(MAX_COMMANDS):
-            result = json.loads(self._shell("orchestrator check -i demo.yml --json", may_fail=True))
-            print(result["diagnosis"], result["choices"], flush=True)
             command = _chosen_command(result)
             if command:
                 self._shell(command)
@@ -102,6 +106,7 @@ class Trial:
                 idle_checks += 1
                 assert idle_checks < 4, f"no way on: {result['next']} {result['findings']}"
             await asyncio.sleep(SETTLE_S if "start" in (command or "start") else 0)
+            result = self._check()
         raise AssertionError("the advice does not end")
 
     def _shell(self, command, *, may_fail=False):
