@@ -166,7 +166,7 @@ installation_facts() { # SHARED_FILE...
     end_fact
     sudo_facts
     find_images "$hung"
-    begin_fact tools && restore_tools "$member" "$image" "$full_image"
+    begin_fact tools && restore_tools "$member" "$image" "$full_image" "$program"
     end_fact
     needs_facts
     # Run PROGRAM only if it is a binary: a wrapper script might start etcd, whatever its arguments are.
