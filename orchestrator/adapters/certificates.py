@@ -1,4 +1,4 @@
-"""Read the certificates among a host's archived files, as `lib/kubernetes/certificate.sh` would on the host."""
+"""Read a host's archived certificates, as `lib/kubernetes/certificate.sh` would on the host, and compare CAs."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from base64 import b64decode
 from contextlib import suppress
 
 from cryptography import x509
+from cryptography.exceptions import InvalidSignature, UnsupportedAlgorithm
 
 from orchestrator.core.backups.file_tree import FileTree
 from orchestrator.core.hosts.trust import Certificate
@@ -46,3 +47,21 @@ def _describe(path: str, certificate: x509.Certificate, now_s: float) -> Certifi
         alternatives = certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
         names = frozenset(str(name.value) for name in alternatives)
     return Certificate(path, state, f"{ends:%b %d %H:%M:%S %Y} GMT", names, certificate.subject.rfc4514_string())
+
+
+def is_foreign_ca(bundle: bytes, own: bytes) -> bool:
+    """Return whether no CA in the bundle is, or has issued, one of the ``own`` certificates. False if unreadable."""
+    try:
+        authorities = x509.load_pem_x509_certificates(bundle)
+        certificates = x509.load_pem_x509_certificates(own)
+        return not any(_vouches_for(authority, each) for authority in authorities for each in certificates)
+    except (ValueError, x509.InvalidVersion, UnsupportedAlgorithm):
+        return False
+
+
+def _vouches_for(authority: x509.Certificate, certificate: x509.Certificate) -> bool:
+    try:
+        certificate.verify_directly_issued_by(authority)
+    except (ValueError, TypeError, InvalidSignature):
+        return authority.public_key() == certificate.public_key()  # an intermediate CA has not issued itself
+    return True

@@ -68,6 +68,13 @@ class OutlineStore:
         assert self._read_pair is not None
         return read_value(self._read_pair(stored))
 
+    def plain_value(self, kind: str, name: str) -> bytes:
+        """Return the decrypted value. Raises ``ObjectError``."""
+        value = self.value(kind, name)
+        if value.startswith(ENCRYPTED_PREFIX):
+            return self.decrypt(value, self.etcd_key(kind, name))
+        return value
+
     def shares(self, other: OutlineStore, kind: str, name: str) -> bool:
         """Return whether ``with_changes`` left an object unchanged, so that it need not be decoded again."""
         return self._read_pair is other._read_pair and self._stored[kind].get(name) == other._stored[kind].get(name)

@@ -9,6 +9,7 @@ from pathlib import Path
 
 from orchestrator.adapters.listing import suggest_listing
 from orchestrator.adapters.tool_version import tool_version
+from orchestrator.app.restore.authorities import compare_ca
 from orchestrator.app.restore.request import BlockedRestore, PreparedRestore
 from orchestrator.app.runs.takeover import Predecessor, find_predecessor, refuse_open_run
 from orchestrator.app.session.checking import PreflightResult, resolve_strategy, restore_method
@@ -54,6 +55,8 @@ async def check_restore(prepared: PreparedRestore, cluster: Cluster) -> CheckedR
     predecessor = await find_predecessor(cluster, take_over) if take_over else None
     preflight, settings = await prepared.check(restore_method(strategy, tool, take_over), cluster)
     await refuse_open_run(cluster, preflight.observation, take_over)
+    other_ca = await compare_ca(cluster, prepared.scan.outlines, preflight.observation.facts_by_host)
+    preflight = preflight.with_findings(other_ca, request.overrides)
     masters = {host.name: preflight.observation.facts_by_host[host.name] for host in cluster.inventory.masters}
     if blockers(preflight.findings):
         raise await prepared.refusal(BlockedRestore(preflight.findings, strategy, settings, masters), cluster)

@@ -131,6 +131,23 @@ def check_shared_credentials(masters: Iterable[tuple[Host, HostFacts]]) -> Itera
         yield on_hosts(block(Check.SERVICE_ACCOUNT_KEYS, "", what, remedy, can_override=True), _minority(groups))
 
 
+def check_published_ca(foreign: Mapping[str, Sequence[str]], *, is_live: bool) -> Iterator[Finding]:
+    """``foreign`` has, by host, the ConfigMaps with another CA. That is intended after a rotation, so only warn."""
+    hosts = [host for host, configmaps in foreign.items() if configmaps]
+    if not hosts:
+        return
+    data = "the live data" if is_live else "the snapshot"
+    what = (
+        f"the CA in {data} ({join_names(foreign[hosts[0]])}) is not the masters' CA, as after a second "
+        "`kubeadm init`: workers, kubeconfigs and tokens from before will be rejected, and `kubeadm join` may fail"
+    )
+    remedy = (
+        "if you have the old pki, put it next to a snapshot, and use `restore --with-secrets`; otherwise update "
+        'cluster-info, and give the workers new credentials ("The masters have another CA" in the manual)'
+    )
+    yield on_hosts(warn(Check.OTHER_CA, "", what, remedy), hosts)
+
+
 def api_server_files(facts: HostFacts, flags: Sequence[str]) -> list[str]:
     """Return the paths that these flags of the host's API server name."""
     server = host_settings(facts).components.get(API_SERVER)

@@ -90,6 +90,7 @@ class Check(StrEnum):
     OLD_MEMBERS = "old-members"
     OLD_QUORUM = "old-quorum"
     OLD_SETTINGS = "old-settings"
+    OTHER_CA = "other-ca"
     OTHER_CLIENTS = "other-clients"
     OTHER_CLUSTER = "other-cluster"
     OTHER_FACTS = "other-facts"

@@ -1,0 +1,3 @@
+# Prints the certificates in FILES, without the private keys that may be in the same files. Changes nothing.
+# values: files...
+sed -n '/^-----BEGIN CERTIFICATE-----/,/^-----END CERTIFICATE-----/p' -- "$@"
