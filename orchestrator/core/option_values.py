@@ -29,6 +29,7 @@ OVERRIDABLE = (
     "newer-version",
     "old-cluster",
     "old-quorum",
+    "other-ca",
     "other-cluster",
     "other-machines",
     "quorum-healthy",

@@ -59,7 +59,7 @@ COMPRESSORS: dict[str, tuple[str, Callable[[IO[bytes]], Any]]] = {
     "gzip": (".gz", lambda file: gzip.GzipFile(fileobj=file, mode="wb", filename="", compresslevel=6)),
 }
 """For each supported compression: the file name suffix, and a function that wraps an output file."""
-_UNPACK_ERRORS = (
+UNPACK_ERRORS = (
     *(EOFError, OSError, zlib.error, lzma.LZMAError, zstd.ZstdError, tarfile.TarError, zipfile.BadZipFile),
     *(RuntimeError, ValueError, OverflowError),  # from zipfile (password, unsupported feature) and from tarfile
 )
@@ -159,9 +159,19 @@ def unpack(source: Path, target: Path, name: str) -> list[SkippedMember]:
                 _write_snapshot(snapshot, target, name)
             if not snapshot_count:
                 raise _no_snapshot_error(source, skipped)
-    except _UNPACK_ERRORS as error:
+    except UNPACK_ERRORS as error:
         raise _explain(error, target, f"{name} cannot be unpacked") from error
     return skipped.possible_snapshots
+
+
+def open_decompressed(file: IO[bytes]) -> Any:
+    """Return a stream of the file's content, whether it is compressed or not."""
+    head = file.read(HEAD_BYTES)
+    file.seek(0)
+    for magic, (_, decompressor) in _DECOMPRESSORS.items():
+        if head.startswith(magic):
+            return decompressor(file)
+    return file
 
 
 def _no_snapshot_error(source: Path, skipped: SkippedContent) -> RefusedError:
@@ -183,7 +193,7 @@ def skip_by_content(file: ListedFile, head: bytes) -> Skipped | None:
     try:
         if any(_find_snapshots(io.BytesIO(head), skipped)):
             return None
-    except _UNPACK_ERRORS:
+    except UNPACK_ERRORS:
         is_damaged = True
     members = [str(member) for member in skipped.possible_snapshots[:1]]
     if needs_unpacking(head) and len(head) < file.size_bytes:

@@ -6,12 +6,14 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from orchestrator.app.diagnosis.gather import examine_and_compare, find_unlisted_nodes, first_observations, investigate
+from orchestrator.app.restore.authorities import compare_ca, compare_live_ca
 from orchestrator.app.session import checking
+from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.health import report_full_database
 from orchestrator.app.session.optional import Unavailable, optional
 from orchestrator.app.session.refusals import refuse_locked
 from orchestrator.app.session.session import Session
-from orchestrator.app.session.snapshot_scan import scan_snapshot
+from orchestrator.app.session.snapshot_scan import SnapshotScan, scan_snapshot
 from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
 from orchestrator.app.sources.catalog import query_schedules, warn_of_unused_backups
 from orchestrator.core.checks.agreement import check_agreement, check_configured_version
@@ -22,7 +24,7 @@ from orchestrator.core.diagnosis.observed import Observations
 from orchestrator.core.diagnosis.verdict import FollowUp, Question, is_healthy
 from orchestrator.core.diagnosis.wal_archives import check_wal_archives
 from orchestrator.core.inventory.inventory import Inventory
-from orchestrator.core.model.finding import sort_findings
+from orchestrator.core.model.finding import Finding, sort_findings
 from orchestrator.core.model.outcome import Failure
 from orchestrator.core.report.check.result import CheckResult, blocker_error, health_error
 from orchestrator.core.timeouts import reading_s
@@ -67,6 +69,7 @@ async def check_cluster(request: CheckRequest, session: Session) -> CheckResult:
     findings = (*preflight.findings, *(observations.comparison or ()))
     findings += tuple(check_master_leases(observations))
     findings += await report_full_database(cluster, observations.membership.serving)
+    findings += await _compare_ca(cluster, observations, scan)
     if any(facts.wal_archivers.strip() for facts in observations.facts.values()):
         findings += tuple(check_wal_archives(cluster.inventory, observations.facts))
     configured = max((host_health.configured_version for host_health in observations.host_health.values()), default="")
@@ -86,8 +89,9 @@ async def check_cluster(request: CheckRequest, session: Session) -> CheckResult:
         from orchestrator.app.rebuild.trial import try_rebuild
 
         wanted = request.snapshot or SnapshotRequest.parse(restore.source.address, request.identity)
-        findings = await try_rebuild(wanted, source, request.overrides, session)
+        findings, choices = await try_rebuild(wanted, source, request.overrides, session)
         diagnosis = diagnose(observations, findings)
+        diagnosis = replace(diagnosis, choices=(*choices, *diagnosis.choices))
     elif not is_healthy(diagnosis.state):
         from orchestrator.app.check.evidence import gather_evidence
 
@@ -103,6 +107,13 @@ async def check_cluster(request: CheckRequest, session: Session) -> CheckResult:
         diagnosis,
         _failure(cluster.inventory, observation, request, diagnosis),
     )
+
+
+async def _compare_ca(cluster: Cluster, observations: Observations, scan: SnapshotScan | None) -> tuple[Finding, ...]:
+    if scan:
+        return await compare_ca(cluster, scan.outlines, observations.facts)
+    member = next(iter(observations.membership.serving.values()), None)
+    return await compare_live_ca(cluster, member, observations.facts) if member else ()
 
 
 async def _prepare_advice(

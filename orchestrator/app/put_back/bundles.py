@@ -26,12 +26,15 @@ class BundleRun(RunExtension):
     async def open_push(self, push: Push, session: Session) -> PushSource | None:
         async with self.lock:
             if not self._bundles:
-                archive = await open_archive(self.plan.archive_address, self.identity, self.cluster)
+                archive = await self.archive()
                 contents = map(write_host_archive, self.files(archive).values())
                 self._bundles = {hashlib.sha256(content).hexdigest(): content for content in contents}
         if push.sha256 not in self._bundles:
             raise UsageError(f"{self.plan.archive_address} has changed: it is not the archive of run {self.plan.run}")
         return BytesSource(self._bundles[push.sha256])
+
+    async def archive(self) -> Archive:
+        return await open_archive(self.plan.archive_address, self.identity, self.cluster)
 
     def files(self, archive: Archive) -> Mapping[str, tuple[HostFile, ...]]:
         return unchanged_files(self.plan, archive)

@@ -11,6 +11,7 @@ from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
 
+from orchestrator.adapters.stores.pki_copy import read_copy
 from orchestrator.app.put_back.bundles import BundleRun
 from orchestrator.app.put_back.host_files import compare_hosts, refuse_all, require_own_archive
 from orchestrator.app.runs.execute import Attempt, RunOptions, run_plan
@@ -22,10 +23,11 @@ from orchestrator.app.session.ids import laptop_name, new_run_id
 from orchestrator.app.session.plan_header import assemble_plan, no_outage_estimate
 from orchestrator.app.session.session import Session
 from orchestrator.app.session.sudo_log import warn_of_sudo_log
-from orchestrator.app.sources.archives import Archive, open_archive
+from orchestrator.app.sources.archives import Archive, NoArchiveError, open_archive, own_copy_error
 from orchestrator.core.backups.host_changes import (
     paths_to_write,
 )
+from orchestrator.core.backups.locations import LocalLocation
 from orchestrator.core.checks.returning_files import check_changed_settings, check_unread_settings
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.host_commands import suggest_on_host
@@ -44,7 +46,7 @@ from orchestrator.core.report.backups.results import PutBackPlan
 from orchestrator.core.report.runs.result import CompletedRun
 from orchestrator.core.text import shell_line
 from orchestrator.distros.encryption_file import read_encryption_rules
-from orchestrator.errors import RefusedError, UnreachableError, suggest_command, suggest_external
+from orchestrator.errors import RefusedError, UnreachableError, UsageError, suggest_command, suggest_external
 
 _RUNNING_STATES = ("active", "activating", "reloading")
 
@@ -82,7 +84,7 @@ async def plan_put_back(
     ``address`` is the location of the archive. Raises RefusedError if the archive is from another cluster, if the
     control plane is running on a host whose files would change, or if it could not start on its data afterwards.
     """
-    archive = await open_archive(address, identity, cluster)
+    archive = await _open_secrets(address, identity, cluster)
     require_own_archive(cluster, archive)
     cluster.require_masters_connected()
     names = [host.name for host in cluster.inventory.hosts_to_stop]
@@ -107,6 +109,18 @@ async def plan_put_back(
     paths = {"snapshot_path": archive.address, "inventory_path": cluster.inventory_path}
     plan = assemble_plan(cluster, PlanKind.PUT_BACK, run, observation.facts_by_host, phases, estimate)
     return PutBackPlan(states, not_in_archive, plan.model_copy(update={**paths, "findings": findings}))
+
+
+async def _open_secrets(address: str, identity: Path | None, cluster: Cluster) -> Archive:
+    try:
+        return await open_archive(address, identity, cluster)
+    except NoArchiveError as error:
+        message = f"{error.message}\n  `restore --with-secrets` can rebuild empty masters from your own copy of pki"
+        raise RefusedError(message, suggest_command("check", snapshot=address)) from error
+    except (RefusedError, UsageError) as error:
+        if copy := read_copy(Path(address)):  # a directory, or a tar that is too large for a secrets archive
+            raise own_copy_error(LocalLocation(copy.address)) from error
+        raise
 
 
 async def _check_archive(

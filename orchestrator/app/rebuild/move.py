@@ -69,6 +69,8 @@ async def plan_move(
         return None
     machines = [NewMachine(host, present[host.name]) for host in inventory.masters]
     move = choose_successors(lost, machines, inventory)
+    if archive.is_derived and changes_nothing(move):  # every master has its own files
+        return ControlPlaneFiles({}, move=move)
     if not changes_nothing(move):
         cluster.reporter.note("the archive must be adapted to these machines: checking what kubeadm needs")
     elif not any(master.balancer.interfaces for master in lost.masters.values()):
@@ -145,7 +147,7 @@ def _read_masters(archive: Archive, now_s: float) -> Iterator[LostMaster]:
         node = certified[1] if certified else master.node
         alt_names = {certificate.path: tuple(certificate.names) for certificate in certificates}
         has_expired = any(certificate.state == "expired" for certificate in certificates)
-        yield replace(master, node=node, alt_names=alt_names, has_expired=has_expired)
+        yield replace(master, node=node, alt_names=alt_names, has_expired=has_expired, is_derived=archive.is_derived)
 
 
 def _check_balancers(lost: LostCluster, move: Move, files: ArchivedFiles, archive: Archive) -> Iterator[Finding]:

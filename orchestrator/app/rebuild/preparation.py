@@ -11,6 +11,7 @@ from pathlib import Path
 
 from orchestrator.adapters.certificates import read_certificate
 from orchestrator.app.put_back.host_files import compare_hosts, refuse_all, require_own_archive
+from orchestrator.app.rebuild.derived_archive import derive_archive, open_planned_archive, underivable_error
 from orchestrator.app.rebuild.encrypted_values import EncryptedValues
 from orchestrator.app.rebuild.move import check_provider_ids, plan_move, refuse_returned_cluster
 from orchestrator.app.rebuild.run import planned_outfit
@@ -20,11 +21,12 @@ from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.refusals import refuse_blocked
 from orchestrator.app.session.snapshot_scan import SnapshotScan, scan_snapshot
-from orchestrator.app.sources.archives import Archive, find_archive, open_archive
+from orchestrator.app.sources.archives import Archive, NoArchiveError, find_archive
 from orchestrator.core.backups.file_tree import FileTree
 from orchestrator.core.checks.rebuild.bare_machine import check_balancer_units, check_bare_machine
 from orchestrator.core.checks.rebuild.hosts import (
     check_archived_endpoint,
+    check_kept_ca,
     check_same_machine,
     has_lost_files,
     needs_rebuilding,
@@ -68,6 +70,9 @@ class HostsToRebuild:
     def check(self, cluster: Cluster, facts_by_host: Mapping[str, HostFacts]) -> Iterator[Finding]:
         """Yield what the ordinary checks cannot see in the facts that the hosts will have."""
         yield from self.outfit.findings
+        if self.archive.is_derived:
+            for facts in self.present.values():
+                yield from check_kept_ca(facts, self.archive.about.shared_files.values())
         for name, archived in self.assumed.items():
             facts = facts_by_host[name]
             yield from check_same_machine(archived.host, facts, cluster.distro.other_machines_instructions)
@@ -86,6 +91,7 @@ class HostsToRebuild:
             taken_at_utc=self.archive.about.taken_at_utc,
             hosts=planner.describe_hosts(),
             move=self.outfit.move,
+            is_derived=self.archive.is_derived,
         )
         return planner.phases(), record
 
@@ -94,12 +100,18 @@ async def prepare_rebuild(
     cluster: Cluster, source: ReadableSnapshot, identity: Path | None, overrides: frozenset[str]
 ) -> tuple[SnapshotScan, HostsToRebuild]:
     """Open the snapshot's archive, and read the snapshot with its keys. Raises OrchestratorError."""
-    archive = await find_archive(source, identity, cluster)
-    adopt_archive(cluster, archive)
     encrypted = EncryptedValues()
-    scan = await scan_snapshot(cluster, source.path, overrides, encrypted)
+    try:
+        archive = await find_archive(source, identity, cluster)
+    except NoArchiveError:
+        archive, scan, findings = await derive_archive(cluster, source, overrides, encrypted)
+    else:
+        adopt_archive(cluster, archive)
+        scan = await scan_snapshot(cluster, source.path, overrides, encrypted)
+        findings = ()
     present = await _observe(cluster)
     outfit = await choose_outfit(cluster, archive, scan, present)
+    outfit = replace(outfit, findings=(*findings, *outfit.findings))
     prepared = await _prepare(cluster, archive, outfit, present, encrypted, overrides)
     return scan, replace(prepared, outfit=await pass_webhooks(cluster, scan, outfit, prepared.changes))
 
@@ -110,6 +122,8 @@ async def choose_outfit(
     """Return the files for each host. Raises RefusedError if a host needs files, and the archive has none for it."""
     if outfit := await plan_move(cluster, archive, scan, present):
         return outfit
+    if archive.is_derived:
+        raise underivable_error(archive.address, "kubeadm did not set up these masters together with their etcd")
     hosts = cluster.inventory.hosts_to_stop
     lost = (host.name for host in hosts if has_lost_files(host, present[host.name]))
     unknown = [name for name in lost if name not in archive.files]
@@ -134,7 +148,7 @@ async def planned_files(cluster: Cluster, plan: Plan, identity: Path | None) -> 
     """Return the files that a saved plan assumes. Raises NotConfirmedError if those files have changed since."""
     if plan.rebuild is None:
         return {}
-    archive = await open_archive(plan.rebuild.archive, identity, cluster)
+    archive = await open_planned_archive(cluster, plan, identity)
     adopt_archive(cluster, archive)
     present = await _observe(cluster)
     overrides = frozenset(plan.overrides)

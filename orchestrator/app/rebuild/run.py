@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 
 from orchestrator.app.put_back.bundles import BundleRun, unchanged_files
+from orchestrator.app.rebuild.derived_archive import open_planned_archive
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.session import Session
 from orchestrator.app.sources.archives import Archive
@@ -30,6 +31,9 @@ class RebuildRun(BundleRun):
         if any(push.sha256 == host.sha256 for host in self.plan.rebuilt_hosts.values()):
             return await super().open_push(push, session)
         return None
+
+    async def archive(self) -> Archive:
+        return await open_planned_archive(self.cluster, self.plan, self.identity, self.snapshot)
 
     def files(self, archive: Archive) -> Mapping[str, tuple[HostFile, ...]]:
         return planned_outfit(self.plan, archive).files

@@ -20,7 +20,7 @@ from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.refusals import describe_blockers, suggest_past_blockers
 from orchestrator.app.session.snapshot_scan import SnapshotScan, scan_snapshot
 from orchestrator.app.snapshots import SnapshotRequest
-from orchestrator.app.sources.archives import find_archive
+from orchestrator.app.sources.archives import NoArchiveError, find_archive
 from orchestrator.core.checks import blockers
 from orchestrator.core.checks.manual import RestoreMethod
 from orchestrator.core.checks.settings import CURED_BY_SETTINGS
@@ -126,6 +126,8 @@ class PreparedRestore:
             return RefusedError(message, step)
         try:
             await find_archive(self.source, self.request.snapshot.identity, cluster)
+        except NoArchiveError:
+            message += "\n  --with-secrets rebuilds empty masters, also from your own copy of pki next to the snapshot"
         except (RefusedError, UsageError) as error:
             return RefusedError(f"{message}\n  --with-secrets would rebuild empty masters, but {error.message}", step)
         return RefusedError(message, suggest_retry(with_secrets=True, with_settings=None))

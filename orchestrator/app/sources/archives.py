@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import io
 import posixpath
 import re
 from collections.abc import Mapping, Sequence
@@ -45,9 +46,9 @@ from orchestrator.core.backups.locations import (
     parse_location,
     parse_snapshot,
 )
-from orchestrator.core.text import format_utc, join_names
+from orchestrator.core.text import format_utc, join_names, printable
 from orchestrator.distros.encryption_file import with_equal_encryption
-from orchestrator.errors import OrchestratorError, RefusedError, UsageError
+from orchestrator.errors import OrchestratorError, RefusedError, UsageError, suggest_command
 from orchestrator.formats import NewerFormatError
 from orchestrator.reasons import reason_for
 
@@ -64,12 +65,18 @@ class Archive:
         about: The metadata in the archive, which describes the archive and its cluster.
         files: The archived files, by host.
         hosts: The hosts that the cluster had at the time, according to the archive. Some may have no ``files``.
+        is_derived: Whether the files were derived from the snapshot, and from a copy of `pki` at ``address``.
     """
 
     address: str
     about: ArchiveMetadata
     files: Mapping[str, tuple[HostFile, ...]]
     hosts: tuple[str, ...] = ()
+    is_derived: bool = False
+
+
+class NoArchiveError(RefusedError):
+    """A snapshot of a kubeadm cluster has no secrets archive. The operator's own copy of `pki` can replace one."""
 
 
 async def open_archive(address: str, identity: Path | None, cluster: Cluster) -> Archive:
@@ -158,6 +165,8 @@ async def _find(
             best[host] = max(archives, key=lambda archive: rank_fit(archive.about, moment))
     if not best:
         lack = f"{directory} has no secrets archive for this snapshot; only backups with --with-secrets have one"
+        if not problems and cluster.inventory.distribution == "kubeadm":
+            raise NoArchiveError(lack)
         raise RefusedError("\n  ".join((lack, *problems)))
 
     chosen, missing = _choose_set(best, moment)
@@ -256,15 +265,30 @@ async def _read(location: Location, identity: Path | None, cluster: Cluster) -> 
             content += chunk
             if len(content) > max_bytes:
                 raise UsageError(f"{location} is too large for an archive of `backup --with-secrets`")
+    plain = b""
     try:
-        about, files = read_archive(_decrypt_if_needed(bytes(content), str(location), identity))
+        plain = _decrypt_if_needed(bytes(content), str(location), identity)
+        about, files = read_archive(plain)
     except NewerFormatError as error:
         raise UsageError(f"the archive {location} is {error}") from error
     except (ValueError, OSError) as error:
+        from orchestrator.adapters.stores.pki_copy import read_tar_copy
+
+        if read_tar_copy(io.BytesIO(plain), str(location)):
+            raise own_copy_error(location) from error
         reason = reason_for(error, "its content is damaged")
         raise RefusedError(f"{location} is not an intact archive of `backup --with-secrets`: {reason}") from error
     hosts = about.hosts if isinstance(about, ScheduledArchiveMetadata) else ()
     return Archive(_absolute_address(location), about, files, hosts)
+
+
+def own_copy_error(location: Location) -> RefusedError:
+    return RefusedError(
+        f"{printable(str(location))} is your own copy of pki, and `put-back` needs a secrets archive\n"
+        "  if the masters have lost only certificates, unpack those there yourself\n"
+        "  if they are empty, `restore --with-secrets` rebuilds them from this copy and a snapshot in its directory",
+        suggest_command("check", snapshot=f"{str(parent_of(location)).rstrip('/')}/"),
+    )
 
 
 def _decrypt_if_needed(content: bytes, name: str, identity: Path | None) -> bytes:

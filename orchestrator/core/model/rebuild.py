@@ -33,12 +33,16 @@ class RebuiltHost(Frozen):
 
 
 class Rebuild(Frozen):
-    """The archive's address and time, and the hosts that get files from it."""
+    """The archive's address and time, and the hosts that get files from it.
+
+    If ``is_derived``, the archive is the operator's own copy of `pki`, and the snapshot supplies the other files.
+    """
 
     archive: str
     taken_at_utc: str
     hosts: dict[str, RebuiltHost] = Field(default_factory=dict)
     move: Move | None = None
+    is_derived: bool = False
 
 
 class ServingPair(StrEnum):

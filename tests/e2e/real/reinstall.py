@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import asyncssh
+import yaml
 
 from harness.commands import run
 from harness.lab.hosts import Host, Keys
@@ -59,3 +62,13 @@ def assert_all_masters_vote(real: RealCluster) -> None:
     assert sorted(member["name"] for member in members) == [host.name for host in real.hosts.masters]
     assert not any(member.get("isLearner") for member in members)
     real.wait_healthy()
+
+
+def with_masters(old: RealCluster, masters: tuple[Host, ...]) -> RealCluster:
+    """Name these masters in the inventory."""
+    hosts = replace(old.hosts, masters=masters, servers=masters)
+    new = replace(old, machines=replace(old.machines, hosts=hosts))
+    inventory = yaml.safe_load(new.inventory.read_text())
+    inventory["masters"]["hosts"] = {host.name: {"address": new.machines.addresses[host.name]} for host in masters}
+    new.inventory.write_text(yaml.safe_dump(inventory))
+    return new

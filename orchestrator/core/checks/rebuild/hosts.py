@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 
 from orchestrator.core.backups.host_changes import FileState
+from orchestrator.core.backups.pki_copy import PKI
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent, node_name
 from orchestrator.core.hosts.network import is_address, is_loopback
 from orchestrator.core.hosts.rebuild.lost_cluster import EndpointView
 from orchestrator.core.inventory.inventory import Host, Role
 from orchestrator.core.model.check_name import Check
-from orchestrator.core.model.finding import Finding, block, unchecked
+from orchestrator.core.model.finding import Finding, block, unchecked, warn
+from orchestrator.core.text import printable
 
 _PACKAGE_PEER_URL = "http://localhost:2380"
 """The peer URL of the etcd that Debian's and Red Hat's packages set up."""
@@ -69,3 +71,22 @@ def check_archived_endpoint(
         elif view.answering and not may_be_ours:
             what = f"an API server still responds at {view.url}, and no master of the inventory runs it"
             yield block(Check.OLD_CLUSTER, host, what, "stop it, or power the old masters off", can_override=True)
+
+
+def check_pki_copy(address: str, *, has_snapshots_ca: bool) -> Iterator[Finding]:
+    what = printable(f"the keys will come from {address}, and the settings from the snapshot, except kubelet's flags")
+    remedy = "if kubelet had flags of its own, such as --cloud-provider, put them into KUBELET_EXTRA_ARGS first"
+    yield warn(Check.REBUILD, "", what, remedy)
+    if not has_snapshots_ca:
+        what = printable(f"the CA in {address} is not the snapshot's: workers, kubeconfigs and tokens will be rejected")
+        remedy = "put this cluster's pki next to the snapshot; if it is lost for good: --override other-ca"
+        yield block(Check.OTHER_CA, "", what, remedy, can_override=True)
+
+
+def check_kept_ca(facts: HostFacts, copied_sha256: Collection[str]) -> Iterator[Finding]:
+    """Block if a master would keep a CA that is not the copy's, as it has after a second `kubeadm init`."""
+    own_sha256 = facts.member.trust.files.get(facts.api.client_ca)
+    if own_sha256 and own_sha256 not in copied_sha256:
+        what = "its ca.crt is not the copy's, and a master that can start keeps its own files"
+        remedy = f"to replace them, run there: `systemctl stop kubelet && mv -T {PKI} {PKI}.other`"
+        yield block(Check.OTHER_CA, facts.host, what, remedy, can_override=True)

@@ -48,6 +48,7 @@ class LostMaster:
         server: The URL in its admin.conf.
         alt_names: The names and addresses in each of its certificates, by path.
         has_expired: Whether one of its certificates has expired.
+        is_derived: Whether its files were derived from a snapshot. Its certificates may then be another master's.
         provider_id: The id of its cloud instance, if kubelet's settings have one.
         foreign: The addresses that are not its own, although its settings may name them.
     """
@@ -63,6 +64,7 @@ class LostMaster:
     provider_id: str = ""
     balancer: Balancer = field(default_factory=Balancer)
     foreign: frozenset[str] = frozenset()
+    is_derived: bool = False
 
     @property
     def is_kubeadms(self) -> bool:

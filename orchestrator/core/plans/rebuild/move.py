@@ -158,7 +158,20 @@ class MovePlanner:
         """Take the names from the old certificate, which also has those that are missing from kubeadm-config."""
         model = self.lost.masters[successor.model]
         renames = self.move.heirs | successor.renames
-        return sorted({renames.get(name, name) for name in model.alt_names.get(f"{model.pki}/{certificate}.crt", ())})
+        names = set(model.alt_names.get(f"{model.pki}/{certificate}.crt", ()))
+        if model.is_derived:
+            names -= {*self.lost.addresses, *self.lost.addresses.values()}
+            names |= {*model.addresses, url_host(model.peer_url), *self._declared_names(certificate)}
+        return sorted({renames.get(name, name) for name in names})
+
+    def _declared_names(self, certificate: str) -> Iterator[str]:
+        match certificate, self.lost.configuration:
+            case (
+                ("apiserver", {"apiServer": {"certSANs": list(names)}})
+                | ("etcd/server", {"etcd": {"local": {"serverCertSANs": list(names)}}})
+                | ("etcd/peer", {"etcd": {"local": {"peerCertSANs": list(names)}}})
+            ):
+                yield from map(str, names)
 
     def _kubeconfigs_step(self, host: RunHost) -> Step:
         heirs = tuple(f"{old}={new}" for old, new in self.move.url_heirs.items())

@@ -99,7 +99,7 @@ def _successor(lost: LostCluster, machine: NewMachine, model: LostMaster) -> Suc
             model=model.host,
             renames={},
             kubelet_flags=_kubelet_flags(lost, machine, node, model.address) if is_new_instance else (),
-            is_issued=model.has_expired,
+            is_issued=model.has_expired or model.is_derived,
             is_new_instance=is_new_instance,
         )
     address = machine.candidates[0]

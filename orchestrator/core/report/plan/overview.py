@@ -152,9 +152,12 @@ def _rebuild_lines(plan: Plan) -> Lines:
         return (*machines, ("files", "none will be written: every master already has its files"))
     paths = {path for host in plan.rebuilt_hosts.values() for path in host.paths}
     directories = sorted({"/".join(path.split("/")[:3]) for path in paths})
+    origin = f"as saved at {plan.rebuild.taken_at_utc}"
+    if plan.rebuild.is_derived:
+        origin = "from your copy of pki and from the snapshot"
     return (
         *machines,
-        ("files", f"for {join_names(list(plan.rebuilt_hosts))}, as saved at {plan.rebuild.taken_at_utc}"),
+        ("files", f"for {join_names(list(plan.rebuilt_hosts))}, {origin}"),
         ("", f"{pluralize(len(paths), 'path')} will be written as root in {', '.join(directories)}"),
     )
 

@@ -24,7 +24,15 @@ from harness.real.hosts import log_progress
 from harness.real.kubeadm import point_endpoint
 from harness.real.scene import Scene
 from tests.e2e.real import edits
-from tests.e2e.real.reinstall import assert_all_masters_vote, boot_empty, destroy, reinstall, trust_host_key, wipe
+from tests.e2e.real.reinstall import (
+    assert_all_masters_vote,
+    boot_empty,
+    destroy,
+    reinstall,
+    trust_host_key,
+    wipe,
+    with_masters,
+)
 from tests.support.age_keys import make_age_key
 
 NEW_MASTERS = (Host("alder", 31), Host("birch", 32), Host("cedar", 33))
@@ -195,16 +203,6 @@ def boot_new_machines(old: RealCluster, masters: tuple[Host, ...]) -> RealCluste
     balancer.import_image(new.machines, masters)
     for host in masters:
         trust_host_key(new, host.name)
-    return new
-
-
-def with_masters(old: RealCluster, masters: tuple[Host, ...]) -> RealCluster:
-    """Name these masters in the inventory."""
-    hosts = replace(old.hosts, masters=masters, servers=masters)
-    new = replace(old, machines=replace(old.machines, hosts=hosts))
-    inventory = yaml.safe_load(new.inventory.read_text())
-    inventory["masters"]["hosts"] = {host.name: {"address": new.machines.addresses[host.name]} for host in masters}
-    new.inventory.write_text(yaml.safe_dump(inventory))
     return new
 
 

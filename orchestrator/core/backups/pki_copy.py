@@ -1,0 +1,48 @@
+"""An operator's own copy of one master's `pki`, or of its /etc/kubernetes."""
+
+from __future__ import annotations
+
+import posixpath
+from collections.abc import Iterable
+from dataclasses import dataclass, replace
+
+from orchestrator.core.backups.file_tree import FileTree
+from orchestrator.core.backups.host_files import ARCHIVE_METADATA_FILE, HostFile
+from orchestrator.core.hosts.join.kubeadm import SHARED_FILES
+
+KUBERNETES = "/etc/kubernetes"
+PKI = f"{KUBERNETES}/pki"
+
+
+@dataclass(frozen=True, slots=True)
+class PkiCopy:
+    """``tree`` has the files at their paths on a master, all below /etc/kubernetes."""
+
+    address: str
+    tree: FileTree
+
+    @property
+    def ca(self) -> bytes:
+        return self.tree.content(f"{PKI}/ca.crt") or b""
+
+    @property
+    def lacking(self) -> list[str]:
+        return [name for name in SHARED_FILES if not self.tree.content(f"{PKI}/{name}")]
+
+
+def recognize_copy(address: str, files: Iterable[HostFile]) -> PkiCopy | None:
+    """Find `pki` by its content, because a tar may start at any directory. Return None if it is not there."""
+    by_path = {file.path: file for file in files if file.path.isprintable()}
+    places = [path.removesuffix("/ca.crt") for path in by_path if path.endswith("/ca.crt")]
+    if not places or f"/{ARCHIVE_METADATA_FILE}" in by_path:
+        return None
+    # `pki/etcd` and `pki.old` have a ca.crt too.
+    pki = min(places, key=lambda place: (f"{place}/sa.key" not in by_path, len(place), place))
+    parent = posixpath.dirname(pki).rstrip("/")
+    placed = []
+    for path, file in sorted(by_path.items()):
+        if path.startswith(f"{pki}/"):
+            placed.append(replace(file, path=PKI + path.removeprefix(pki)))
+        elif path.startswith(f"{parent}/") and not path.startswith(f"{parent}/pki/"):
+            placed.append(replace(file, path=KUBERNETES + path.removeprefix(parent)))
+    return PkiCopy(address, FileTree(placed))
