@@ -145,6 +145,8 @@ def check_published_ca(foreign: Mapping[str, Sequence[str]], *, is_live: bool) -
         "if you have the old pki, put it next to a snapshot, and use `restore --with-secrets`; otherwise update "
         'cluster-info, and give the workers new credentials ("The masters have another CA" in the manual)'
     )
+    if is_live:
+        remedy = f"if you have rotated the CA on purpose, only update cluster-info; else, {remedy}"
     yield on_hosts(warn(Check.OTHER_CA, "", what, remedy), hosts)
 
 

@@ -66,7 +66,7 @@ def candidate_labels(state: ClusterState) -> dict[str, str]:
 def _conditions(state: ClusterState, verdict: Verdict) -> Iterator[str]:
     source = (verdict.if_lost or verdict).source
     if verdict.restore and verdict.restore.with_secrets:
-        yield "The masters are empty, so their files will come from the backup's secrets archive."
+        yield "The masters are empty, so their files will come from the backup's secrets archive or copy of pki."
     elif source and source is not state.named and source.is_encrypted:
         yield "The backup is encrypted, and needs --identity FILE."
     elif any(offer.source.is_encrypted and not offer.source.data_summary for offer in verdict.offers):
@@ -261,7 +261,7 @@ def _question(state: ClusterState, verdict: Verdict) -> str:
         case Question.WHERE_IS_A_BACKUP if not any(member.configured for member in state.members):
             return (
                 "The masters are empty, and no backup was found here. `restore --with-secrets` needs a backup with its "
-                "secrets archive: specify it with --snapshot, and its key with --identity."
+                "secrets archive, or your own copy of pki: specify it with --snapshot, and any key with --identity."
             )
         case Question.WHERE_IS_A_BACKUP:
             point = f", for `restore --at {state.loss.at}`" if state.loss and state.loss.at else ""
