@@ -47,10 +47,12 @@ def _runs_as_units(systemd: HostFacts, kubeadm: HostFacts) -> bool:
 
 def describe_etcd_setup(distribution: str, facts: HostFacts) -> str:
     """Describe what starts etcd on this master, or return an empty string if the distribution already implies it."""
-    if distribution != "kubeadm" or facts.member.config is None:
+    if distribution != "kubeadm":
         return ""
     pods = (*facts.pods, *facts.moved_pods)
-    return "a static pod" if manifest_names(pods, ControlPlaneComponent.ETCD) else "a systemd unit"
+    if manifest_names(pods, ControlPlaneComponent.ETCD):
+        return "a static pod"
+    return "a systemd unit" if facts.member.config else ""
 
 
 def _has_unit(facts: HostFacts, unit: str) -> bool:

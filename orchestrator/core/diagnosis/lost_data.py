@@ -39,7 +39,9 @@ def find_data_loss(
     serving: Mapping[str, HostFacts], observations: Observations, sources: Sequence[Source]
 ) -> tuple[DataLoss, list[Source]] | None:
     """Return the loss, if there is one, and the sources from before it."""
-    new = [host for host, facts in serving.items() if may_be_new(facts, observations.now_s)]
+    new = list(serving)
+    if observations.membership.split_sides():  # then even established members were searched for earlier data
+        new = [host for host in new if may_be_new(serving[host], observations.now_s)]
     traces = {host: observations.earlier[host] for host in new if host in observations.earlier}
     if not traces:
         return None

@@ -130,7 +130,8 @@ def discover_hosts(facts: HostFacts, address: str, members: Members, nodes: Iter
     drafts = [
         _draft_master(facts, address, name, urls, nodes) for name, urls in members.items() if has_started(name, urls)
     ]
-    drafts = drafts or [DraftHost(to_valid_name(facts.machine.hostname or address), address)]
+    if not members:
+        drafts = [DraftHost(to_valid_name(facts.machine.hostname or address), address)]
     masters = tuple(sorted(drafts, key=lambda host: host.name))
     master_names = {host.name for host in masters}
     others = tuple(node for node in nodes if node.name not in master_names)

@@ -23,6 +23,7 @@ OTHER_READERS = {
     *("adapters/stores/directory.py", "adapters/stores/file_type.py", "adapters/stores/objects.py"),
     *("adapters/stores/sftp.py", "adapters/stores/snapshot_file.py", "adapters/stores/wal_archive.py"),
     *("app/replay/real_etcd.py", "app/restore/checks.py", "app/snapshots.py", "app/sources/fetch.py"),
+    "adapters/stores/pki_copy.py",
     # They read the program's own files.
     *("adapters/build.py", "adapters/objects/kubectl.py", "adapters/objects/kubernetes_schema.py"),
     *("adapters/rehearsal/etcd.py", "adapters/runs/journal.py", "adapters/runs/local_command.py"),

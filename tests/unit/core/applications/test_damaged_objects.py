@@ -42,7 +42,8 @@ def cluster(database, changes):
 def as_protobuf(kind, document):
     value = PROTOBUF_PREFIX
     for view in (kind, *(view for view, viewed in VIEWS.items() if viewed == kind)):
-        value = patch_object(view, value, document)
+        if view != "PodReport":  # it can only remove fields
+            value = patch_object(view, value, document)
     return value
 
 
