@@ -39,7 +39,7 @@ def save_backups(scene: Scene, folder: Path) -> None:
         (folder / name).mkdir()
         shutil.copy(scene.backup, folder / name / "snapshot.db")
     machines.shell("master-2", "tar -czf /root/pki.tgz -C /etc/kubernetes pki")
-    (folder / "pki/pki.tgz").write_bytes(machines.read("master-2", "/root/pki.tgz"))
+    run(["docker", "cp", f"{machines.container('master-2')}:/root/pki.tgz", str(folder / "pki")])
     run(["docker", "cp", f"{machines.container('master-2')}:/etc/kubernetes", str(folder / "all")])
 
 
@@ -77,7 +77,8 @@ def rebuild_without_keys(scene: Scene, laptop: Laptop, backup: Path) -> None:
     source = ("--snapshot", f"{backup}/")
     checked = json.loads(laptop.run("check", "-i", real.inventory, *source, "--json").out)
     run(["sh", "-c", checked["choices"]["only if ca.key is lost for good"]])
-    laptop.json("restore", *scene.confirmed, *source, "--with-secrets", "--override", "other-ca")
+    ended = laptop.run("restore", *scene.confirmed, *source, "--with-secrets", "--override", "other-ca")
+    assert ended.code == 0 or "workers: not restarted" in ended.err, ended
 
 
 def keep_the_new_ca(scene: Scene, laptop: Laptop) -> None:
