@@ -24,6 +24,8 @@ from orchestrator.core.text import join_names, shell_line
 
 _ETCD = ControlPlaneComponent.ETCD
 _PLAIN_PATH = re.compile(r"[\w./-]+")
+_END_API_SERVER = f"{end_processes_command(ControlPlaneComponent.API_SERVER)} || true"
+"""A starting kubelet waits for minutes if an API server accepts its requests, but has no etcd."""
 _THEN_CHECK = "then check again, before anything starts etcd"
 
 
@@ -85,8 +87,7 @@ class _Master:
         mount_path, data_dir = self.etcd.wrong_mount
         summary = f"{pod.path} has --data-dir={data_dir}, but mountPath {mount_path}, so etcd does not see its data"
         remedy = f"stop kubelet, etcd and the API server, and set that mountPath to {data_dir}; {_THEN_CHECK}"
-        commands = [*self._hold(), _end_etcd(shell_line((f"{data_dir}/member/snap/db",)))]
-        commands.append(f"{end_processes_command(ControlPlaneComponent.API_SERVER)} || true")
+        commands = [*self._hold(), _end_etcd(shell_line((f"{data_dir}/member/snap/db",))), _END_API_SERVER]
         if _PLAIN_PATH.fullmatch(mount_path + data_dir):
             edit = rf"s#(mountPath\W+){mount_path[1:]}/?([^-./_[:alnum:]]|$)#\1{data_dir[1:]}\2#"
             commands.append(shell_line(("sed", "-i", "-E", edit, pod.path)))
@@ -103,7 +104,7 @@ class _Master:
         commands = list(self._hold())
         if pod_of(self.facts, _ETCD):
             inode = shell_line(("stat", "-c", "%i", f"{current}/snap/db"))
-            commands.append(_end_etcd(f'" $({inode}) "'))
+            commands += [_END_API_SERVER, _end_etcd(f'" $({inode}) "')]
         commands.append(shell_line(("flock", "-w", "120", f"{current}/snap/db", "true")))
         if member in self.facts.volume.members_on_disk:
             commands.append(self._set_aside(member))
