@@ -153,7 +153,8 @@ def _configured_location(
     if not host_dir:
         source = pod.volumes.get(volume or "etcd-data")  # kubeadm's name
         mounts = [mount_path for mount_path, host_path in container.volumes.items() if host_path == source]
-        if source and mounts and "data-dir" in settings and "$" not in data_dir:
+        is_literal = "data-dir" in settings and "$" not in data_dir
+        if source and mounts and is_literal:
             source = posixpath.normpath(source)
             return _DataLocation(source, source, wrong_mount=(mounts[0], data_dir))
         raise ManifestError(f"{path}: etcd's --data-dir={data_dir} is not in a `hostPath` volume; set `paths.data`")

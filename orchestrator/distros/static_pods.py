@@ -61,10 +61,11 @@ def _moved_pods(host: Host, in_place: Sequence[StaticPod], facts: Mapping[str, s
             if path.isprintable() and posixpath.basename(path).partition(".")[0] not in taken:
                 found.append(read_static_pod(path, text))
     found = [pod for pod in found if "force-new-cluster" not in dict(pod.flags)]  # from an earlier emergency
-    present = {pod.component for pod in in_place}
-    moved = {pod.component: pod for pod in reversed(found) if pod.component and pod.component not in present}
+    present = {None, *(pod.component for pod in in_place)}
+    moved = {pod.component: pod for pod in reversed(found) if pod.component not in present}
     renamed = {posixpath.dirname(pod.path) for pod in moved.values() if pod.path.startswith(host.paths.manifests)}
-    others = [pod for pod in found if not pod.component and posixpath.dirname(pod.path) in renamed]
+    beside = [pod for pod in found if posixpath.dirname(pod.path) in renamed]
+    others = [pod for pod in beside if not pod.component]
     return (*moved.values(), *(() if in_place else others))
 
 

@@ -387,7 +387,9 @@ class ClusterState:
         """The newest intact data, if it is in a directory that no etcd uses, and not older than the named snapshot."""
         intact = [source for source in self.candidates if source.data_summary and not source.flaw]
         newest = max(intact, key=lambda source: (source.date_s, source.written_s), default=None)
-        return newest if newest and newest.kind is SourceKind.COPY and newest.date_s >= self.named_s else None
+        if newest is None or newest.kind is not SourceKind.COPY:
+            return None
+        return newest if newest.date_s >= self.named_s else None
 
     @property
     def possible_backup(self) -> Source | None:

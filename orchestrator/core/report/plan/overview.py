@@ -379,6 +379,10 @@ def _stops_workers_pods(plan: Plan) -> bool:
     return reboots_workers(plan) or any(map(_restarts_containers, plan.steps_in(PhaseName.WORKERS)))
 
 
+def _restarts_if_needed(step: Step) -> bool:
+    return isinstance(step.act, Script) and "if_needed" in step.act.values
+
+
 def _restarts_containers(step: Step) -> bool:
     if not isinstance(step.act, Script):
         return False
@@ -418,7 +422,7 @@ def plan_headline(plan: Plan) -> str:
         parts.append("files to write")
     elif phase or not plan.undoes:
         verb = "reboot" if reboots_workers(plan) else "restart"
-        if phase and any(isinstance(step.act, Script) and step.act.values.get("if_needed") for step in phase.steps):
+        if phase and any(map(_restarts_if_needed, phase.steps)):
             verb = "restart if needed"
         parts.append(f"{pluralize(len(restarted_workers(plan)), 'worker')} to {verb}")
     parts += [f"{format_size(plan.estimate.upload_bytes)} to send"] if plan.estimate.upload_bytes else []
