@@ -39,7 +39,7 @@ has_followers() ( # PROCESS
     exit 1
 )
 was_demoted() ( # PROCESS: succeeds if Patroni has logged no role since it gave up the leader's for lack of an API.
-    # shellcheck disable=SC2012 # kubelet chooses these names
+    # shellcheck disable=SC2011,SC2012 # kubelet chooses these names
     log=$(ls -t /var/log/pods/*_"$(pod_of "$1")"/*/*.log 2>/dev/null | xargs -r grep -ls 'DCS is not accessible' | head -n 1)
     [ -n "$log" ] || exit 1
     # Its cached lock still names it after the demotion.
