@@ -59,7 +59,8 @@ async def forecast_leaders(
         restarts_pods=policies.workers.restart in (Restart.PODS, Restart.REBOOT),
     )
     planned = planner.add_to(forecast)
-    if request.may_ask and keeps_by_default and await _wants_fence(cluster, planned.applications.leaders or ()):
+    offers_fence = request.may_ask and keeps_by_default
+    if offers_fence and await _wants_fence(cluster, planned.applications.leaders or ()):
         return replace(planner, fences=True).add_to(forecast)
     return planned
 

@@ -19,8 +19,8 @@ def verdict_findings(diagnosis: Diagnosis, snapshot_s: float = 0) -> Iterator[Fi
     if state.open_run:
         return
     is_being_followed = diagnosis.verdict.step is Remedy.RESTORE and state.named
-    newest = state.newest_source
-    if newest and newest.kind is SourceKind.COPY and newest.written_s > snapshot_s and state.named:
+    newest = state.newest_source if state.named else None
+    if newest and newest.kind is SourceKind.COPY and newest.written_s > snapshot_s:
         what = f"{newest.address} has this cluster's data, last written at {format_utc(newest.written_s)}"
         yield warn(Check.DIAGNOSIS, "", what, "if that is after the snapshot, `check` shows how to keep it")
     yield warn(

@@ -33,8 +33,14 @@ def find_misplacements(observations: Observations) -> Iterator[Misplacement]:
     for name, facts in observations.membership.configured.items():
         assert facts.member.config is not None
         master = _Master(observations, observations.inventory.host(name), facts, facts.member.config)
-        tests = (master.moved_manifests, master.scheduled_restore, master.unmounted_data, master.moved_data)
-        if misplacement := next(filter(None, (test() for test in tests)), None) or master.missing_directory():
+        found = (
+            master.moved_manifests(),
+            master.scheduled_restore(),
+            master.unmounted_data(),
+            master.moved_data(),
+            master.missing_directory(),
+        )
+        if misplacement := next(filter(None, found), None):
             yield misplacement
 
 
@@ -91,8 +97,9 @@ class _Master:
         if _PLAIN_PATH.fullmatch(mount_path + data_dir):
             edit = rf"s#(mountPath\W+){mount_path[1:]}/?([^-./_[:alnum:]]|$)#\1{data_dir[1:]}\2#"
             commands.append(shell_line(("sed", "-i", "-E", edit, pod.path)))
+        if self.facts.member.live:
+            remedy += ". What etcd has written inside its container will be lost: run `backup` first if you need it"
         cause = Cause(summary, remedy, tuple(commands))
-        # What etcd has written inside its container is lost with that container.
         return Misplacement(self.host.name, cause, risks_data=True, needs_backup=self._serves_known_data)
 
     def moved_data(self) -> Misplacement | None:
@@ -120,7 +127,9 @@ class _Master:
         """Create the directory for a restore, which takes a missing one for a missing disk."""
         earlier = self.observations.earlier.get(self.host.name)
         is_missing = self.facts.volume.data_disk is None and self.facts.volume.parent_disk is not None
-        if not is_missing or earlier is None or earlier.unmounted or self.observations.membership.serving:
+        if not is_missing or self.observations.membership.serving:
+            return None
+        if earlier is None or earlier.unmounted:
             return None
         # The inventory may have a typo, and an agent may mount a disk that /etc/fstab lacks.
         if self.host.paths.data or (self.observations.is_aided and not earlier.copies):
@@ -131,12 +140,13 @@ class _Master:
 
     @property
     def _serves_known_data(self) -> bool:
-        is_new = may_be_new(self.facts, self.observations.now_s)
+        if self.host.name not in self.observations.membership.serving:
+            return False
+        if not may_be_new(self.facts, self.observations.now_s):
+            return True
         earlier = self.observations.earlier.get(self.host.name)
-        may_have_started_empty = is_new and (
-            earlier is None or earlier.has_replaced_cluster or bool(self.etcd.wrong_mount)
-        )
-        return self.host.name in self.observations.membership.serving and not may_have_started_empty
+        may_have_started_empty = earlier is None or earlier.has_replaced_cluster or self.etcd.wrong_mount
+        return not may_have_started_empty
 
     @property
     def _pod_starters(self) -> list[str]:

@@ -132,7 +132,8 @@ class LeaderPlanner:
         is_free = leader.action is LeaderAction.KEPT and record.failover_delay_s is None
         is_restarted = self.restarts_pods and record.failover_delay_s is not None  # Patroni's delay would end sooner
         must_restart = self._may_start_late(leader, is_restarted=is_restarted)
-        if (is_free or must_restart) and len(leader.instances) > 1 and not is_delayed:
+        wants_delay = is_free or must_restart
+        if wants_delay and len(leader.instances) > 1 and not is_delayed:
             leader = _with(leader, old_failover_delay_s=record.failover_delay_s, must_restart=must_restart)
             writes.append(system.delay_failover(leader))
         return leader, writes
