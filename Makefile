@@ -26,7 +26,6 @@ Soak:
   make test-shells     every host script with dash, bash and busybox
   make real-chaos      real Kubernetes with random faults: RUNS=30 SEED=1
   make real-soak       check on generated faults in files and flags: RUNS=30 SEED=1
-  make real-qemu       one real master on cgroup v2, in an emulated Debian machine
   make fuzz            the parsers: SECONDS=60
 Measure (see docs/benchmarks.md):
   make bench-real      the outage of a restore; also bench-transfer, -objects, -plan, -replay, -wal
@@ -140,9 +139,9 @@ e2e-kublr e2e-kubeadm: $(VENV_READY)
 	LAYOUT=$(@:e2e-%=%) LAPTOP_PROGRAM="$(WHEEL)/venv/bin/orchestrator" \
 		$(PYTEST) $(SLOWEST) tests/e2e/real/stories/test_$(@:e2e-%=%).py
 
-.PHONY: e2e-full full-other-linux full-loopback full-manual-restores full-lab full-cgroup2
+.PHONY: e2e-full full-other-linux full-loopback full-manual-restores full-lab full-newest
 .PHONY: full-addons full-kubeadm full-upgrade full-kublr full-external-etcd
-STAGES := full-lab full-cgroup2 full-kubeadm full-addons full-upgrade full-kublr full-external-etcd
+STAGES := full-lab full-newest full-kubeadm full-addons full-upgrade full-kublr full-external-etcd
 STAGES += full-loopback full-manual-restores full-other-linux
 e2e-full:
 	@sh tests/e2e/prepare.sh full
@@ -164,10 +163,11 @@ full-manual-restores: programs
 	$(PYTEST) -n 3 $(SLOWEST) tests/e2e/manual_restores
 
 full-lab: programs
-	$(PYTEST) $(SLOWEST) --ignore tests/e2e/lab/test_cgroup2.py tests/e2e/lab
+	$(PYTEST) $(SLOWEST) tests/e2e/lab
 
-full-cgroup2: programs lab-images
-	sh harness/lab/cgroup2.sh $(PYTEST) $(SLOWEST) tests/e2e/lab/test_cgroup2.py
+# Go needs a quarter of an hour to build these versions, once.
+full-newest: $(VENV_READY)
+	LAYOUT=newest KUBERNETES=newest $(PYTEST) $(SLOWEST) tests/e2e/real/stories/test_newest.py
 
 full-kublr: $(VENV_READY)
 	LAYOUT=kublr $(PYTEST) $(SLOWEST) tests/e2e/real/kublr tests/e2e/real/test_init.py
@@ -182,7 +182,6 @@ full-upgrade: $(VENV_READY)
 full-external-etcd: $(VENV_READY)
 	LAYOUT=hybrid $(PYTEST) $(SLOWEST) tests/e2e/real/test_round_trip.py
 
-# Set KUBERNETES=newest to run these on the newest Kubernetes and etcd, which Go needs a quarter of an hour to build.
 # test_round_trip.py runs in full-external-etcd instead.
 full-kubeadm: $(VENV_READY)
 	LAYOUT=kubeadm ETCD=3.6.16 $(PYTEST) $(SLOWEST) tests/e2e/real/test_*.py tests/e2e/real/disasters \
@@ -223,6 +222,7 @@ PEX_PYTHONS := 11 12 13 14
 PEX_PLATFORMS = $(foreach minor,$(PEX_PYTHONS),--platform linux_$(shell uname -m)-cp-3.$(minor).0-cp3$(minor))
 release: export SOURCE_DATE_EPOCH = $(shell git log -1 --format=%ct)
 release: $(PUBLISH_READY)
+	.venv/bin/mypy --platform darwin
 	rm -rf dist
 	.venv/bin/python -m build --outdir dist
 	.venv/bin/python -m tools.docs.share dist/orchestrator-share.tar.gz

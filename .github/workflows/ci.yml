@@ -33,6 +33,18 @@ jobs:
           python-version: ${{ matrix.python }}
       - run: make test PYTHON=python${{ matrix.python }}
 
+  macos: # untested: the unit tests have never run on a Mac
+    runs-on: macos-15
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.14"
+      - run: make unit PYTHON=python3.14
+
   e2e:
     runs-on: ubuntu-24.04
     timeout-minutes: 45
@@ -59,7 +71,7 @@ jobs:
       matrix:
         stage:
           - full-lab
-          - full-cgroup2
+          - full-newest
           - full-kubeadm
           - full-addons
           - full-upgrade

@@ -21,11 +21,14 @@ from harness.real import hybrid, kubeadm, kublr
 from harness.real.addons.install import LAYOUT as ADDONS
 from harness.real.build import Versions, programs
 from harness.real.hosts import ENDPOINT, TIMEOUT_S, Hosts, Machines, log_progress, raise_inotify
-from harness.real.images import build_host_image, pod_images
+from harness.real.images import pod_images
 from harness.real.layout import Layout
 
 HERE = Path(__file__).parent
-LAYOUTS = {layout.name: layout for layout in (kubeadm.LAYOUT, kublr.LAYOUT, hybrid.LAYOUT, hybrid.APART, hybrid.DOCKER)}
+LAYOUTS = {
+    layout.name: layout
+    for layout in (kubeadm.LAYOUT, kubeadm.NEWEST, kublr.LAYOUT, hybrid.LAYOUT, hybrid.APART, hybrid.DOCKER)
+}
 _TOOLS = ("kubectl", "kubeadm", "etcdctl", "etcdutl", "informer")
 
 
@@ -92,7 +95,7 @@ class RealCluster:
 
     def build_images(self) -> Path:
         """Build the host image, and return the archive of the pods' images."""
-        each((build_host_image, lambda: programs(self.versions)), lambda make: make())
+        each((self.hosts.image.build, lambda: programs(self.versions)), lambda make: make())
         return pod_images(self.versions, programs(self.versions))
 
     def down(self) -> None:

@@ -16,15 +16,15 @@ import asyncssh
 
 from harness.commands import each, run, wait
 from harness.lab.hosts import Archive, Host, Keys, login_files
-from harness.real.images import HOST_IMAGE
+from harness.real.images import HostImage
 
 REPOSITORY = Path(__file__).parents[2]
 ENDPOINT = "cp.lab"
 """The host name of kubeadm's control plane endpoint."""
 _NAME = "real"
 _LABEL = "orchestrator.real"
-TIMEOUT_S = float(os.environ.get("REAL_TIMEOUT_S") or 600)
-"""The timeout for one step of starting the hosts, on two shared cores. An emulated machine needs more."""
+TIMEOUT_S = 600.0
+"""The timeout for one step of starting the hosts, on two shared cores."""
 _INOTIFY = Path("/proc/sys/fs/inotify/max_user_instances")
 _INOTIFY_BEFORE = Path("/run/orchestrator-real.inotify")
 _INOTIFY_WANTED = 1024  # the default, 128 for all of root's processes, is used up by two labs
@@ -55,6 +55,12 @@ def _restore_inotify() -> None:
         _INOTIFY_BEFORE.unlink()
 
 
+def _cgroup_option(image: HostImage) -> str:
+    if image is HostImage.PLAIN:
+        return "--volume=/sys/fs/cgroup:/sys/fs/cgroup"
+    return "--cgroupns=private"
+
+
 def _cpu_options() -> list[str]:
     options = [f"--cpu-shares={_CPU_SHARES}"]
     # Shares count only among siblings. With the systemd driver, the hosts' slice already weighs as much as all users.
@@ -74,6 +80,7 @@ class Hosts:
     servers: tuple[Host, ...] = masters
     workers: tuple[Host, ...] = (Host("worker-1", 21),)
     bastions: tuple[Host, ...] = ()
+    image: HostImage = HostImage.PLAIN
 
     @classmethod
     def stacked(cls, count: int) -> Hosts:
@@ -159,12 +166,13 @@ class Machines:
             *("--security-opt", "seccomp=unconfined", "--security-opt", "apparmor=unconfined"),
             *("--security-opt", "label=disable", "--init=false"),
             *_cpu_options(),
-            *("--tmpfs", "/run", "--tmpfs", "/run/lock", "--volume", "/sys/fs/cgroup:/sys/fs/cgroup"),
+            *("--tmpfs", "/run", "--tmpfs", "/run/lock"),
+            _cgroup_option(self.hosts.image),
             *(f"--volume={path}" for path in _VOLUMES),
             *(f"--volume={program}:{path}:ro" for path, program in programs.items()),
             *(f"--add-host={name}:{address}" for name, address in self.addresses.items() if name != host.name),
             f"--add-host={ENDPOINT}:{self.addresses[self.hosts.servers[0].name]}",
-            HOST_IMAGE,
+            self.hosts.image.tag,
         ])  # fmt: skip
         run(["docker", "cp", "-", f"{self.container(host.name)}:/"], tar.finish())
         run(["docker", "start", self.container(host.name)])

@@ -7,15 +7,15 @@ import shutil
 import sys
 import tempfile
 from collections.abc import Mapping
+from enum import StrEnum
 from hashlib import sha256
 from pathlib import Path
 
 from harness.commands import run
-from harness.real.build import CACHE, Versions
+from harness.real.build import BUILD_WITHIN_S, CACHE, Versions
 
 HERE = Path(__file__).parent
 LAB_FILES = HERE.parent / "lab"
-HOST_IMAGE = "real-host"
 _CONTROL_PLANE = ("kube-apiserver", "kube-controller-manager", "kube-scheduler")
 _CONTENTS = {"control-plane": _CONTROL_PLANE, "etcd": ("etcd", "etcdctl", "etcdutl"), "pause": ("pause",)}
 _LOADER = Path("/lib64/ld-linux-x86-64.so.2")
@@ -23,10 +23,29 @@ _LOADER = Path("/lib64/ld-linux-x86-64.so.2")
 SANDBOX = "registry.k8s.io/pause:3.10"  # containerd's configuration uses this one, whichever kubeadm lists
 
 
-def build_host_image() -> None:
-    """Build the host image: Debian with systemd, OpenSSH and containerd."""
-    run(["sh", str(LAB_FILES / "image.sh"), "host"])
-    run(["docker", "build", "--network", "host", "-t", HOST_IMAGE, str(HERE / "host")])
+class HostImage(StrEnum):
+    """Debian with systemd, OpenSSH and containerd."""
+
+    PLAIN = "plain"
+    """The machine's version of cgroups, with the cgroupfs driver."""
+    CGROUP2 = "cgroup2"
+    """cgroup v2 on any machine, with the systemd driver."""
+    NEWEST = "newest"
+    """The same on Debian forky, with containerd 2, uutils and sudo-rs."""
+
+    @property
+    def tag(self) -> str:
+        return f"real-host:{self}"
+
+    def build(self) -> None:
+        script = str(LAB_FILES / "image.sh")
+        base = "lab-host"
+        run(["sh", script, "host"])  # the pods' images need it too
+        if self is HostImage.NEWEST:
+            base = "lab-host:forky"
+            run(["sh", script, "newest"], within_s=BUILD_WITHIN_S)
+        options = ["--network", "host", "--build-arg", f"BASE={base}", "--target", self]
+        run(["docker", "build", *options, "-t", self.tag, str(HERE / "host")])
 
 
 def pod_images(versions: Versions, programs: Mapping[str, Path]) -> Path:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import secrets
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -11,7 +12,8 @@ import yaml
 from harness.commands import each, wait
 from harness.lab.hosts import Host
 from harness.real.build import Versions
-from harness.real.hosts import ENDPOINT, TIMEOUT_S, Machines, log_progress
+from harness.real.hosts import ENDPOINT, TIMEOUT_S, Hosts, Machines, log_progress
+from harness.real.images import HostImage
 from harness.real.layout import Layout
 
 ADMIN = "/etc/kubernetes/admin.conf"
@@ -75,19 +77,19 @@ def point_endpoint(machines: Machines, host: str, server: str) -> None:
     machines.shell(host, f"sed '{line}' /etc/hosts >/tmp/hosts && cat /tmp/hosts >/etc/hosts && rm /tmp/hosts")
 
 
-def kubelet_configuration(versions: Versions) -> dict[str, Any]:
+def kubelet_configuration(versions: Versions, image: HostImage) -> dict[str, Any]:
     """Return the settings that let kubelet run in a container without CAP_SYS_RESOURCE, on a shared disk."""
     configuration = {
         "apiVersion": "kubelet.config.k8s.io/v1beta1",
         "kind": "KubeletConfiguration",
-        "cgroupDriver": "cgroupfs",
+        "cgroupDriver": "cgroupfs" if image is HostImage.PLAIN else "systemd",
         "failSwapOn": False,
         "featureGates": {"KubeletInUserNamespace": True},
         "localStorageCapacityIsolation": False,
         "evictionHard": {"memory.available": "50Mi", "nodefs.available": "1%", "imagefs.available": "1%"},
         "imageGCHighThresholdPercent": 100,
     }
-    if int(versions.minor) >= 35:
+    if image is HostImage.PLAIN and int(versions.minor) >= 35:
         configuration["failCgroupV1"] = False
     return configuration
 
@@ -128,7 +130,7 @@ class _Join:
                 "etcd": self._etcd,
                 "networking": {"podSubnet": "10.88.0.0/16"},
             },
-            kubelet_configuration(self._versions),
+            kubelet_configuration(self._versions, self._machines.hosts.image),
         ]
 
     def _join(self, host: Host) -> dict[str, Any]:
@@ -165,4 +167,6 @@ LAYOUT = Layout(
     etcd_client=tuple(
         f"/etc/kubernetes/pki/etcd/{name}" for name in ("ca.crt", "healthcheck-client.crt", "healthcheck-client.key")
     ),
+    hosts=Hosts(image=HostImage.CGROUP2),
 )
+NEWEST = replace(LAYOUT, name="newest", hosts=Hosts(image=HostImage.NEWEST))

@@ -4,7 +4,7 @@ The product is compared with scripted steps in the best known order. They take t
 after the backup before each round. A round fails unless every API server then serves exactly the backup's objects. A
 cluster that was already up stays up and keeps the benchmark's data.
 
-    LAYOUT    kubeadm or hybrid
+    LAYOUT    kubeadm or hybrid; newest compares the product on uutils and on GNU coreutils instead
     ROUNDS    rounds per variant (3)
     MASTERS   number of masters (3)
     SIZE_MB   size of the backup (20)
@@ -30,14 +30,14 @@ from harness.real.hosts import Hosts
 from harness.real.observers import probe
 from harness.real.scene import Scene
 from tools.bench.machine import describe_machine, load_average
-from tools.bench.real_results import OURS, SCRIPTED, Round, ratios, table
-from tools.bench.real_variants import Bench, Variant, run_product, scripted_steps
+from tools.bench.real_results import GNU, OURS, SCRIPTED, Round, ratios, table
+from tools.bench.real_variants import Bench, Variant, run_product, run_product_with_gnu, scripted_steps
 from tools.bench.turns import run_in_turns
 
 NAMESPACE = "bench"
 OBJECT_BYTES = 500_000
-VARIANTS: dict[str, Variant] = {OURS: run_product, SCRIPTED: scripted_steps}
-LAYOUTS = ("kubeadm", "hybrid")
+VARIANTS: dict[str, Variant] = {OURS: run_product, SCRIPTED: scripted_steps, GNU: run_product_with_gnu}
+BASELINES = {"kubeadm": SCRIPTED, "hybrid": SCRIPTED, "newest": GNU}
 
 
 def seed(real: RealCluster, size_mb: int) -> None:
@@ -91,9 +91,10 @@ def run_round(bench: Bench, name: str) -> Round:
 def _cluster() -> RealCluster:
     """Return the cluster that the environment selects. Raises LabError if its layout has no baseline."""
     real = RealCluster.from_environment()
-    if real.layout.name not in LAYOUTS:
-        raise LabError(f"no benchmark for the layout {real.layout.name} (supported: {', '.join(LAYOUTS)})")
+    if real.layout.name not in BASELINES:
+        raise LabError(f"no benchmark for the layout {real.layout.name} (supported: {', '.join(BASELINES)})")
     hosts = Hosts.stacked(int(os.environ.get("MASTERS") or 3))
+    hosts = replace(hosts, image=real.hosts.image)
     return replace(real, machines=replace(real.machines, hosts=hosts))
 
 
@@ -108,7 +109,7 @@ def main() -> int:
             scene = Scene(real)
             scene.prepare(Laptop(Path(directory, "home"), None), Path(directory))
             load_before = load_average()
-            results = run_in_turns(VARIANTS, partial(run_round, Bench(scene)), rounds)
+            results = run_in_turns((OURS, BASELINES[real.layout.name]), partial(run_round, Bench(scene)), rounds)
             size = scene.backup.stat().st_size
     except LabError as error:
         print(f"error: {error}\nnext: make real-down, then make bench-real", file=sys.stderr)

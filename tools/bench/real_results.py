@@ -20,6 +20,7 @@ from dataclasses import dataclass
 from harness.real.outage import Summary
 
 OURS, SCRIPTED = "orchestrator", "scripted steps"
+GNU = "orchestrator with GNU coreutils"
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,7 +51,9 @@ def ratios(results: Sequence[Round]) -> str:
     def back(name: str) -> float:
         return _median(results, name, lambda result: result.seen.every_server_s)
 
-    compared = {"vs-scripted": back(OURS) / back(SCRIPTED)}
+    variants = {result.variant for result in results}
+    baselines = {"vs-scripted": SCRIPTED, "uutils-vs-gnu": GNU}
+    compared = {name: back(OURS) / back(baseline) for name, baseline in baselines.items() if baseline in variants}
     compared["proof-vs-outage"] = _median(results, OURS, lambda result: result.proof_s or 0.0) / back(OURS)
     return "\n".join(f"ratio real-{name}: {ratio:.2f}" for name, ratio in compared.items())
 

@@ -70,6 +70,21 @@ def run_product(bench: Bench) -> ReportedResult:
     return ReportedResult(float(json.loads(result.out)["outage_s"]), proof_s)
 
 
+def run_product_with_gnu(bench: Bench) -> ReportedResult:
+    """Like ``run_product``, on hosts that otherwise have uutils."""
+    machines = bench.scene.real.machines
+
+    def choose(coreutils: str) -> None:
+        for host in machines.hosts.all:
+            machines.exec(host.name, ["sh", "/usr/local/lib/real/coreutils.sh", coreutils])
+
+    choose("gnu")
+    try:
+        return run_product(bench)
+    finally:
+        choose("uutils")
+
+
 def scripted_steps(bench: Bench) -> ReportedResult:
     """Run each step on all masters in parallel, except that etcd's leader stops last and members start one by one.
 

@@ -131,7 +131,7 @@ def _kubelet_config(versions: Versions, host: Host) -> dict[str, Any]:
     """Return kubelet's configuration, including the values that kubeadm would fill in."""
     taint = {"key": "node-role.kubernetes.io/control-plane", "effect": "NoSchedule"}
     return {
-        **kubelet_configuration(versions),
+        **kubelet_configuration(versions, _HOSTS.image),
         "authentication": {"x509": {"clientCAFile": "/etc/kubernetes/pki/ca.crt"}, "anonymous": {"enabled": False}},
         "authorization": {"mode": "Webhook"},
         "containerRuntimeEndpoint": "unix:///run/containerd/containerd.sock",

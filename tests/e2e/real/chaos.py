@@ -143,7 +143,8 @@ def run_scenario(scenario: ChaosScenario, scene: Scene, seed: int) -> bool:
 def main() -> int:
     runs, seed = int(os.environ.get("RUNS") or 30), int(os.environ.get("SEED") or 1)
     failed = []
-    scenarios = [generate_scenario(seed, number, tuple(LAYOUTS.values())) for number in range(1, runs + 1)]
+    layouts = tuple(layout for layout in LAYOUTS.values() if layout.name != "newest")  # it differs only in its hosts
+    scenarios = [generate_scenario(seed, number, layouts) for number in range(1, runs + 1)]
     scene = None
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))  # unwinds: stops the laptop and faults, removes the hosts
     try:

@@ -2,10 +2,11 @@
 # micromamba, or else built from Go modules. LAYOUT selects the cluster's layout (kubeadm, kublr, hybrid, hybrid-apart,
 # hybrid-docker). KUBERNETES and ETCD select its versions (`newest` or `oldest` for a pair). Set REAL and REAL_SUBNET
 # to run a second cluster next to the default.
+# LAYOUT=newest is kubeadm on hosts with containerd 2, uutils and sudo-rs.
 # ADDONS=yes gives kubeadm one master and three workers, with kube-proxy, flannel, CoreDNS and CloudNativePG.
 REAL_CHOICE = LAYOUT=$(LAYOUT) ADDONS=$(ADDONS) KUBERNETES=$(KUBERNETES) ETCD=$(ETCD)
 
-.PHONY: real-up real-down real-chaos real-soak real-qemu
+.PHONY: real-up real-down real-chaos real-soak
 real-up real-down: $(VENV_READY)
 	@$(REAL_CHOICE) .venv/bin/python -m harness.real $(@:real-%=%)
 
@@ -20,8 +21,3 @@ real-soak: RUNS = 30
 real-soak: SEED = 1
 real-soak: $(VENV_READY)
 	@LAYOUT=kubeadm KUBERNETES=$(KUBERNETES) ETCD=$(ETCD) RUNS=$(RUNS) SEED=$(SEED) .venv/bin/python -m tests.e2e.real.soak
-
-# One master on cgroup v2, in an emulated Debian machine that has no outward network. Needs Debian and qemu.
-real-qemu: docker-engine programs
-	.venv/bin/python -m tests.e2e.real.qemu.guest
-	REAL_TIMEOUT_S=3600 unshare --net $(PYTEST) --capture=no tests/e2e/real/qemu
