@@ -24,6 +24,7 @@ from orchestrator.core.objects.requests import (
     metadata_patch_request,
     write_request,
 )
+from orchestrator.core.objects.resize import resize_request
 from orchestrator.core.objects.resource_names import kubectl_name
 from orchestrator.core.objects.revert import ignored_fields
 from orchestrator.core.objects.service_addresses import without_rejected_address
@@ -114,6 +115,8 @@ class _RecoveryWriter:
                 self._new_uids[item.snapshot_uid] = uid
             if ignored := ignored_fields(item, response):
                 self._failed[item.key] = f"written, but the API server or a webhook ignored the change to {ignored}"
+            elif rejection := await self._resize(item):
+                self._failed[item.key] = f"not resized: {rejection}"
             elif item.pending_owners or item.managed_fields:
                 self._incomplete[item.key] = item
             return None
@@ -124,6 +127,13 @@ class _RecoveryWriter:
             return amended
         self.waits_for_webhook |= bool(failed_webhook(response))
         return item if is_retryable(item, response) or failed_webhook(response) else None
+
+    async def _resize(self, item: RecoveryItem) -> str | None:
+        """Return the reason if the API server rejects the item's resize."""
+        if not item.resize:
+            return None
+        (response,) = await self.live.send_batched([resize_request(item)])
+        return None if response.is_success else await self.live.explain_rejection(item, response)
 
     async def _repeat_on_fresh_reads(
         self, item: RecoveryItem, response: ApiResponse

@@ -12,6 +12,7 @@ from orchestrator.core.hosts.api_calls import ApiRequest, ApiResponse
 from orchestrator.core.objects.immutable import plan_partial_replacement, rejects_fields, rejects_mixture
 from orchestrator.core.objects.recovery import CRDS, WRITE_ACTIONS, RecoveryAction, RecoveryItem
 from orchestrator.core.objects.requests import is_lasting_rejection, is_write_conflict, write_request
+from orchestrator.core.objects.resize import resize_request, split_resize
 from orchestrator.core.objects.revert import EditedObject
 from orchestrator.core.objects.service_addresses import without_rejected_address
 from orchestrator.core.objects.shapes import Shape
@@ -65,6 +66,11 @@ class DryRun:
         return write_request(item, dry_run_namespace=namespace)
 
     async def _amend_rejected(self, item: RecoveryItem, response: ApiResponse) -> RecoveryItem:
+        if resized := await self._as_resize(item):
+            item = resized
+            response = await self.live.dry_run(item)
+            if response.is_success:
+                return item
         if rejects_mixture(item, response):
             item = await plan_without_mixture(self.live, self.edited[item.key], item, overwrites=self.request.replaces)
             if item.action is RecoveryAction.CONFLICT:
@@ -78,6 +84,17 @@ class DryRun:
         if partial.action is RecoveryAction.CONFLICT:
             await self._record_rejection(item, response)
         return partial
+
+    async def _as_resize(self, item: RecoveryItem) -> RecoveryItem | None:
+        if item.key.resource != "pods" or item.action is not RecoveryAction.REPLACE:
+            return None
+        resized = split_resize(item, self.responses[item.key].body)
+        if not resized.resize:
+            return None
+        (response,) = await self.live.send_batched([resize_request(resized, is_dry_run=True)])
+        # Before 1.35, the API server accepts a resize of the whole pod's resources, and ignores it.
+        is_resized = response.is_success and not split_resize(item, response.body).resize
+        return resized if is_resized else None
 
     async def _partial_replacement(self, item: RecoveryItem, response: ApiResponse) -> RecoveryItem | None:
         """Plan a replacement again after the dry run rejected only some of its fields."""

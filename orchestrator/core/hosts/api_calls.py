@@ -20,6 +20,7 @@ from orchestrator.core.timeouts import API_REQUEST_S
 
 JSON, MERGE_PATCH, APPLY_PATCH = "application/json", "application/merge-patch+json", "application/apply-patch+yaml"
 """Media types of a request body. The YAML type also accepts JSON, which is a subset of YAML."""
+JSON_PATCH = "application/json-patch+json"
 CONNECTIONS, BATCH_SIZE = 6, 3000
 """How many requests are in flight at once, and how many are handed to a client together."""
 _MIN_BATCH_REQUESTS = 25

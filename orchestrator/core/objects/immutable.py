@@ -74,8 +74,8 @@ def _says_immutable(cause: Mapping[str, Json]) -> bool:
 
 def differing_parts(live: Json, desired: Json, path: FieldPath) -> list[FieldPath]:
     """Return the paths one level below ``path`` that differ. Lists are split only if their items correspond."""
-    old = _value_at(live, path)
-    new = _value_at(desired, path)
+    old = value_at(live, path)
+    new = value_at(desired, path)
     if isinstance(old, Mapping) and isinstance(new, Mapping):
         return [(*path, name) for name in sorted(old.keys() | new.keys()) if old.get(name) != new.get(name)]
     if isinstance(old, list) and isinstance(new, list) and _names(old) == _names(new):
@@ -90,7 +90,7 @@ def with_part(value: Json, desired: Json, path: FieldPath) -> Json:
         return desired
     step = path[0]
     copy = value.copy()
-    copy[step] = with_part(_value_at(value, (step,)), _value_at(desired, (step,)), path[1:])
+    copy[step] = with_part(value_at(value, (step,)), value_at(desired, (step,)), path[1:])
     if copy[step] is None:
         del copy[step]
     return copy
@@ -108,7 +108,7 @@ def plan_partial_replacement(
     may_skip_invalid = is_allowed and item.reversal is None  # such as the size of a PVC that has grown since
     if not immutable and not may_skip_invalid:
         return RecoveryItem(item.key, RecoveryAction.CONFLICT, reason)
-    if has_same_content(part.dry_run.body, live.body):
+    if has_same_content(part.dry_run.body, live.body) and not item.resize:
         reason = f"it differs only in fields that are {reason}"
         if is_allowed:
             return RecoveryItem(item.key, RecoveryAction.DIFFERS, reason, obstacle=item.obstacle)
@@ -155,7 +155,7 @@ def _with_only(item: RecoveryItem, part: AcceptedPart) -> RecoveryItem:
     return replace(item, value=part.value, reason="a new mix of earlier and live values", reversal=reversal)
 
 
-def _value_at(value: Json, path: FieldPath) -> Json:
+def value_at(value: Json, path: FieldPath) -> Json:
     for step in path:
         value = value[step] if isinstance(step, int) else value.get(step)
     return value

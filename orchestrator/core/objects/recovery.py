@@ -86,6 +86,7 @@ class RecoveryItem:
             reclaim policy would destroy their data. None for any other object.
         deletion_advice: If the object can be recreated once the live one is deleted, a sentence on what that costs.
         obstacle: The cause of a conflict, if a command can resolve it.
+        resize: The JSON patch for a pod's resources, which follows the write of ``value``.
     """
 
     key: ObjectKey
@@ -104,6 +105,7 @@ class RecoveryItem:
     deletion_advice: str = ""
     obstacle: Literal["immutable", "later-change", "doubt", "unnamed"] | None = None
     reversal: Reversal | None = None
+    resize: tuple[Json, ...] = ()
 
     @property
     def is_blocked(self) -> bool:

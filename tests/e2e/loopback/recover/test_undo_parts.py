@@ -73,3 +73,28 @@ def test_field_that_a_crd_pruned_comes_back_by_following_the_next_commands(plane
     repeated = run(plane, of_crd.next_step)
     assert repeated.code == 0, repeated
     assert get(plane, f"{resource}/big", "default")["spec"] == gear["spec"]
+
+
+@pytest.mark.parametrize("way", ["undo", "replace"])
+def test_resize_is_reverted_in_place(plane, tmp_path, way):
+    def sized(memory):
+        return {"containers": [{"name": "app", "image": "app", "resources": {"requests": {"memory": memory}}}]}
+
+    name = f"resized-{way}"
+    before = create(plane, "Pod", name, namespace="default", spec=sized("200Mi"))
+    plane.snapshot(tmp_path / "before.db")
+    plane.kubectl("patch", f"pod/{name}", "--subresource=resize", "--patch", json.dumps({"spec": sized("20Mi")}))
+    if way == "undo":
+        command = actions(plane, "pods", "-n", "default")[-1]["undo"]
+    else:
+        plane.kubectl("label", f"pod/{name}", "later=yes")
+        keys = f"--encryption-config={plane.folder}/encryption.yml"
+        command = f"orchestrator recover pod/{name} -n default --snapshot {tmp_path}/before.db --replace {keys}"
+
+    ended = run(plane, command)
+
+    assert ended.code == 0, ended
+    after = get(plane, f"pod/{name}", "default")
+    assert after["spec"] == before["spec"]
+    assert after["metadata"]["uid"] == before["metadata"]["uid"]
+    assert "labels" not in after["metadata"]
