@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
 
@@ -18,6 +19,7 @@ from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
 from orchestrator.core.rehearsal.result import Rehearsal
 from orchestrator.core.report.backups.rehearsal import RehearsalResult
 from orchestrator.engine.stop import interruption_error
+from orchestrator.errors import UsageError
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,6 +35,9 @@ async def rehearse_backup(request: RehearseRequest, session: Session) -> Rehears
         source, rehearsal = await _on_host(request.host, request, session)
     else:
         source, rehearsal = await _locally(request, session)
+    if session.has_inventory:
+        with suppress(UsageError):  # the rehearsal of a local file does not depend on the inventory
+            rehearsal = replace(rehearsal, may_be_kublr=session.inventory.distribution == "kublr")
     if rehearsal.is_served:
         rehearsal = replace(rehearsal, rebuild=await try_archive(source, request.snapshot.identity, session))
     report = request.report_directory and write_rehearsal_report(request.report_directory, source.address, rehearsal)

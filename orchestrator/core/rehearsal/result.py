@@ -43,6 +43,7 @@ class Rehearsal:
     api: ApiRehearsal | None = None
     host: str = ""
     rebuild: RebuildTrial | None = None
+    may_be_kublr: bool = True
 
     @property
     def is_served(self) -> bool:

@@ -85,7 +85,7 @@ def rehearsal_lines(rehearsal: Rehearsal) -> Iterator[tuple[str, str]]:
     if rehearsal.is_good:
         outage = format_duration(rehearsal.outage_s("manual"))
         aided = format_duration(rehearsal.outage_s("aided"))
-        if aided != outage:  # a snapshot's facts do not show the distribution
+        if rehearsal.may_be_kublr and aided != outage:
             outage += f" ({aided} with Kublr's agent)"
         yield "downtime", f"control plane outage of about {outage} in a real restore, on equally fast masters"
     if rehearsal.api:
