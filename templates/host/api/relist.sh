@@ -6,6 +6,7 @@
 {% include "host/lib/kubernetes/reaches_api.sh" %}
 {% include "host/lib/kubernetes/restored_pods.sh" %}
 {% include "host/lib/kubernetes/stop_proxy.sh" %}
+{% include "host/lib/kubernetes/unready_pods.sh" %}
 can_stop_promptly() ( # POD_UIDS
     [ -n "$1" ] || exit 0
     [ -z "$(echo "$1" | only_pods "$(printf '%s\n' $chosen)")" ] || exit 1
@@ -30,6 +31,7 @@ stopping=$(newer_among "$(running_pods)") || exit 0
 can_stop_promptly "$stopping" || exit 0
 
 echo "$missing" >"$STATE/$RUN/restored" # the pods that workers/are_pods_ready.sh waits for
+record_unready_pods
 trap release_kubelet EXIT # Neither a failure nor the step's timeout may leave kubelet down.
 trap 'exit 1' TERM
 hold_kubelet $kubelet_units || exit 1

@@ -32,8 +32,7 @@ restart_units() {
         touch "$STATE/$RUN/kubelet.fresh"
         return
     fi
-    # A restarted kubelet may give these pods a new transition time, and the next batch would then wait for them.
-    unready_pods "$STATE/$RUN" "$RUN" | awk '$1 == "before" { printf "%s ", $2 }' >>"$STATE/$RUN/pods.unready"
+    record_unready_pods
     if [ "$*" = "$kubelet_units" ]; then
         stopping=$(newer_pods "$newer")
     else

@@ -292,6 +292,7 @@ def test_batch_waits_for_a_fresh_ready_status(pods: Pods) -> None:
     assert result.returncode == 1
     assert result.stdout.splitlines() == ["shop/stale is not ready", "shop/starting is not ready"]
 
+    pods.directory(1).with_name("broken-before").mkdir(parents=True)
     pods.restart(kubeconfig=kubeconfig)
     values["kubeconfig"] = pods.serve(listed("broken-before", "False", 3))
     assert pods.host.look("workers/are_pods_ready.sh", **values).returncode == 0

@@ -25,3 +25,11 @@ unready_pods() (
             split("", pod)
         }'
 )
+# Call this before kubelet starts. It may give these pods a new transition time, and the next batch would wait for them.
+record_unready_pods() (
+    find_pod_directory
+    unready_pods "$STATE/$RUN" "$RUN" | while read -r when pod _; do
+        # A restored pod that kubelet has yet to start is worth the wait.
+        if [ "$when" = before ] && [ -d "$pod_directory/$pod" ]; then printf '%s ' "$pod"; fi
+    done >>"$STATE/$RUN/pods.unready"
+)
