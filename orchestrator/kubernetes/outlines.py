@@ -66,6 +66,7 @@ VIEWS = {
     "PodImages": "Pod",
     "PodMetadata": "Pod",
     "PodReport": "Pod",
+    "PodResources": "Pod",
     "PodUses": "Pod",
     "StatefulSetUses": "StatefulSet",
 }
@@ -184,6 +185,12 @@ _MESSAGES = {
     "PodAddresses": "1 metadata Meta, 3 status ReportedAddresses",
     "ReportedAddresses": "6 podIP string, 12 podIPs []PodIP",
     "PodIP": "1 ip string",
+    "PodResources": "1 metadata Meta, 2 spec SizedSpec",
+    "SizedSpec": "2 containers []SizedContainer, 20 initContainers []SizedContainer, 40 resources Resources",
+    "SizedContainer": "1 name string, 8 resources Resources",
+    "Resources": "1 limits []QuantityEntry, 2 requests []QuantityEntry",
+    "QuantityEntry": "1 key string, 2 value Quantity",
+    "Quantity": "1 string string",
     "PodReport": "3 status KubeletReport",
     "KubeletReport": "2 conditions bytes, 3 message bytes, 4 reason bytes, 5 hostIP bytes, 6 podIP bytes, "
     "7 startTime bytes, 8 containerStatuses bytes, 10 initContainerStatuses bytes, 12 podIPs bytes, "
@@ -351,6 +358,9 @@ def _set_field(outline: Outline, field: Any, value: Any) -> None:
     elif field.message_type.name == "BytesEntry":
         for key, text in value.items():
             current.add(key=key, value=b64decode(text or ""))
+    elif field.message_type.name == "QuantityEntry":
+        for key, text in value.items():
+            current.add(key=key, value={"string": str(text)})
     elif field.message_type.name == "Time":
         current.seconds = int(datetime.fromisoformat(value).timestamp())
     elif hasattr(current, "ListFields"):

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import re
 from collections.abc import Collection, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from itertools import chain
 
@@ -38,6 +39,9 @@ from orchestrator.kubernetes.registry import parse_key
 
 _MAX_DEFAULT_DOWNLOAD_BYTES = 64 << 20
 """The largest database that is downloaded without `--protect`. A larger one would delay the restore."""
+_MAX_RESIZE_CANDIDATES = 256
+"""The number of changed pods that are read only to find a resize. They take about 2 MB."""
+_RESIZE_SEARCH_S = 10
 _NUMBERED = re.compile(r".*-\d+")
 
 
@@ -110,6 +114,7 @@ async def _gather_forecast_input(
         live=live,
         live_note=note,
         skipped_database=skipped_database,
+        unread_changed_pods=_count_unread_pods(scan.outlines, live, costing),
         pods_by_node=pods_by_node,
         workers=worker_nodes,
         hosts_by_node=hosts_by_node,
@@ -117,6 +122,7 @@ async def _gather_forecast_input(
         listed_nodes=[*inventory_nodes, *replaced_masters],
         lost_nodes=lost_nodes,
         restarted_nodes=_restarted_nodes(cluster),
+        rebooted_nodes=worker_nodes if policies.workers.restart is Restart.REBOOT else (),
         stops_for_volumes=policies.pods.stop_for_volumes and restores_volumes,
         stopped_s=stopped_at_latest(own, master_count, now_s),
         changed_resources=_changed_resources(scan, costing),
@@ -210,6 +216,10 @@ async def _read_changes(
         values |= await read_live_values(cluster, member, wanted, costing.cost.live_revision)
     except ResponseError as error:
         raise ResponseError(f"the objects on {member.host} cannot be read: {error}") from error
+    candidates = [other_pods[name] for name in sorted(other_pods.keys() - created - names)[:_MAX_RESIZE_CANDIDATES]]
+    with suppress(ResponseError, TimeoutError):  # the plan reports unread pods
+        async with asyncio.timeout(_RESIZE_SEARCH_S):
+            values |= await read_live_values(cluster, member, candidates, costing.cost.live_revision)
     return snapshot.with_changes(values)
 
 
@@ -224,6 +234,14 @@ def _is_worth_reading(prefix: bytes, etcd_key: bytes, change: ChangeKind) -> boo
     if key.resource == "replicasets":  # only its owner matters
         return change is ChangeKind.CREATED
     return key.resource != "endpoints"
+
+
+def _count_unread_pods(snapshot: OutlineStore, live: OutlineStore | None, costing: DetailedCost) -> int:
+    if live is None or not costing.outlined_changes:
+        return 0
+    changed = (key for key, change in costing.outlined_changes.items() if change is ChangeKind.CHANGED)
+    keys = (parse_key(snapshot.prefix, key) for key in changed)
+    return sum(live.shares(snapshot, "Pod", key.full_name) for key in keys if key.resource == "pods")
 
 
 def _changed_resources(scan: SnapshotScan, costing: DetailedCost) -> Collection[str]:

@@ -9,10 +9,10 @@ from collections import defaultdict
 from collections.abc import Collection, Iterator, Sequence
 
 from orchestrator.core.applications.dependencies import reverted_network_plugins
-from orchestrator.core.applications.forecast_input import ForecastInput
+from orchestrator.core.applications.forecast_input import ForecastInput, Harm
 from orchestrator.core.applications.pod_groups import PodGroups, Workload
 from orchestrator.core.applications.writes import edits_encrypted_value, patch_write
-from orchestrator.core.model.applications import ProtectiveWrite, WriteKind
+from orchestrator.core.model.applications import EffectKind, ProtectiveWrite, WriteKind
 from orchestrator.core.text import join_names
 from orchestrator.kubernetes.outlines import Outline, Patch
 
@@ -29,7 +29,7 @@ class AddressForecast:
     def __init__(self, forecast_input: ForecastInput, groups: PodGroups) -> None:
         self._forecast_input = forecast_input
         self._groups = groups
-        running = [pod for pod in forecast_input.running_pods() if pod.addresses]
+        running = [pod for pods in forecast_input.pods_by_node.values() for pod in pods if pod.addresses]
         self._users = {address: f"{pod.namespace}/{pod.name}" for pod in running for address in pod.addresses}
         self._changes: dict[str, dict[str, str | None]] = {}
         for pod in running:
@@ -47,20 +47,27 @@ class AddressForecast:
         snapshot = self._forecast_input.snapshot
         return tuple(write for write in writes if not edits_encrypted_value([write], snapshot, None))
 
-    def unallocated(self) -> dict[Workload, str]:
+    def unallocated(self) -> dict[Workload, Harm]:
         """Describe the workloads with addresses that the restored records of their network plugin lack."""
         # Flannel records only the Nodes' ranges.
         plugins = [plugin for plugin in reverted_network_plugins(self._forecast_input) if plugin != "Flannel"]
         if not plugins:
             return {}
         pods = defaultdict(list)
-        for name in sorted(self._changes):
+        for name in sorted(self._changes.keys() - self._rebooted_pods()):
             pods[self._groups.workload_of_name(name)].append(name.partition("/")[2])
         reason = f"the restored records of {join_names(plugins)} lack the current address"
-        return {
-            workload: f"may be unreachable from other Nodes until you recreate {join_names(names)}: {reason}"
-            for workload, names in pods.items()
-        }
+        harms = {}
+        for workload, names in pods.items():
+            what = f"may be unreachable from other Nodes until you recreate {join_names(names)}: {reason}"
+            harms[workload] = Harm(EffectKind.ADDRESS_UNALLOCATED, str(workload), what, pods=tuple(names))
+        return harms
+
+    def _rebooted_pods(self) -> set[str]:
+        """Return the pods that the run itself gives a new sandbox."""
+        by_node = self._forecast_input.pods_by_node
+        nodes = self._forecast_input.rebooted_nodes
+        return {f"{pod.namespace}/{pod.name}" for node in nodes for pod in by_node.get(node, ())}
 
     def _pod_writes(self, parked: Collection[str]) -> Iterator[ProtectiveWrite]:
         for name, changes in sorted(self._changes.items()):

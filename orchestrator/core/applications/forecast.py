@@ -17,6 +17,7 @@ from orchestrator.core.applications.nodes import node_harms, unwatched_stateful_
 from orchestrator.core.applications.operators import operator_harms
 from orchestrator.core.applications.parking import choose_parking
 from orchestrator.core.applications.pod_groups import PodGroup, PodGroups, Workload
+from orchestrator.core.applications.resizes import resize_harms
 from orchestrator.core.applications.services import ServiceForecast, service_harms
 from orchestrator.core.applications.volumes import newer_volumes, volume_harms
 from orchestrator.core.applications.workloads import (
@@ -97,8 +98,8 @@ def forecast_applications(forecast_input: ForecastInput, *, protects: bool) -> A
     ]
     choice = choose_parking(forecast_input, groups, _written_pods(harms) if protects else ())
     parking, unallocated = _correct_addresses(forecast_input, groups, endpoints.add_to(choice.parking), failures)
-    doubts = {**doubts, **unallocated}
-    harms += [Harm(EffectKind.ADDRESS_UNALLOCATED, str(workload), what) for workload, what in unallocated.items()]
+    doubts = dict(doubts) | {workload: harm.what for workload, harm in unallocated.items()}
+    harms += unallocated.values()
     harms += choice.harms
     harms.sort(key=lambda harm: (_RANKS[harm.kind], harm.subject, harm.what))
     default_writes: list[ProtectiveWrite] = []
@@ -137,7 +138,7 @@ def forecast_applications(forecast_input: ForecastInput, *, protects: bool) -> A
 
 def _correct_addresses(
     forecast_input: ForecastInput, groups: PodGroups, parking: Parking, failures: ForecastFailures
-) -> tuple[Parking, Mapping[Workload, str]]:
+) -> tuple[Parking, Mapping[Workload, Harm]]:
     unallocated = {}
     with failures.examining("the pods' addresses"):
         addresses = AddressForecast(forecast_input, groups)
@@ -154,6 +155,7 @@ def _find_harms(forecast_input: ForecastInput, groups: PodGroups, failures: Fore
         "Jobs": job_harms(forecast_input, groups),
         "CronJobs": cron_job_harms(forecast_input),
         "workloads": workload_harms(forecast_input, groups),
+        "resized pods": resize_harms(forecast_input, groups),
         "webhooks": webhook_harms(forecast_input, groups),
         "Nodes": node_harms(forecast_input, groups),
         "the pod network": network_harms(forecast_input),
@@ -192,7 +194,11 @@ def _prevent(
             writes += harm.writes
         is_preventable = is_writable and not harm.remains
         if not (protects and is_preventable):
-            effects.append(Effect(kind=harm.kind, subject=harm.subject, what=harm.what, is_preventable=is_preventable))
+            effects.append(
+                Effect(
+                    kind=harm.kind, subject=harm.subject, what=harm.what, is_preventable=is_preventable, pods=harm.pods
+                )
+            )
     return effects, writes
 
 
@@ -257,6 +263,8 @@ def _unknowns(forecast_input: ForecastInput, groups: PodGroups, silent_nodes: Se
         yield f"unknown: changes that are not visible in the running pods, because {forecast_input.live_note}"
     elif forecast_input.live_note:
         yield f"unknown: the latest changes, because {forecast_input.live_note}"
+    if count := forecast_input.unread_changed_pods:
+        yield f"unknown: whether a resize will be reverted in {pluralize(count, 'changed pod')} (too slow to read)"
     if unreadable := _describe_unreadable(forecast_input):
         yield f"unknown: {unreadable}"
 

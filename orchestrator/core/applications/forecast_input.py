@@ -44,6 +44,7 @@ class ForecastInput:
     live: OutlineStore | None = None
     live_note: str = ""
     skipped_database: bool = False
+    unread_changed_pods: int = 0
     pods_by_node: Mapping[str, Sequence[HostPod]] = field(default_factory=dict)
     workers: Collection[str] = ()
     hosts_by_node: Mapping[str, str] = field(default_factory=dict)
@@ -52,6 +53,7 @@ class ForecastInput:
     listed_nodes: Collection[str] | None = None
     lost_nodes: Collection[str] = ()
     restarted_nodes: Collection[str] = ()
+    rebooted_nodes: Collection[str] = ()
     stops_for_volumes: bool = False
     stopped_s: float | None = None
     changed_resources: Collection[str] = ()
@@ -117,3 +119,4 @@ class Harm:
     writes: tuple[ProtectiveWrite, ...] = ()
     remains: bool = False
     default_writes: tuple[ProtectiveWrite, ...] = ()
+    pods: tuple[str, ...] = ()

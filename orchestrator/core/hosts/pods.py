@@ -133,7 +133,8 @@ class PodParser:
             )
             for uid, identity, namespace, name, grace_s, volumes, containers, images in rows
         ]
-        pods += [HostPod(uid, namespace, name) for namespace, name, uid in _ENDED.findall(facts["ended"])]
+        for namespace, name, uid in _ENDED.findall(facts["ended"]):
+            pods.append(HostPod(uid, namespace, name, addresses=tuple(addresses.get(uid, ()))))
         return tuple(pods)
 
     def _parse_images(self, text: str) -> Mapping[str, str]:

@@ -30,6 +30,7 @@ class EffectKind(StrEnum):
     DISK_MOVED = "disk-moved"
     OLDER_CONFIGURATION = "older-configuration"
     ADDRESS_UNALLOCATED = "address-unallocated"
+    RESIZE_REVERTED = "resize-reverted"
     NODE_LEFT = "node-left"
     DNS_DOWN = "dns-down"
     SERVICE_DOWN = "service-down"
@@ -56,12 +57,14 @@ class Effect(Frozen):
         subject: The object, such as `StatefulSet shop/db`.
         what: The description, which continues the sentence that ``subject`` begins.
         is_preventable: Whether `--protect` prevents it.
+        pods: The pods that the operator must recreate.
     """
 
     kind: EffectKind
     subject: str
     what: str
     is_preventable: bool = False
+    pods: tuple[str, ...] = ()
 
 
 class ReadyWorkload(Frozen):

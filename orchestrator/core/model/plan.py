@@ -55,7 +55,7 @@ from orchestrator.frozen import Frozen, canonical_json, canonical_text
 from orchestrator.kubernetes.volumes import Volume
 from orchestrator.parse_limit import estimate_model_memory, longest_text_within
 
-PLAN_FORMAT = 10
+PLAN_FORMAT = 11
 """The format number of the plans that this release writes.
 
 Format 2 adds the host role `skipped` and the steps `commit.disarm`, `api.wait` and `api.controllers`.
@@ -72,6 +72,7 @@ Format 9 adds the applications' leaders, with their effects and writes. An older
 It also saves a packed plan in its expanded form, and identifies the plan by the hash of that form.
 Format 10 adds ``default_writes``, and ``addresses`` and ``keeps_status`` in ``parking``. An older release could not
 repeat the copy of the snapshot.
+Format 11 adds the effect `resize-reverted`, and an effect's ``pods``.
 """
 _FIRST_PACKED_FORMAT = 7
 _FIRST_EXPANDED_FORMAT = 9

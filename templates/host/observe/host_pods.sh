@@ -5,7 +5,8 @@
 {% include "host/lib/services/inspect_container.sh" %}
 {% include "host/lib/kubernetes/describe_pods.sh" %}
 # pod_addresses: prints POD_UID ADDRESS from the pods' network namespaces. Unlike the plugin's files, these cannot be stale.
-pod_addresses() {
+pod_addresses() (
+    with_sandboxes=yes # A pod keeps its address between the crashes of its container.
     containers_of_pods | sort -u -k 3,3 | while read -r _ pid pod _; do
         [ "/proc/$pid/ns/net" -ef /proc/self/ns/net ] || echo "$pod /proc/$pid/net"
     done | awk '{
@@ -17,7 +18,7 @@ pod_addresses() {
         while ((getline <ipv6) > 0) print pod, $1
         close(ipv4); close(ipv6)
     }' | grep -vE ' (127\.|169\.254\.|0000|fe80)' | sort -u
-}
+)
 running=$(running_pods)
 fact pod_addresses pod_addresses
 fact running describe_pods $running

@@ -17,7 +17,7 @@ def assert_same_fields(descriptor, struct):
     for field in descriptor.fields:
         upstream = read_schema().fields(struct)[field.number]
         assert field.name == (upstream.name or "inlined"), struct
-        if field.message_type and field.message_type.name not in ("Time", "TextEntry", "BytesEntry"):
+        if field.message_type and field.message_type.name not in ("Time", "TextEntry", "BytesEntry", "QuantityEntry"):
             assert_same_fields(field.message_type, upstream.kind.removeprefix("[]"))
 
 
@@ -27,6 +27,17 @@ def test_outlines_have_the_field_numbers_of_kubernetes(outline):
     (struct,) = (struct for name, struct in STRUCTS.items() if name.endswith(f"v1 {kind}"))
 
     assert_same_fields(read_outline(outline, b"{}").DESCRIPTOR, struct)
+
+
+def test_quantities_are_read_from_protobuf_as_from_json():
+    limit = wire.encode((1, b"memory"), (2, wire.encode((1, b"20Mi"))))
+    spec = wire.encode((40, wire.encode((1, limit))))
+    kind = wire.encode((1, b"v1"), (2, b"Pod"))
+    value = b"k8s\0" + wire.encode((1, kind), (2, wire.encode((2, spec))))
+    document = read_schema().decode(value).value
+
+    for stored in (value, json.dumps(document).encode()):
+        assert read_outline("PodResources", stored).spec.resources.limits[0].value.string == "20Mi"
 
 
 def test_a_patch_keeps_every_other_field():

@@ -4,9 +4,8 @@ from __future__ import annotations
 
 import json
 from collections import Counter
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Sequence
 
-from orchestrator.core.applications.workloads import SERVING_KINDS
 from orchestrator.core.applications.writes import written_kind
 from orchestrator.core.health.result import ApplicationHealth
 from orchestrator.core.leaders.wording import EFFECT_KINDS, leader_commands, leader_effects
@@ -21,6 +20,7 @@ from orchestrator.core.model.applications import (
 from orchestrator.core.model.leaders import LeaderAction, LeaderState
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.report.output import Lines
+from orchestrator.core.report.plan.recreation import recreation_advice
 from orchestrator.core.runs.timeline import to_unix_time
 from orchestrator.core.text import pluralize, printable, shell_line
 from orchestrator.kubernetes.outlines import display_kind
@@ -34,6 +34,7 @@ _TO_CHECK = (
     EffectKind.FALSE_SUCCESS,
     EffectKind.DISK_MOVED,
     EffectKind.ADDRESS_UNALLOCATED,
+    EffectKind.RESIZE_REVERTED,
     EffectKind.NODE_LEFT,
     EffectKind.NODE_RESTRICTIONS,
 )
@@ -184,19 +185,8 @@ def release_lines(plan: Plan, health: ApplicationHealth | None = None) -> tuple[
     releases = list(leader_commands(plan.leaders, health.reset_delays if health else ()))
     if not plan.is_undo:
         releases += filter(None, map(_release, plan.protective_writes))
-        releases += recreation_advice(effects_to_check(plan))
+        releases += recreation_advice(plan.applications or Applications())
     return tuple((printable(sentence), printable(command)) for sentence, command in releases)
-
-
-def recreation_advice(effects: Sequence[Effect]) -> Iterator[tuple[str, str]]:
-    """Advise a rolling restart, which keeps the workload available. Only these kinds have one."""
-    for effect in effects:
-        kind, _, full_name = effect.subject.partition(" ")
-        if effect.kind is EffectKind.ADDRESS_UNALLOCATED and kind in SERVING_KINDS:
-            namespace, _, name = full_name.partition("/")
-            rollout = ("kubectl", "-n", namespace, "rollout")
-            commands = [shell_line((*rollout, verb, f"{kind.lower()}/{name}")) for verb in ("restart", "status")]
-            yield f"{effect.subject} needs new addresses. Recreate its pods:", " && ".join(commands)
 
 
 def _release(write: ProtectiveWrite) -> tuple[str, str] | None:

@@ -1,7 +1,7 @@
 # Finds the containers of this host's pods through kubelet's cgroups, which works with every runtime.
 
 # containers_of_pods: prints START_TIME PID POD_UID CONTAINER_ID for the first process of each container, except
-# sandboxes.
+# sandboxes. Set `with_sandboxes` to include those.
 containers_of_pods() {
     previous_pod='' seen=''
     # A cgroup's name has the pod's UID, then the container's id. conmon, which monitors a CRI-O container, has neither.
@@ -19,7 +19,7 @@ containers_of_pods() {
         if [ "$pod" != "$previous_pod" ]; then # A pod's first container is its sandbox, but CRI-O omits the sandbox if it can.
             previous_pod=$pod name=''
             { read -r name <"/proc/$pid/comm"; } 2>/dev/null
-            [ "$name" != pause ] || continue
+            [ "$name" != pause ] || [ -n "${with_sandboxes:-}" ] || continue
         fi
         echo "$start $pid $pod $id"
     done

@@ -4,7 +4,7 @@ import pytest
 
 from orchestrator.core.applications.forecast import forecast_applications
 from orchestrator.core.applications.writes import new_values
-from orchestrator.core.report.plan.applications import recreation_advice
+from orchestrator.core.report.plan.recreation import recreation_advice
 from tests.unit.core.applications.objects import forecast_input, running, stored, workload
 
 OLD, NEW = "10.88.1.7", "10.88.1.9"
@@ -42,7 +42,7 @@ def restore(pod, addresses, **changes):
 def test_requests_never_go_to_another_pod(pod, addresses, expected):
     applications, copied = restore(pod, addresses)
     assert copied == expected
-    assert not list(recreation_advice(applications.effects))
+    assert not list(recreation_advice(applications))
 
 
 def test_without_parking_the_objects_are_unchanged():
@@ -52,5 +52,16 @@ def test_without_parking_the_objects_are_unchanged():
 def test_address_that_calico_forgets_needs_a_new_pod():
     applications, _ = restore("db-0", (NEW,), changed_resources=["ipamblocks.crd.projectcalico.org"])
     assert "until you recreate db-0" in applications.ready[0].doubt
-    ((_, command),) = recreation_advice(applications.effects)
-    assert command.startswith("kubectl -n shop rollout restart statefulset/db && ")
+    ((_, command),) = recreation_advice(applications)
+    assert command.startswith("for pod in db-0; do until kubectl -n shop get statefulset/db ")
+
+
+def test_pod_on_a_worker_that_the_run_reboots_needs_no_command():
+    calico = ["ipamblocks.crd.projectcalico.org"]
+    applications, _ = restore("db-0", (NEW,), changed_resources=calico, rebooted_nodes=["w1"])
+    assert not list(recreation_advice(applications))
+
+
+def test_pod_between_two_crashes_gets_its_sandboxs_address():
+    crashed = replace(running("db-0"), containers=(), addresses=(NEW,))
+    assert restore("db-0", (), pods_by_node={"w1": [crashed]})[1][0] == NEW
