@@ -1,6 +1,7 @@
 """Unfinished manual restores under real kubelets. `tests/e2e/manual_restores` has all the states."""
 
 import json
+import shlex
 import time
 from uuid import uuid4
 
@@ -23,10 +24,11 @@ def follow_repairs(real, laptop):
         report = json.loads(laptop.run("check", "-i", real.inventory, "--json").out)
         log_progress(f"{report['diagnosis']} next: {report['next']}")
         verdict = report["state"]["verdict"]
-        assert verdict not in ("join", "restore"), "the data is intact"
         if verdict == "none":
             return
-        if verdict == "repair" and report["next"].startswith("ssh"):
+        if verdict in ("join", "restore"):
+            laptop.json(*shlex.split(report["next"])[1:], "--confirm", real.machines.name)
+        elif verdict == "repair" and report["next"].startswith("ssh"):
             run(["sh", "-c", report["next"]], within_s=180)
         time.sleep(5)
     pytest.fail("the advice does not end")
@@ -49,4 +51,6 @@ def test_printed_commands_keep_the_write_after_the_backup(real, laptop, tmp_path
     for host in masters:
         assert f"default/{name}" in real.objects("configmaps", host)
         assert not real.machines.succeeds(host, ["flock", "-n", "/var/lib/etcd/member/snap/db", "true"])
-        real.machines.shell(host, "rm -rf /root/restored /var/lib/etcd/*.unused-* /etc/kubernetes/*.off")
+        real.machines.shell(
+            host, "rm -rf /root/restored /var/lib/etcd/*.old /var/lib/etcd/*.unused-* /etc/kubernetes/*.off"
+        )
