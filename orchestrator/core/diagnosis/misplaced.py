@@ -62,7 +62,7 @@ class _Master:
     etcd: EtcdConfig
 
     def moved_manifests(self) -> Misplacement | None:
-        pods = self.facts.moved_pods
+        pods = sorted(self.facts.moved_pods, key=lambda pod: pod.path)
         if not pods:
             return None
         directory = self.host.paths.manifests
