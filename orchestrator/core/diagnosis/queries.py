@@ -78,6 +78,8 @@ def idle_member_queries(observations: Observations) -> ComponentQueries:
 def earlier_data_queries(observations: Observations, *, is_brief: bool = False) -> dict[str, Script]:
     serving = observations.membership.serving
     is_split = bool(observations.membership.split_sides())
+    uids = {facts.member.live.kube_system_uid for facts in serving.values() if facts.member.live}
+    served_uid = uids.pop() if len(uids) == 1 else None
 
     def is_needed(facts: HostFacts) -> bool:
         if facts.member.config is None:
@@ -91,7 +93,7 @@ def earlier_data_queries(observations: Observations, *, is_brief: bool = False) 
         return not facts.volume.members_on_disk or not serving
 
     def query(facts: HostFacts) -> Script:
-        script = earlier_data_query(facts, is_split=is_split)
+        script = earlier_data_query(facts, is_split=is_split, served_uid=served_uid)
         is_optional = facts.volume.members_on_disk and not facts.member.live
         return script.model_copy(update={"timeout_s": ADVICE_S // 3}) if is_brief and is_optional else script
 

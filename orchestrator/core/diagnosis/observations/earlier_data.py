@@ -48,7 +48,8 @@ class EarlierData:
         return any(not copy.has_live_uid for copy in self.copies)
 
 
-def earlier_data_query(facts: HostFacts, *, is_split: bool = False) -> Script:
+def earlier_data_query(facts: HostFacts, *, is_split: bool = False, served_uid: str | None = None) -> Script:
+    """``served_uid`` identifies the cluster that the other members serve."""
     etcd = facts.member.config
     live = facts.member.live
     assert etcd is not None
@@ -59,6 +60,8 @@ def earlier_data_query(facts: HostFacts, *, is_split: bool = False) -> Script:
     if live and facts.member.has_quorum:
         # The API server recreates kube-system soon after a deletion, when there are still few other keys.
         values |= {"uid": live.kube_system_uid or "", "revision": str(live.kube_system_revision or live.revision or "")}
+    elif served_uid:  # a copy of that cluster's data does not show that it has replaced another
+        values |= {"uid": served_uid, "is_split": "yes"}
     return Script(file="observe/earlier_data.sh", values={**values}, timeout_s=timeouts.QUERY_S)
 
 
