@@ -54,7 +54,8 @@ def print_diagnosis(console: Console, diagnosis: Diagnosis, render: Render) -> N
     steps = list(diagnosis.choices)
     if diagnosis.next_step and render(diagnosis.next_step):
         # Waiting for a machine loses nothing, so it comes before the commands that give the machine up.
-        steps.insert(0 if diagnosis.verdict.if_lost else len(steps), ("next", diagnosis.next_step))
+        is_first = diagnosis.verdict.if_lost or diagnosis.state.misplacements
+        steps.insert(0 if is_first else len(steps), ("next", diagnosis.next_step))
     for label, step in steps:
         _print_step(console, step, render, f"{label}: ")
     if diagnosis.evidence:

@@ -124,6 +124,7 @@ def _follow_up(verdict: Verdict, inventory: Inventory) -> NextStep | None:
 
 
 def _choices(verdict: Verdict, state: ClusterState, observations: Observations) -> Iterator[tuple[str, NextStep]]:
+    yield from _same_repairs(verdict, state, observations.inventory)
     if newest := restore_of_newest_copy(state, verdict):
         yield "to keep the newest data", _restore(newest)
     if verdict.if_lost and verdict.if_lost.restore:
@@ -142,6 +143,15 @@ def _choices(verdict: Verdict, state: ClusterState, observations: Observations) 
         facts = _etcdctl_master(state, observations)
         if disable := suggest_on_host(facts.host, [etcdctl_command(facts, "auth", "disable")], observations.inventory):
             yield "first", disable
+
+
+def _same_repairs(verdict: Verdict, state: ClusterState, inventory: Inventory) -> Iterator[tuple[str, NextStep]]:
+    """Save one check for each master. A running member is repaired alone, so that the others keep their quorum."""
+    for misplaced in state.misplacements[1:]:
+        is_same = verdict.cause and verdict.cause.summary == misplaced.cause.summary
+        step = suggest_on_host(misplaced.host, misplaced.cause.commands, inventory)
+        if step and is_same and not state.member(misplaced.host).running:
+            yield f"also on {misplaced.host}", step
 
 
 def _plan(restore: Restore) -> NextStep:

@@ -1,11 +1,12 @@
 """Turn the demo's Kublr masters into those of the other distributions. All but etcd are stand-ins."""
 
+import py_compile
 import shlex
 import shutil
 
 import yaml
 
-from tools.demo.host_files import CERTIFICATES, DATA, ETCD_DIRECTORY
+from tools.demo.host_files import CERTIFICATES, DATA, ETCD_DIRECTORY, PYTHON_STANDINS
 from tools.demo.hosts import BIN_DIRECTORY, INTERPRETER
 
 UNITS = "etc/systemd/system"
@@ -16,6 +17,21 @@ case $* in
 *get-property*etcd*) cat /etc/systemd/etcd.properties ;;
 *) for unit; do :; done; echo "o \\"/org/freedesktop/systemd1/unit/$unit\\"" ;;
 esac
+"""
+FAST_SYSTEMCTL = """#!/bin/sh
+runs() { IFS=' ,' read -r _ pid _ <"/run/systemctl/$1.service"; [ -e "/proc/${pid:-0}/exe" ] && pid=; } 2>/dev/null
+case $* in
+is-*" --quiet orchestrator-"*) [ -e "/etc/systemd/system/$3" ] || exit 3 ;;
+"is-active docker kublr-kubelet") runs docker && runs kublr-kubelet && exec printf 'active\\nactive\\n' ;;
+"is-active docker.service") runs docker && exec echo active ;;
+*orchestrator-* | *ActiveState* | *DropIn* | *PID*) ;;
+--version | show*ExecStart* | show*EnvironmentFiles*)
+    answer="/run/answer $*"
+    [ -e "$answer" ] || { "$0-slow" "$@" >"$answer.$$" && mv "$answer.$$" "$answer"; } || exit
+    exec cat "$answer"
+    ;;
+esac
+exec "$0-slow" "$@"
 """
 
 
@@ -38,11 +54,17 @@ def _remove_kublr(root):
     (root / DATA[1:]).rename(root / "var/lib/etcd")
 
 
-def speed_up_systemctl(root):
-    """`check` asks about a dozen units that do not exist, and each call would start Python."""
+def speed_up_standins(root):
+    """Starting Python and sending heartbeats would take most of a trial's CPU time."""
+    for name in PYTHON_STANDINS:
+        script = str(root / "opt/demo" / name)
+        py_compile.compile(script, cfile=script)
+    kubelet = root / "opt/kublr/bin/kubelet"
+    kubelet.write_text(kubelet.read_text().replace("BEAT_S=2", "BEAT_S=10"))
     wrapper = root / BIN_DIRECTORY[1:] / "systemctl"
-    shortcut = f'case $* in is-*" --quiet orchestrator-"*) [ -e "/{UNITS}/$3" ] || exit 3 ;; esac'
-    wrapper.write_text(wrapper.read_text().replace("\nexec ", f"\n{shortcut}\nexec "))
+    wrapper.rename(f"{wrapper}-slow")
+    wrapper.write_text(FAST_SYSTEMCTL)
+    wrapper.chmod(0o755)
 
 
 def as_kubeadm(root):

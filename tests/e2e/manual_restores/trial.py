@@ -12,7 +12,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 from harness.kubernetes_objects import node_bytes, object_bytes
-from tests.e2e.manual_restores.layouts import LAYOUTS, speed_up_systemctl
+from tests.e2e.manual_restores.layouts import LAYOUTS, speed_up_standins
 from tests.e2e.manual_restores.procedures import SCOPES, STATES
 from tools.demo import laptop
 from tools.demo.cluster import Cluster, hosts
@@ -62,7 +62,7 @@ class Trial:
         laptop.install_commands(self.cluster)
         names = "".join(f"{host.address} {self.site.peer_name(host)}\n" for host in self.masters)
         for host in self.masters:
-            speed_up_systemctl(host_path(self.site, host, "/"))
+            speed_up_standins(host_path(self.site, host, "/"))
             LAYOUTS[self.state.procedure](host_path(self.site, host, "/"))
             host_path(self.site, host, "/etc/hosts").write_text(f"127.0.0.1 localhost\n{names}")
         await self.cluster.switch_on()
@@ -99,7 +99,8 @@ class Trial:
         for _ in range(MAX_COMMANDS):
             command = _chosen_command(result)
             if command:
-                self._shell(command)
+                others = [other for label, other in result["choices"].items() if label.startswith("also on")]
+                self._shell(" && ".join((command, *others)))
             elif "No restore is needed" in result["diagnosis"] and await self._is_serving():
                 return
             else:  # a service may still be starting

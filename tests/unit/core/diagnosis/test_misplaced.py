@@ -20,6 +20,13 @@ def test_manifests_return_only_after_kubelet_has_stopped():
     assert move == "mv -n /root/etcd.yaml.bak /etc/kubernetes/manifests/etcd.yaml"
 
 
+@pytest.mark.parametrize(("quorum", "labels"), [(False, ["also on master-2", "also on master-3"]), (True, [])])
+def test_only_stopped_members_are_repaired_together(quorum, labels):
+    moved = KUBEADM.read_host(kubeadm_host.host(), MOVED, 0.0).moved_pods
+    cluster = {name: altered(facts, moved_pods=moved) for name, facts in masters(3, quorum=quorum).items()}
+    assert [label for label, _ in decision(cluster).choices] == labels
+
+
 @pytest.mark.parametrize("in_place", [kubeadm_host.manifest(), "{"], ids=["valid", "invalid"])
 def test_copy_of_a_manifest_that_is_in_place_was_not_moved(in_place):
     assert kubeadm_host.read({"etcd.yaml": in_place}, **MOVED).moved_pods == ()
