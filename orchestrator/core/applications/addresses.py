@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Sequence
+from itertools import chain
 
 from orchestrator.core.applications.dependencies import reverted_network_plugins
 from orchestrator.core.applications.forecast_input import ForecastInput, Harm
@@ -29,7 +30,7 @@ class AddressForecast:
     def __init__(self, forecast_input: ForecastInput, groups: PodGroups) -> None:
         self._forecast_input = forecast_input
         self._groups = groups
-        running = [pod for pods in forecast_input.pods_by_node.values() for pod in pods if pod.addresses]
+        running = [pod for pod in chain(*forecast_input.pods_by_node.values()) if pod.addresses]
         self._users = {address: f"{pod.namespace}/{pod.name}" for pod in running for address in pod.addresses}
         self._changes: dict[str, dict[str, str | None]] = {}
         for pod in running:
