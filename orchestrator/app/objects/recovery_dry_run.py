@@ -92,7 +92,7 @@ class DryRun:
         if not resized.resize:
             return None
         (response,) = await self.live.send_batched([resize_request(resized, is_dry_run=True)])
-        # Before 1.35, the API server accepts a resize of the whole pod's resources, and ignores it.
+        # The API server ignores a resize of pod-level resources unless a feature gate is on, as it is from 1.36.
         is_resized = response.is_success and not split_resize(item, response.body).resize
         return resized if is_resized else None
 

@@ -237,7 +237,7 @@ def _is_worth_reading(prefix: bytes, etcd_key: bytes, change: ChangeKind) -> boo
 
 
 def _count_unread_pods(snapshot: OutlineStore, live: OutlineStore | None, costing: DetailedCost) -> int:
-    if live is None or not costing.outlined_changes:
+    if live is None or live is snapshot or not costing.outlined_changes:
         return 0
     changed = (key for key, change in costing.outlined_changes.items() if change is ChangeKind.CHANGED)
     keys = (parse_key(snapshot.prefix, key) for key in changed)

@@ -32,23 +32,25 @@ def _advice(effect: Effect, ready: int | None) -> Iterator[tuple[str, str]]:
         return shell_line(("kubectl", "-n", namespace, *arguments))
 
     need = f"{effect.subject} needs new addresses."
-    is_single = kind == "Deployment" and ready == 1  # a rollout can start the new pod first
+    is_single = kind == "Deployment" and ready == len(effect.pods) == 1  # a rollout can start the new pod first
     if kind in _IS_READY and (is_single or not effect.pods):  # plan format 10 does not list the pods
         commands = [kubectl("rollout", verb, target) for verb in ("restart", "status")]
         yield f"{need} Recreate its pods:", " && ".join(commands)
     elif kind in _IS_READY:
         query = kubectl("get", target, "-o", f"go-template={_IS_READY[kind]}")
-        wait = f"until {query} | grep -q true; do echo waiting; sleep 5; done"
+        wait = f"until {query} | grep -q true; do echo waiting for all pods to be ready; sleep 5; done"
         deletion = kubectl("delete", "pod", "--ignore-not-found")
         command = f'for pod in {shell_line(effect.pods)}; do {wait}; {deletion} "$pod" || break; done'
-        yield f"{need} This deletes one pod at a time, and only while all are ready:", command
+        yield f"{need} Repair or delete any unready pod first. Then recreate one pod at a time:", command
     elif kind == "Pod":
         file = f"{namespace}-{name}.yaml"
         yield (
             f"{need} It has no controller, so save it:",
             f"{kubectl('get', target, '-o', 'yaml')} >{shell_line([file])}",
         )
-        sentence = "Remove any ephemeralContainers from that file. Then recreate the pod, with empty emptyDir volumes:"
+        sentence = (
+            "Remove any ephemeralContainers from that file. Then recreate the pod, which loses its emptyDir data:"
+        )
         yield sentence, kubectl("replace", "--force", "-f", file)
     else:
         for pod in effect.pods:
