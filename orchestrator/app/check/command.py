@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from dataclasses import dataclass, replace
 from pathlib import Path
 
@@ -69,7 +70,6 @@ async def check_cluster(request: CheckRequest, session: Session) -> CheckResult:
     findings = (*preflight.findings, *(observations.comparison or ()))
     findings += tuple(check_master_leases(observations))
     findings += await report_full_database(cluster, observations.membership.serving)
-    findings += await _compare_ca(cluster, observations, scan)
     if any(facts.wal_archivers.strip() for facts in observations.facts.values()):
         findings += tuple(check_wal_archives(cluster.inventory, observations.facts))
     configured = max((host_health.configured_version for host_health in observations.host_health.values()), default="")
@@ -78,7 +78,10 @@ async def check_cluster(request: CheckRequest, session: Session) -> CheckResult:
         *check_configured_version(configured, observations.facts),
     )
     observations = await investigate(cluster, observations)
-    findings += await find_unlisted_nodes(cluster, observations)
+    other_ca, unlisted = await asyncio.gather(
+        _compare_ca(cluster, observations, scan), find_unlisted_nodes(cluster, observations)
+    )
+    findings += other_ca + unlisted
     observations = await _prepare_advice(observations, diagnose(observations, findings), request, session)
     diagnosis = diagnose(observations, findings)
     needs_backup = (diagnosis.verdict.if_lost or diagnosis.verdict).step is Question.WHERE_IS_A_BACKUP

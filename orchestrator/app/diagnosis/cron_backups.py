@@ -20,6 +20,7 @@ from orchestrator.core.backups.foreign import (
     ListedFile,
     Skipped,
     SnapshotLikelihood,
+    backup_directory_search,
     describe_skipped,
     may_be_cron_snapshot,
     promising,
@@ -30,14 +31,13 @@ from orchestrator.core.diagnosis.sources import describe_foreign, is_our_snapsho
 from orchestrator.core.model.outcome import Command
 from orchestrator.core.text import pluralize
 
-_PARENTS = ("/", "/var", "/var/lib", "/opt", "/srv", "/mnt", "/data", "/root")
-_NAMED_LIKE_BACKUPS = ("(", "-iname", "*backup*", "-o", "-iname", "*etcd*snap*", ")")
 _LISTING_S = 10
 
 
 async def list_cron_files(cluster: Cluster, observations: Observations) -> list[ListedFile]:
     """Return the files that may be snapshots. Each name is a value for `--snapshot`."""
-    by_host = await asyncio.gather(*(_backup_directories(cluster, host) for host in observations.masters))
+    hosts = filter(observations.may_have_backups, observations.masters)
+    by_host = await asyncio.gather(*(_backup_directories(cluster, host) for host in hosts))
     places: list[Location] = [place for found in by_host for place in found]
     if os.path.isdir("backups"):  # noqa: PTH112, ASYNC240 - never raises
         places.append(LocalLocation("backups"))
@@ -52,7 +52,7 @@ async def list_cron_files(cluster: Cluster, observations: Observations) -> list[
 
 
 async def _backup_directories(cluster: Cluster, host: str) -> list[HostLocation]:
-    argv = ("find", "-L", *_PARENTS, "-mindepth", "1", "-maxdepth", "1", *_NAMED_LIKE_BACKUPS, "-type", "d", "-print0")
+    argv = (*backup_directory_search(), "-print0")
     output = await cluster.remotes[host].query(Command(argv, timeout_s=_LISTING_S))
     if output.failure:  # a mount may hang; the exit status only says that a parent is missing
         Session.on(cluster).warn(f"{host}: only /var/backups is searched for snapshots: {output.reason}")

@@ -98,13 +98,22 @@ async def investigate(
     }
     observations = replace(observations, symptoms=symptoms)
     if queries.may_need_backup(observations, state):
-        schedules, unread = await query_schedules(cluster)
-        observations = replace(
-            observations, schedules=schedules, backups=await find_backups(cluster, (schedules, unread))
-        )
+        observations = await _with_own_backups(cluster, observations)
         if reads_files:
             observations = await with_cron_backups(cluster, observations, backups_s)
     return observations
+
+
+async def _with_own_backups(cluster: Cluster, observations: Observations) -> Observations:
+    schedules, unread = await query_schedules(cluster)
+    for api_host in cluster.inventory.api_hosts:
+        schedules.pop(api_host.name, None)
+    to_list = {
+        host: schedule
+        for host, schedule in schedules.items()
+        if schedule.directory or observations.may_have_backups(host)
+    }
+    return replace(observations, schedules=schedules, backups=await find_backups(cluster, (to_list, unread)))
 
 
 async def with_cron_backups(cluster: Cluster, observations: Observations, limit_s: float) -> Observations:

@@ -80,6 +80,9 @@ class Observations:
         statuses = backup_statuses((self.schedules or {}).values())
         return any(status.timer_active and status.outcome is JobOutcome.GOOD for status in statuses)
 
+    def may_have_backups(self, host: str) -> bool:
+        return self.earlier.get(host, EarlierData()).may_have_backups
+
     def etcd_symptoms(self, host: str) -> Symptoms | None:
         return self.symptoms.get((host, ControlPlaneComponent.ETCD))
 

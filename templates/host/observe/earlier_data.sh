@@ -1,12 +1,13 @@
 # Looks for the data that an etcd member had before: on a disk that is not mounted, in a directory that was
 # moved away, and in the member's own history. Changes nothing.
-# values: data member prefix [uid] [is_split] [revision] [cluster_ca] [own_url]
+# values: data member prefix [uid] [is_split] [revision] [cluster_ca] [own_url] search...
 # values: client_url client_address client_ca client_cert client_key peer_cert peer_key
 #   uid        the UID of the member's kube-system namespace; a database that has it is only a copy
 #   revision   the revision from which to search the history backwards, if the member is healthy
 #   cluster_ca the file with the CA of the API server's clients
 #   is_split   not empty to list the copies of the live cluster too, which may be from before a manual restore
 #   own_url    the member's peer URL, unless it is etcd's default
+#   search     a `find` command that selects the directories in which backups may be, or nothing
 {% include "host/lib/facts/facts.sh" %}
 {% include "host/lib/data/has_database_header.sh" %}
 {% include "host/lib/data/nearby_databases.sh" %}
@@ -94,8 +95,15 @@ step_back() { # REVISION: makes it the `newer` one, unless it is compacted or ha
     count=$(count_at "$1") && [ "$count" -le $((2 * after + 5)) ] && newer=$1 after=$count
 }
 
+backup_files() { # SEARCH...: prints the files in those directories, and then `end` unless the time ran out.
+    status=0
+    timeout 3 "$@" ! -exec find -L {} -type f ';' -exec echo unreadable ';' 2>/dev/null || status=$?
+    if [ "$status" -le 1 ]; then echo end; fi # 1 means that a starting point is missing.
+}
+
 unmounted_disks | fact unmounted
 # etcd creates the entries of MEMBER once, when the member first starts.
 stat -c %Y "$member" 2>/dev/null | fact member_created
 other_databases | fact other_databases
 if [ -n "$revision" ]; then last_drop | fact key_drop; fi
+if [ $# -gt 0 ]; then backup_files "$@" | head -n 200 | fact backup_files; fi

@@ -9,11 +9,11 @@ import pytest
 
 from harness.next_steps import choices_of, render_after
 from orchestrator.adapters.screen.reporters import QuietReporter
-from orchestrator.app.diagnosis import cron_backups
 from orchestrator.app.diagnosis.gather import find_unlisted_nodes, with_cron_backups
 from orchestrator.app.session.cluster import open_cluster
 from orchestrator.app.session.session import Session
 from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
+from orchestrator.core.backups import foreign
 from orchestrator.core.diagnosis.advice import diagnose
 from orchestrator.core.diagnosis.observations.earlier_data import EarlierData
 from tests.integration.ssh.conftest import host, inventory
@@ -34,7 +34,7 @@ async def cluster(sshd):
 @pytest.fixture
 def search(cluster, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr(cron_backups, "_PARENTS", (str(tmp_path / "missing"), str(tmp_path / "var")))
+    monkeypatch.setattr(foreign, "_BACKUP_PARENTS", (str(tmp_path / "missing"), str(tmp_path / "var")))
 
     async def run(files, facts=WIPED, **changes):
         for name, content in files.items():

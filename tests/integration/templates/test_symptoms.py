@@ -12,6 +12,7 @@ import pytest
 from harness import snapshots
 from harness.kubernetes_objects import object_bytes
 from orchestrator.adapters.ssh.command_text import query_argv_and_stdin
+from orchestrator.core.backups import foreign
 from orchestrator.core.diagnosis.advice import diagnose
 from orchestrator.core.diagnosis.observations.earlier_data import earlier_data_query, read_earlier_data
 from orchestrator.core.diagnosis.observations.host_health import Peer, host_health_query, read_host_health
@@ -104,6 +105,29 @@ def test_moved_data_is_found_and_can_be_moved_back(host):
     )
     with snapshots.running(member, host.member.parent):
         assert master(host, member).member.live.kube_system_uid == "old-uid"
+
+
+@WITHOUT_APPLETS
+def test_search_is_skipped_only_after_a_whole_listing(host, monkeypatch):
+    monkeypatch.setattr(foreign, "_BACKUP_PARENTS", (str(host.root / "missing"), str(host.root)))
+    query = earlier_data_query(master(host))
+    query = query.model_copy(update={"values": {**query.values, "search": foreign.backup_directory_search()}})
+    directory = host.root / "Backups/week 1"
+    directory.mkdir(parents=True)
+
+    def may_have_backups(names):
+        for name in names:
+            (directory / name).touch()
+        earlier = read_earlier_data(ask(host, query))
+        for name in names:
+            (directory / name).unlink()
+        return earlier.may_have_backups
+
+    assert not may_have_backups(["dpkg.status.0"])
+    assert may_have_backups(["dpkg.status.0", "monday.db"])
+    assert may_have_backups([f"dpkg.status.{number}" for number in range(300)])
+    host.program("timeout", "exit 124")
+    assert may_have_backups([])
 
 
 def test_unmounted_disk_is_found(host):

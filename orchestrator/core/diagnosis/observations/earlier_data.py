@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from orchestrator.core import timeouts
+from orchestrator.core.backups.foreign import backup_directory_search, may_be_cron_snapshot
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.network import url_host
 from orchestrator.core.hosts.queries import client_values
@@ -35,6 +36,7 @@ class EarlierData:
         unmounted: A configured mount point above etcd's data on which nothing is mounted.
         created_s: When the member first started, in seconds since 1970; 0 if that is unknown.
         deleted_at: The revision that deleted nearly all keys, of which there were ``keys_before``; 0 if none is known.
+        may_have_backups: False if the usual directories were listed completely, and no file is named like a snapshot.
     """
 
     unmounted: str = ""
@@ -42,6 +44,7 @@ class EarlierData:
     copies: tuple[DataCopy, ...] = ()
     deleted_at: int = 0
     keys_before: int = 0
+    may_have_backups: bool = True
 
     @property
     def has_replaced_cluster(self) -> bool:
@@ -57,12 +60,14 @@ def earlier_data_query(facts: HostFacts, *, is_split: bool = False, served_uid: 
     values["cluster_ca"] = facts.api.client_ca
     values["own_url"] = "" if url_host(etcd.peer_url) == "localhost" else etcd.peer_url
     values["is_split"] = "yes" if is_split else ""
+    search: tuple[str, ...] = ()
     if live and facts.member.has_quorum:
+        search = backup_directory_search()  # most new clusters lack backups, and this saves four calls per master
         # The API server recreates kube-system soon after a deletion, when there are still few other keys.
         values |= {"uid": live.kube_system_uid or "", "revision": str(live.kube_system_revision or live.revision or "")}
     elif served_uid:  # a copy of that cluster's data does not show that it has replaced another
         values |= {"uid": served_uid, "is_split": "yes"}
-    return Script(file="observe/earlier_data.sh", values={**values}, timeout_s=timeouts.QUERY_S)
+    return Script(file="observe/earlier_data.sh", values={**values, "search": search}, timeout_s=timeouts.QUERY_S)
 
 
 def read_earlier_data(facts: Mapping[str, str]) -> EarlierData:
@@ -75,4 +80,10 @@ def read_earlier_data(facts: Mapping[str, str]) -> EarlierData:
         copies=tuple(copy for copy in copies if copy.directory.isprintable()),
         deleted_at=revision if before > 10 * after else 0,
         keys_before=before,
+        may_have_backups=_may_have_backups(facts.get("backup_files", "").splitlines()),
     )
+
+
+def _may_have_backups(listing: list[str]) -> bool:
+    is_complete = listing[-1:] == ["end"] and "unreadable" not in listing
+    return not is_complete or any(map(may_be_cron_snapshot, listing))
