@@ -93,7 +93,9 @@ def earlier_data_queries(observations: Observations, *, is_brief: bool = False) 
         return not facts.volume.members_on_disk or not serving
 
     def query(facts: HostFacts) -> Script:
-        script = earlier_data_query(facts, is_split=is_split, served_uid=served_uid)
+        # Most new clusters lack backups. Knowing that saves four calls per master.
+        lists_backups = facts.host in serving and not is_brief
+        script = earlier_data_query(facts, is_split=is_split, served_uid=served_uid, lists_backups=lists_backups)
         is_optional = facts.volume.members_on_disk and not facts.member.live
         return script.model_copy(update={"timeout_s": ADVICE_S // 3}) if is_brief and is_optional else script
 

@@ -97,7 +97,7 @@ step_back() { # REVISION: makes it the `newer` one, unless it is compacted or ha
 
 backup_files() { # SEARCH...: prints the files in those directories, and then `end` unless the time ran out.
     status=0
-    timeout 3 "$@" ! -exec find -L {} -type f ';' -exec echo unreadable ';' 2>/dev/null || status=$?
+    timeout 3 "$@" ! -exec find -L {} -type f ';' -exec echo unreadable ';' || status=$?
     if [ "$status" -le 1 ]; then echo end; fi # 1 means that a starting point is missing.
 }
 
@@ -106,4 +106,10 @@ unmounted_disks | fact unmounted
 stat -c %Y "$member" 2>/dev/null | fact member_created
 other_databases | fact other_databases
 if [ -n "$revision" ]; then last_drop | fact key_drop; fi
-if [ $# -gt 0 ]; then backup_files "$@" | head -n 200 | fact backup_files; fi
+if [ $# -gt 0 ]; then
+    # On a dead disk, `find` survives its timeout. Nothing may wait for it, or for the end of its output.
+    (
+        exec 2>/dev/null
+        backup_files "$@" &
+    ) | timeout 4 head -n 200 | fact backup_files
+fi

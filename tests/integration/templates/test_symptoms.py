@@ -2,6 +2,7 @@
 
 import json
 import os
+import signal
 import socket
 import subprocess
 import time
@@ -110,8 +111,7 @@ def test_moved_data_is_found_and_can_be_moved_back(host):
 @WITHOUT_APPLETS
 def test_search_is_skipped_only_after_a_whole_listing(host, monkeypatch):
     monkeypatch.setattr(foreign, "_BACKUP_PARENTS", (str(host.root / "missing"), str(host.root)))
-    query = earlier_data_query(master(host))
-    query = query.model_copy(update={"values": {**query.values, "search": foreign.backup_directory_search()}})
+    query = earlier_data_query(master(host), lists_backups=True)
     directory = host.root / "Backups/week 1"
     directory.mkdir(parents=True)
 
@@ -126,8 +126,10 @@ def test_search_is_skipped_only_after_a_whole_listing(host, monkeypatch):
     assert not may_have_backups(["dpkg.status.0"])
     assert may_have_backups(["dpkg.status.0", "monday.db"])
     assert may_have_backups([f"dpkg.status.{number}" for number in range(300)])
-    host.program("timeout", "exit 124")
+    stuck = host.root / "stuck.pid"
+    host.program("find", f'[ "$1" = -L ] || exit 0; trap "" TERM; echo $$ >"{stuck}"; exec sleep 120')
     assert may_have_backups([])
+    os.kill(int(stuck.read_text()), signal.SIGKILL)  # raises if the query has waited for it
 
 
 def test_unmounted_disk_is_found(host):

@@ -51,7 +51,9 @@ class EarlierData:
         return any(not copy.has_live_uid for copy in self.copies)
 
 
-def earlier_data_query(facts: HostFacts, *, is_split: bool = False, served_uid: str | None = None) -> Script:
+def earlier_data_query(
+    facts: HostFacts, *, is_split: bool = False, served_uid: str | None = None, lists_backups: bool = False
+) -> Script:
     """``served_uid`` identifies the cluster that the other members serve."""
     etcd = facts.member.config
     live = facts.member.live
@@ -60,13 +62,12 @@ def earlier_data_query(facts: HostFacts, *, is_split: bool = False, served_uid: 
     values["cluster_ca"] = facts.api.client_ca
     values["own_url"] = "" if url_host(etcd.peer_url) == "localhost" else etcd.peer_url
     values["is_split"] = "yes" if is_split else ""
-    search: tuple[str, ...] = ()
     if live and facts.member.has_quorum:
-        search = backup_directory_search()  # most new clusters lack backups, and this saves four calls per master
         # The API server recreates kube-system soon after a deletion, when there are still few other keys.
         values |= {"uid": live.kube_system_uid or "", "revision": str(live.kube_system_revision or live.revision or "")}
     elif served_uid:  # a copy of that cluster's data does not show that it has replaced another
         values |= {"uid": served_uid, "is_split": "yes"}
+    search = backup_directory_search() if lists_backups else ()
     return Script(file="observe/earlier_data.sh", values={**values, "search": search}, timeout_s=timeouts.QUERY_S)
 
 
