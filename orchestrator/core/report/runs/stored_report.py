@@ -266,7 +266,7 @@ def _application_tables(plan: Plan, end: CompletedRun | None) -> tuple[ReportTab
     if to_check := [(printable(text),) for text in checks]:
         tables.append(ReportTable(title="To check after the run", rows=(("effect",), *to_check)))
     if releases := release_lines(plan, end.health if end else None):
-        tables.append(ReportTable(title="Held back by --protect", rows=(("object", "command"), *releases)))
+        tables.append(ReportTable(title="Commands to run afterwards", rows=(("object", "command"), *releases)))
     effects = [(line,) for line in (*effect_lines(plan), *map(describe_parking, planned_pods(plan)))]
     if effects and not plan.is_undo:
         tables.append(ReportTable(title="Effects on the applications, as planned", rows=(("effect",), *effects)))
