@@ -140,11 +140,11 @@ def test_restore_survives_network_faults(scene: Scene, pausing: Path) -> None:
         each(MASTERS, lambda master: lab.exec(master.name, ["sh", "-c", KILL_SSH_SESSIONS]))
         assert_keep_copy_runs(scene, run)
         cut_off(lab, laptop)
-        scene.run_later(VICTIM, 45, f"ip route del blackhole {laptop}")
         halted = process.end()
     assert halted.code == 10, halted
+    assert VICTIM in halted.error, halted
     wait_for_keep_copy_end(scene, run)
-    wait(lambda: not lab.exec(VICTIM, ["ip", "route", "show", laptop]), "route to the laptop")
+    lab.exec(VICTIM, ["ip", "route", "del", "blackhole", laptop])
 
     with scene.start_until(f"{VICTIM} start.services acting", *scene.resuming(), "--volumes-done") as process:
         scene.run_later(VICTIM, 15, RECONNECT)

@@ -25,8 +25,9 @@ from tests.e2e.real.evaluators import BACK_WITHIN_S, Evaluators, Timeline
 from tests.e2e.real.new_worker import assert_node_is_kept, new_worker
 from tests.e2e.real.verdict import Verdict
 
+PREVENTED_BY_DEFAULT = ("disk-deleted", "volume archive-disk")
 PREVENTABLE = {
-    ("disk-deleted", "volume archive-disk"),
+    PREVENTED_BY_DEFAULT,
     ("disk-unreserved", "volume spare-disk"),
     ("runs-again", "Job office/invoice"),
     ("runs-again", "CronJob office/report"),
@@ -161,8 +162,11 @@ def effects(planned):
 
 
 def assert_plan_names_every_effect(scene, laptop):
-    named = effects(laptop.json(*plan_command(scene)))
-    assert named >= PREVENTABLE | UNAVOIDABLE
+    planned = laptop.json(*plan_command(scene))
+    named = effects(planned)
+    assert (PREVENTABLE | UNAVOIDABLE) - named == {PREVENTED_BY_DEFAULT}
+    writes = {(write["kind"], write["name"]) for write in planned["plan"]["default_writes"]}
+    assert ("retain-volume", "archive-disk") in writes
     assert [subject for _, subject in named if "cache" in subject] == []
 
 

@@ -23,8 +23,9 @@ _MEASURED = re.compile(r"(?<![\w-])\d[\w:.,-]*(?: (?:[KM]i)?B)?|\d{8}t\d{6}z")
 
 
 def wording(text: str) -> str:
-    """Return the text without what differs from run to run. A busy machine can add a warning."""
-    return _MEASURED.sub("N", " ".join(text.split())).replace("N warnings", "N warning")
+    """Return the text without what differs from run to run. A busy machine can add a warning, or a second estimate."""
+    masked = _MEASURED.sub("N", " ".join(text.split()))
+    return masked.replace("N warnings", "N warning").replace(" (N with Kublr's agent)", "")
 
 
 def test_quick_start_runs_as_printed(directory: Path) -> None:
