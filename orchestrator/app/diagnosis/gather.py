@@ -106,14 +106,15 @@ async def investigate(
 
 async def _with_own_backups(cluster: Cluster, observations: Observations) -> Observations:
     schedules, unread = await query_schedules(cluster)
-    for api_host in cluster.inventory.api_hosts:
+    for api_host in cluster.inventory.api_hosts:  # they do not take backups
         schedules.pop(api_host.name, None)
-    to_list = {
-        host: schedule
-        for host, schedule in schedules.items()
-        if schedule.directory or observations.may_have_backups(host)
-    }
-    return replace(observations, schedules=schedules, backups=await find_backups(cluster, (to_list, unread)))
+    to_list = {}
+    for host, schedule in schedules.items():
+        is_scheduled = bool(schedule.directory)  # that directory may be outside the usual places
+        if is_scheduled or observations.may_have_backups(host):
+            to_list[host] = schedule
+    backups = await find_backups(cluster, (to_list, unread))
+    return replace(observations, schedules=schedules, backups=backups)
 
 
 async def with_cron_backups(cluster: Cluster, observations: Observations, limit_s: float) -> Observations:
