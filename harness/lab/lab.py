@@ -34,7 +34,7 @@ POD_IMAGES = (f"etcd:{DEFAULT_ETCD}", "kube-apiserver:standin")
 
 # Stops and removes what a test may have left on a host. Reads the stand-ins' switches from standard input.
 _CLEAR = f"""set -eu
-rm -rf /var/lib/orchestrator /etc/systemd/system/*.d /root/.ssh/*.kr-* /home/*/.ssh/*.kr-*
+rm -rf /var/lib/orchestrator /var/backups/lab /etc/systemd/system/*.d /root/.ssh/*.kr-* /home/*/.ssh/*.kr-*
 systemctl daemon-reload
 systemctl stop kublr kublr-kubelet
 systemctl reset-failed
