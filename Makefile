@@ -142,7 +142,7 @@ e2e-kublr e2e-kubeadm: $(VENV_READY)
 .PHONY: e2e-full full-other-linux full-loopback full-manual-restores full-lab full-newest
 .PHONY: full-addons full-kubeadm full-upgrade full-kublr full-external-etcd
 STAGES := full-lab full-newest full-kubeadm full-addons full-upgrade full-kublr full-external-etcd
-STAGES += full-loopback full-manual-restores full-other-linux
+STAGES += full-loopback full-manual-restores full-other-linux release
 e2e-full:
 	@sh tests/e2e/prepare.sh full
 	@sh .ci/stages e2e-images $(STAGES)
@@ -217,17 +217,15 @@ record-release: $(VENV_READY)
 kubernetes-schema: $(VENV_READY)
 	.venv/bin/python -m tools.schema
 
-# The build is reproducible. The .pex runs on Linux with this CPU architecture and any of these Python versions.
-PEX_PYTHONS := 11 12 13 14
-PEX_PLATFORMS = $(foreach minor,$(PEX_PYTHONS),--platform linux_$(shell uname -m)-cp-3.$(minor).0-cp3$(minor))
+# The build is reproducible.
 release: export SOURCE_DATE_EPOCH = $(shell git log -1 --format=%ct)
 release: $(PUBLISH_READY)
 	.venv/bin/mypy --platform darwin
 	rm -rf dist
 	.venv/bin/python -m build --outdir dist
 	.venv/bin/python -m tools.docs.share dist/orchestrator-share.tar.gz
-	.venv/bin/pex --constraints tests/constraints.txt $(PEX_PLATFORMS) --python-shebang '/usr/bin/env python3' \
-		--script orchestrator --output-file dist/orchestrator.pex "$$(echo dist/*.whl)[age]"
+	.venv/bin/python -m tools.executable dist/*.whl dist/orchestrator.pex
+	.venv/bin/python dist/orchestrator.pex restore --help >/dev/null
 	cd dist && sha256sum -- * >SHA256SUMS
 
 include harness/lab/lab.mk
