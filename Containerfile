@@ -1,4 +1,4 @@
-# The orchestrator in a container: see docs/install.md. Run `make release` first.
+# The orchestrator in a container: see docs/install.md. It needs the wheel in dist/.
 FROM python:3.13-slim
 
 COPY dist/*.whl tests/constraints.txt /tmp/release/

@@ -80,6 +80,7 @@ jobs:
           - full-loopback
           - full-manual-restores
           - full-other-linux
+          - release
     steps:
       - uses: actions/checkout@v5
         with:
