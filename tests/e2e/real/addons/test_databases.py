@@ -82,6 +82,8 @@ def fail_over_and_destroy_etcd(user, clients, databases):
     each(databases, lambda database: database.wait_failover(database.pods[0]))
     clients.wait_served(*databases, workers=SURVIVORS)
     real.damage_database(MASTER)
+    # After a slow failover, the API server's cache would tell the worker that its pods were evicted.
+    kill_pod(real, MASTER, f"kube-apiserver-{MASTER}")
     power_on(real, DOOMED)
     return options
 
