@@ -1,4 +1,4 @@
-# The orchestrator in a container: see docs/install.md. It needs the wheel in dist/.
+# The orchestrator in a container: see docs/install.md. dist/ must contain exactly one wheel.
 FROM python:3.13-slim
 
 COPY dist/*.whl tests/constraints.txt /tmp/release/
