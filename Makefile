@@ -20,7 +20,7 @@ Test (see tests/README.md; PYTHON= chooses the Python):
 Try:
   make demo            a small cluster on this machine, damaged, restored and rolled forward; no root, no Docker
   make lab-up          Kublr with stand-ins, in Docker; lab-reset, lab-down
-  make real-up         real Kubernetes in Docker: LAYOUT=kublr, KUBERNETES=newest, ADDONS=yes; real-down
+  make real-up         real Kubernetes in Docker: LAYOUT=kublr, KUBERNETES=newest, ADDONS=yes, DISKS=yes; real-down
 Soak:
   make simulate        random crashes on simulated hosts: RUNS=1000; simulate-all has a fault at every point
   make test-shells     every host script with dash, bash and busybox
@@ -140,8 +140,8 @@ e2e-kublr e2e-kubeadm: $(VENV_READY)
 		$(PYTEST) $(SLOWEST) tests/e2e/real/stories/test_$(@:e2e-%=%).py
 
 .PHONY: e2e-full full-other-linux full-loopback full-manual-restores full-lab full-newest
-.PHONY: full-addons full-kubeadm full-upgrade full-kublr full-external-etcd
-STAGES := full-lab full-newest full-kubeadm full-addons full-upgrade full-kublr full-external-etcd
+.PHONY: full-addons full-disks full-kubeadm full-upgrade full-kublr full-external-etcd
+STAGES := full-lab full-newest full-kubeadm full-addons full-disks full-upgrade full-kublr full-external-etcd
 STAGES += full-loopback full-manual-restores full-other-linux release
 e2e-full:
 	@sh tests/e2e/prepare.sh full
@@ -175,6 +175,9 @@ full-kublr: $(VENV_READY)
 full-addons: $(VENV_READY)
 	ADDONS=yes $(PYTEST) $(SLOWEST) tests/e2e/real/addons
 	ADDONS=yes CNPG=1.25.1 $(PYTEST) $(SLOWEST) $(addprefix tests/e2e/real/addons/test_,databases.py rolling_update.py)
+
+full-disks: $(VENV_READY)
+	DISKS=yes $(PYTEST) $(SLOWEST) -rP tests/e2e/real/disks
 
 full-upgrade: $(VENV_READY)
 	LAYOUT=kubeadm KUBERNETES=oldest $(PYTEST) $(SLOWEST) tests/e2e/real/upgrade

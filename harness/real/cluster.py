@@ -20,6 +20,7 @@ from harness.lab.hosts import Host
 from harness.real import hybrid, kubeadm, kublr
 from harness.real.addons.install import LAYOUT as ADDONS
 from harness.real.build import Versions, programs
+from harness.real.disks.install import with_disks
 from harness.real.hosts import ENDPOINT, TIMEOUT_S, Hosts, Machines, log_progress, raise_inotify
 from harness.real.images import pod_images
 from harness.real.layout import Layout
@@ -42,7 +43,7 @@ class RealCluster:
 
     @classmethod
     def from_environment(cls) -> RealCluster:
-        """Return the cluster selected by LAYOUT, ADDONS, KUBERNETES, ETCD, REAL and REAL_SUBNET."""
+        """Return the cluster selected by LAYOUT, ADDONS, DISKS, KUBERNETES, ETCD, REAL and REAL_SUBNET."""
         name = os.environ.get("LAYOUT") or kubeadm.LAYOUT.name
         if name not in LAYOUTS:
             raise LabError(f"unknown layout: {name} (known: {', '.join(LAYOUTS)})")
@@ -51,6 +52,8 @@ class RealCluster:
             if layout is not kubeadm.LAYOUT:
                 raise LabError(f"ADDONS=yes needs the layout kubeadm, not {name}")
             layout = ADDONS
+        if os.environ.get("DISKS") == "yes":
+            layout = with_disks(layout)
         return cls(Machines.from_environment(layout.hosts), Versions.from_environment(), layout)
 
     @property

@@ -16,6 +16,7 @@ import asyncssh
 
 from harness.commands import each, run, wait
 from harness.lab.hosts import Archive, Host, Keys, login_files
+from harness.real.disks.cloud import Cloud
 from harness.real.images import HostImage
 
 REPOSITORY = Path(__file__).parents[2]
@@ -74,6 +75,7 @@ class Hosts:
     """A cluster's hosts by role.
 
     ``masters`` run an etcd member and ``servers`` run an API server. By default they are the same hosts.
+    With ``has_cloud``, they share the stand-in cloud's directory and can use loop devices.
     """
 
     masters: tuple[Host, ...] = (Host("master-1", 11), Host("master-2", 12), Host("master-3", 13))
@@ -81,6 +83,7 @@ class Hosts:
     workers: tuple[Host, ...] = (Host("worker-1", 21),)
     bastions: tuple[Host, ...] = ()
     image: HostImage = HostImage.PLAIN
+    has_cloud: bool = False
 
     @classmethod
     def stacked(cls, count: int) -> Hosts:
@@ -123,6 +126,10 @@ class Machines:
         return base if self.name == _NAME else base / self.name
 
     @property
+    def cloud(self) -> Path:
+        return self.directory / "cloud"
+
+    @property
     def addresses(self) -> dict[str, str]:
         return {host.name: f"{self.subnet}.{host.number}" for host in self.hosts.all}
 
@@ -150,6 +157,7 @@ class Machines:
         if self.name in run(["docker", "network", "ls", "--format", "{{.Name}}"]).split():
             run(["docker", "network", "rm", self.name])
         _restore_inotify()
+        Cloud(self.cloud).remove()
         shutil.rmtree(self.directory / "bin", ignore_errors=True)
         for path in self.directory.glob("*"):
             if path.is_file():
@@ -168,6 +176,7 @@ class Machines:
             *_cpu_options(),
             *("--tmpfs", "/run", "--tmpfs", "/run/lock"),
             _cgroup_option(self.hosts.image),
+            *self._cloud_options(),
             *(f"--volume={path}" for path in _VOLUMES),
             *(f"--volume={program}:{path}:ro" for path, program in programs.items()),
             *(f"--add-host={name}:{address}" for name, address in self.addresses.items() if name != host.name),
@@ -176,6 +185,11 @@ class Machines:
         ])  # fmt: skip
         run(["docker", "cp", "-", f"{self.container(host.name)}:/"], tar.finish())
         run(["docker", "start", self.container(host.name)])
+
+    def _cloud_options(self) -> list[str]:
+        if not self.hosts.has_cloud:
+            return []
+        return [f"--volume={self.cloud}:/cloud", "--device=/dev/loop-control", "--device-cgroup-rule=b 7:* rwm"]
 
     def _wait_booted(self, host: str) -> None:
         ready = ["systemctl", "is-active", "--quiet", "real-host.service", "ssh.service"]

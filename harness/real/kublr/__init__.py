@@ -27,7 +27,7 @@ HERE = Path(__file__).parent
 STANDINS = REPOSITORY / "harness/standins"
 LAB_FILES = REPOSITORY / "harness/lab"
 _HOSTS = Hosts()
-MASTERS, WORKERS = _HOSTS.masters, _HOSTS.workers
+MASTERS = _HOSTS.masters
 MEMBERS = dict(zip(MASTERS, ("etcd1", "etcd2", "etcd0"), strict=True))
 """Member numbers deliberately differ from host numbers."""
 API_PORT = 443
@@ -70,8 +70,8 @@ def bring_up(machines: Machines, versions: Versions, images: Path) -> None:
     with tempfile.TemporaryDirectory() as folder:
         etcd = _etcd_image(Path(folder), versions, image)
         log_progress("installing units, and the pods' images on every host")
-        each(_HOSTS.all, lambda host: _provision(machines, host, versions))
-        each(_HOSTS.all, lambda host: import_images(machines, host, images))
+        each(machines.hosts.all, lambda host: _provision(machines, host, versions))
+        each(machines.hosts.all, lambda host: import_images(machines, host, images))
         each(MASTERS, lambda host: import_images(machines, host, etcd))
     first = MASTERS[0]
     log_progress("making certificates and manifests")
@@ -81,7 +81,7 @@ def bring_up(machines: Machines, versions: Versions, images: Path) -> None:
         for path, content in shared.items():
             machines.write(master.name, path, content)
     each(MASTERS[1:], lambda host: _configure_master(machines, versions, host))
-    for worker in WORKERS:
+    for worker in machines.hosts.workers:
         _configure_worker(machines, versions, worker)
     each(
         MASTERS,
@@ -89,7 +89,7 @@ def bring_up(machines: Machines, versions: Versions, images: Path) -> None:
     )
     log_progress("starting the agent on every host")
     each(
-        _HOSTS.all,
+        machines.hosts.all,
         lambda host: machines.exec(host.name, ["systemctl", "enable", "--quiet", "--now", "kublr", "kublr-seeder"]),
     )
     each(MASTERS, lambda host: _wait_registered(machines, host))
@@ -110,7 +110,7 @@ def _provision(machines: Machines, host: Host, versions: Versions) -> None:
         machines.write(host.name, "/etc/kublr/daemon.yaml", f"etcd_storage:\n  path: {DATA}\n")
         machines.exec(host.name, ["mkdir", "-p", "-m", "0700", DATA])
     machines.shell(host.name, _UNITS)
-    for name in _WORKER_PODS if host in WORKERS else ():
+    for name in _WORKER_PODS if host in machines.hosts.workers else ():
         machines.write(host.name, f"{_MANIFESTS}/{name}.manifest", yaml.safe_dump(_paused_pod(name)))
     if host == MASTERS[0]:
         machines.write(host.name, "/etc/docker/daemon.json", (LAB_FILES / "node" / "daemon.json").read_bytes())

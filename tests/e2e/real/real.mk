@@ -4,7 +4,8 @@
 # to run a second cluster next to the default.
 # LAYOUT=newest is kubeadm on hosts with containerd 2, uutils and sudo-rs.
 # ADDONS=yes gives kubeadm one master and three workers, with kube-proxy, flannel, CoreDNS and CloudNativePG.
-REAL_CHOICE = LAYOUT=$(LAYOUT) ADDONS=$(ADDONS) KUBERNETES=$(KUBERNETES) ETCD=$(ETCD)
+# DISKS=yes gives kubeadm or kublr three workers, the CSI attacher and a stand-in cloud.
+REAL_CHOICE = LAYOUT=$(LAYOUT) ADDONS=$(ADDONS) DISKS=$(DISKS) KUBERNETES=$(KUBERNETES) ETCD=$(ETCD)
 
 .PHONY: real-up real-down real-chaos real-soak
 real-up real-down: $(VENV_READY)

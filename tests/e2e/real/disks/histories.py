@@ -1,0 +1,159 @@
+"""Generate from a seed what happens between a backup and its restore."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from enum import StrEnum
+from random import Random
+
+from harness.real.disks.applications import DISK_OF
+from harness.real.disks.install import WORKERS
+
+
+class Action(StrEnum):
+    MOVE = "move"
+    MOVE_BACK = "move back"
+    SCALE_UP = "scale up"
+    SCALE_TO_ZERO = "scale to zero"
+    REBOOT = "reboot"
+    JOIN = "join"
+    LEAVE = "leave"
+    LOSE = "lose"
+    DESTROY_ETCD = "destroy etcd"
+    REBOOT_WITHOUT_API = "reboot without the API"
+
+
+@dataclass(frozen=True)
+class Step:
+    """``apps`` maps the affected applications to their workers. ``worker`` is set if the step changes a host."""
+
+    action: Action
+    apps: Mapping[str, str] = field(default_factory=dict)
+    worker: str | None = None
+
+    def __str__(self) -> str:
+        subjects = [self.worker] if self.worker else map("@".join, self.apps.items())
+        return " ".join([self.action, *subjects])
+
+
+@dataclass(frozen=True)
+class History:
+    """``at_backup`` has the worker of each running application. ``restart`` is the inventory's policy for workers."""
+
+    at_backup: Mapping[str, str]
+    steps: tuple[Step, ...]
+    restart: str = "if-needed"
+
+    def workers_that(self, *actions: Action) -> set[str]:
+        return {step.worker for step in self.steps if step.action in actions}
+
+    @property
+    def actions(self) -> set[Action]:
+        return {step.action for step in self.steps}
+
+    @property
+    def at_restore(self) -> dict[str, str]:
+        """The worker of each application that has a pod after the last step."""
+        placed = dict(self.at_backup)
+        for step in self.steps:
+            if step.action is Action.SCALE_TO_ZERO:
+                placed = {app: worker for app, worker in placed.items() if app not in step.apps}
+            else:
+                placed |= step.apps
+        return placed
+
+    def undisturbed_apps(self) -> set[str]:
+        """Return the applications that run before and after the restore, and do not have to wait for a host."""
+        if self.restart == "reboot":
+            return set()
+        down = self.workers_that(Action.LOSE, Action.REBOOT_WITHOUT_API)
+        apps = self.at_backup.keys() & self.at_restore.keys()
+        return {app for app in apps if down.isdisjoint((self.at_backup[app], self.at_restore[app]))}
+
+    def __str__(self) -> str:
+        placed = " ".join(map("@".join, self.at_backup.items()))
+        return "\n".join([f"back up {placed}", *map(str, self.steps), f"restore with restart: {self.restart}"])
+
+
+def generate(seed: int) -> History:
+    random = Random(seed)
+    node_change = random.choice((None, Action.JOIN, Action.LEAVE, Action.LOSE))
+    changing = random.choice(WORKERS)
+    workers = list(WORKERS)
+    if node_change is Action.JOIN:
+        workers.remove(changing)
+    cluster = _Cluster(random, workers)
+    at_backup = dict(cluster.placed)
+
+    if node_change is Action.JOIN:
+        cluster.join(changing)
+    else:
+        cluster.move(cluster.some_apps(4))
+    for change in random.sample((cluster.move_away_and_back, cluster.scale, cluster.reboot), 2):
+        change()
+    if node_change is Action.LEAVE:
+        cluster.leave(changing)
+    if node_change is Action.LOSE:
+        cluster.lose(changing)
+    if random.random() < 0.5:
+        cluster.destroy_etcd()
+    return History(at_backup, tuple(cluster.steps), random.choice(("if-needed", "if-needed", "services", "reboot")))
+
+
+class _Cluster:
+    """Tracks where the applications are, so that each step is possible. One application starts scaled to zero."""
+
+    def __init__(self, random: Random, workers: list[str]) -> None:
+        self.random = random
+        self.workers = workers
+        self.idle, *running = random.sample(list(DISK_OF), len(DISK_OF))
+        self.placed = {app: workers[number % len(workers)] for number, app in enumerate(running)}
+        self.steps: list[Step] = []
+
+    def some_apps(self, count: int) -> dict[str, str]:
+        return dict(self.random.sample(list(self.placed.items()), count))
+
+    def move(self, origins: Mapping[str, str]) -> None:
+        self._place(Action.MOVE, {app: self._other_worker(origin) for app, origin in origins.items()})
+
+    def move_away_and_back(self) -> None:
+        origins = self.some_apps(3)
+        self.move(origins)
+        self._place(Action.MOVE_BACK, origins)
+
+    def scale(self) -> None:
+        """Replace one application by the idle one on the same worker, where a slot has just become free."""
+        ((app, worker),) = self.some_apps(1).items()
+        del self.placed[app]
+        self.steps.append(Step(Action.SCALE_TO_ZERO, {app: worker}))
+        self._place(Action.SCALE_UP, {self.idle: worker})
+
+    def reboot(self, action: Action = Action.REBOOT) -> None:
+        self.steps.append(Step(action, worker=self.random.choice(self.workers)))
+
+    def join(self, worker: str) -> None:
+        self.workers.append(worker)
+        self.steps.append(Step(Action.JOIN, worker=worker))
+        self._place(Action.MOVE, dict.fromkeys(self.some_apps(4), worker))
+
+    def leave(self, worker: str) -> None:
+        self.move({app: origin for app, origin in self.placed.items() if origin == worker})
+        self.workers.remove(worker)
+        self.steps.append(Step(Action.LEAVE, worker=worker))
+
+    def lose(self, worker: str) -> None:
+        self.workers.remove(worker)
+        self.steps.append(Step(Action.LOSE, worker=worker))
+
+    def destroy_etcd(self) -> None:
+        self.steps.append(Step(Action.DESTROY_ETCD))
+        if self.random.random() < 0.5:
+            self.reboot(Action.REBOOT_WITHOUT_API)
+
+    def _other_worker(self, origin: str) -> str:
+        return self.random.choice([worker for worker in self.workers if worker != origin])
+
+    def _place(self, action: Action, targets: Mapping[str, str]) -> None:
+        self.placed |= targets
+        self.steps.append(Step(action, targets))

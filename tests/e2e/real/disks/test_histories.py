@@ -1,0 +1,73 @@
+"""After a plain restore, every application writes to its own disk. SEEDS="7 8" chooses other histories."""
+
+import os
+
+import pytest
+
+from harness.real.disks.lab import DiskLab
+from tests.e2e.real.disks.histories import Action, History, Step, generate
+from tests.e2e.real.disks.trial import Trial, unfinished_marker
+
+RELEASE_SEEDS = (2, 3, 4, 5, 6, 9, 11, 19, 23)
+SEEDS = tuple(map(int, os.environ.get("SEEDS", "").split())) or RELEASE_SEEDS
+ONE_EACH = {"orders": "worker-1", "ledger": "worker-2", "search": "worker-3"}
+MOVE_ORDERS = Step(Action.MOVE, {"orders": "worker-2"})
+
+
+@pytest.fixture
+def lab(real):
+    """A test that leaves a run unfinished would lock out the next, so the cluster is then replaced."""
+    assert real.hosts.has_cloud, "run with DISKS=yes"
+    if unfinished_marker(real).exists():
+        real.down()
+        real.up()
+    lab = DiskLab(real)
+    lab.reset()
+    return lab
+
+
+def test_the_seeds_cover_every_change_with_etcd_readable_and_destroyed():
+    readable = set()
+    destroyed = set()
+    for history in map(generate, RELEASE_SEEDS):
+        covered = destroyed if Action.DESTROY_ETCD in history.actions else readable
+        covered.update(history.actions)
+    assert destroyed == set(Action)
+    assert readable == destroyed - {Action.DESTROY_ETCD, Action.REBOOT_WITHOUT_API}
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+def test_a_seeded_history(lab, laptop, seed):
+    history = generate(seed)
+    trial = Trial(lab, laptop, history)
+
+    result = trial.run("restore", *trial.play())
+
+    if Action.LOSE in history.actions:
+        trial.run_printed_commands(result)
+    else:
+        assert result["healthy"], result["applications"]
+    trial.assert_on_own_disks(history.at_backup)
+    trial.assert_short_downtime()
+
+
+def test_disks_move_between_plan_and_apply(lab, laptop):
+    trial = Trial(lab, laptop, History(ONE_EACH, (MOVE_ORDERS,)))
+    saved = laptop.home / "plan.json"
+    laptop.json("plan", *trial.play(), "-o", saved)
+    lab.place({"orders": "worker-3", "ledger": "worker-1"})
+
+    result = trial.run("apply", saved)
+
+    assert result["healthy"], result["applications"]
+    trial.assert_on_own_disks(ONE_EACH)
+
+
+def test_without_parking_the_workload_is_unconfirmed_and_the_printed_commands_repair_it(lab, laptop):
+    trial = Trial(lab, laptop, History(ONE_EACH, (MOVE_ORDERS,)))
+
+    result = trial.run("restore", *trial.play(park=False))
+
+    assert [workload["name"] for workload in result["applications"]["unconfirmed"]] == ["orders"]
+    trial.run_printed_commands(result)
+    trial.assert_on_own_disks(ONE_EACH)

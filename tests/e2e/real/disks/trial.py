@@ -1,0 +1,121 @@
+"""Play a history on the cluster, run the product, and verify the disks."""
+
+import json
+from contextlib import suppress
+from subprocess import TimeoutExpired
+
+import yaml
+
+from harness.laptop import Laptop
+from harness.real.applications.logs import now_s
+from harness.real.disks.lab import DiskLab
+from harness.real.hosts import log_progress
+from tests.e2e.real.addons.user import User
+from tests.e2e.real.disks.histories import Action, History, Step
+
+EXTRA_DOWNTIME_S = 15
+RUN_WITHIN_S = 600
+
+
+def unfinished_marker(real):
+    """Return the file that exists until a run has succeeded, or the cluster is removed."""
+    return real.folder / "unfinished-run"
+
+
+class Trial:
+    """One history. ``run`` and ``assert_on_own_disks`` suit any command that replaces etcd's data."""
+
+    def __init__(self, lab: DiskLab, laptop: Laptop, history: History):
+        self.lab = lab
+        self.user = User(lab.real, laptop)
+        self.history = history
+        self.inventory = lab.real.inventory.with_name("disks.yml")
+        self.started_s = now_s()
+
+    def play(self, *, park=True):
+        """Take a backup and make the changes. Return the options that restore the backup."""
+        print(self.history)
+        for worker in self.history.workers_that(Action.JOIN):
+            self.lab.remove(worker)
+        self.lab.place(self.history.at_backup)
+        self.lab.kubectl("wait", "statefulsets", *self.history.at_backup, "--for=jsonpath={.status.readyReplicas}=1")
+        *_, backup = self.user.back_up()
+        for step in self.history.steps:
+            self.take(step)
+        assert self.lab.harm() == [], "the history itself did harm"
+        self._write_inventory(park)
+
+        options = ["-i", self.inventory, "--snapshot", backup]
+        if Action.DESTROY_ETCD not in self.history.actions:
+            options += ["--override", "quorum-healthy"]
+        for worker in self.history.workers_that(Action.LOSE):
+            options += ["--without", worker]
+        return options
+
+    def take(self, step: Step):
+        log_progress(str(step))
+        match step.action:
+            case Action.MOVE | Action.MOVE_BACK | Action.SCALE_UP:
+                self.lab.place(step.apps)
+            case Action.SCALE_TO_ZERO:
+                self.lab.scale_to_zero(step.apps)
+            case Action.REBOOT:
+                self.lab.reboot(step.worker)
+                self.lab.wait_settled(self.lab.pods())
+            case Action.REBOOT_WITHOUT_API:
+                self.lab.reboot(step.worker)
+            case Action.JOIN:
+                self.lab.join(step.worker)
+            case Action.LEAVE:
+                self.lab.remove(step.worker)
+            case Action.LOSE:
+                self.lab.power_off(step.worker)
+            case Action.DESTROY_ETCD:
+                self.lab.destroy_etcd()
+
+    def _write_inventory(self, park):
+        document = yaml.safe_load(self.lab.real.inventory.read_text())
+        document["policies"] |= {"workers": {"restart": self.history.restart}, "pods": {"park": park}}
+        for worker in self.history.workers_that(Action.LEAVE):
+            del document["workers"]["hosts"][worker]
+        self.inventory.write_text(yaml.safe_dump(document))
+
+    def run(self, *arguments):
+        """Run the product and return its result. Fail at the first harm, without waiting for the end."""
+        log_progress(f"orchestrator {arguments[0]}")
+        self.started_s = now_s()
+        unfinished_marker(self.lab.real).touch()
+        with self.user.laptop.start(*arguments, *self.user.confirmation, "--json") as process:
+            print(f"output: {process.folder}")
+            self.lab.real.wait(lambda: self._has_ended_without_harm(process), "end of the run", RUN_WITHIN_S)
+            ended = process.end()
+        print(f"{arguments[0]} took {now_s() - self.started_s:.0f} s")
+        assert ended.code == 0, ended
+        unfinished_marker(self.lab.real).unlink()
+        return json.loads(ended.out)
+
+    def _has_ended_without_harm(self, process):
+        with suppress(TimeoutExpired):
+            process.popen.wait(5)
+        assert not self.lab.harm()
+        return process.popen.returncode is not None
+
+    def run_printed_commands(self, result):
+        for entry in result["held_back"]:
+            print(f"{entry['meaning']}\n$ {entry['command']}")
+            self.user.shell(entry["command"])
+
+    def assert_on_own_disks(self, apps):
+        self.lab.wait_settled(apps)
+        assert not self.lab.harm()
+
+    def assert_short_downtime(self):
+        """Compare the last run with Kubernetes' own move of each application."""
+        too_slow = []
+        for app in sorted(self.lab.move_downtimes_s.keys() & self.history.undisturbed_apps()):
+            usual_s = self.lab.move_downtimes_s[app]
+            actual_s = self.lab.downtime_s(app, self.started_s)
+            print(f"{app} was down for {actual_s:.1f} s, and for {usual_s:.1f} s when Kubernetes moved it")
+            if actual_s > usual_s + EXTRA_DOWNTIME_S:
+                too_slow.append(app)
+        assert not too_slow
