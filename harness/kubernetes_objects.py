@@ -94,6 +94,13 @@ def disk_bytes(name: str, disk: str) -> bytes:
     return _stored("v1", "PersistentVolume", _metadata(name, "", "") + _message(2, _message(2, source)))
 
 
+def attachment_bytes(name: str, driver: str, volume: str, node: str) -> bytes:
+    spec = _text(1, driver) + _message(2, _text(1, volume)) + _text(3, node)
+    status = _number(1, 1) + _message(2, _text(1, "LUN") + _text(2, "0"))
+    raw = _metadata(name, "", "") + _message(2, spec) + _message(3, status)
+    return _stored("storage.k8s.io/v1", "VolumeAttachment", raw)
+
+
 def pvc_bytes(namespace: str, name: str, volume: str, storage_class: str = "fast") -> bytes:
     """Return a v1 PersistentVolumeClaim, bound to the volume."""
     spec = _text(1, "ReadWriteOnce") + _text(3, volume) + _text(5, storage_class)

@@ -80,6 +80,7 @@ class Coordinator:
             restart.
         before_outage: Is called before the first service stops.
         after_api_stop: Is called while only etcd runs, and raises an error if the plan is no longer safe.
+        after_etcd_start: Is called with the late masters once the members are verified.
         late: The masters that the operator has chosen to skip in this attempt. A later attempt restores them.
         overrides: The checks before a worker's restart that the operator has overridden for this attempt.
         stop: A request to start no more steps, set by a signal or a full disk.
@@ -105,6 +106,7 @@ class Coordinator:
     verify_api: Callable[[VerifiedHash | None, frozenset[str]], Awaitable[OrchestratorError | None]] | None = None
     before_outage: Callable[[], None] | None = None
     after_api_stop: Callable[[], Awaitable[None]] | None = None
+    after_etcd_start: Callable[[frozenset[str]], Awaitable[None]] | None = None
     late: frozenset[str] = frozenset()
     overrides: frozenset[str] = frozenset()
     stop: StopState = field(default_factory=StopState)
@@ -226,6 +228,8 @@ class Coordinator:
             await self._run_without_late(phase)
             if self.after_api_stop and phase.name is PhaseName.STOP:
                 await self.after_api_stop()
+            if self.after_etcd_start and phase.name is PhaseName.START:
+                await self.after_etcd_start(self._late_masters.hosts)
         self._late_masters.require_none_late()
         return self.result
 

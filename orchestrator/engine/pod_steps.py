@@ -16,7 +16,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any
 
-from orchestrator.core.hosts.replaced_pods import record_path, replaced_pods
+from orchestrator.core.hosts.replaced_pods import replaced_pods
 from orchestrator.core.model.plan import Phase, Plan, Step
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.runs.pod_steps import (
@@ -211,12 +211,19 @@ async def read_replaced_pods(
     """Return the UIDs of the pods that were replaced after the plan, by host. If that is unknown, list every host."""
     if plan.parking is None:
         return {}
-    hosts = [plan.inventory.host(step.host) for step in plan.steps_named(StepName.DOWN_REPLACED)]
-    reads = [_read(remotes[host.name], record_path(host, plan.run), deadline) for host in hosts if host.name in remotes]
-    by_node = replaced_pods(plan.parking, await asyncio.gather(*reads))
+    by_node = replaced_pods(plan.parking, await read_stop_records(plan, remotes, deadline, "replaced"))
     if by_node is None:
         return dict.fromkeys((host.name for host in plan.inventory.hosts), ())
     return {host.name: by_node[host.node] for host in plan.inventory.hosts if host.node in by_node}
+
+
+async def read_stop_records(
+    plan: Plan, remotes: Mapping[str, Remote], deadline: SharedDeadline, name: str
+) -> list[bytes]:
+    """Return a file that each master wrote just before its member stopped. An unreadable one is empty."""
+    hosts = [plan.inventory.host(step.host) for step in plan.steps_named(StepName.DOWN_REPLACED)]
+    paths = {host.name: f"{host.paths.state}/{plan.run}/{name}" for host in hosts if host.name in remotes}
+    return await asyncio.gather(*(_read(remotes[host], path, deadline) for host, path in paths.items()))
 
 
 async def _read(remote: Remote, path: str, deadline: SharedDeadline) -> bytes:

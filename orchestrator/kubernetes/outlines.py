@@ -46,6 +46,7 @@ KINDS = {
 }
 """The kinds that have an outline, by resource."""
 OTHER_KINDS = {
+    "csidrivers": "CSIDriver",
     "endpointslices": "EndpointSlice",
     "leases": "Lease",
     "clusters.postgresql.cnpg.io": "PostgresCluster",
@@ -55,6 +56,7 @@ OTHER_KINDS = {
 }
 """Further kinds, whose live objects are read only on demand."""
 VIEWS = {
+    "AttachmentMetadata": "VolumeAttachment",
     "ConfigMapMetadata": "ConfigMap",
     "CronJobUses": "CronJob",
     "DaemonSetUses": "DaemonSet",
@@ -69,6 +71,7 @@ VIEWS = {
     "PodResources": "Pod",
     "PodUses": "Pod",
     "StatefulSetUses": "StatefulSet",
+    "VolumeAccess": "PersistentVolume",
 }
 """Other outlines of some kinds, with fields that are seldom needed, and too large to decode for every object."""
 
@@ -99,6 +102,13 @@ _MESSAGES = {
     "AttachmentStatus": "1 attached bool, 2 attachmentMetadata []TextEntry, 3 attachError AttachmentError, "
     "4 detachError AttachmentError",
     "AttachmentError": "2 message string",
+    "AttachmentMetadata": "1 metadata LabeledMeta",
+    "VolumeAccess": "2 spec AccessSpec",
+    "AccessSpec": f"2 {_INLINED} DiskSource, 3 accessModes []string",
+    "DiskSource": "22 csi CSISource",
+    "CSISource": "1 driver string, 2 volumeHandle string",
+    "CSIDriver": "2 spec CSIDriverSpec",
+    "CSIDriverSpec": "1 attachRequired bool",
     "Pod": "1 metadata Meta, 2 spec PodSpec, 3 status PodStatus",
     "PodStatus": "1 phase string, 2 conditions []Condition, 9 qosClass string, 11 nominatedNodeName string",
     "Template": "2 spec PodSpec",

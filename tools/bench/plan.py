@@ -21,16 +21,30 @@ from harness.real.cluster import RealCluster
 from harness.real.hosts import Hosts, Machines, log_progress
 from harness.snapshots import delete_operation
 from tools.bench.machine import describe_machine, load_average
-from tools.bench.plan_workload import NODES, TEAMS, Keys, node_keys, record_working_day, team_keys
+from tools.bench.plan_workload import (
+    DISKS,
+    NODES,
+    TEAMS,
+    Keys,
+    attachment_keys,
+    node_keys,
+    record_working_day,
+    team_keys,
+    volume_keys,
+)
 from tools.bench.turns import run_in_turns
 from tools.bench.usage import ProcessUsage, measure_command
 from tools.demo.etcd import Member
 
 BUSY_TEAMS = range(0, TEAMS, 20)
 """The teams that have had their working day since the snapshot."""
+DISK_BATCHES = [range(start, start + 50) for start in range(0, DISKS, 50)]
+MOVED_BATCHES = DISK_BATCHES[::20]
+UNATTACHED = "unattached.db"
+"""The snapshot without VolumeAttachments."""
 
 
-def fill(real: RealCluster, snapshot: Path) -> None:
+def fill(real: RealCluster, snapshot: Path) -> Member:
     """Write the large cluster into etcd, save the snapshot, and make the later changes."""
     before, after = record_working_day(real)
     real.machines.shell(MASTER, "mv /etc/kubernetes/manifests/kube-* /root")
@@ -43,7 +57,14 @@ def fill(real: RealCluster, snapshot: Path) -> None:
         write_changes(member, {}, node_keys(before, node))
     for team in range(TEAMS):
         write_changes(member, {}, team_keys(before, team))
+    for disks in DISK_BATCHES:
+        write_changes(member, {}, volume_keys(disks))
+    real.save_snapshot(snapshot.with_name(UNATTACHED))
+    for disks in DISK_BATCHES:
+        write_changes(member, {}, attachment_keys(disks))
     real.save_snapshot(snapshot)
+    for disks in MOVED_BATCHES:
+        write_changes(member, attachment_keys(disks), attachment_keys(disks, offset=1))
     pods = real.etcdctl("get", "--prefix", "--limit=1", "/registry/pods/t")["count"]
     print(f"{pods:,} pods in a snapshot of {snapshot.stat().st_size / 1e6:.0f} MB")
     for team in BUSY_TEAMS:
@@ -51,6 +72,7 @@ def fill(real: RealCluster, snapshot: Path) -> None:
     # Every kubelet reports again within minutes.
     for node in range(NODES):
         write_changes(member, {}, node_keys(after, node))
+    return member
 
 
 def write_changes(member: Member, old: Keys, new: Keys) -> None:
@@ -68,7 +90,7 @@ def without_bump(inventory: Path) -> Path:
     return changed
 
 
-def compare(inventory: Path, snapshot: Path, homes: Path) -> None:
+def compare(inventory: Path, snapshot: Path, homes: Path, member: Member) -> None:
     laptop = Laptop(homes / "laptop", None)
     laptop.home.mkdir()
     plan = ["plan", "-i", str(inventory)]
@@ -77,13 +99,19 @@ def compare(inventory: Path, snapshot: Path, homes: Path) -> None:
         "plan": plan,
         "plan --protect": [*plan, "--protect"],
     }
-    options = ["--snapshot", str(snapshot), "--override", "quorum-healthy", "--quiet"]
+    options = ["--override", "quorum-healthy", "--quiet"]
 
-    def measure(name: str) -> tuple[str, ProcessUsage]:
-        return name, measure_command([*laptop.program, *variants[name], *options], laptop.environment())
+    def measure(name: str, file: Path = snapshot) -> tuple[str, ProcessUsage]:
+        command = [*laptop.program, *variants[name], "--snapshot", str(file), *options]
+        return name, measure_command(command, laptop.environment())
 
     measure("plan")  # compiles the bytecode
-    rounds = run_in_turns(variants, measure, int(os.environ.get("ROUNDS") or 3))
+    count = int(os.environ.get("ROUNDS") or 3)
+    rounds = run_in_turns(variants, measure, count)
+    for disks in DISK_BATCHES:
+        write_changes(member, attachment_keys(disks) | attachment_keys(disks, offset=1), {})
+    variants["plan without attachments"] = plan
+    rounds += [measure("plan without attachments", snapshot.with_name(UNATTACHED)) for _ in range(count)]
     for name in variants:
         cpu_s, memory_mb = medians(rounds, name)
         print(f"{name}: {cpu_s:.1f} s of CPU, {memory_mb:.0f} MB")
@@ -102,8 +130,8 @@ def main() -> int:
         real.up()
         with tempfile.TemporaryDirectory() as directory:
             snapshot = Path(directory) / "snapshot.db"
-            fill(real, snapshot)
-            compare(real.inventory, snapshot, Path(directory))
+            member = fill(real, snapshot)
+            compare(real.inventory, snapshot, Path(directory), member)
     finally:
         real.down()
     print(describe_machine(load_before))

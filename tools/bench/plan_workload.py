@@ -9,13 +9,16 @@ import re
 from base64 import b64decode
 from collections.abc import Mapping
 
+from harness.kubernetes_objects import attachment_bytes, volume_bytes
 from harness.real.applications import MASTER, WORKER, Applications
 from harness.real.applications.manifests import NAMESPACE
 from harness.real.cluster import RealCluster
+from orchestrator.kubernetes.attachments import CsiDisk
 
 Keys = dict[bytes, bytes]
 TEAMS = 1000
 NODES = 500
+DISKS = 5000
 _WEB_COPIES = 4
 _WEB_REPLICAS = 11
 """With the six other pods, a team has fifty."""
@@ -51,6 +54,23 @@ def team_keys(original: Keys, team: int) -> Keys:
     web = _select(original, f"/{NAMESPACE}/web")
     for number in range(1, _WEB_COPIES):
         keys |= _copy(web, names | {"web": f"w{number:02}"}, number * TEAMS + team)
+    return keys
+
+
+def volume_keys(disks: range) -> Keys:
+    names = [f"disk-{number}" for number in disks]
+    return {
+        f"/registry/persistentvolumes/{name}".encode(): volume_bytes(name, "ebs", name, ("t", name)) for name in names
+    }
+
+
+def attachment_keys(disks: range, offset: int = 0) -> Keys:
+    keys = {}
+    for number in disks:
+        disk = CsiDisk("ebs", f"disk-{number}")
+        node = _node_name(number + offset)
+        name = disk.attachment_name(node)
+        keys[f"/registry/volumeattachments/{name}".encode()] = attachment_bytes(name, disk.driver, disk.handle, node)
     return keys
 
 

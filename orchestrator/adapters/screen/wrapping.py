@@ -18,7 +18,7 @@ _UNBREAKABLE = re.compile(
     r"""
       `[^`]+`
     | (?:^|(?<=[:>;]\ )|(?<=see\ )) (?:\w+=\S+\ )?    # a command, up to the end of its clause or sentence
-      (?:orchestrator|kubectl|etcdctl|systemctl|journalctl|crictl|kubeadm\ certs|ssh(?:-key\w+)?|mv|pipx?)
+      (?:orchestrator|kubectl|etcdctl|systemctl|journalctl|crictl|kubeadm\ certs|ssh(?:-key\w+)?|mv|echo|pipx?)
       \ (?:(?!(?<=\w\.)\ [A-Z])[^;])+
     | --(?:override|without|destroyed|gone|late|at|strategy|snapshot)\ \S+
     | \ +(?=next:)    # at the start of a line, this part of a name would look like a suggested command

@@ -25,11 +25,12 @@ from orchestrator.core.applications.parking import unseen_replacements
 from orchestrator.core.cost.comparison import stopped_at_latest
 from orchestrator.core.hosts.history import is_of_other_cluster
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.hosts.pods import HostPod
+from orchestrator.core.hosts.pods import HostPod, HostWorkloads
 from orchestrator.core.inventory.declared import Restart, Volumes
 from orchestrator.core.model.cost import ChangeKind
 from orchestrator.core.model.parking import Parking
 from orchestrator.core.plans.services import managed_units
+from orchestrator.core.runs.timeline import to_unix_time
 from orchestrator.errors import RefusedError, suggest_retry
 from orchestrator.etcd.members import ResponseError
 from orchestrator.kubernetes.fields import ENCRYPTED_PREFIX, without_keys
@@ -49,7 +50,7 @@ async def forecast_restore(
     cluster: Cluster,
     checked: CheckedRestore,
     costing: DetailedCost,
-    host_pods: Mapping[str, Sequence[HostPod]],
+    workloads: HostWorkloads,
     *,
     protects: bool,
     can_park: bool,
@@ -57,7 +58,7 @@ async def forecast_restore(
     """Return the forecast, or one that says why it failed. Only `--protect` depends on it, and raises RefusedError."""
 
     async def work() -> ApplicationForecast:
-        forecast_input = await _gather_forecast_input(cluster, checked, costing, host_pods, protects=protects)
+        forecast_input = await _gather_forecast_input(cluster, checked, costing, workloads, protects=protects)
         return forecast_applications(replace(forecast_input, can_park=can_park), protects=protects)
 
     timeout_s = timeouts.COPY_S if protects else timeouts.reading_s(checked.scan.facts.size_bytes)
@@ -73,7 +74,7 @@ async def _gather_forecast_input(
     cluster: Cluster,
     checked: CheckedRestore,
     costing: DetailedCost,
-    host_pods: Mapping[str, Sequence[HostPod]],
+    workloads: HostWorkloads,
     *,
     protects: bool,
 ) -> ForecastInput:
@@ -83,7 +84,7 @@ async def _gather_forecast_input(
     own = {name: facts for name, facts in masters.items() if not is_of_other_cluster(facts, scan.facts)}
     skipped_database = False
     try:
-        live, note = await _read_live(cluster, checked, own, costing, host_pods, protects=protects)
+        live, note = await _read_live(cluster, checked, own, costing, workloads.pods, protects=protects)
     except ResponseError as error:
         live = None
         note = str(error)
@@ -101,7 +102,9 @@ async def _gather_forecast_input(
     move = checked.prepared.move
     # A new machine may take the name of a Node that the run deletes.
     replaced_masters = set(move.gone_nodes if move else ()).difference(host.node for host in cluster.inventory.hosts)
-    pods_by_node = {cluster.inventory.host(name).node: pods for name, pods in host_pods.items()}
+    pods_by_node = {cluster.inventory.host(name).node: pods for name, pods in workloads.pods.items()}
+    disks_by_node = {cluster.inventory.host(name).node: disks for name, disks in workloads.disks.items()}
+    taken_utc = scan.contents.newest_renewal_utc
     worker_nodes = [host.node for host in cluster.inventory.workers]
     hosts_by_node = {host.node: host.name for host in cluster.inventory.hosts}
     inventory_nodes = [host.node for host in cluster.inventory.hosts]
@@ -116,6 +119,8 @@ async def _gather_forecast_input(
         skipped_database=skipped_database,
         unread_changed_pods=_count_unread_pods(scan.outlines, live, costing),
         pods_by_node=pods_by_node,
+        disks_by_node=disks_by_node,
+        snapshot_s=to_unix_time(taken_utc) if taken_utc else 0,
         workers=worker_nodes,
         hosts_by_node=hosts_by_node,
         may_edit=policies.pods.park,

@@ -85,7 +85,7 @@ async def _plan_checked(checked: CheckedRestore, session: Session) -> PlannedRes
     cluster = await session.cluster()
     request = checked.prepared.request
     scan = checked.scan
-    (relay, host_pods), costing = await asyncio.gather(
+    (relay, workloads), costing = await asyncio.gather(
         discover_links_and_pods(cluster, checked.masters, scan.contents.volumes),
         _compute_cost(request, checked, session),
     )
@@ -93,11 +93,11 @@ async def _plan_checked(checked: CheckedRestore, session: Session) -> PlannedRes
     method = restore_method(checked.strategy, checked.tool)
     bump_by = bump_amount(cluster.inventory, facts_by_host, method, scan.facts)
     parks = can_park(cluster.inventory, facts_by_host, bump_by)
-    forecast = await forecast_restore(cluster, checked, costing, host_pods, protects=request.protects, can_park=parks)
-    forecast = await forecast_leaders(cluster, checked, costing, host_pods, forecast)
+    forecast = await forecast_restore(cluster, checked, costing, workloads, protects=request.protects, can_park=parks)
+    forecast = await forecast_leaders(cluster, checked, costing, workloads.pods, forecast)
     findings = refuse_endangered(forecast.applications.leaders or (), request.overrides)
     volumes = (*scan.contents.volumes, *forecast.newer_volumes)
-    pods = PodListing(host_pods, forecast.known_by_node, volumes, forecast.sidecars)
+    pods = PodListing(workloads.pods, forecast.known_by_node, volumes, forecast.sidecars)
     if forecast.parking and not request.is_for_runbook:
         parking = complete_parking(forecast.parking, cluster.inventory, facts_by_host, pods)
         pods = replace(pods, parking=parking, services=forecast.services)

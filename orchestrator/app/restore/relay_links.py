@@ -10,7 +10,7 @@ from orchestrator.app.session.host_pods import read_host_pods
 from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.network import ssh_endpoints
-from orchestrator.core.hosts.pods import HostPod, PodParser, host_volume_words
+from orchestrator.core.hosts.pods import HostWorkloads, host_volume_words
 from orchestrator.core.model.call import Script
 from orchestrator.core.transfer.relay import Relay, keyscan_type, parse_transfer_facts, plan_relay
 from orchestrator.kubernetes.volumes import Volume
@@ -31,23 +31,23 @@ async def discover_relay_links(cluster: Cluster, facts_by_host: Mapping[str, Hos
 
 async def discover_links_and_pods(
     cluster: Cluster, masters: Mapping[str, HostFacts], volumes: Sequence[Volume]
-) -> tuple[Relay, dict[str, tuple[HostPod, ...]]]:
+) -> tuple[Relay, HostWorkloads]:
     """Return the links between the masters and the pods of all hosts, with one SSH call to each host."""
-    master_pods = {}
+    texts = {}
 
     async def query(host: str, peers: tuple[str, ...]) -> str:
         values = {"host_volumes": host_volume_words(volumes), "peers": peers}
         output = await cluster.query(host, Script(file="observe/pods_and_transfer.sh", values=values))
-        pods = PodParser().parse(output.text)
-        if pods is not None:
-            master_pods[host] = pods
+        texts[host] = output.text
         facts = parse_facts(output.text)
         return facts.get("transfer", "")
 
-    relay, other_pods = await asyncio.gather(
+    relay, workloads = await asyncio.gather(
         _discover(cluster, masters, query), read_host_pods(cluster, volumes, without=masters)
     )
-    return relay, dict(sorted(master_pods.items())) | other_pods
+    for host, text in sorted(texts.items()):
+        workloads.add(host, text)
+    return relay, workloads
 
 
 async def _discover(

@@ -4,17 +4,20 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Collection, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from urllib.parse import quote
 
 from orchestrator.app.runs.databases import find_database_problems, reset_failover_delay
+from orchestrator.app.runs.disks import RunDisks
 from orchestrator.app.runs.restored_api import PAGE_SIZE, RestoredApi
 from orchestrator.app.runs.webhooks import check_webhooks
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.host_pods import read_container_ids
 from orchestrator.app.session.optional import log_failure
 from orchestrator.core.health.databases import is_primary_ready, with_databases, workloads_of
+from orchestrator.core.health.disks import disk_doubts, with_pods
 from orchestrator.core.health.lists import ListError
 from orchestrator.core.health.result import ApplicationHealth, FailingWebhook
 from orchestrator.core.health.statuses import (
@@ -23,6 +26,7 @@ from orchestrator.core.health.statuses import (
     LiveWorkload,
     WorkloadName,
     read_pod,
+    read_warning,
     read_workload,
 )
 from orchestrator.core.health.workloads import (
@@ -36,10 +40,11 @@ from orchestrator.core.health.workloads import (
     summarize,
     unconfirmed_nodes,
     unlisted_workloads,
+    unstarted_namespaces,
 )
 from orchestrator.core.report.runs.health import describe_problems, describe_progress, describe_workload
 from orchestrator.core.report.runs.result import CompletedRun
-from orchestrator.core.text import format_duration
+from orchestrator.core.text import MAX_LISTED, format_duration
 from orchestrator.core.verification.api_check import ApiCheckResult
 
 LIMIT_S = 300.0
@@ -48,20 +53,22 @@ GRACE_PERIOD_S = 30.0
 """How long a blocked pod is waited for once nothing else is starting, and how long a failed list is retried."""
 _POLL_S = 3.0
 _LABEL = "applications"
+_POD_WARNINGS = "type=Warning,involvedObject.kind=Pod"
 
 
-async def check_applications(cluster: Cluster, run: CompletedRun) -> ApplicationHealth | None:
+async def check_applications(cluster: Cluster, run: CompletedRun, disks: RunDisks) -> ApplicationHealth | None:
     """Return the applications' health once waiting no longer helps, times out, or is interrupted.
 
     Return None if no API server can be queried and the plan does not list any workload.
     """
     if not run.served or not run.served.fully_queried:
-        unchecked = ApplicationHealth(unchecked=("workloads and webhooks: no API server could be queried",))
+        reason = "workloads and webhooks: no API server could be queried"
+        unchecked = ApplicationHealth(unchecked=(reason, *disks.unchecked), disks=tuple(disks.open))
         return unchecked if ready_workloads(run.plan) else None
     title = f"wait up to {format_duration(LIMIT_S)} for ready workloads; Ctrl-C skips the wait"
     cluster.reporter.phase(_LABEL, title, ())
     cluster.reporter.step(_LABEL, _LABEL, "waiting", "reading the pods")
-    wait = _Wait(cluster, run, run.served)
+    wait = _Wait(cluster, run, run.served, disks)
     cluster.stop.is_plan_running = False  # no step has to finish, so the first signal cancels at once
     try:
         await wait.for_workloads()
@@ -86,7 +93,8 @@ async def check_applications(cluster: Cluster, run: CompletedRun) -> Application
 class _Wait:
     """The state of the wait. It keeps the findings so far, so that they can be reported after an interruption."""
 
-    def __init__(self, cluster: Cluster, run: CompletedRun, served: ApiCheckResult) -> None:
+    def __init__(self, cluster: Cluster, run: CompletedRun, served: ApiCheckResult, disks: RunDisks) -> None:
+        self.disks = disks
         self.cluster = cluster
         self.clock = cluster.clock
         self.plan = run.plan
@@ -106,7 +114,8 @@ class _Wait:
     def health(self) -> ApplicationHealth:
         rest = {
             "failing_webhooks": self.failing_webhooks,
-            "unchecked": tuple(self.unchecked),
+            "unchecked": (*self.unchecked, *self.disks.unchecked),
+            "disks": tuple(self.disks.open),
             "reset_delays": tuple(self.reset_delays),
             "waited_s": self.clock.monotonic() - self.began_s,
         }
@@ -153,6 +162,7 @@ class _Wait:
         return outlooks | {PodOutlook.BLOCKED} if self.delayed else outlooks
 
     async def _evaluate_workloads(self) -> None:
+        await self.disks.detach_unmounted(self.api)
         live = unlisted_workloads(ready_workloads(self.plan))
         for kind in WORKLOAD_KINDS:
             workloads = await self.api.read_all(f"/apis/apps/v1/{kind.lower()}s", partial(read_workload, kind))
@@ -160,7 +170,7 @@ class _Wait:
         expected = expected_pods(ready_workloads(self.plan), live)
         total = len(expected)
         delayed = [key for leader in self.delayed for key in workloads_of(leader)]
-        if len(self.shortfalls) < self.pages_of_pods and not delayed:  # this takes fewer requests
+        if len(self.shortfalls) < self.pages_of_pods and not (delayed or self.disks.open):  # this takes fewer requests
             expected = {key: count for key, count in expected.items() if key in self.shortfalls}
             pods = await self._read_pods_of([live[key] for key in expected if key in live])
         else:
@@ -170,12 +180,26 @@ class _Wait:
         restored_s = now_s - (self.clock.monotonic() - self.restored_s)
         hosts = Hosts(dict(self.containers), frozenset(self.served.silent_nodes), restored_s, now_s)
         await self._query_hosts(unconfirmed_nodes({*expected, *delayed}, pods, hosts))
-        hosts = replace(hosts, containers=self.containers)
-        shortfalls = find_shortfalls(expected, live, pods, hosts, doubts_about(ready_workloads(self.plan)))
+        warnings = await self._read_warnings(unstarted_namespaces(expected, pods), restored_s)
+        self.disks.open = [with_pods(moved, pods) for moved in self.disks.open]
+        stuck_claims = frozenset(moved.claim for moved in self.disks.open if moved.stale)
+        hosts = replace(hosts, containers=self.containers, warnings=warnings, stuck_claims=stuck_claims)
+        doubts = doubts_about(ready_workloads(self.plan)) | disk_doubts(self.disks.open, pods)
+        shortfalls = find_shortfalls(expected, live, pods, hosts, doubts)
         problems = await find_database_problems(self.api, expected, hosts)
         self.shortfalls = with_databases(shortfalls, expected, problems)
         self.total = total
         await self._reset_delays(pods, hosts)
+
+    async def _read_warnings(self, namespaces: Sequence[str], since_s: float) -> dict[tuple[str, str], str]:
+        """Only Events say why a volume cannot be attached or mounted. Older ones come from the snapshot."""
+        latest: dict[tuple[str, str], str] = {}
+        for namespace in namespaces[:MAX_LISTED]:
+            path = f"/api/v1/namespaces/{quote(namespace, safe='')}/events"
+            with suppress(ListError):
+                events = await self.api.read_all(path, read_warning, fieldSelector=_POD_WARNINGS)
+                latest |= {(namespace, event.pod): event.text for event in sorted(events) if event.at_s >= since_s}
+        return latest
 
     async def _reset_delays(self, pods: Sequence[LivePod], hosts: Hosts) -> None:
         for leader in self.delayed.copy():

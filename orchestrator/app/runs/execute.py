@@ -21,6 +21,7 @@ from orchestrator.adapters.clock import SystemClock
 from orchestrator.adapters.push_source import BytesSource
 from orchestrator.adapters.runs.journal import JOURNAL_FORMAT, FileJournal, read_journal
 from orchestrator.adapters.runs.local_command import run_local_command
+from orchestrator.app.runs.disks import RunDisks
 from orchestrator.app.runs.evidence import collect_evidence
 from orchestrator.app.runs.extension import RunExtension
 from orchestrator.app.runs.history import lookup_run
@@ -135,9 +136,10 @@ async def run_plan(cluster: Cluster, plan: Plan, attempt: Attempt | None = None)
         await refuse_changed_leaders(cluster, plan)
     await verify_presumed_lost(cluster, plan)
     extension = attempt.extension(cluster, plan, attempt.snapshot, attempt.options.identity)
+    disks = RunDisks(cluster, plan)
     try:
-        completed = await extension.verify(await _run_attempt(cluster, plan, attempt, extension))
-        completed = await _with_applications(cluster, completed, attempt.options)
+        completed = await extension.verify(await _run_attempt(cluster, plan, attempt, extension, disks))
+        completed = await _with_applications(cluster, completed, attempt.options, disks)
     except _ImmediateExitError:  # exit without waiting for notifications
         write_attempt_report(plan, cluster.clock)
         raise
@@ -160,7 +162,9 @@ def _refuse_unreadable(plan: Plan) -> None:
         )
 
 
-async def _with_applications(cluster: Cluster, completed: CompletedRun, options: RunOptions) -> CompletedRun:
+async def _with_applications(
+    cluster: Cluster, completed: CompletedRun, options: RunOptions, disks: RunDisks
+) -> CompletedRun:
     if not completed.plan.kind.replaces_data or completed.result.are_restarts_withheld:
         return completed
     if completed.plan.leaves_no_quorum:
@@ -170,14 +174,16 @@ async def _with_applications(cluster: Cluster, completed: CompletedRun, options:
         return replace(completed, error=completed.error or unconfirmed)
     from orchestrator.app.runs.applications import check_applications
 
-    health = await check_applications(cluster, completed)
+    health = await check_applications(cluster, completed, disks)
     error = completed.error
     if error is None and options.require_healthy:
         error = unhealthy_error(health, first_release_step(completed.plan.leaders))
     return replace(completed, health=health, error=error, total_s=cluster.clock.monotonic() - cluster.started_s)
 
 
-async def _run_attempt(cluster: Cluster, plan: Plan, attempt: Attempt, extension: RunExtension) -> CompletedRun:
+async def _run_attempt(
+    cluster: Cluster, plan: Plan, attempt: Attempt, extension: RunExtension, disks: RunDisks
+) -> CompletedRun:
     bytes_per_s = parse_rate(attempt.options.limit_rate)
     answers = attempt.options.answers
     attempt_name = new_attempt_name(attempt.number)
@@ -214,6 +220,7 @@ async def _run_attempt(cluster: Cluster, plan: Plan, attempt: Attempt, extension
         verify_api=check.run if attempt.needs_verified_api else None,
         before_outage=attempt.before_outage,
         after_api_stop=lambda: halt_on_changed_leaders(cluster, plan),
+        after_etcd_start=disks.before_controllers,
         late=cluster.late,
         overrides=attempt.overrides,
         stop=cluster.stop,
@@ -223,6 +230,7 @@ async def _run_attempt(cluster: Cluster, plan: Plan, attempt: Attempt, extension
     began_s = cluster.clock.time() - (cluster.clock.monotonic() - cluster.started_s)
     coordinator.result.earlier_s = seconds_before(attempt_name, began_s, events)
     was_up = coordinator.result.up_at_s is not None
+    detaching = asyncio.ensure_future(disks.detach_meanwhile(coordinator.result))
     try:
         error = await _execute(cluster, coordinator, journal, extension)
         if coordinator.may_have_restarted_workers and not was_up:
@@ -235,6 +243,7 @@ async def _run_attempt(cluster: Cluster, plan: Plan, attempt: Attempt, extension
         _record_api_failures(journal, completed.served)
         return replace(completed, total_s=cluster.clock.monotonic() - cluster.started_s)
     finally:
+        detaching.cancel()
         if transfers:
             await transfers.close()
         journal.close()

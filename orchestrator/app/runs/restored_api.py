@@ -68,8 +68,9 @@ class RestoredApi:
         self.now_s = page.at_s
         return page
 
-    async def send(self, request: ApiRequest) -> ApiResponse:
+    async def send(self, *requests: ApiRequest) -> ApiResponse:
+        """Send the requests in one call, in their order, and return the last response."""
         host = self.hosts[0]
-        output = await self.cluster.query(host, api_request_script(api_access(self.plan, host), [request]))
-        responses = read_response_batch(output.text, 1).responses
-        return responses[0] if responses else ApiResponse(0)
+        output = await self.cluster.query(host, api_request_script(api_access(self.plan, host), requests))
+        responses = read_response_batch(output.text, len(requests)).responses
+        return responses[-1] if responses else ApiResponse(0)

@@ -51,6 +51,10 @@ async def read_live_keys(
 
 async def read_live_directory(cluster: Cluster, member: HostFacts, directory: bytes) -> dict[bytes, bytes | None]:
     """Return the values of all keys that start with ``directory``. Raises ResponseError."""
+    return await read_live_values(cluster, member, await list_live_directory(cluster, member, directory))
+
+
+async def list_live_directory(cluster: Cluster, member: HostFacts, directory: bytes) -> list[bytes]:
     keys: list[bytes] = []
     first_key: bytes | None = directory
     while first_key and first_key.startswith(directory):
@@ -58,7 +62,7 @@ async def read_live_directory(cluster: Cluster, member: HostFacts, directory: by
         check_page_size(page, len(keys))
         keys += [key for key, _ in page.keys]
         first_key = page.next_key
-    return await read_live_values(cluster, member, [key for key in keys if key.startswith(directory)])
+    return [key for key in keys if key.startswith(directory)]
 
 
 async def _read_page(cluster: Cluster, member: HostFacts, first_key: bytes, revision: int) -> KeyPage:

@@ -235,7 +235,7 @@ async def _plan_undo(
 async def _pods_since_restore(loaded: LoadedRun, facts_by_host: Mapping[str, HostFacts]) -> PodListing:
     cluster = loaded.cluster
     restore = loaded.plan
-    pods = await read_host_pods(cluster, restore.volumes)
+    pods = (await read_host_pods(cluster, restore.volumes)).pods
     replaced = await read_replaced_pods(restore, cluster.remotes, cluster.deadline)
     pod_listing = rollback_pod_listing(
         restore, cluster.inventory, facts_by_host, pods, has_replaced_pods=bool(replaced)

@@ -1,124 +1,189 @@
-"""Volumes that were attached to another Node, or detached, since the snapshot.
+"""Make the restored VolumeAttachments agree with the hosts.
 
-Kubernetes does not query the storage for attachments. When the controller starts, it trusts the Nodes'
-`volumesAttached` and the VolumeAttachments. It immediately detaches a volume that no pod needs, unless the Node's
-`volumesInUse` lists it. So a VolumeAttachment is always written together with these two lists.
+Kubernetes does not query the storage for attachments. A stale record makes kubelet mount whichever disk has the
+recorded slot, and a disk without a record is never detached. When the controller starts, it immediately detaches a disk
+that no pod needs, unless the Node's `volumesInUse` lists it. So a VolumeAttachment is always written with its Node.
 
 Source: kubernetes/kubernetes pkg/controller/volume/attachdetach (populateActualStateOfWorld, and the reconciler).
 """
 
 from __future__ import annotations
 
-from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping
-from contextlib import suppress
+from collections.abc import Iterator, Sequence
+from functools import cached_property
 from hashlib import sha256
 
-from orchestrator.core.applications.forecast_input import ForecastInput, Harm
-from orchestrator.core.applications.volumes import VOLUME
-from orchestrator.core.applications.writes import WRITTEN_KINDS
-from orchestrator.core.model.applications import EffectKind, ProtectiveWrite, WriteKind
-from orchestrator.core.text import join_names
-from orchestrator.kubernetes.fields import ObjectError
-from orchestrator.kubernetes.outline_store import OutlineStore
-from orchestrator.kubernetes.outlines import Outline
-from orchestrator.kubernetes.volumes import read_volume
-
-ATTACHMENT = "VolumeAttachment"
-_CSI_PREFIX = "kubernetes.io/csi/"
-Attachments = dict[str, Outline]
-"""By name, which identifies one volume on one Node."""
-
-
-def attachment_harms(forecast_input: ForecastInput, others: Iterable[Harm]) -> Iterator[Harm]:
-    """``others`` are the harms whose writes add the newer Nodes and volumes."""
-    writes = [write for harm in others for write in harm.writes]
-    carried = {(WRITTEN_KINDS[write.kind], write.name): write for write in writes if write.is_from_live}
-    stored = _by_volume(forecast_input.snapshot)
-    live = _by_volume(forecast_input.live) if forecast_input.live else stored
-    for volume in {*stored, *live}:
-        if forecast_input.is_deleted(VOLUME, volume):
-            continue  # its disk is reported as missing
-        if harm := _moved_disk_harm(forecast_input, volume, stored.get(volume, {}), live.get(volume, {}), carried):
-            yield harm
-    if not forecast_input.has_current_objects:
-        yield from _mounted_elsewhere_harms(forecast_input, live)
+from orchestrator.core.applications.disk_locations import DiskLocator, csi_disk
+from orchestrator.core.applications.failures import ForecastFailures
+from orchestrator.core.applications.forecast_input import ForecastInput
+from orchestrator.core.applications.pod_groups import PodGroups
+from orchestrator.core.applications.volumes import VOLUME, pvc_name
+from orchestrator.core.applications.writes import edits_encrypted_value, new_values
+from orchestrator.core.model.applications import Effect, EffectKind, MovedDisk, ProtectiveWrite, WriteKind
+from orchestrator.core.model.parking import Parking
+from orchestrator.core.text import format_utc, join_names
+from orchestrator.frozen import canonical_text
+from orchestrator.kubernetes.attachments import ATTACHMENT, NODE_ID, CsiDisk, new_attachment
+from orchestrator.kubernetes.fields import ENCRYPTED_PREFIX
+from orchestrator.kubernetes.outlines import as_mapping
 
 
-def _by_volume(store: OutlineStore) -> dict[str, Attachments]:
-    attachments: dict[str, Attachments] = defaultdict(dict)
-    for name, attachment in store.items(ATTACHMENT):
-        if volume := attachment.spec.source.persistentVolumeName:
-            attachments[volume][name] = attachment
-    return attachments
+class AttachmentForecast:
+    """``other_writes`` may add newer Nodes and PVs to the copy.
 
+    Attributes:
+        silent_nodes: The Nodes that have a VolumeAttachment in the copy, and whose hosts were not queried.
+    """
 
-def _moved_disk_harm(
-    forecast_input: ForecastInput,
-    volume: str,
-    stored: Attachments,
-    live: Attachments,
-    carried: Mapping[tuple[str, str], ProtectiveWrite],
-) -> Harm | None:
-    newer = {name: one for name, one in live.items() if not _is_same(stored.get(name), one)}
-    ended = {name: one for name, one in stored.items() if forecast_input.is_deleted(ATTACHMENT, name)}
-    if newer:
-        what = f"is attached to {_nodes(newer)}, which the snapshot does not record; its pod may fail to mount it"
-    elif ended:
-        what = f"was detached from {_nodes(ended)}, but will be recorded as attached; its pod may fail to mount it"
-    else:
+    def __init__(self, forecast_input: ForecastInput, other_writes: Sequence[ProtectiveWrite] = ()) -> None:
+        self._input = forecast_input
+        self._copy = forecast_input.snapshot
+        if carried := [write for write in other_writes if write.is_from_live]:
+            self._copy = self._copy.with_changes(new_values(carried, self._copy, forecast_input.live))
+        self.writes: list[ProtectiveWrite] = []
+        self.moved: list[MovedDisk] = []
+        self.effects: list[Effect] = []
+        self.silent_nodes: set[str] = set()
+
+    def examine(self, groups: PodGroups, failures: ForecastFailures) -> None:
+        with failures.examining("VolumeAttachments"):
+            locator = DiskLocator(self._input, groups)
+            failures.lines += [f"unknown: the disk of PV {name}, which has moved" for name in locator.unidentified]
+            for disk in sorted(locator.evidence):
+                with failures.examining(f"disk {disk.handle}"):
+                    self._examine(disk, locator)
+
+    def unknowns(self) -> Iterator[str]:
+        if self.silent_nodes and not self._input.has_current_objects:
+            yield f"unknown: whether the disks of {join_names(sorted(self.silent_nodes))} are still attached there"
+
+    def add_to(self, parking: Parking) -> Parking:
+        nodes = {node for moved in self.moved for node in moved.unrecorded}
+        live = self._input.live
+        stores = filter(None, (self._copy, live))
+        has_disks = any(store.names(ATTACHMENT) or store.names("CSIDriver") for store in stores)
+        count = len(live.names(ATTACHMENT)) if live and has_disks else None
+        return parking.model_copy(update={"attachments": count, "disk_nodes": tuple(sorted(nodes))})
+
+    def _examine(self, disk: CsiDisk, locator: DiskLocator) -> None:
+        recorded = {node for node, evidence in locator.evidence[disk].items() if evidence.stored}
+        locations = locator.locate(disk)
+        if len(locations) == len(recorded) and all(location.is_unchanged for location in locations):
+            self.silent_nodes |= recorded & locator.silent_nodes
+            return
+        volume = self._find_volume(disk, locator)
+        if volume is None and not recorded:
+            self.effects += [self._orphan_effect(disk, location.node, locator) for location in locations]
+            return
+        if not (recorded or self._needs_attachment(disk)):
+            return
+        is_shared = self._is_shared(volume)
+        if not is_shared:
+            locations = locations[-1:]
+        stale = recorded - {location.node for location in locations if location.is_unchanged}
+        newer = [location.node for location in locations if not location.is_unchanged]
+        is_missing = not (locations or is_shared or self._input.has_current_objects)
+        suspects = sorted(locator.silent_nodes) if is_missing else []
+        self.silent_nodes |= (recorded - stale) & locator.silent_nodes
+        if stale or newer:
+            self._correct(disk, volume or "", sorted(stale), newer, suspects)
+
+    def _correct(self, disk: CsiDisk, volume: str, stale: list[str], newer: list[str], suspects: list[str]) -> None:
+        recordable = list(filter(self._is_recordable, newer))
+        writes = [write for node in stale if node not in recordable for write in self._removal(disk, volume, node)]
+        writes += [write for node in recordable for write in self._renewal(disk, volume, node)]
+        has_source = bool(volume) or not newer  # a pod's inline volume has no PV that a record could name
+        is_corrected = self._input.may_edit and has_source and not self._is_encrypted(writes)
+        if is_corrected:
+            self.writes += writes
+        recorded = recordable if is_corrected else stale
+        unrecorded = [node for node in (*newer, *suspects) if node not in recorded]
+        stored = self._copy.get(VOLUME, volume)
+        moved = MovedDisk(
+            driver=disk.driver,
+            handle=disk.handle,
+            volume=volume,
+            claim=pvc_name(stored) if stored else "",
+            recorded=tuple(recordable) if is_corrected else None,
+            stale=() if is_corrected else tuple(stale),
+            unrecorded={node: self._node_id(disk, node) for node in unrecorded},
+        )
+        self.moved.append(moved)
+        if what := self._describe_risk(moved):
+            self.effects.append(Effect(kind=EffectKind.DISK_MOVED, subject=moved.subject, what=what))
+
+    def _is_recordable(self, node: str) -> bool:
+        """Return False if a record would let Kubernetes detach a mounted disk. The run then detaches it later.
+
+        Kubernetes does so at once for a Node that it lacks, and after six minutes for one that is not Ready. But unless
+        the pod is parked for a silent host, only a record keeps the attacher from asking for the disk.
+        """
+        is_awaited = self._input.can_park and node in self._input.hosts_by_node
+        return node in self._copy.names("Node") and (node in self._input.disks_by_node or not is_awaited)
+
+    def _removal(self, disk: CsiDisk, volume: str, node: str) -> Iterator[ProtectiveWrite]:
+        yield ProtectiveWrite(kind=WriteKind.REMOVE_ATTACHMENT, name=disk.attachment_name(node), argument=volume)
+        if node in self._copy.names("Node"):
+            yield ProtectiveWrite(kind=WriteKind.MARK_DETACHED, name=node, argument=disk.status_name)
+
+    def _renewal(self, disk: CsiDisk, volume: str, node: str) -> Iterator[ProtectiveWrite]:
+        name = disk.attachment_name(node)
+        created = format_utc(self._input.now_s)
+        attachment = new_attachment(disk, volume, node, self._node_id(disk, node))
+        uid = sha256(f"{name} {created}".encode()).hexdigest()[:32]
+        attachment["metadata"] |= {"uid": uid, "creationTimestamp": created}
+        yield ProtectiveWrite(kind=WriteKind.MARK_ATTACHED, name=node, argument=disk.status_name)
+        yield ProtectiveWrite(kind=WriteKind.RENEW_ATTACHMENT, name=name, argument=canonical_text(attachment))
+
+    def _node_id(self, disk: CsiDisk, node: str) -> str:
+        for store in filter(None, (self._input.live, self._copy)):
+            if attachment := store.get(ATTACHMENT, disk.attachment_name(node), "AttachmentMetadata"):
+                return as_mapping(attachment.metadata.annotations).get(NODE_ID, "")
+        return ""
+
+    def _is_encrypted(self, writes: Sequence[ProtectiveWrite]) -> bool:
+        return self._are_attachments_encrypted or edits_encrypted_value(writes, self._copy, None)
+
+    @cached_property
+    def _are_attachments_encrypted(self) -> bool:
+        """If so, the API server may be unable to read a new one in plaintext."""
+        stores = filter(None, (self._input.snapshot, self._input.live))
+        values = (store.value(ATTACHMENT, name) for store in stores for name in store.names(ATTACHMENT))
+        return any(value.startswith(ENCRYPTED_PREFIX) for value in values)
+
+    def _find_volume(self, disk: CsiDisk, locator: DiskLocator) -> str | None:
+        """Return the disk's PV in the copy. A PV may have been recreated with another disk, or under another name."""
+        for name in locator.volume_names(disk):
+            if name in self._copy.names(VOLUME) and csi_disk(self._copy, name) in (disk, None):
+                return name
+        return self._volume_by_disk.get(disk)
+
+    @cached_property
+    def _volume_by_disk(self) -> dict[CsiDisk | None, str]:
+        return {csi_disk(self._copy, name): name for name in self._copy.names(VOLUME)}
+
+    def _needs_attachment(self, disk: CsiDisk) -> bool:
+        driver = self._copy.get("CSIDriver", disk.driver)
+        return driver is None or bool(driver.spec.attachRequired)
+
+    def _is_shared(self, name: str | None) -> bool:
+        volume = self._copy.get(VOLUME, name or "", "VolumeAccess")
+        return volume is not None and not {"ReadWriteMany", "ReadOnlyMany"}.isdisjoint(volume.spec.accessModes)
+
+    def _orphan_effect(self, disk: CsiDisk, node: str, locator: DiskLocator) -> Effect:
+        uids = {use.pod for use in locator.evidence[disk][node].uses}
+        pods = [f"{pod.namespace}/{pod.name}" for pod in self._input.pods_by_node.get(node, ()) if pod.uid in uids]
+        what = f"its disk (driver {disk.driver}, handle {disk.handle}) will be left on {node} without a PV"
+        if pods:
+            what += f", with the data of pod {join_names(pods)}"
+        name = next(locator.volume_names(disk), disk.handle)
+        return Effect(kind=EffectKind.DISK_ORPHANED, subject=f"volume {name}", what=what)
+
+    def _describe_risk(self, moved: MovedDisk) -> str | None:
+        if moved.stale:
+            cause = "cannot be edited" if self._input.may_edit else "is not corrected with `park: false`"
+            record = f"its stale attachment to {join_names(moved.stale)} {cause}"
+            return f"its pod may fail to start, or WRITE TO ANOTHER DISK, because {record}"
+        if silent := [node for node in moved.unrecorded if node not in self._input.disks_by_node]:
+            return f"its disk may be attached to {join_names(silent)} (not reached), and must be detached there first"
         return None
-    harm = Harm(EffectKind.DISK_MOVED, f"volume {volume}", what)
-    writes: list[ProtectiveWrite] = []
-    for name, attachment in newer.items():
-        assert forecast_input.live is not None
-        node = attachment.spec.nodeName
-        disk = _disk_name(forecast_input.live, name, attachment)
-        needed = [(VOLUME, volume), ("Node", node)]
-        is_complete = all(key in carried or forecast_input.snapshot.get(*key) for key in needed)
-        if disk is None or not is_complete:
-            return harm
-        writes += [carried[key] for key in needed if key in carried]
-        writes.append(ProtectiveWrite(kind=WriteKind.KEEP_ATTACHMENT, name=name, argument=volume, is_from_live=True))
-        writes.append(ProtectiveWrite(kind=WriteKind.MARK_ATTACHED, name=node, argument=disk))
-    for name, attachment in ended.items():
-        node = attachment.spec.nodeName
-        disk = _disk_name(forecast_input.snapshot, name, attachment)
-        writes.append(ProtectiveWrite(kind=WriteKind.REMOVE_ATTACHMENT, name=name, argument=volume))
-        if disk and forecast_input.snapshot.get("Node", node) and ("Node", node) not in carried:
-            writes.append(ProtectiveWrite(kind=WriteKind.MARK_DETACHED, name=node, argument=disk))
-    return Harm(harm.kind, harm.subject, what, tuple(writes))
-
-
-def _is_same(stored: Outline | None, live_object: Outline) -> bool:
-    # A volume that was reattached to the same Node may have a different device path.
-    return stored is not None and stored.status.attachmentMetadata == live_object.status.attachmentMetadata
-
-
-def _nodes(attachments: Attachments) -> str:
-    return join_names(sorted(attachment.spec.nodeName for attachment in attachments.values()))
-
-
-def _disk_name(store: OutlineStore, name: str, attachment: Outline) -> str | None:
-    """Return what a Node's status calls the disk: `kubernetes.io/csi/DRIVER^HANDLE`."""
-    with suppress(ObjectError):
-        volume = read_volume(store.value(VOLUME, attachment.spec.source.persistentVolumeName))
-        if volume.driver == attachment.spec.attacher:
-            return f"{_CSI_PREFIX}{volume.driver}^{volume.handle}"
-    # An in-tree volume that a CSI driver serves has a translated handle. The attachment's name is a hash of that.
-    node = store.get("Node", attachment.spec.nodeName)
-    for attached in node.status.volumesAttached if node else ():
-        driver, _, handle = attached.name.removeprefix(_CSI_PREFIX).partition("^")
-        if name == "csi-" + sha256(f"{handle}{driver}{attachment.spec.nodeName}".encode()).hexdigest():
-            return str(attached.name)
-    return None
-
-
-def _mounted_elsewhere_harms(forecast_input: ForecastInput, recorded: Mapping[str, Attachments]) -> Iterator[Harm]:
-    """Find the volumes that a host mounts, although the VolumeAttachments list only other Nodes."""
-    for node, pods in forecast_input.pods_by_node.items():
-        mounted = {volume for pod in pods for volume in pod.volumes}
-        for volume in mounted & recorded.keys():
-            if all(attachment.spec.nodeName != node for attachment in recorded[volume].values()):
-                what = f"is mounted on {node}, which the snapshot does not record; its pod may fail to mount it"
-                yield Harm(EffectKind.DISK_MOVED, f"volume {volume}", what)

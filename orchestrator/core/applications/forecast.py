@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from orchestrator.core.applications.addresses import AddressForecast
-from orchestrator.core.applications.attachments import attachment_harms
+from orchestrator.core.applications.attachments import AttachmentForecast
 from orchestrator.core.applications.configuration import older_configuration
 from orchestrator.core.applications.cron_jobs import UNTIL_STOP_S, cron_job_harms
 from orchestrator.core.applications.dependencies import deletion_harms, network_harms, webhook_harms
@@ -40,6 +40,7 @@ from orchestrator.core.model.applications import (
 )
 from orchestrator.core.model.parking import Parking
 from orchestrator.core.text import format_utc, join_names, pluralize
+from orchestrator.kubernetes.attachments import ATTACHMENT
 from orchestrator.kubernetes.outline_store import OutlineStore
 from orchestrator.kubernetes.outlines import Outline, display_kind
 from orchestrator.kubernetes.volumes import Volume
@@ -75,6 +76,8 @@ def no_forecast(snapshot: OutlineStore, reason: str, *, may_edit: bool = False) 
     unknown = f"unknown: how the restore will affect them, because {reason}"
     consequence = "pods will not be parked, and newer pods will be stopped during the control plane outage"
     failures = ForecastFailures([f"{unknown}; {consequence}"])
+    if snapshot.names(ATTACHMENT):
+        failures.lines.append("unknown: whether a disk has moved; its pod may fail to start, or write to another disk")
     writes: list[ProtectiveWrite] = []
     if may_edit:
         with failures.examining("PVs"):
@@ -101,7 +104,7 @@ def forecast_applications(forecast_input: ForecastInput, *, protects: bool) -> A
     doubts = dict(doubts) | {workload: harm.what for workload, harm in unallocated.items()}
     harms += unallocated.values()
     harms += choice.harms
-    harms.sort(key=lambda harm: (_RANKS[harm.kind], harm.subject, harm.what))
+    harms.sort(key=_rank)
     default_writes: list[ProtectiveWrite] = []
     if forecast_input.may_edit and not protects:
         harms, default_writes = _prevent_by_default(forecast_input, harms)
@@ -109,6 +112,10 @@ def forecast_applications(forecast_input: ForecastInput, *, protects: bool) -> A
     would_help = bool(writes) or forecast_input.skipped_database
     if not protects:
         writes = default_writes
+    disks = AttachmentForecast(replace(forecast_input, may_edit=forecast_input.may_edit or protects), writes)
+    disks.examine(groups, failures)
+    writes += disks.writes
+    effects = sorted((*effects, *disks.effects), key=_rank)
     workloads = {f"{kind} {name}" for kind in SERVING_KINDS for name in forecast_input.snapshot.names(kind)}
     silent_nodes = _silent_nodes(forecast_input)
     ready = ready_workloads(forecast_input.snapshot)
@@ -119,7 +126,9 @@ def forecast_applications(forecast_input: ForecastInput, *, protects: bool) -> A
         ready_before=_ready_live_workloads(forecast_input, ready),
         needs_protection=would_help and not protects,
         silent_nodes=silent_nodes,
-        unknown=(*_unknowns(forecast_input, groups, silent_nodes), *failures.lines),
+        unknown=(*_unknowns(forecast_input, groups, silent_nodes), *disks.unknowns(), *failures.lines),
+        moved_disks=tuple(disks.moved),
+        unreachable_disk_nodes=tuple(sorted(disks.silent_nodes - forecast_input.omitted_nodes())),
     )
     gaps = tuple(_gaps(forecast_input, harms)) if protects else ()
     known_by_node = _restored_pods(forecast_input, groups, writes)
@@ -131,9 +140,13 @@ def forecast_applications(forecast_input: ForecastInput, *, protects: bool) -> A
         forecast_input.live,
         tuple(newer_volumes(forecast_input)),
         find_sidecars(forecast_input, groups),
-        parking,
+        disks.add_to(parking),
         endpoints.services,
     )
+
+
+def _rank(effect: Harm | Effect) -> tuple[int, str, str]:
+    return _RANKS[effect.kind], effect.subject, effect.what
 
 
 def _correct_addresses(
@@ -164,8 +177,6 @@ def _find_harms(forecast_input: ForecastInput, groups: PodGroups, failures: Fore
     for subject, generator in generators.items():
         with failures.examining(subject):
             harms += generator
-    with failures.examining("VolumeAttachments"):
-        harms += list(attachment_harms(forecast_input, harms))
     return harms
 
 

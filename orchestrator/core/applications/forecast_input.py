@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
+from orchestrator.core.hosts.disks import DiskUse
 from orchestrator.core.hosts.pods import HostPod
 from orchestrator.core.model.applications import EffectKind, ProtectiveWrite
 from orchestrator.core.model.parking import ParkedPod, Parking
@@ -23,6 +24,7 @@ class ForecastInput:
         live_note: Why ``live`` is None, or why it may lack the last writes.
         skipped_database: Whether a master has a database that only `--protect` would have read.
         pods_by_node: The pods of each host that has responded.
+        snapshot_s: When the snapshot was taken, or 0 if that is unknown.
         workers: The Nodes of the inventory's workers.
         hosts_by_node: The name of each Node's host in the inventory.
         can_park: Whether kubelet will see the restored data by itself, and the run can release parked pods.
@@ -46,6 +48,8 @@ class ForecastInput:
     skipped_database: bool = False
     unread_changed_pods: int = 0
     pods_by_node: Mapping[str, Sequence[HostPod]] = field(default_factory=dict)
+    disks_by_node: Mapping[str, Sequence[DiskUse]] = field(default_factory=dict)
+    snapshot_s: float = 0
     workers: Collection[str] = ()
     hosts_by_node: Mapping[str, str] = field(default_factory=dict)
     can_park: bool = False

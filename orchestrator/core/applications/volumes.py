@@ -29,7 +29,7 @@ def volume_harms(forecast_input: ForecastInput) -> Iterator[Harm]:
     for name in forecast_input.created(VOLUME):
         live_object = forecast_input.live_object(VOLUME, name)
         if live_object and (write := _keep_binding(forecast_input, name, live_object)):
-            yield _newer_volume_harm(forecast_input, _pvc_name(live_object), write)
+            yield _newer_volume_harm(forecast_input, pvc_name(live_object), write)
     if not forecast_input.has_current_objects:
         yield from _mounted_volume_harms(forecast_input)
 
@@ -47,11 +47,11 @@ def _stored_volume_harms(
     forecast_input: ForecastInput, name: str, volume: Outline, release: str | None
 ) -> Iterator[Harm]:
     subject = f"volume {name}"
-    pvc = _pvc_name(volume)
+    pvc = pvc_name(volume)
     live_object = forecast_input.live_object(VOLUME, name)
     writes = _retain(name, volume)
     if live_object and live_object.spec.claimRef.uid != volume.spec.claimRef.uid:
-        new_pvc = _pvc_name(live_object)
+        new_pvc = pvc_name(live_object)
         is_free = not pvc or release is not None
         binding = _keep_binding(forecast_input, name, live_object)
         if binding and is_free:
@@ -85,7 +85,7 @@ def _has_other_disk(forecast_input: ForecastInput, name: str) -> bool:
 
 
 def _has_other_volume(forecast_input: ForecastInput, volume: Outline) -> bool:
-    pvc = forecast_input.live_object(CLAIM, _pvc_name(volume))
+    pvc = forecast_input.live_object(CLAIM, pvc_name(volume))
     return pvc is not None and volume.spec.claimRef.uid not in ("", pvc.metadata.uid)
 
 
@@ -126,7 +126,7 @@ def _mounted_volume_harms(forecast_input: ForecastInput) -> Iterator[Harm]:
         if name in unknown:
             what = f"is not in the snapshot, so pod {pod} will get an empty volume if it is recreated"
             yield Harm(EffectKind.EMPTY_DISK, f"volume {name}", what)
-        elif all(volume and not _pvc_name(volume) for volume in versions):
+        elif all(volume and not pvc_name(volume) for volume in versions):
             what = f"will become available to any PVC, with the data of pod {pod}"
             yield Harm(EffectKind.DISK_UNRESERVED, f"volume {name}", what, _retain(name, versions[0]), remains=True)
 
@@ -134,7 +134,7 @@ def _mounted_volume_harms(forecast_input: ForecastInput) -> Iterator[Harm]:
 def _keep_binding(forecast_input: ForecastInput, name: str, live_object: Outline) -> ProtectiveWrite | None:
     """Return the write that copies a live PV into the restored data, or None if its data is not needed."""
     assert forecast_input.live is not None
-    pvc = _pvc_name(live_object)
+    pvc = pvc_name(live_object)
     if not pvc:
         return None
     write = ProtectiveWrite(kind=WriteKind.RETAIN_VOLUME, name=name, is_from_live=True, old_policy=_policy(live_object))
@@ -149,7 +149,7 @@ def _release_reason(store: OutlineStore, volume: Outline, terminating: Collectio
     reference = volume.spec.claimRef
     if _has_lost_pvc(store, volume):
         return "the PVC is gone"
-    pvc = store.get(CLAIM, _pvc_name(volume))
+    pvc = store.get(CLAIM, pvc_name(volume))
     if pvc is None:
         return None
     if _is_leaving(store, "Namespace", reference.namespace):
@@ -168,9 +168,9 @@ def _has_lost_pvc(store: OutlineStore, volume: Outline) -> bool:
     uid = volume.spec.claimRef.uid
     if not uid:
         return False
-    if pvc := store.get(CLAIM, _pvc_name(volume)):
+    if pvc := store.get(CLAIM, pvc_name(volume)):
         return bool(pvc.metadata.uid != uid)
-    return _pvc_name(volume) not in store.names(CLAIM)
+    return pvc_name(volume) not in store.names(CLAIM)
 
 
 def _is_leaving(store: OutlineStore, kind: str, name: str, uid: str = "") -> bool:
@@ -181,7 +181,7 @@ def _is_leaving(store: OutlineStore, kind: str, name: str, uid: str = "") -> boo
     return bool(uid) and name not in store.names(kind)
 
 
-def _pvc_name(volume: Outline) -> str:
+def pvc_name(volume: Outline) -> str:
     reference = volume.spec.claimRef
     return f"{reference.namespace}/{reference.name}" if reference.name else ""
 

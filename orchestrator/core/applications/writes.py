@@ -28,6 +28,7 @@ WRITTEN_KINDS = {
     WriteKind.SUSPEND_CRON_JOB: "CronJob",
     WriteKind.KEEP_ATTACHMENT: "VolumeAttachment",
     WriteKind.REMOVE_ATTACHMENT: "VolumeAttachment",
+    WriteKind.RENEW_ATTACHMENT: "VolumeAttachment",
     WriteKind.MARK_ATTACHED: "Node",
     WriteKind.MARK_DETACHED: "Node",
 }
@@ -87,6 +88,8 @@ def _edit(write: ProtectiveWrite, value: bytes) -> bytes:
     if write.outline:
         return patch_object(write.outline, value, json.loads(write.argument))
     kind = WRITTEN_KINDS[write.kind]
+    if write.kind is WriteKind.RENEW_ATTACHMENT:  # the API server reads JSON, whichever encoding it writes
+        return write.argument.encode()
     if write.kind is WriteKind.PARK_POD:
         return parked_pod_without_status(value, write.argument)
     if write.kind is WriteKind.PARK_WITH_STATUS:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from orchestrator.core.model.applications import MovedDisk
 from orchestrator.frozen import Frozen
 
 
@@ -47,6 +48,7 @@ class ApplicationHealth(Frozen):
         unchecked: What else could not be checked, and why.
         waited_s: How long the check took. It does not count as outage.
         reset_delays: The CloudNativePG Clusters whose `spec.failoverDelay` has its usual value again.
+        disks: The moved disks that need a repair.
     """
 
     back: int = 0
@@ -56,6 +58,7 @@ class ApplicationHealth(Frozen):
     unchecked: tuple[str, ...] = ()
     waited_s: float = 0
     reset_delays: tuple[str, ...] = ()
+    disks: tuple[MovedDisk, ...] = ()
 
     @property
     def total(self) -> int:
@@ -63,4 +66,5 @@ class ApplicationHealth(Frozen):
 
     @property
     def is_healthy(self) -> bool:
-        return not any((self.not_back, self.unconfirmed, self.failing_webhooks, self.unchecked))
+        has_stale_disk = any(moved.stale for moved in self.disks)
+        return not any((self.not_back, self.unconfirmed, self.failing_webhooks, self.unchecked, has_stale_disk))

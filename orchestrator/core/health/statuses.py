@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import datetime
 from typing import NamedTuple
@@ -66,6 +67,18 @@ class LivePod:
     ready_s: float | None
     unscheduled: str | None
     containers: tuple[LiveContainer, ...]
+    claims: tuple[str, ...] = ()
+
+
+class WarningEvent(NamedTuple):
+    at_s: float
+    pod: str
+    text: str
+
+
+def read_warning(event: Object) -> WarningEvent:
+    text = quote_message(f"{event.get('reason')}: {event.get('message')}")
+    return WarningEvent(unix_time(event.get("lastTimestamp")), str(event["involvedObject"].get("name")), text)
 
 
 def read_workload(kind: str, value: Object) -> LiveWorkload:
@@ -94,7 +107,14 @@ def read_pod(value: Object) -> LivePod:
         ready_s=unix_time(ready.get("lastTransitionTime")) if ready else None,
         unscheduled=_message(find_condition(value, "PodScheduled", "False")),
         containers=tuple(map(_read_container, containers)),
+        claims=tuple(_claims(value)),
     )
+
+
+def _claims(pod: Object) -> Iterator[str]:
+    for volume in pod["spec"].get("volumes", ()):
+        if source := volume.get("persistentVolumeClaim"):
+            yield f"{pod['metadata']['namespace']}/{source['claimName']}"
 
 
 def _owner(metadata: Object) -> WorkloadName | None:

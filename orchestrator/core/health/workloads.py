@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from enum import IntEnum, auto
 
 from orchestrator.core.health.result import ApplicationHealth, MissingWorkload
@@ -43,12 +43,16 @@ class Hosts:
         containers: The ids of the running containers, for each Node whose host has responded.
         dead_nodes: The Nodes whose kubelets do not renew their leases.
         restored_s: When the API servers became ready. Anything newer does not come from the snapshot.
+        warnings: The latest warning about each pod that has not started, by its namespace and name.
+        stuck_claims: The PVCs whose disks only the operator can repair.
     """
 
     containers: Mapping[str, Collection[str]]
     dead_nodes: Collection[str]
     restored_s: float
     now_s: float
+    warnings: Mapping[tuple[str, str], str] = field(default_factory=dict)
+    stuck_claims: frozenset[str] = frozenset()
 
 
 @dataclass(frozen=True, slots=True)
@@ -188,8 +192,21 @@ def _evaluate_pod(pod: LivePod, hosts: Hosts, progress_s: float) -> tuple[PodOut
             return fault
     running = {one.id: one.started_s for one in pod.containers if one.started_s is not None}
     if not running:
-        return PodOutlook.STARTING, f"has not started on {pod.node}"
+        return _evaluate_unstarted_pod(pod, hosts)
     return _evaluate_running_pod(pod, running, hosts)
+
+
+def unstarted_namespaces(expected: Collection[WorkloadName], pods: Iterable[LivePod]) -> list[str]:
+    unstarted = [pod for pod in pods if pod.node and not any(one.started_s for one in pod.containers)]
+    return sorted({pod.workload.namespace for pod in unstarted if pod.workload and pod.workload in expected})
+
+
+def _evaluate_unstarted_pod(pod: LivePod, hosts: Hosts) -> tuple[PodOutlook, str]:
+    # A warning does not end the wait: attaching a disk often fails at first, and can take minutes.
+    reason = f"has not started on {pod.node}"
+    if pod.workload and (warning := hosts.warnings.get((pod.workload.namespace, pod.name))):
+        reason += f": {warning}"
+    return PodOutlook.STARTING if hosts.stuck_claims.isdisjoint(pod.claims) else PodOutlook.BLOCKED, reason
 
 
 def _evaluate_running_pod(pod: LivePod, started_by_id: Mapping[str, float], hosts: Hosts) -> tuple[PodOutlook, str]:

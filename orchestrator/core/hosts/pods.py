@@ -9,6 +9,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from ipaddress import IPv6Address, ip_address
 
+from orchestrator.core.hosts.disks import DiskUse, parse_disk_uses
 from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.applications import ChangedService
@@ -142,6 +143,21 @@ class PodParser:
             pairs = (item.partition("=") for item in _items(text))
             self._images[text] = {container: image for container, _, image in pairs}
         return self._images[text]
+
+
+@dataclass(slots=True)
+class HostWorkloads:
+    """The pods and the disks of each host that has responded."""
+
+    pods: dict[str, tuple[HostPod, ...]] = field(default_factory=dict)
+    disks: dict[str, list[DiskUse]] = field(default_factory=dict)
+    _parser: PodParser = field(default_factory=PodParser)
+
+    def add(self, host: str, text: str) -> None:
+        if (pods := self._parser.parse(text)) is not None:
+            self.pods[host] = pods
+        if (disks := parse_disk_uses(parse_facts(text[:_MAX_ANSWER_CHARACTERS]))) is not None:
+            self.disks[host] = disks
 
 
 def _parse_addresses(text: str) -> dict[str, list[str]]:

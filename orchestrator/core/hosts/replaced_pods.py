@@ -10,12 +10,12 @@ import json
 from base64 import b64encode
 from collections import defaultdict
 from collections.abc import Collection, Iterable
+from contextlib import suppress
 
 from orchestrator.core.hosts.pods import HostPod, belongs_to_any
 from orchestrator.core.hosts.queries import read_range
-from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.parking import Parking
-from orchestrator.etcd.members import KeyValue, ResponseError
+from orchestrator.etcd.members import KeyValue, Range, ResponseError
 from orchestrator.kubernetes.fields import ObjectError
 from orchestrator.kubernetes.outlines import Outline, read_outline
 from orchestrator.kubernetes.parked_pods import has_ended, has_identity, has_lasting_volume
@@ -24,35 +24,36 @@ MAX_PODS = 1000
 """If more pods have changed since the plan, the response is too large to read during an outage."""
 
 
-def record_path(master: Host, run: str) -> str:
-    return f"{master.paths.state}/{run}/replaced"
-
-
 def range_request(prefix: str, parking: Parking) -> str:
     """Return the request for the newer pods. A pod that only lacked its Node is found among the changed ones."""
     since = "min_mod_revision" if parking.unplaced else "min_create_revision"
-    directory = f"{prefix.rstrip('/')}/pods"
+    return directory_request(prefix, "pods", **{since: parking.revision + 1}, limit=MAX_PODS)
+
+
+def directory_request(prefix: str, resource: str, **options: int) -> str:
+    directory = f"{prefix.rstrip('/')}/{resource}"
     request = {
         "key": b64encode(f"{directory}/".encode()).decode(),
         "range_end": b64encode(f"{directory}0".encode()).decode(),  # the character after the slash
-        since: parking.revision + 1,
-        "limit": MAX_PODS,
+        **options,
         "serializable": True,
     }
     return json.dumps(request, separators=(",", ":"))
 
 
-def replaced_pods(parking: Parking, records: Iterable[bytes]) -> dict[str, list[str]] | None:
-    """Return the UIDs of the pods that must stop, by Node, or None if that is unknown."""
+def newest_record(records: Iterable[bytes]) -> Range | None:
     answers = []
     for record in records:
-        try:
+        with suppress(ResponseError):
             answers.append(read_range(record))
-        except ResponseError:
-            continue
-    if not answers:
+    return max(answers, key=lambda answer: answer.revision, default=None)
+
+
+def replaced_pods(parking: Parking, records: Iterable[bytes]) -> dict[str, list[str]] | None:
+    """Return the UIDs of the pods that must stop, by Node, or None if that is unknown."""
+    newest = newest_record(records)
+    if newest is None:
         return None if parking.had_quorum else {}
-    newest = max(answers, key=lambda answer: answer.revision)
     if len(newest.kvs) >= MAX_PODS:
         return None
     try:

@@ -5,8 +5,11 @@ from __future__ import annotations
 from dataclasses import dataclass
 from enum import StrEnum
 
+from pydantic import Field
+
 from orchestrator.core.model.leaders import Leader
 from orchestrator.frozen import Frozen
+from orchestrator.kubernetes.attachments import CsiDisk
 
 
 class EffectKind(StrEnum):
@@ -17,6 +20,7 @@ class EffectKind(StrEnum):
     LEADER_UNCHANGED = "leader-unchanged"
     REPLICATED_DATA = "replicated-data"
     DISK_DELETED = "disk-deleted"
+    DISK_MOVED = "disk-moved"
     NAMESPACE_DELETED = "namespace-deleted"
     DELETION_RESUMES = "deletion-resumes"
     DISK_UNRESERVED = "disk-unreserved"
@@ -25,9 +29,9 @@ class EffectKind(StrEnum):
     CUT_OFF = "cut-off"
     FALSE_SUCCESS = "false-success"
     EMPTY_DISK = "empty-disk"
+    DISK_ORPHANED = "disk-orphaned"
     OLDER_IMAGE = "older-image"
     DISK_MISSING = "disk-missing"
-    DISK_MOVED = "disk-moved"
     OLDER_CONFIGURATION = "older-configuration"
     ADDRESS_UNALLOCATED = "address-unallocated"
     RESIZE_REVERTED = "resize-reverted"
@@ -103,6 +107,43 @@ class ChangedService:
         return self.name in ("kube-system/kube-dns", "kube-system/coredns")
 
 
+class MovedDisk(Frozen):
+    """A CSI volume whose VolumeAttachments in the snapshot may be wrong.
+
+    Attributes:
+        claim: Its PVC, as `NAMESPACE/NAME`.
+        recorded: The Nodes for which the restore writes a VolumeAttachment, or null if it cannot correct any.
+        stale: The Nodes that keep a wrong VolumeAttachment.
+        unrecorded: The Nodes that may have the disk without a VolumeAttachment, with the driver's ids, if known.
+        pods: In a result, the pods that use a wrong VolumeAttachment.
+    """
+
+    driver: str
+    handle: str
+    volume: str
+    claim: str
+    recorded: tuple[str, ...] | None = None
+    stale: tuple[str, ...] = ()
+    unrecorded: dict[str, str] = Field(default_factory=dict)
+    pods: tuple[str, ...] = ()
+
+    @property
+    def disk(self) -> CsiDisk:
+        return CsiDisk(self.driver, self.handle)
+
+    @property
+    def subject(self) -> str:
+        return f"claim {self.claim}" if self.claim else f"volume {self.volume or self.handle}"
+
+    @property
+    def is_open(self) -> bool:
+        return bool(self.stale or self.unrecorded)
+
+    @property
+    def needs_only_detach(self) -> bool:
+        return bool(self.unrecorded) and not self.stale
+
+
 class Applications(Frozen):
     """What a restore does to the applications.
 
@@ -115,6 +156,7 @@ class Applications(Frozen):
         ready_before: The same for the live data, to which a rollback returns. None if it was not read.
         needs_protection: Whether the plan lacks `--protect`, and that option would help.
         leaders: The applications that record their leader in etcd. Null if the plan did not look for them.
+        unreachable_disk_nodes: The lost or unreachable Nodes that keep their VolumeAttachments.
     """
 
     effects: tuple[Effect, ...] = ()
@@ -125,6 +167,8 @@ class Applications(Frozen):
     ready_before: tuple[ReadyWorkload, ...] | None = None
     needs_protection: bool = False
     leaders: tuple[Leader, ...] | None = None
+    moved_disks: tuple[MovedDisk, ...] = ()
+    unreachable_disk_nodes: tuple[str, ...] = ()
 
     def after_rollback(self) -> Applications:
         """Return the effects of the rollback, which also restores the Jobs whose pods the restore terminated."""
@@ -159,6 +203,7 @@ class WriteKind(StrEnum):
     MARK_UNREADY = "mark-unready"
     CORRECT_ADDRESS = "correct-address"
     PARK_WITH_STATUS = "park-with-status"
+    RENEW_ATTACHMENT = "renew-attachment"
 
 
 class ProtectiveWrite(Frozen):
@@ -168,8 +213,8 @@ class ProtectiveWrite(Frozen):
         name: The object, as `NAME` or `NAMESPACE/NAME`.
         argument: The PVC for which a PV is reserved, the time up to which a CronJob's runs count as done,
             the CronJob that a suspended Job blocks, the Node that has this Node's address range in the snapshot,
-            a Job's status as JSON, the UID of the Job to remove from a CronJob's status, the PV of an attachment, or
-            the volume to add to or remove from a Node's status.
+            a Job's status as JSON, the UID of the Job to remove from a CronJob's status, the PV of an attachment,
+            a new attachment as JSON, or the volume to add to or remove from a Node's status.
         is_from_live: Whether the object comes from the live data instead of the snapshot.
         old_policy: The reclaim policy that a PV would have without this write.
         is_done: Whether the skipped run of a CronJob is known to have finished.

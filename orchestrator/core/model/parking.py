@@ -58,6 +58,8 @@ class Parking(Frozen):
         service_nodes: For a rollback: the Nodes that ran the newer pods of each Service.
         addresses: The writes that give pods and their endpoints the addresses that the hosts report.
         keeps_status: Whether a parked pod keeps the fields of its status that kubelet does not own.
+        attachments: The number of live VolumeAttachments, if disks could still move after the plan.
+        disk_nodes: The Nodes from which the run must detach a disk. They restart first, which registers their driver.
     """
 
     pods: tuple[ParkedPod, ...] = ()
@@ -76,6 +78,8 @@ class Parking(Frozen):
     service_nodes: dict[str, tuple[str, ...]] = Field(default_factory=dict)
     addresses: tuple[ProtectiveWrite, ...] = ()
     keeps_status: bool = False
+    attachments: int | None = None
+    disk_nodes: tuple[str, ...] = ()
 
     @property
     def writes(self) -> tuple[ProtectiveWrite, ...]:

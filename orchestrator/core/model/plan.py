@@ -16,7 +16,7 @@ from pydantic import Field, GetCoreSchemaHandler
 from pydantic_core import CoreSchema, core_schema
 
 from orchestrator.core.inventory.inventory import Inventory
-from orchestrator.core.model.applications import Applications, Protection, ProtectiveWrite
+from orchestrator.core.model.applications import Applications, MovedDisk, Protection, ProtectiveWrite
 from orchestrator.core.model.call import Call, Exec, Script
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.cost import Cost
@@ -55,7 +55,7 @@ from orchestrator.frozen import Frozen, canonical_json, canonical_text
 from orchestrator.kubernetes.volumes import Volume
 from orchestrator.parse_limit import estimate_model_memory, longest_text_within
 
-PLAN_FORMAT = 11
+PLAN_FORMAT = 12
 """The format number of the plans that this release writes.
 
 Format 2 adds the host role `skipped` and the steps `commit.disarm`, `api.wait` and `api.controllers`.
@@ -73,6 +73,7 @@ It also saves a packed plan in its expanded form, and identifies the plan by the
 Format 10 adds ``default_writes``, and ``addresses`` and ``keeps_status`` in ``parking``. An older release could not
 repeat the copy of the snapshot.
 Format 11 adds the effect `resize-reverted`, and an effect's ``pods``.
+Format 12 adds the applications' moved disks, with the write `renew-attachment` and the effect `disk-orphaned`.
 """
 _FIRST_PACKED_FORMAT = 7
 _FIRST_EXPANDED_FORMAT = 9
@@ -394,7 +395,7 @@ class Plan(Frozen):
         cost: The changes to Kubernetes objects since the snapshot, which the restore reverts.
         applications: What the restore does to the applications.
         protection: What `--protect` has added to the snapshot, or None without that option.
-        default_writes: Without `--protect`, the writes that retain PVs and protect the primaries of databases.
+        default_writes: Without `--protect`, the writes that retain PVs, correct attachments and protect primaries.
         parking: Which pods are parked. Without it, every worker stops its newer pods during the outage.
         volumes: The persistent volumes in the snapshot.
         host_volumes: `NAME=PATH` for each volume of the type hostPath. A script whose value `host_volumes` is `*` gets
@@ -634,6 +635,10 @@ class Plan(Frozen):
         if self.applications is None:
             return ()
         return self.applications.leaders or ()
+
+    @property
+    def moved_disks(self) -> tuple[MovedDisk, ...]:
+        return self.applications.moved_disks if self.applications else ()
 
     @property
     def is_bump_in_copy(self) -> bool:

@@ -11,7 +11,7 @@ from orchestrator.core.hosts.distro import Distro
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent
 from orchestrator.core.hosts.queries import api_values, client_values
-from orchestrator.core.hosts.replaced_pods import range_request
+from orchestrator.core.hosts.replaced_pods import directory_request, range_request
 from orchestrator.core.inventory.inventory import Host, Inventory, Role
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.parking import Parking
@@ -63,7 +63,7 @@ class ParkingPlanner:
         return tuple(self._amend(phase, self.parking) for phase in phases)
 
     def _amend(self, phase: Phase, parking: Parking) -> Phase:
-        if phase.name is PhaseName.DOWN and phase.pod_steps:
+        if phase.name is PhaseName.DOWN and (phase.pod_steps or parking.attachments is not None):
             return phase.model_copy(update={"steps": (*self._record_steps(parking), *phase.steps)})
         if phase.name is PhaseName.API and parking.pods:
             return phase.model_copy(update={"queries": (*self._release_queries(), *self._gone_queries(parking))})
@@ -72,12 +72,14 @@ class ParkingPlanner:
     def _record_steps(self, parking: Parking) -> Iterator[Step]:
         servers = [self.facts_by_host[host.name].api for host in self.inventory.hosts_to_stop]
         prefix = next((api for api in servers if api.is_installed), servers[0]).etcd_prefix
-        request = range_request(prefix, parking)
+        requests = {"request": range_request(prefix, parking)}
+        if parking.attachments is not None:
+            requests["attachments"] = directory_request(prefix, "volumeattachments")
         for host in self.inventory.masters:
             member = self.facts_by_host[host.name].member
             # A member that hangs would add the request's whole timeout to the outage.
             if member.config and member.live and member.live.answers_clients:
-                values = {**client_values(member.config), "request": request}
+                values = {**client_values(member.config), **requests}
                 yield Step(
                     id=f"{StepName.DOWN_REPLACED}/{host.name}",
                     host=host.name,

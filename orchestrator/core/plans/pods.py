@@ -233,6 +233,7 @@ def complete_parking(
         "stopping": stopping,
         "revision": min(revisions, default=0),
         "had_quorum": bool(with_quorum),
+        "attachments": parking.attachments if with_quorum else None,
         "pods_by_host": {host: uid_words(_running_uids(pods)) for host, pods in pod_listing.by_host.items()},
         "sidecars": dict(pod_listing.sidecars),
     }

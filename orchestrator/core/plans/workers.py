@@ -97,10 +97,13 @@ class WorkerRestartPlanner:
         parked = self.parking.pods if self.parking else ()
         awaited_nodes = {pod.node for pod in parked}
         with_replacements = {replacement.host for pod in parked for replacement in pod.rivals}
+        disk_nodes = set(self.parking.disk_nodes if self.parking else ())
 
         def turn(worker: Host) -> int:
             if worker.name not in self.facts_by_host:
                 return 4  # its failure must not keep the others from restarting
+            if worker.node in disk_nodes:
+                return -1  # another batch would wait in vain for the pod that needs its disk
             has_to_wait = self.is_bumped and self.hints.get(worker.name, {}).get("newer", NO_PODS) != NO_PODS
             if worker.node in awaited_nodes and not has_to_wait:
                 return 0  # the restart ends a pause of up to a minute, in which kubelet would not start a released pod

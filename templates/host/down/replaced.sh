@@ -1,11 +1,14 @@
-# Records the pods that were made after the plan. No API server is left to make more, and etcd is about to stop. Never
-# fails: without a response, the run stops the newer pods on every worker.
-# values: client_url client_address client_ca client_cert client_key peer_cert peer_key request
-#   request   the body of etcd's range request
+# Records the pods that were made after the plan, and the VolumeAttachments. No API server is left to change them, and
+# etcd is about to stop. Never fails: without a response, the run stops the newer pods on every worker.
+# values: client_url client_address client_ca client_cert client_key peer_cert peer_key request [attachments]
+#   request, attachments   the bodies of etcd's range requests
 {% include "host/lib/etcd/query_client.sh" %}
 {% include "host/lib/facts/maybe_gzip.sh" %}
-record=$STATE/$RUN/replaced
-if query_client POST /v3/kv/range "$request" | maybe_gzip >"$record.part"; then
-    mv "$record.part" "$record"
-fi
-rm -f "$record.part"
+record() { # FILE REQUEST
+    if query_client POST /v3/kv/range "$2" | maybe_gzip >"$1.part"; then
+        mv "$1.part" "$1"
+    fi
+    rm -f "$1.part"
+}
+record "$STATE/$RUN/replaced" "$request"
+if [ -n "$attachments" ]; then record "$STATE/$RUN/attachments" "$attachments"; fi

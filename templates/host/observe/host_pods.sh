@@ -1,9 +1,10 @@
-# Describes the pods that run on this host, and lists the log directories of the others. Changes nothing.
+# Describes the pods that run on this host and their disks, and lists the log directories of the others. Changes nothing.
 # values: [host_volumes]
 {% include "host/lib/facts/facts.sh" %}
 {% include "host/lib/kubernetes/pods.sh" %}
 {% include "host/lib/services/inspect_container.sh" %}
 {% include "host/lib/kubernetes/describe_pods.sh" %}
+{% include "host/lib/facts/disk_facts.sh" %}
 # pod_addresses: prints POD_UID ADDRESS from the pods' network namespaces. Unlike the plugin's files, these cannot be stale.
 pod_addresses() (
     with_sandboxes=yes # A pod keeps its address between the crashes of its container.
@@ -20,6 +21,7 @@ pod_addresses() (
     }' | grep -vE ' (127\.|169\.254\.|0000|fe80)' | sort -u
 )
 running=$(running_pods)
+disk_facts
 fact pod_addresses pod_addresses
 fact running describe_pods $running
 begin_fact ended

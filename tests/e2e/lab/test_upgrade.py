@@ -57,6 +57,7 @@ def assert_resumed(scene, run):
         ("876a0ad1", ("-v",)),
         ("fafd7955", ("-v",)),
         ("896b4909", ("-v",)),
+        ("15e2f2c7", ("-v",)),
     ],
 )
 def test_run_of_a_numbered_release_is_resumed_and_finished(scene, commit, options):

@@ -3,12 +3,16 @@
 from __future__ import annotations
 
 import json
+import os
 
 import pytest
 
+from orchestrator.core.hosts.disks import DiskUse, parse_disk_uses
+from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.hosts.pods import HostPod, PodParser, parse_container_ids
 from orchestrator.core.hosts.postgres import PostgresServer, parse_servers
 from orchestrator.core.verification.old_pods import ContainerAges, read_ages
+from orchestrator.kubernetes.attachments import CsiDisk
 from tests.integration.templates.host import OTHER_RUN, RUN
 from tests.integration.templates.pods import KUBELET, MIXED, STATIC_UID, SYSTEMD, UID, Pods, start_ticks, until_signal
 
@@ -133,6 +137,27 @@ def test_host_describes_its_pods_without_their_environment(pods: Pods) -> None:
         HostPod(UID.format(3), "pay", "job-x"),
     )
     assert PodParser().parse(text[:-50]) is None
+
+
+def test_host_reports_the_disks_that_it_had_before_a_reboot(pods: Pods) -> None:
+    records = {
+        f"pods/{UID.format(1)}/volumes/kubernetes.io~csi/pv": {"volumeHandle": "a b", "specVolID": "pv"},
+        f"pods/{UID.format(1)}/volumes/kubernetes.io~csi/keys": {"volumeLifecycleMode": "Ephemeral"},
+        "plugins/kubernetes.io/csi/ebs/0a": {"volumeHandle": "staged"},
+        "plugins/kubernetes.io/csi/volumeDevices/raw/data": {"volumeHandle": "block", "specVolID": "raw"},
+    }
+    assert parse_disk_uses(parse_facts(pods.host.look("observe/disks.sh").stdout)) == []
+    for path, record in records.items():
+        directory = pods.host.root / "var/lib/kubelet" / path
+        directory.mkdir(parents=True)
+        (directory / "vol_data.json").write_text(json.dumps({"driverName": "ebs", "volumeHandle": "x", **record}))
+        os.utime(directory, (7, 7))
+
+    assert parse_disk_uses(parse_facts(pods.host.look("observe/disks.sh").stdout)) == [
+        DiskUse(CsiDisk("ebs", "a b"), "pv", UID.format(1), 7, is_mounted=False),
+        DiskUse(CsiDisk("ebs", "staged"), None, None, 7, is_mounted=False),
+        DiskUse(CsiDisk("ebs", "block"), "raw", None, 7, is_mounted=False),
+    ]
 
 
 def test_host_reads_the_volumes_of_stopped_databases(pods: Pods) -> None:

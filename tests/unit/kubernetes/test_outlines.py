@@ -21,7 +21,7 @@ def assert_same_fields(descriptor, struct):
             assert_same_fields(field.message_type, upstream.kind.removeprefix("[]"))
 
 
-@pytest.mark.parametrize("outline", [*KINDS.values(), *VIEWS, "Lease", "EndpointSlice"])
+@pytest.mark.parametrize("outline", [*KINDS.values(), *VIEWS, "CSIDriver", "Lease", "EndpointSlice"])
 def test_outlines_have_the_field_numbers_of_kubernetes(outline):
     kind = VIEWS.get(outline, outline)
     (struct,) = (struct for name, struct in STRUCTS.items() if name.endswith(f"v1 {kind}"))

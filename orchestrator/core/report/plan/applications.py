@@ -20,6 +20,7 @@ from orchestrator.core.model.applications import (
 from orchestrator.core.model.leaders import LeaderAction, LeaderState
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.report.output import Lines
+from orchestrator.core.report.plan.disks import describe_correction, disk_advice
 from orchestrator.core.report.plan.recreation import recreation_advice
 from orchestrator.core.runs.timeline import to_unix_time
 from orchestrator.core.text import pluralize, printable, shell_line
@@ -33,11 +34,19 @@ _TO_CHECK = (
     EffectKind.CUT_OFF,
     EffectKind.FALSE_SUCCESS,
     EffectKind.DISK_MOVED,
+    EffectKind.DISK_ORPHANED,
     EffectKind.ADDRESS_UNALLOCATED,
     EffectKind.RESIZE_REVERTED,
     EffectKind.NODE_LEFT,
     EffectKind.NODE_RESTRICTIONS,
 )
+_DISK_WRITES = (
+    WriteKind.RENEW_ATTACHMENT,
+    WriteKind.REMOVE_ATTACHMENT,
+    WriteKind.MARK_ATTACHED,
+    WriteKind.MARK_DETACHED,
+)
+"""These share one line for each disk."""
 _WRITES = {
     WriteKind.KEEP_LEADER: "{kind} {name} will be updated for the current primary",
     WriteKind.DELAY_FAILOVER: "{kind} {name} will delay failover, so that the primary's pod can start",
@@ -45,9 +54,6 @@ _WRITES = {
     WriteKind.RETAIN_VOLUME: "PV {name} will be kept, with reclaim policy `Retain`",
     WriteKind.RESERVE_VOLUME: "PV {name} will be reserved for PVC {argument}, with reclaim policy `Retain`",
     WriteKind.KEEP_ATTACHMENT: "PV {argument} will keep its current VolumeAttachment",
-    WriteKind.REMOVE_ATTACHMENT: "PV {argument} will have its stale VolumeAttachment deleted",
-    WriteKind.MARK_ATTACHED: "Node {name} will list volume {argument} as attached and in use",
-    WriteKind.MARK_DETACHED: "Node {name} will not list volume {argument} as attached",
     WriteKind.SKIP_RUNS: "CronJob {name} will skip the runs scheduled up to {argument}",
     WriteKind.SUSPEND_CRON_JOB: "CronJob {name} will stay suspended",
     WriteKind.FORGET_RUN: "CronJob {name} will not wait for its suspended Job",
@@ -86,14 +92,14 @@ def application_lines(plan: Plan, *, shows_all: bool) -> Lines:
             *(("", text) for text in texts),
         )
     lines = [("applications", _headline(applications)), *(("", text) for text in texts)]
+    count = len(write_lines(plan))
     if plan.protection:
-        count = len(plan.protection.writes)
         lines.append(
             ("--protect", f"will make {pluralize(count, 'change')}, listed above" if count else "has nothing to change")
         )
         lines += [("", line) for line in _gap_lines(plan)]
     elif plan.default_writes:
-        lines.append(("protection", f"will make {pluralize(len(plan.default_writes), 'change')}, listed above"))
+        lines.append(("protection", f"will make {pluralize(count, 'change')}, listed above"))
     return tuple(lines)
 
 
@@ -143,7 +149,9 @@ def _gap_lines(plan: Plan) -> list[str]:
 def write_lines(plan: Plan) -> tuple[str, ...]:
     if plan.is_undo:
         return ()
-    return tuple(printable(_describe_write(write)) for write in plan.protective_writes)
+    lines = [_describe_write(write) for write in plan.protective_writes if write.kind not in _DISK_WRITES]
+    lines += [describe_correction(moved) for moved in plan.moved_disks if moved.recorded is not None]
+    return tuple(map(printable, lines))
 
 
 def _describe_write(write: ProtectiveWrite) -> str:
@@ -173,16 +181,24 @@ def effects_by_subject(effects: Sequence[Effect]) -> dict[str, str]:
 def check_lines(plan: Plan, listed: Collection[str] = ()) -> Lines:
     """Return one line per object to check, except for the ``listed`` objects, which already have a line."""
     effects = [effect for effect in effects_to_check(plan) if effect.subject not in listed]
-    shown = _worst(effects)
+    # Soon nothing else records whose data an orphaned disk holds.
+    shown = [effect for effect in effects if effect.kind is EffectKind.DISK_ORPHANED]
+    shown += _worst([effect for effect in effects if effect.kind is not EffectKind.DISK_ORPHANED])
     texts = [f"{subject} (from the plan): {what}" for subject, what in effects_by_subject(shown).items()]
     if len(effects) > len(shown):
         texts.append(f"and {len(effects) - len(shown):,} more, which the report lists")
     return tuple(("check", text) for text in texts)
 
 
+def urgent_releases(plan: Plan, health: ApplicationHealth | None) -> list[tuple[str, str]]:
+    """Return the commands without which an application stays down."""
+    leaders = leader_commands(plan.leaders, health.reset_delays if health else ())
+    return [*leaders, *disk_advice(plan.applications or Applications(), health)]
+
+
 def release_lines(plan: Plan, health: ApplicationHealth | None = None) -> tuple[tuple[str, str], ...]:
     """Return a sentence and a command for each object that the restore has suspended, retained or fenced."""
-    releases = list(leader_commands(plan.leaders, health.reset_delays if health else ()))
+    releases = urgent_releases(plan, health)
     if not plan.is_undo:
         releases += filter(None, map(_release, plan.protective_writes))
         releases += recreation_advice(plan.applications or Applications())

@@ -8,7 +8,6 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from orchestrator.core.model.cost import (
-    ATTACHMENTS,
     MASTER_LEASES,
     NODES,
     ChangeKind,
@@ -31,8 +30,6 @@ _OTHER_HISTORY = (
     "snapshot belongs to another cluster. Only the names of objects are compared, not their contents"
 )
 _NOTABLE_CHANGES = (
-    (ATTACHMENTS, ChangeKind.CREATED, "Kubernetes will not detach these volumes; detach them at the storage provider"),
-    (ATTACHMENTS, ChangeKind.DELETED, "detached volumes will be recorded as attached; delete these VolumeAttachments"),
     (NODES, ChangeKind.DELETED, "nodes that left after the snapshot will reappear"),
     (MASTER_LEASES, ChangeKind.CREATED, "API servers that joined after the snapshot"),
     (MASTER_LEASES, ChangeKind.DELETED, "removed API servers will be Service endpoints until their leases expire"),

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from orchestrator.core.backups.catalog import archive_directory
 from orchestrator.core.health.result import ApplicationHealth
 from orchestrator.core.inventory.declared import Restart
-from orchestrator.core.leaders.wording import first_release_step, leader_commands
+from orchestrator.core.leaders.wording import first_release_step
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.plan import Plan, PlanKind
 from orchestrator.core.model.restored_state import RestoredState, VerifiedHash
@@ -16,7 +16,13 @@ from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.report.documents import ResultDocument, SuggestedCommand
 from orchestrator.core.report.error import down_json
 from orchestrator.core.report.output import Lines, Suggesting, Summary
-from orchestrator.core.report.plan.applications import check_lines, effects_by_subject, effects_to_check, release_lines
+from orchestrator.core.report.plan.applications import (
+    check_lines,
+    effects_by_subject,
+    effects_to_check,
+    release_lines,
+    urgent_releases,
+)
 from orchestrator.core.report.plan.overview import (
     describe_masters,
     describe_set_aside,
@@ -126,7 +132,9 @@ class CompletedRun(Summary, Suggesting):
     def _workload_lines(self) -> Lines:
         health = self.health or ApplicationHealth()
         effects = effects_by_subject(effects_to_check(self.plan))
-        return (*check_lines(self.plan, listed_workloads(health)), *health_lines(health, effects))
+        # A moved disk is either repaired by now, or has its commands.
+        listed = listed_workloads(health) | {moved.subject for moved in self.plan.moved_disks}
+        return (*check_lines(self.plan, listed), *health_lines(health, effects))
 
     def summary_lines(self) -> Lines:
         """Return the lines without the next command."""
@@ -227,8 +235,7 @@ def _missed_host_lines(result: RunResult) -> Lines:
 def _held_back_lines(plan: Plan, health: ApplicationHealth | None) -> Lines:
     releases = release_lines(plan, health)
     lines = []
-    # A fenced database is down until the operator acts, so its commands are never left to the report.
-    limit = MAX_LISTED + len(list(leader_commands(plan.leaders)))
+    limit = MAX_LISTED + len(urgent_releases(plan, health))
     for sentence, command in releases[:limit]:
         lines += [("held back", sentence), ("", command)]
     if len(releases) > limit:

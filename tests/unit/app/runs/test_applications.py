@@ -14,11 +14,13 @@ import pytest
 from orchestrator.adapters.screen.reporters import QuietReporter
 from orchestrator.adapters.templates import read_templates
 from orchestrator.app.runs.applications import GRACE_PERIOD_S, LIMIT_S, check_applications
+from orchestrator.app.runs.disks import RunDisks
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.core.model.applications import (
     Applications,
     Effect,
     EffectKind,
+    MovedDisk,
     Protection,
     ProtectiveWrite,
     ReadyWorkload,
@@ -89,6 +91,7 @@ class World:
         self.paths = []
         self.others_at = lambda now_s: {}
         self.containers = [REAL]
+        self.sent = []
         self.container_queries = 0
         self.largest_page = 1000
         self.cluster = Cluster(
@@ -106,6 +109,12 @@ class World:
         if command.argv[0] == "observe/containers.sh":
             self.container_queries += 1
             return Output(0, facts_text({"containers": "\n".join(self.containers)}).encode())
+        if command.argv[0] == "observe/disks.sh":
+            return Output(0, facts_text(self.disks_at(self.now_s)).encode())
+        if command.argv[0] == "recover/ask.sh":
+            requests = dict(command.values)["requests"].splitlines()[::2]
+            self.sent += [(self.now_s, request.split()[0]) for request in requests]
+            return Output(0, facts_text({"readyz": "ok", "answers": "{}200\n" * len(requests)}).encode())
         path, _, text = dict(command.values)["page"].partition("?")
         query = dict(parse_qsl(text))
         self.paths.append(path)
@@ -136,7 +145,7 @@ class World:
     def wait(self, pods_at, plan=PLAN, server=SERVER):
         self.pods_at = pods_at
         run = CompletedRun(plan, RunResult(), 0, served=ApiCheckResult(answers=(server,), ready_nodes=2))
-        return asyncio.run(check_applications(self.cluster, run))
+        return asyncio.run(check_applications(self.cluster, run, RunDisks(self.cluster, plan)))
 
 
 @pytest.fixture
@@ -168,6 +177,38 @@ def test_host_is_queried_again_for_a_new_container(world):
 
     assert world.wait(pods_at).back == 1
     assert world.container_queries == 2
+
+
+def test_pod_that_has_not_started_gives_its_latest_warning(world):
+    def event(seconds, reason):
+        return {"lastTimestamp": at(seconds), "reason": reason, "message": "no", "involvedObject": {"name": "web-5d-x"}}
+
+    world.others_at = lambda _: {"events": [event(9, "FailedMount"), event(5, "FailedAttachVolume")]}
+    health = world.wait(lambda _: [pod(is_ready=False, state={})])
+    assert health.not_back[0].reason.endswith("has not started on master-1: FailedMount: no")
+
+
+def moved_disk(**fields):
+    return plan_with(moved_disks=(MovedDisk(driver="ebs", handle="a", volume="pv", claim="shop/data", **fields),))
+
+
+def test_ready_pod_with_a_stale_attachment_is_unconfirmed(world):
+    web = pod()
+    web["spec"]["volumes"] = [{"persistentVolumeClaim": {"claimName": "data"}}]
+    health = world.wait(lambda _: [web], moved_disk(stale=("master-1",)))
+    assert health.back == 0
+    assert "another disk" in health.unconfirmed[0].reason
+    assert health.disks[0].pods == ("web-5d-x",)
+
+
+def test_unrecorded_disk_is_detached_only_after_its_host_has_unmounted_it(world):
+    staged = "/plugins/kubernetes.io/csi/ebs/0a"
+    mounted = {"disks": f'1 {staged} {{"driverName":"ebs","volumeHandle":"a"}}', "disk_mounts": f"{staged}/globalmount"}
+    answers = [{}, mounted, {"disks": ""}]
+    world.disks_at = lambda _: answers.pop(0)
+    health = world.wait(lambda _: [pod(is_ready=bool(world.sent))], moved_disk(unrecorded={"master-1": "", "lost": ""}))
+    assert world.sent == [(6, "POST"), (6, "DELETE")]
+    assert list(health.disks[0].unrecorded) == ["lost"]
 
 
 def test_untouched_pod_needs_no_wait(world):

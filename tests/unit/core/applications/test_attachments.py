@@ -1,93 +1,172 @@
-import json
-from hashlib import sha256
+from random import Random
 
 import pytest
 
+from orchestrator.core.applications.forecast import forecast_applications
+from orchestrator.core.applications.later_moves import forecast_later_moves
+from orchestrator.core.applications.writes import new_values
+from orchestrator.core.health.disks import LiveAttachment, still_open
 from orchestrator.core.model.applications import EffectKind
-from tests.unit.core.applications.objects import (
-    forecast_effects,
-    forecast_input,
-    kinds_and_subjects,
-    protect,
-    pvc,
-    running,
-    stored,
-    volume,
-)
+from orchestrator.core.report.plan.disks import disk_advice
+from tests.unit.core.applications.cloud import SOURCES, Cloud, attachment_name, live_through, status_name
+from tests.unit.core.applications.objects import NOW_S, store
 
-DISK = "kubernetes.io/csi/ebs^disk-1"
-OTHER_DISK = "kubernetes.io/csi/ebs^disk-2"
-CSI = {"csi": {"driver": "ebs", "volumeHandle": "disk-1"}}
-IN_TREE = {"awsElasticBlockStore": {"volumeID": "aws://zone/disk-1"}}
+SEEDS = range(60)
 
 
-def disk(source=CSI):
-    kind, name, content = volume("pv", "data")
-    content["spec"] |= source
-    return [(kind, name, content), pvc("data")]
+def history(random, steps):
+    cloud = Cloud()
+    for disk in SOURCES:
+        cloud.start(disk, random.choice(cloud.nodes))
+    live_through(cloud, random, 3)
+    cloud.back_up()
+    live_through(cloud, random, steps)
+    return cloud
 
 
-def node(name, *disks):
-    attached = [{"name": disk, "devicePath": ""} for disk in disks]
-    return stored("Node", name, status={"volumesInUse": list(disks), "volumesAttached": attached})
+def one_move(target="w2"):
+    cloud = Cloud()
+    cloud.start("plain", "w1")
+    cloud.back_up()
+    cloud.start("plain", target)
+    return cloud
 
 
-def attachment(node_name, device="/dev/a"):
-    name = "csi-" + sha256(f"disk-1ebs{node_name}".encode()).hexdigest()
-    spec = {"attacher": "ebs", "nodeName": node_name, "source": {"persistentVolumeName": "pv"}}
-    status = {"attached": True, "attachmentMetadata": {"path": device}}
-    return stored("VolumeAttachment", name, spec, status, finalizers=["attacher"])
+def restore(given, *, protects=False):
+    forecast = forecast_applications(given, protects=protects)
+    return forecast.applications, given.snapshot.with_changes(new_values(forecast.writes, given.snapshot, given.live))
 
 
-def disks_of(store, name):
-    status = store.get("Node", name).status
-    assert [attached.name for attached in status.volumesAttached] == status.volumesInUse
-    return status.volumesInUse
+def disk_effects(applications):
+    return [one for one in applications.effects if one.kind in (EffectKind.DISK_MOVED, EffectKind.DISK_ORPHANED)]
 
 
-@pytest.mark.parametrize("source", [CSI, IN_TREE])
-@pytest.mark.parametrize("known", [[node("w2")], []])
-def test_a_moved_pv_gets_the_live_attachment_with_both_nodes_lists(source, known):
-    snapshot = [*disk(source), node("w1", OTHER_DISK, DISK), *known, attachment("w1")]
-    live = [*disk(source), node("w1", OTHER_DISK), node("w2", DISK), attachment("w2")]
-
-    forecast, restored = protect(forecast_input(snapshot, live))
-
-    (name,) = restored.names("VolumeAttachment")
-    assert json.loads(restored.value("VolumeAttachment", name)) == attachment("w2")[2]
-    assert disks_of(restored, "w1") == [OTHER_DISK]
-    assert disks_of(restored, "w2") == [DISK]
-    assert forecast.applications.effects == ()
-    effect = forecast_effects(snapshot, live)[0]
-    assert (effect.kind, effect.subject) == (EffectKind.DISK_MOVED, "volume pv")
-    assert "to w2" in effect.what
-
-
-@pytest.mark.parametrize(("current", "devices"), [([], []), ([attachment("w1", "/dev/b")], ["/dev/b"])])
-def test_an_attachment_that_has_ended_is_not_believed(current, devices):
-    common = [*disk(), node("w1", DISK)]
-
-    _, restored = protect(forecast_input([*common, attachment("w1")], [*common, *current]))
-
-    assert [one.status.attachmentMetadata[0].value for _, one in restored.items("VolumeAttachment")] == devices
-
-
-def test_an_attachment_that_has_stayed_needs_no_write():
-    objects = [*disk(), node("w1", DISK), attachment("w1")]
-
-    assert protect(forecast_input(objects, objects))[0].writes == ()
+def faults(cloud, copy, moved_disks, known_nodes):
+    """Yield what would go wrong on the Nodes about which there is evidence."""
+    uses = {(use.disk, use.node): use for use in cloud.attached}
+    mounted = {use.disk for use in cloud.attached if use.is_mounted and use.node in known_nodes}
+    for _, attachment in copy.items("VolumeAttachment"):
+        disk = attachment.spec.source.persistentVolumeName
+        node = attachment.spec.nodeName
+        use = uses.get((disk, node))
+        if disk == "nfs":
+            yield "a record that no attacher serves"
+        if use is None and disk in mounted - {"shared"}:
+            yield f"{disk} has a record on {node}, but is mounted elsewhere"
+        if use and attachment.status.attached and node in known_nodes:
+            slot = attachment.status.attachmentMetadata[0].value
+            if slot != str(use.slot):
+                yield f"{disk} has the wrong slot on {node}"
+        status = copy.get("Node", node).status
+        if status_name(disk) not in {one.name for one in status.volumesAttached}.intersection(status.volumesInUse):
+            yield f"{disk} could be detached from {node} while mounted"
+    awaited = {(moved.volume, node) for moved in moved_disks for node in moved.unrecorded}
+    for disk, node in uses.keys() - awaited:
+        if node in known_nodes and attachment_name(disk, node) not in copy.names("VolumeAttachment"):
+            yield f"{disk} is stranded on {node}"
+    for name, node in copy.items("Node"):
+        for listed in node.status.volumesAttached:
+            if attachment_name(listed.name.partition("^")[2], name) not in copy.names("VolumeAttachment"):
+                yield f"{name} lists {listed.name} without a record"
 
 
-def test_an_attachment_is_never_written_without_its_node():
-    forecast, _ = protect(forecast_input(disk(), [*disk(), attachment("w2")]))
-
-    assert forecast.writes == ()
-    assert [effect.kind for effect in forecast.applications.effects] == ["disk-moved"]
+def believed(copy, nodes):
+    records = [(name, one) for name, one in copy.items("VolumeAttachment") if one.spec.nodeName in nodes]
+    return {name for name, one in records if one.status.attached}
 
 
-@pytest.mark.parametrize(("attached_to", "has_moved"), [("w1", False), ("w2", True)])
-def test_the_hosts_alone_show_a_moved_disk(attached_to, has_moved):
-    found = forecast_effects([*disk(), attachment(attached_to)], None, [running("db-0", volumes=("pv",))])
+@pytest.mark.parametrize("protects", [False, True])
+@pytest.mark.parametrize("is_readable", [False, True])
+def test_the_copy_agrees_with_the_storage_after_any_history(is_readable, protects):
+    for seed in SEEDS:
+        random = Random(seed)
+        cloud = history(random, random.randint(1, 8))
+        cloud.reboot(random.choice([None, *cloud.nodes]))
+        silent = random.sample(cloud.nodes, random.randint(0, 1))
+        given = cloud.forecast_input(is_readable=is_readable, silent=silent)
 
-    assert (kinds_and_subjects(found)[0] == (EffectKind.DISK_MOVED, "volume pv")) == has_moved
-    assert ("w1" in found[0].what) == has_moved
+        applications, copy = restore(given, protects=protects)
+
+        known = cloud.nodes if is_readable else given.disks_by_node.keys()
+        assert list(faults(cloud, copy, applications.moved_disks, known)) == [], seed
+        if is_readable or set(copy.names("Node")) | set(cloud.nodes) <= known:
+            assert believed(copy, known) <= {attachment_name(use.disk, use.node) for use in cloud.attached}, seed
+        for use in cloud.attached:
+            if use.is_mounted and use.since_s < cloud.snapshot_s:
+                assert copy.shares(given.snapshot, "VolumeAttachment", attachment_name(use.disk, use.node)), seed
+
+
+def test_moves_after_the_plan_are_corrected_from_the_objects_alone():
+    for seed in SEEDS:
+        cloud = history(Random(seed), 3)
+        restored = store(cloud.snapshot)
+        live = store(cloud.objects())
+        names = {*restored.names("VolumeAttachment"), *live.names("VolumeAttachment")}
+        changes = {
+            live.etcd_key("VolumeAttachment", name): live.value("VolumeAttachment", name) or None for name in names
+        }
+
+        forecast = forecast_later_moves(restored, changes, NOW_S, may_edit=True)
+
+        copy = restored.with_changes(new_values(forecast.writes, restored, None))
+        assert list(faults(cloud, copy, forecast.moved, cloud.nodes)) == [], seed
+        assert believed(copy, cloud.nodes) <= live.names("VolumeAttachment"), seed
+
+
+@pytest.mark.parametrize(("is_readable", "nodes"), [(True, ["w2"]), (False, ["w2", "w3"])])
+def test_a_disk_on_a_silent_host_gets_no_record_that_could_force_its_detach(is_readable, nodes):
+    applications, copy = restore(one_move().forecast_input(is_readable=is_readable, silent=["w2", "w3"]))
+
+    assert not copy.names("VolumeAttachment")
+    assert list(applications.moved_disks[0].unrecorded) == nodes
+    assert [command.split()[-1] for _, command in disk_advice(applications, None)] == [
+        attachment_name("plain", node) for node in nodes
+    ]
+
+
+def test_a_disk_needs_no_detach_once_the_storage_has_attached_it_again():
+    applications, _ = restore(one_move().forecast_input(is_readable=False, silent=["w2"]))
+    failing = LiveAttachment(attachment_name("plain", "w1"), "plain", is_attached=False)
+
+    assert still_open(applications.moved_disks, [failing], ()) == list(applications.moved_disks)
+    assert still_open(applications.moved_disks, [failing._replace(is_attached=True)], ()) == []
+
+
+def test_a_pod_that_an_earlier_restore_started_again_may_have_another_slot():
+    cloud = one_move("w1")
+    cloud.snapshot = cloud.objects()
+
+    _, copy = restore(cloud.forecast_input(is_readable=False))
+
+    assert not copy.get("VolumeAttachment", attachment_name("plain", "w1")).status.attached
+
+
+@pytest.mark.parametrize("encrypted", [None, "VolumeAttachment", "Node"])
+def test_a_record_that_cannot_be_edited_is_a_stated_risk(encrypted):
+    cloud = one_move()
+    cloud.snapshot = [
+        (kind, name, b"k8s:enc:kms:v2:" if kind == encrypted else one) for kind, name, one in cloud.snapshot
+    ]
+
+    applications, copy = restore(cloud.forecast_input(is_readable=False, may_edit=bool(encrypted)))
+
+    assert list(copy.names("VolumeAttachment")) == [attachment_name("plain", "w1")]
+    (effect,) = disk_effects(applications)
+    assert effect.subject == "claim shop/plain"
+    assert "WRITE TO ANOTHER DISK" in effect.what
+    (_, detach), (_, renew) = disk_advice(applications, None)
+    assert attachment_name("plain", "w2") in detach
+    assert attachment_name("plain", "w1") in renew
+
+
+def test_a_disk_whose_pv_is_lost_is_identified():
+    cloud = one_move()
+    cloud.start("other", "w3")
+    cloud.snapshot = [one for one in cloud.snapshot if one[1] != "other"]
+
+    applications, _ = restore(cloud.forecast_input(is_readable=False))
+
+    (effect,) = disk_effects(applications)
+    assert effect.what == (
+        "its disk (driver ebs, handle other) will be left on w3 without a PV, with the data of pod shop/other-w3"
+    )

@@ -91,14 +91,6 @@ def test_absence_of_changes_is_stated(printed: Printed) -> None:
     assert "nothing was created, changed or deleted after the snapshot" in text
 
 
-def test_changed_volume_attachments_are_listed(printed: Printed) -> None:
-    new, old = Changes(total=1, names=("csi-new",)), Changes(total=1, names=("csi-old",))
-    moved = (ResourceCost(resource="volumeattachments", created=new, deleted=old),)
-    text = cost_section(printed(print_plan, PlanPreview(plan(COST.model_copy(update={"resources": moved}))), width=200))
-    assert "detach them at the storage provider: csi-new" in text
-    assert "recorded as attached; delete these VolumeAttachments: csi-old" in text
-
-
 def test_diverged_history_is_reported(printed: Printed) -> None:
     text = printed(print_plan, PlanPreview(plan(COST.model_copy(update={"one_history": False}))), width=200)
     assert "is not a later state of this snapshot" in text

@@ -1,0 +1,85 @@
+"""Look after the moved disks during an attempt. Nothing here halts the run: the result reports what remains."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+from orchestrator.app.runs.later_moves import correct_later_moves
+from orchestrator.app.runs.restored_api import RestoredApi
+from orchestrator.app.session.cluster import Cluster
+from orchestrator.app.session.optional import Unavailable, optional
+from orchestrator.core.health.disks import ATTACHMENTS_PATH, read_attachment, still_open
+from orchestrator.core.health.lists import ListError
+from orchestrator.core.hosts.api_calls import ApiRequest
+from orchestrator.core.hosts.disks import parse_disk_uses
+from orchestrator.core.hosts.fact_blocks import parse_facts
+from orchestrator.core.model.applications import MovedDisk
+from orchestrator.core.model.call import Script
+from orchestrator.core.model.plan import Plan
+from orchestrator.core.runs.result import RunResult
+from orchestrator.core.timeouts import QUERY_S
+from orchestrator.core.verification.api_queries import api_server_queries
+from orchestrator.kubernetes.attachments import new_attachment
+
+_POLL_S = 2.0
+
+
+class RunDisks:
+    """``open`` has the disks that the restored data does not record correctly."""
+
+    def __init__(self, cluster: Cluster, plan: Plan) -> None:
+        self._cluster = cluster
+        self._plan = plan
+        self._detached: set[str] = set()
+        self.open = [moved for moved in plan.moved_disks if moved.is_open]
+        self.unchecked: list[str] = []
+
+    async def before_controllers(self, late: Collection[str]) -> None:
+        later = await optional(correct_later_moves(self._cluster, self._plan, late), QUERY_S)
+        if isinstance(later, Unavailable):
+            self.unchecked.append(f"a disk that moved after the plan may be mounted wrongly: {later.reason}")
+        else:
+            self.open += [moved for moved in later if moved.is_open]
+
+    async def detach_meanwhile(self, result: RunResult) -> None:
+        """Run until cancelled. A batch of workers may wait for the very pod that needs a disk."""
+        hosts = [host for host in api_server_queries(self._plan) if host not in self._cluster.late]
+        api = RestoredApi(self._cluster, self._plan, hosts)
+        while hosts:
+            if result.up_at_s is not None:
+                await self.detach_unmounted(api)
+            await self._cluster.clock.sleep(_POLL_S)
+
+    async def detach_unmounted(self, api: RestoredApi) -> None:
+        """Detach the disks that Kubernetes does not know of, from the hosts that confirm that they are unmounted."""
+        if not any(moved.needs_only_detach for moved in self.open):
+            return
+        try:
+            attachments = await api.read_all(ATTACHMENTS_PATH, read_attachment)
+        except ListError:
+            api.use_next_host()
+            return
+        self.open = still_open(self.open, attachments, self._detached)
+        for host in self._plan.inventory.hosts:
+            waiting = [moved for moved in self.open if moved.needs_only_detach and host.node in moved.unrecorded]
+            if waiting and host.name in self._cluster.remotes:
+                for moved in await self._unmounted(host.name, waiting):
+                    await self._detach(api, moved, host.node)
+        self.open = still_open(self.open, attachments, self._detached)
+
+    async def _unmounted(self, host: str, disks: list[MovedDisk]) -> list[MovedDisk]:
+        output = await self._cluster.query(host, Script(file="observe/disks.sh", timeout_s=QUERY_S))
+        uses = parse_disk_uses(parse_facts(output.text))
+        if output.failure or uses is None:
+            return []
+        mounted = {use.disk for use in uses if use.is_mounted}
+        return [moved for moved in disks if moved.disk not in mounted]
+
+    async def _detach(self, api: RestoredApi, moved: MovedDisk, node: str) -> None:
+        name = moved.disk.attachment_name(node)
+        attachment = new_attachment(moved.disk, moved.volume, node, moved.unrecorded[node])
+        creation = ApiRequest("POST", ATTACHMENTS_PATH, attachment)
+        response = await api.send(creation, ApiRequest("DELETE", f"{ATTACHMENTS_PATH}/{name}"))
+        if response.is_success:
+            self._detached.add(name)
+            self._cluster.reporter.note(f"detaching the unmounted disk of PV {moved.volume} from {node}")

@@ -1,0 +1,70 @@
+"""Correct the records of disks that moved after the plan: see `core.applications.later_moves`."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+from orchestrator.app.session.cluster import Cluster
+from orchestrator.app.session.live_keys import list_live_directory, read_live_values
+from orchestrator.core.applications.later_moves import (
+    Values,
+    forecast_later_moves,
+    guarded_transactions,
+    referenced_keys,
+)
+from orchestrator.core.applications.writes import new_values
+from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.hosts.queries import client_values
+from orchestrator.core.hosts.replaced_pods import newest_record
+from orchestrator.core.model.applications import MovedDisk
+from orchestrator.core.model.call import Script
+from orchestrator.core.model.plan import Plan
+from orchestrator.core.text import pluralize
+from orchestrator.engine.pod_steps import read_stop_records
+from orchestrator.etcd.members import ResponseError
+from orchestrator.kubernetes.attachments import ATTACHMENT
+from orchestrator.kubernetes.outline_store import OutlineStore
+
+
+async def correct_later_moves(cluster: Cluster, plan: Plan, late: Collection[str]) -> list[MovedDisk]:
+    """Return the disks that have moved. Raises ResponseError or ObjectError if that is unknown."""
+    if plan.parking is None or plan.parking.attachments is None or plan.cost is None:
+        return []
+    remotes = {host: cluster.remotes[host] for host in plan.masters if host not in late}
+    record = newest_record(await read_stop_records(plan, remotes, cluster.deadline, "attachments"))
+    if record is None:
+        raise ResponseError("no master has recorded the VolumeAttachments")
+    written = {pair.key: pair.value for pair in record.kvs if pair.mod_revision > plan.parking.revision}
+    if not written and len(record.kvs) == plan.parking.attachments:
+        return []
+    host = next(iter(remotes))
+    member = (await cluster.observe([host], all_must_answer=False)).facts_by_host.get(host)
+    if member is None or member.member.config is None:
+        raise ResponseError(f"{host} does not respond")
+    empty = OutlineStore(plan.cost.prefix.encode())
+    keys = await list_live_directory(cluster, member, empty.etcd_key(ATTACHMENT, ""))
+    deleted = set(keys).difference(pair.key for pair in record.kvs)
+    changes: Values = {**dict.fromkeys(sorted(deleted)), **written}
+    restored = empty.with_changes(await read_live_values(cluster, member, list(changes)))
+    referenced = {*referenced_keys(restored), *referenced_keys(empty.with_changes(changes))}
+    restored = restored.with_changes(await read_live_values(cluster, member, sorted(referenced)))
+    return await _correct(cluster, plan, member, restored, changes)
+
+
+async def _correct(
+    cluster: Cluster, plan: Plan, member: HostFacts, restored: OutlineStore, changes: Values
+) -> list[MovedDisk]:
+    assert plan.restored is not None
+    assert member.member.config is not None
+    now_s = cluster.clock.time()
+    may_edit = plan.inventory.policies.pods.park or plan.protection is not None
+    forecast = forecast_later_moves(restored, changes, now_s, may_edit=may_edit)
+    if not forecast.writes:
+        return forecast.moved
+    cluster.reporter.note(f"recording {pluralize(len(forecast.moved), 'disk')} that moved after the plan")
+    transactions = guarded_transactions(restored, new_values(forecast.writes, restored, None), plan.restored.revision)
+    values = {**client_values(member.member.config), "transactions": tuple(transactions)}
+    output = await cluster.query(member.host, Script(file="start/attachments.sh", values=values))
+    if output.exit_code != 0:
+        forecast = forecast_later_moves(restored, changes, now_s, may_edit=False)
+    return forecast.moved

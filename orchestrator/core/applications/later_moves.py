@@ -1,0 +1,58 @@
+"""Disks that move after the plan. The copy of the snapshot cannot change any more, so the run writes to etcd.
+
+Each master records the VolumeAttachments just before its member stops (`templates/host/down/replaced.sh`). They are the
+live objects of a second forecast, whose writes are made before the controller-manager starts.
+"""
+
+from __future__ import annotations
+
+from base64 import b64encode
+from collections.abc import Iterator, Mapping
+
+from orchestrator.core.applications.attachments import AttachmentForecast
+from orchestrator.core.applications.failures import ForecastFailures
+from orchestrator.core.applications.forecast_input import ForecastInput
+from orchestrator.core.applications.pod_groups import PodGroups
+from orchestrator.core.applications.volumes import VOLUME
+from orchestrator.frozen import canonical_text
+from orchestrator.kubernetes.attachments import ATTACHMENT
+from orchestrator.kubernetes.fields import ObjectError
+from orchestrator.kubernetes.outline_store import OutlineStore
+
+Values = Mapping[bytes, bytes | None]
+
+
+def referenced_keys(store: OutlineStore) -> Iterator[bytes]:
+    for _, attachment in store.items(ATTACHMENT):
+        yield store.etcd_key("Node", attachment.spec.nodeName)
+        yield store.etcd_key(VOLUME, attachment.spec.source.persistentVolumeName)
+
+
+def forecast_later_moves(
+    restored: OutlineStore, changes: Values, now_s: float, *, may_edit: bool
+) -> AttachmentForecast:
+    """``restored`` has the changed VolumeAttachments, and what they refer to. Raises ObjectError."""
+    live = restored.with_changes(changes)
+    forecast_input = ForecastInput(restored, now_s, live, may_edit=may_edit)
+    forecast = AttachmentForecast(forecast_input)
+    failures = ForecastFailures()
+    forecast.examine(PodGroups(forecast_input), failures)
+    if failures.lines or restored.unreadable or live.unreadable:
+        raise ObjectError("its objects are encrypted, or do not identify it")
+    return forecast
+
+
+def guarded_transactions(store: OutlineStore, values: Values, revision: int) -> Iterator[str]:
+    """Yield writes that fail once a controller-manager leads, because it reads the attachments only when it starts."""
+    lease = store.etcd_key("Lease", "kube-system/kube-controller-manager")
+    guard = {"key": _encode(lease), "target": "MOD", "result": "LESS", "mod_revision": revision + 1}
+    for key, value in values.items():
+        if value is None:
+            operation = {"request_delete_range": {"key": _encode(key)}}
+        else:
+            operation = {"request_put": {"key": _encode(key), "value": _encode(value)}}
+        yield canonical_text({"compare": [guard], "success": [operation]})
+
+
+def _encode(data: bytes) -> str:
+    return b64encode(data).decode()

@@ -1,0 +1,57 @@
+"""What the moved disks that remain open mean for their workloads."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Sequence
+from typing import NamedTuple
+
+from orchestrator.core.health.lists import Object, name_of
+from orchestrator.core.health.statuses import LivePod, WorkloadName
+from orchestrator.core.model.applications import MovedDisk
+
+ATTACHMENTS_PATH = "/apis/storage.k8s.io/v1/volumeattachments"
+
+
+class LiveAttachment(NamedTuple):
+    name: str
+    volume: str
+    is_attached: bool
+
+
+def read_attachment(value: Object) -> LiveAttachment:
+    volume = str(value["spec"]["source"].get("persistentVolumeName"))
+    return LiveAttachment(name_of(value), volume, bool(value["status"].get("attached")))
+
+
+def still_open(
+    disks: Iterable[MovedDisk], attachments: Sequence[LiveAttachment], detached: Collection[str]
+) -> list[MovedDisk]:
+    """Drop the disks that the storage has attached again, and the Nodes for which Kubernetes has got a record."""
+    attached = {attachment.volume for attachment in attachments if attachment.is_attached}
+    known = {attachment.name for attachment in attachments}.union(detached)
+    remaining = []
+    for moved in disks:
+        nodes = {node: id_ for node, id_ in moved.unrecorded.items() if moved.disk.attachment_name(node) not in known}
+        if moved.stale:
+            remaining.append(moved)
+        elif nodes and moved.volume not in attached:
+            remaining.append(moved.model_copy(update={"unrecorded": nodes}))
+    return remaining
+
+
+def pods_at_risk(moved: MovedDisk, pods: Iterable[LivePod]) -> list[LivePod]:
+    return [pod for pod in pods if moved.claim in pod.claims and pod.node in moved.stale]
+
+
+def with_pods(moved: MovedDisk, pods: Iterable[LivePod]) -> MovedDisk:
+    """Add the pods to delete. One without a controller would not be recreated."""
+    return moved.model_copy(update={"pods": tuple(pod.name for pod in pods_at_risk(moved, pods) if pod.workload)})
+
+
+def disk_doubts(disks: Iterable[MovedDisk], pods: Sequence[LivePod]) -> dict[WorkloadName, str]:
+    doubts = {}
+    for moved in disks:
+        for pod in pods_at_risk(moved, pods):
+            if pod.workload:
+                doubts[pod.workload] = f"may have mounted another disk in place of PVC {moved.claim}"
+    return doubts

@@ -1,0 +1,61 @@
+"""Sentences about moved disks, and the commands that repair what the run could not."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from orchestrator.core.health.result import ApplicationHealth
+from orchestrator.core.model.applications import Applications, MovedDisk, describe_subject
+from orchestrator.core.text import join_names, shell_line
+from orchestrator.frozen import canonical_text
+from orchestrator.kubernetes.attachments import new_attachment
+
+_ASK_STORAGE = '{"status":{"attached":false,"attachmentMetadata":null}}'
+_OUT_OF_SERVICE = "node.kubernetes.io/out-of-service=nodeshutdown:NoExecute"
+
+
+def describe_correction(moved: MovedDisk) -> str:
+    subject = describe_subject(moved.subject)
+    if moved.recorded:
+        return f"{subject} will be recorded as attached to {join_names(moved.recorded)}"
+    if moved.unrecorded:
+        return f"{subject} will be detached from {join_names(list(moved.unrecorded))}, once it is seen to be unmounted"
+    return f"{subject} will lose its stale attachment"
+
+
+def disk_advice(applications: Applications, health: ApplicationHealth | None) -> Iterator[tuple[str, str]]:
+    disks = applications.moved_disks if health is None else health.disks
+    for moved in disks:
+        yield from _detach_advice(moved)
+    for moved in disks:
+        yield from _remount_advice(moved)
+    if health is None or health.not_back:
+        for node in applications.unreachable_disk_nodes:
+            sentence = f"Node {node} has disks. ONLY if it is powered off, release them (untaint it if it returns):"
+            yield sentence, shell_line(("kubectl", "taint", "--overwrite", "node", node, _OUT_OF_SERVICE))
+
+
+def _detach_advice(moved: MovedDisk) -> Iterator[tuple[str, str]]:
+    # The attacher detaches a disk only for a VolumeAttachment that is being deleted.
+    if not moved.volume:
+        return
+    for node, node_id in moved.unrecorded.items():
+        attachment = canonical_text(new_attachment(moved.disk, moved.volume, node, node_id))
+        deletion = f"kubectl delete --timeout=2m volumeattachment {moved.disk.attachment_name(node)}"
+        state = f"{describe_subject(moved.subject)} may still be attached to {node}."
+        yield (
+            f"{state} ONLY if that host is powered off or has unmounted it, detach it:",
+            f"{shell_line(('echo', attachment))} | kubectl create -f - && {deletion}",
+        )
+
+
+def _remount_advice(moved: MovedDisk) -> Iterator[tuple[str, str]]:
+    commands: list[tuple[str, ...]] = []
+    for node in moved.stale:
+        target = f"volumeattachment/{moved.disk.attachment_name(node)}"
+        commands.append(("kubectl", "patch", target, "--subresource=status", "--type=merge", "-p", _ASK_STORAGE))
+    if moved.pods:
+        commands.append(("kubectl", "-n", moved.claim.partition("/")[0], "delete", "pod", *moved.pods))
+    if commands:
+        state = f"{describe_subject(moved.subject)} has a stale attachment, so its pod may write to another disk."
+        yield f"{state} Renew the attachment, and then recreate the pod:", " && ".join(map(shell_line, commands))

@@ -1,0 +1,43 @@
+"""How Kubernetes names a CSI volume and its attachment to a Node.
+
+Source: kubernetes/kubernetes pkg/volume/csi (getAttachmentName), and kubernetes-csi/external-attacher pkg/controller.
+"""
+
+from __future__ import annotations
+
+import re
+from hashlib import sha256
+from typing import Any, NamedTuple
+
+ATTACHMENT = "VolumeAttachment"
+NODE_ID = "csi.alpha.kubernetes.io/node-id"
+"""With this annotation, the attacher can detach a disk from a Node that has no CSINode."""
+_PLUGIN = "kubernetes.io/csi/"
+
+
+class CsiDisk(NamedTuple):
+    driver: str
+    handle: str
+
+    @classmethod
+    def from_status_name(cls, name: str) -> CsiDisk:
+        driver, _, handle = name.removeprefix(_PLUGIN).partition("^")
+        return cls(driver, handle)
+
+    @property
+    def status_name(self) -> str:
+        """Its name in a Node's `volumesAttached` and `volumesInUse`."""
+        return f"{_PLUGIN}{self.driver}^{self.handle}"
+
+    def attachment_name(self, node: str) -> str:
+        return "csi-" + sha256(f"{self.handle}{self.driver}{node}".encode()).hexdigest()
+
+
+def new_attachment(disk: CsiDisk, volume: str, node: str, node_id: str) -> dict[str, Any]:
+    """Return a VolumeAttachment whose status the attacher will get from the storage. Its deletion detaches the disk."""
+    finalizer = "external-attacher/" + re.sub("[^a-zA-Z0-9-]", "-", disk.driver)
+    metadata: dict[str, Any] = {"name": disk.attachment_name(node), "finalizers": [finalizer]}
+    if node_id:
+        metadata["annotations"] = {NODE_ID: node_id}
+    spec = {"attacher": disk.driver, "nodeName": node, "source": {"persistentVolumeName": volume}}
+    return {"apiVersion": "storage.k8s.io/v1", "kind": ATTACHMENT, "metadata": metadata, "spec": spec}
