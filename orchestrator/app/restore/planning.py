@@ -92,7 +92,7 @@ async def _plan_checked(checked: CheckedRestore, session: Session) -> PlannedRes
     facts_by_host = checked.preflight.observation.facts_by_host
     method = restore_method(checked.strategy, checked.tool)
     bump_by = bump_amount(cluster.inventory, facts_by_host, method, scan.facts)
-    parks = can_park(cluster.inventory, facts_by_host, bump_by)
+    parks = can_park(cluster.inventory, facts_by_host, bump_by) and not request.is_for_runbook
     forecast = await forecast_restore(cluster, checked, costing, workloads, protects=request.protects, can_park=parks)
     forecast = await forecast_leaders(cluster, checked, costing, workloads.pods, forecast)
     findings = refuse_endangered(forecast.applications.leaders or (), request.overrides)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Collection
 
 from orchestrator.app.runs.later_moves import correct_later_moves
@@ -13,13 +14,14 @@ from orchestrator.core.health.lists import ListError
 from orchestrator.core.hosts.api_calls import ApiRequest
 from orchestrator.core.hosts.disks import parse_disk_uses
 from orchestrator.core.hosts.fact_blocks import parse_facts
+from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.applications import MovedDisk
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.runs.result import RunResult
 from orchestrator.core.timeouts import QUERY_S
 from orchestrator.core.verification.api_queries import api_server_queries
-from orchestrator.kubernetes.attachments import new_attachment
+from orchestrator.kubernetes.attachments import CsiDisk, new_attachment
 
 _POLL_S = 2.0
 
@@ -31,15 +33,20 @@ class RunDisks:
         self._cluster = cluster
         self._plan = plan
         self._detached: set[str] = set()
+        self._has_later_moves = False
         self.open = [moved for moved in plan.moved_disks if moved.is_open]
         self.unchecked: list[str] = []
 
-    async def before_controllers(self, late: Collection[str]) -> None:
-        later = await optional(correct_later_moves(self._cluster, self._plan, late), QUERY_S)
+    async def add_later_moves(self, attempt: str, late: Collection[str]) -> None:
+        if self._has_later_moves:
+            return
+        self._has_later_moves = True
+        later = await optional(correct_later_moves(self._cluster, self._plan, attempt, late), QUERY_S)
         if isinstance(later, Unavailable):
             self.unchecked.append(f"a disk that moved after the plan may be mounted wrongly: {later.reason}")
         else:
-            self.open += [moved for moved in later if moved.is_open]
+            self.open += [moved for moved in later.moved_disks if moved.is_open]
+            self.unchecked += [f"disks moved after the plan; {line}" for line in later.unknown]
 
     async def detach_meanwhile(self, result: RunResult) -> None:
         """Run until cancelled. A batch of workers may wait for the very pod that needs a disk."""
@@ -60,20 +67,23 @@ class RunDisks:
             api.use_next_host()
             return
         self.open = still_open(self.open, attachments, self._detached)
-        for host in self._plan.inventory.hosts:
-            waiting = [moved for moved in self.open if moved.needs_only_detach and host.node in moved.unrecorded]
-            if waiting and host.name in self._cluster.remotes:
-                for moved in await self._unmounted(host.name, waiting):
-                    await self._detach(api, moved, host.node)
+        waiting = [moved for moved in self.open if moved.needs_only_detach]
+        nodes = {node for moved in waiting for node in moved.unrecorded}
+        mounts: dict[str, set[CsiDisk]] = {}
+        hosts = [host for host in self._plan.inventory.hosts if host.node in nodes]
+        await asyncio.gather(*(self._read_mounts(host, mounts) for host in hosts if host.name in self._cluster.remotes))
+        for moved in waiting:
+            # For a moment, the attacher may ask for the disk. Some drivers would take it from a host that mounts it.
+            if all(node in mounts and moved.disk not in mounts[node] for node in moved.unrecorded):
+                for node in moved.unrecorded:
+                    await self._detach(api, moved, node)
         self.open = still_open(self.open, attachments, self._detached)
 
-    async def _unmounted(self, host: str, disks: list[MovedDisk]) -> list[MovedDisk]:
-        output = await self._cluster.query(host, Script(file="observe/disks.sh", timeout_s=QUERY_S))
+    async def _read_mounts(self, host: Host, mounts: dict[str, set[CsiDisk]]) -> None:
+        output = await self._cluster.query(host.name, Script(file="observe/disks.sh", timeout_s=QUERY_S))
         uses = parse_disk_uses(parse_facts(output.text))
-        if output.failure or uses is None:
-            return []
-        mounted = {use.disk for use in uses if use.is_mounted}
-        return [moved for moved in disks if moved.disk not in mounted]
+        if uses is not None and not output.failure:
+            mounts[host.node] = {use.disk for use in uses if use.is_mounted}
 
     async def _detach(self, api: RestoredApi, moved: MovedDisk, node: str) -> None:
         name = moved.disk.attachment_name(node)

@@ -220,7 +220,7 @@ async def _run_attempt(
         verify_api=check.run if attempt.needs_verified_api else None,
         before_outage=attempt.before_outage,
         after_api_stop=lambda: halt_on_changed_leaders(cluster, plan),
-        after_etcd_start=disks.before_controllers,
+        after_etcd_start=lambda late: disks.add_later_moves(attempt_name, late),
         late=cluster.late,
         overrides=attempt.overrides,
         stop=cluster.stop,
@@ -233,6 +233,7 @@ async def _run_attempt(
     detaching = asyncio.ensure_future(disks.detach_meanwhile(coordinator.result))
     try:
         error = await _execute(cluster, coordinator, journal, extension)
+        await disks.add_later_moves(attempt_name, cluster.late)  # a resumed run may begin after the start phase
         if coordinator.may_have_restarted_workers and not was_up:
             await _recount_outage(cluster, coordinator, journal, began_s)
         if workers.replanned:  # it has the Node names that the workers have reported

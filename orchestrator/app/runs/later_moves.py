@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Collection
+from hashlib import sha256
 
+from orchestrator.adapters.push_source import BytesSource
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.live_keys import list_live_directory, read_live_values
 from orchestrator.core.applications.later_moves import (
@@ -16,34 +18,51 @@ from orchestrator.core.applications.writes import new_values
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.queries import client_values
 from orchestrator.core.hosts.replaced_pods import newest_record
-from orchestrator.core.model.applications import MovedDisk
+from orchestrator.core.model.applications import Applications
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.text import pluralize
 from orchestrator.engine.pod_steps import read_stop_records
 from orchestrator.etcd.members import ResponseError
+from orchestrator.frozen import canonical_json
 from orchestrator.kubernetes.attachments import ATTACHMENT
 from orchestrator.kubernetes.outline_store import OutlineStore
 
+_OUTCOME_FILE = "moved-disks"
 
-async def correct_later_moves(cluster: Cluster, plan: Plan, late: Collection[str]) -> list[MovedDisk]:
-    """Return the disks that have moved. Raises ResponseError or ObjectError if that is unknown."""
+
+async def correct_later_moves(cluster: Cluster, plan: Plan, attempt: str, late: Collection[str]) -> Applications:
+    """Return the disks that have moved. Raises ResponseError if that is unknown."""
     if plan.parking is None or plan.parking.attachments is None or plan.cost is None:
-        return []
+        return Applications()
     remotes = {host: cluster.remotes[host] for host in plan.masters if host not in late}
     record = newest_record(await read_stop_records(plan, remotes, cluster.deadline, "attachments"))
     if record is None:
         raise ResponseError("no master has recorded the VolumeAttachments")
     written = {pair.key: pair.value for pair in record.kvs if pair.mod_revision > plan.parking.revision}
     if not written and len(record.kvs) == plan.parking.attachments:
-        return []
-    host = next(iter(remotes))
+        return Applications()
+    # Once the controllers have run, etcd no longer shows what an earlier attempt has corrected.
+    for saved in filter(None, await read_stop_records(plan, remotes, cluster.deadline, _OUTCOME_FILE)):
+        return Applications.model_validate_json(saved, extra="ignore")
+    outcome = await _compare(cluster, plan, next(iter(remotes)), [pair.key for pair in record.kvs], written)
+    text = canonical_json(outcome).encode()
+    for host, remote in remotes.items():
+        path = f"{plan.inventory.host(host).paths.state}/{plan.run}/{_OUTCOME_FILE}"
+        await remote.push(BytesSource(text), path, sha256(text).hexdigest(), attempt)
+    return outcome
+
+
+async def _compare(
+    cluster: Cluster, plan: Plan, host: str, recorded: Collection[bytes], written: Values
+) -> Applications:
+    assert plan.cost is not None
     member = (await cluster.observe([host], all_must_answer=False)).facts_by_host.get(host)
     if member is None or member.member.config is None:
         raise ResponseError(f"{host} does not respond")
     empty = OutlineStore(plan.cost.prefix.encode())
     keys = await list_live_directory(cluster, member, empty.etcd_key(ATTACHMENT, ""))
-    deleted = set(keys).difference(pair.key for pair in record.kvs)
+    deleted = set(keys).difference(recorded)
     changes: Values = {**dict.fromkeys(sorted(deleted)), **written}
     restored = empty.with_changes(await read_live_values(cluster, member, list(changes)))
     referenced = {*referenced_keys(restored), *referenced_keys(empty.with_changes(changes))}
@@ -53,18 +72,18 @@ async def correct_later_moves(cluster: Cluster, plan: Plan, late: Collection[str
 
 async def _correct(
     cluster: Cluster, plan: Plan, member: HostFacts, restored: OutlineStore, changes: Values
-) -> list[MovedDisk]:
+) -> Applications:
     assert plan.restored is not None
     assert member.member.config is not None
     now_s = cluster.clock.time()
     may_edit = plan.inventory.policies.pods.park or plan.protection is not None
-    forecast = forecast_later_moves(restored, changes, now_s, may_edit=may_edit)
-    if not forecast.writes:
-        return forecast.moved
-    cluster.reporter.note(f"recording {pluralize(len(forecast.moved), 'disk')} that moved after the plan")
-    transactions = guarded_transactions(restored, new_values(forecast.writes, restored, None), plan.restored.revision)
+    outcome, writes = forecast_later_moves(restored, changes, now_s, may_edit=may_edit)
+    if not writes:
+        return outcome
+    cluster.reporter.note(f"recording {pluralize(len(outcome.moved_disks), 'disk')} that moved after the plan")
+    transactions = guarded_transactions(restored, new_values(writes, restored, None), plan.restored.revision)
     values = {**client_values(member.member.config), "transactions": tuple(transactions)}
     output = await cluster.query(member.host, Script(file="start/attachments.sh", values=values))
     if output.exit_code != 0:
-        forecast = forecast_later_moves(restored, changes, now_s, may_edit=False)
-    return forecast.moved
+        outcome, _ = forecast_later_moves(restored, changes, now_s, may_edit=False)
+    return outcome

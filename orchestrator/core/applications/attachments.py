@@ -48,7 +48,7 @@ class AttachmentForecast:
     def examine(self, groups: PodGroups, failures: ForecastFailures) -> None:
         with failures.examining("VolumeAttachments"):
             locator = DiskLocator(self._input, groups)
-            failures.lines += [f"unknown: the disk of PV {name}, which has moved" for name in locator.unidentified]
+            failures.lines += [f"unknown: which disk is attached for {name}" for name in locator.unidentified]
             for disk in sorted(locator.evidence):
                 with failures.examining(f"disk {disk.handle}"):
                     self._examine(disk, locator)
@@ -73,7 +73,7 @@ class AttachmentForecast:
             return
         volume = self._find_volume(disk, locator)
         if volume is None and not recorded:
-            self.effects += [self._orphan_effect(disk, location.node, locator) for location in locations]
+            self.effects += [self._orphan_effect(disk, location.node, locator) for location in locations[-1:]]
             return
         if not (recorded or self._needs_attachment(disk)):
             return
@@ -104,6 +104,7 @@ class AttachmentForecast:
             handle=disk.handle,
             volume=volume,
             claim=pvc_name(stored) if stored else "",
+            is_shared=self._is_shared(volume),
             recorded=tuple(recordable) if is_corrected else None,
             stale=() if is_corrected else tuple(stale),
             unrecorded={node: self._node_id(disk, node) for node in unrecorded},
@@ -164,7 +165,7 @@ class AttachmentForecast:
 
     def _needs_attachment(self, disk: CsiDisk) -> bool:
         driver = self._copy.get("CSIDriver", disk.driver)
-        return driver is None or bool(driver.spec.attachRequired)
+        return bool(driver.spec.attachRequired) if driver else disk.driver not in self._copy.names("CSIDriver")
 
     def _is_shared(self, name: str | None) -> bool:
         volume = self._copy.get(VOLUME, name or "", "VolumeAccess")

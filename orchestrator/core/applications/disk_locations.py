@@ -54,6 +54,7 @@ class DiskLocator:
     def __init__(self, forecast_input: ForecastInput, groups: PodGroups) -> None:
         self._input = forecast_input
         self._groups = groups
+        self._is_current = forecast_input.has_current_objects and not forecast_input.may_be_restored
         nodes = {*(forecast_input.live or forecast_input.snapshot).names("Node"), *forecast_input.workers}
         self.silent_nodes = nodes.difference(forecast_input.disks_by_node)
         self.evidence: dict[CsiDisk, dict[str, DiskEvidence]] = defaultdict(lambda: defaultdict(DiskEvidence))
@@ -93,8 +94,8 @@ class DiskLocator:
                 listed[node] = _listed_disks(store, node)
             disk = listed[node].get(name) or self._identify(store, name, attachment)
             if disk is None:
-                if name not in self._input.snapshot.names(ATTACHMENT) and volume in store.names(VOLUME):
-                    self.unidentified.append(volume)
+                if name not in self._input.snapshot.names(ATTACHMENT):
+                    self.unidentified.append(f"PV {volume} (driver {attachment.spec.attacher}) on {node}")
                 continue
             self._disk_by_volume[volume] = disk
             is_settled = attachment.status.attached and not is_terminating(attachment)
@@ -115,10 +116,12 @@ class DiskLocator:
         return next((disk for disk in disks if disk and disk.attachment_name(attachment.spec.nodeName) == name), None)
 
     def _recognize(self, unreadable: set[str]) -> None:
-        """Find the encrypted VolumeAttachments of the hosts' disks, by their names."""
+        """Find the encrypted VolumeAttachments by their names."""
         live_names = self._input.live.names(ATTACHMENT) if self._input.live else ()
-        for disk, by_node in self.evidence.items():
-            has_stayed = all(disk.attachment_name(node) in unreadable for node in by_node)
+        stored = (csi_disk(self._input.snapshot, name) for name in self._input.snapshot.names(VOLUME))
+        for disk in {*self.evidence, *filter(None, stored)}:
+            by_node = self.evidence[disk]
+            has_stayed = bool(by_node) and all(disk.attachment_name(node) in unreadable for node in by_node)
             for node in by_node if has_stayed else self._input.snapshot.names("Node"):
                 name = disk.attachment_name(node)
                 if name in unreadable:
@@ -146,24 +149,25 @@ class DiskLocator:
         has_stayed = len(older) == len(mounts) or any(use.pod for use in older)
         if has_stayed and not (evidence.stored or evidence.live):
             return None  # Kubernetes had already forgotten this mount
-        is_unchanged = has_stayed and _agree(evidence.stored, evidence.live or evidence.stored)
+        # The device of an unreadable record is empty, and confirms nothing.
+        is_confirmed = self._is_current and bool(evidence.live and evidence.live.device)
+        is_unchanged = (has_stayed or is_confirmed) and _agree(evidence.stored, evidence.live or evidence.stored)
         return DiskLocation(True, max(use.since_s for use in mounts), is_unchanged, node)
 
     def _by_records(self, node: str, evidence: DiskEvidence) -> DiskLocation | None:
-        is_current = self._input.has_current_objects and not self._input.may_be_restored
         newer_s = [use.since_s for use in evidence.uses if self._is_newer(use)]
-        if newer_s and not is_current:
+        if newer_s and not self._is_current:
             return DiskLocation(False, max(newer_s), False, node)
         record = evidence.live if self._input.live else evidence.stored
         if record is None:
             return None
         as_recorded = DiskLocation(False, record.created_s, _agree(evidence.stored, record), node)
-        if is_current or node not in self._input.disks_by_node or record.device is None:
+        if self._is_current or node not in self._input.disks_by_node or record.device is None:
             return as_recorded
         if not self.silent_nodes:
             return as_recorded._replace(is_unchanged=False)  # it may have been detached, so the storage must be asked
         # The attacher must not ask for a disk that a silent host may have mounted: some drivers would take it away.
-        return as_recorded if evidence.uses else None
+        return as_recorded if evidence.uses and self._input.live else None
 
     def _is_newer(self, use: DiskUse) -> bool:
         # The time reveals a pod that an earlier restore has started again, and the UID needs no correct clock.

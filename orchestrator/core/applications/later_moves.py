@@ -14,9 +14,9 @@ from orchestrator.core.applications.failures import ForecastFailures
 from orchestrator.core.applications.forecast_input import ForecastInput
 from orchestrator.core.applications.pod_groups import PodGroups
 from orchestrator.core.applications.volumes import VOLUME
+from orchestrator.core.model.applications import Applications, ProtectiveWrite
 from orchestrator.frozen import canonical_text
 from orchestrator.kubernetes.attachments import ATTACHMENT
-from orchestrator.kubernetes.fields import ObjectError
 from orchestrator.kubernetes.outline_store import OutlineStore
 
 Values = Mapping[bytes, bytes | None]
@@ -30,16 +30,16 @@ def referenced_keys(store: OutlineStore) -> Iterator[bytes]:
 
 def forecast_later_moves(
     restored: OutlineStore, changes: Values, now_s: float, *, may_edit: bool
-) -> AttachmentForecast:
-    """``restored`` has the changed VolumeAttachments, and what they refer to. Raises ObjectError."""
+) -> tuple[Applications, list[ProtectiveWrite]]:
+    """``restored`` has the changed VolumeAttachments, and what they refer to."""
     live = restored.with_changes(changes)
     forecast_input = ForecastInput(restored, now_s, live, may_edit=may_edit)
     forecast = AttachmentForecast(forecast_input)
     failures = ForecastFailures()
     forecast.examine(PodGroups(forecast_input), failures)
-    if failures.lines or restored.unreadable or live.unreadable:
-        raise ObjectError("its objects are encrypted, or do not identify it")
-    return forecast
+    if restored.unreadable or live.unreadable:
+        failures.lines.append("the objects are encrypted, so a pod may have mounted the wrong disk")
+    return Applications(moved_disks=tuple(forecast.moved), unknown=tuple(failures.lines)), forecast.writes
 
 
 def guarded_transactions(store: OutlineStore, values: Values, revision: int) -> Iterator[str]:

@@ -34,7 +34,7 @@ def still_open(
         nodes = {node: id_ for node, id_ in moved.unrecorded.items() if moved.disk.attachment_name(node) not in known}
         if moved.stale:
             remaining.append(moved)
-        elif nodes and moved.volume not in attached:
+        elif nodes and (moved.is_shared or moved.volume not in attached):
             remaining.append(moved.model_copy(update={"unrecorded": nodes}))
     return remaining
 

@@ -112,6 +112,7 @@ class MovedDisk(Frozen):
 
     Attributes:
         claim: Its PVC, as `NAMESPACE/NAME`.
+        is_shared: Whether several Nodes may attach it.
         recorded: The Nodes for which the restore writes a VolumeAttachment, or null if it cannot correct any.
         stale: The Nodes that keep a wrong VolumeAttachment.
         unrecorded: The Nodes that may have the disk without a VolumeAttachment, with the driver's ids, if known.
@@ -122,6 +123,7 @@ class MovedDisk(Frozen):
     handle: str
     volume: str
     claim: str
+    is_shared: bool = False
     recorded: tuple[str, ...] | None = None
     stale: tuple[str, ...] = ()
     unrecorded: dict[str, str] = Field(default_factory=dict)

@@ -190,15 +190,10 @@ def check_lines(plan: Plan, listed: Collection[str] = ()) -> Lines:
     return tuple(("check", text) for text in texts)
 
 
-def urgent_releases(plan: Plan, health: ApplicationHealth | None) -> list[tuple[str, str]]:
-    """Return the commands without which an application stays down."""
-    leaders = leader_commands(plan.leaders, health.reset_delays if health else ())
-    return [*leaders, *disk_advice(plan.applications or Applications(), health)]
-
-
 def release_lines(plan: Plan, health: ApplicationHealth | None = None) -> tuple[tuple[str, str], ...]:
     """Return a sentence and a command for each object that the restore has suspended, retained or fenced."""
-    releases = urgent_releases(plan, health)
+    releases = list(leader_commands(plan.leaders, health.reset_delays if health else ()))
+    releases += disk_advice(plan.applications or Applications(), health)
     if not plan.is_undo:
         releases += filter(None, map(_release, plan.protective_writes))
         releases += recreation_advice(plan.applications or Applications())

@@ -43,8 +43,9 @@ def _detach_advice(moved: MovedDisk) -> Iterator[tuple[str, str]]:
         attachment = canonical_text(new_attachment(moved.disk, moved.volume, node, node_id))
         deletion = f"kubectl delete --timeout=2m volumeattachment {moved.disk.attachment_name(node)}"
         state = f"{describe_subject(moved.subject)} may still be attached to {node}."
+        hosts = "that host" if moved.is_shared else "each host"
         yield (
-            f"{state} ONLY if that host is powered off or has unmounted it, detach it:",
+            f"{state} ONLY if {hosts} is powered off or has unmounted it, detach it:",
             f"{shell_line(('echo', attachment))} | kubectl create -f - && {deletion}",
         )
 

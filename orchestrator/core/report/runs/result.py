@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from orchestrator.core.backups.catalog import archive_directory
 from orchestrator.core.health.result import ApplicationHealth
 from orchestrator.core.inventory.declared import Restart
-from orchestrator.core.leaders.wording import first_release_step
+from orchestrator.core.leaders.wording import first_release_step, leader_commands
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.plan import Plan, PlanKind
 from orchestrator.core.model.restored_state import RestoredState, VerifiedHash
@@ -21,7 +21,6 @@ from orchestrator.core.report.plan.applications import (
     effects_by_subject,
     effects_to_check,
     release_lines,
-    urgent_releases,
 )
 from orchestrator.core.report.plan.overview import (
     describe_masters,
@@ -235,7 +234,9 @@ def _missed_host_lines(result: RunResult) -> Lines:
 def _held_back_lines(plan: Plan, health: ApplicationHealth | None) -> Lines:
     releases = release_lines(plan, health)
     lines = []
-    limit = MAX_LISTED + len(urgent_releases(plan, health))
+    # A fenced database or a stranded disk is down until the operator acts, so they get further lines.
+    limit = MAX_LISTED + len(list(leader_commands(plan.leaders)))
+    limit += 2 * len(health.disks if health else ())
     for sentence, command in releases[:limit]:
         lines += [("held back", sentence), ("", command)]
     if len(releases) > limit:

@@ -206,9 +206,16 @@ def test_unrecorded_disk_is_detached_only_after_its_host_has_unmounted_it(world)
     mounted = {"disks": f'1 {staged} {{"driverName":"ebs","volumeHandle":"a"}}', "disk_mounts": f"{staged}/globalmount"}
     answers = [{}, mounted, {"disks": ""}]
     world.disks_at = lambda _: answers.pop(0)
-    health = world.wait(lambda _: [pod(is_ready=bool(world.sent))], moved_disk(unrecorded={"master-1": "", "lost": ""}))
+    health = world.wait(lambda _: [pod(is_ready=bool(world.sent))], moved_disk(unrecorded={"master-1": ""}))
     assert world.sent == [(6, "POST"), (6, "DELETE")]
-    assert list(health.disks[0].unrecorded) == ["lost"]
+    assert health.disks == ()
+
+
+def test_disk_that_a_silent_host_may_mount_is_left_to_the_operator(world):
+    world.disks_at = lambda _: {"disks": ""}
+    health = world.wait(lambda _: [pod()], moved_disk(unrecorded={"master-1": "", "lost": ""}))
+    assert world.sent == []
+    assert list(health.disks[0].unrecorded) == ["master-1", "lost"]
 
 
 def test_untouched_pod_needs_no_wait(world):

@@ -61,6 +61,8 @@ def faults(cloud, copy, moved_disks, known_nodes):
         if status_name(disk) not in {one.name for one in status.volumesAttached}.intersection(status.volumesInUse):
             yield f"{disk} could be detached from {node} while mounted"
     awaited = {(moved.volume, node) for moved in moved_disks for node in moved.unrecorded}
+    # A restored pod asks for its disk again, which is idempotent.
+    awaited |= {key for key, use in uses.items() if use.since_s < cloud.snapshot_s and not use.is_mounted}
     for disk, node in uses.keys() - awaited:
         if node in known_nodes and attachment_name(disk, node) not in copy.names("VolumeAttachment"):
             yield f"{disk} is stranded on {node}"
@@ -89,8 +91,7 @@ def test_the_copy_agrees_with_the_storage_after_any_history(is_readable, protect
 
         known = cloud.nodes if is_readable else given.disks_by_node.keys()
         assert list(faults(cloud, copy, applications.moved_disks, known)) == [], seed
-        if is_readable or set(copy.names("Node")) | set(cloud.nodes) <= known:
-            assert believed(copy, known) <= {attachment_name(use.disk, use.node) for use in cloud.attached}, seed
+        assert believed(copy, known) <= {attachment_name(use.disk, use.node) for use in cloud.attached}, seed
         for use in cloud.attached:
             if use.is_mounted and use.since_s < cloud.snapshot_s:
                 assert copy.shares(given.snapshot, "VolumeAttachment", attachment_name(use.disk, use.node)), seed
@@ -106,10 +107,10 @@ def test_moves_after_the_plan_are_corrected_from_the_objects_alone():
             live.etcd_key("VolumeAttachment", name): live.value("VolumeAttachment", name) or None for name in names
         }
 
-        forecast = forecast_later_moves(restored, changes, NOW_S, may_edit=True)
+        outcome, writes = forecast_later_moves(restored, changes, NOW_S, may_edit=True)
 
-        copy = restored.with_changes(new_values(forecast.writes, restored, None))
-        assert list(faults(cloud, copy, forecast.moved, cloud.nodes)) == [], seed
+        copy = restored.with_changes(new_values(writes, restored, None))
+        assert list(faults(cloud, copy, outcome.moved_disks, cloud.nodes)) == [], seed
         assert believed(copy, cloud.nodes) <= live.names("VolumeAttachment"), seed
 
 
