@@ -91,7 +91,7 @@ def _print_settings(console: Console, plan: Plan, settings: PlannedSettings) -> 
 
 
 def _print_phases(console: Console, plan: Plan, verbose: int) -> None:
-    no_return = point_of_no_return(plan) if plan.snapshot else None
+    no_return = point_of_no_return(plan) if plan.snapshot and not plan.is_undo else None
     widths = _column_widths(plan)
     for phase in plan.phases:
         if phase is no_return:
@@ -103,7 +103,7 @@ def _print_phases(console: Console, plan: Plan, verbose: int) -> None:
 
 def _print_phase_titles(console: Console, plan: Plan) -> None:
     """Print one line for each phase, with the lines that it adds to a hosts file and the files that it deletes."""
-    no_return = point_of_no_return(plan) if plan.snapshot else None
+    no_return = point_of_no_return(plan) if plan.snapshot and not plan.is_undo else None
     width = max(len(render.phase_heading(plan, phase)) for phase in plan.phases)
     for phase in plan.phases:
         if phase is no_return:

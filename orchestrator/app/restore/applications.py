@@ -67,7 +67,7 @@ async def forecast_restore(
         return forecast
     if protects:
         raise RefusedError(f"--protect cannot examine the applications: {forecast.reason}", suggest_retry(protect=None))
-    return no_forecast(checked.scan.outlines, forecast.reason, may_edit=cluster.inventory.policies.pods.park)
+    return no_forecast(checked.scan.outlines, forecast.reason, may_edit=checked.prepared.may_edit(cluster))
 
 
 async def _gather_forecast_input(
@@ -123,7 +123,7 @@ async def _gather_forecast_input(
         snapshot_s=to_unix_time(taken_utc) if taken_utc else 0,
         workers=worker_nodes,
         hosts_by_node=hosts_by_node,
-        may_edit=policies.pods.park,
+        may_edit=checked.prepared.may_edit(cluster),
         listed_nodes=[*inventory_nodes, *replaced_masters],
         lost_nodes=lost_nodes,
         restarted_nodes=_restarted_nodes(cluster),

@@ -27,7 +27,7 @@ from orchestrator.etcd.bbolt import read_meta
 
 @dataclass(frozen=True, slots=True)
 class CheckedRestore:
-    """A restore that no check blocks. ``masters`` omits the excluded masters, even if they have responded."""
+    """A restore with the results of its checks. ``masters`` omits the excluded masters, even if they have responded."""
 
     prepared: PreparedRestore
     preflight: PreflightResult
@@ -47,6 +47,16 @@ class CheckedRestore:
 
 
 async def check_restore(prepared: PreparedRestore, cluster: Cluster) -> CheckedRestore:
+    """Raise RefusedError if a check blocks the restore."""
+    checked = await examine_restore(prepared, cluster)
+    findings = checked.preflight.findings
+    if blockers(findings):
+        blocked = BlockedRestore(findings, checked.strategy, checked.settings, checked.masters)
+        raise await prepared.refusal(blocked, cluster)
+    return checked
+
+
+async def examine_restore(prepared: PreparedRestore, cluster: Cluster) -> CheckedRestore:
     request = prepared.request
     take_over = request.take_over
     strategy = resolve_strategy(cluster, request.strategy or prepared.default_strategy(cluster))
@@ -58,8 +68,6 @@ async def check_restore(prepared: PreparedRestore, cluster: Cluster) -> CheckedR
     other_ca = await compare_ca(cluster, prepared.scan.outlines, preflight.observation.facts_by_host)
     preflight = preflight.with_findings(other_ca, request.overrides)
     masters = {host.name: preflight.observation.facts_by_host[host.name] for host in cluster.inventory.masters}
-    if blockers(preflight.findings):
-        raise await prepared.refusal(BlockedRestore(preflight.findings, strategy, settings, masters), cluster)
     return CheckedRestore(prepared, preflight, strategy, tool, settings, predecessor, masters)
 
 

@@ -48,12 +48,13 @@ async def forecast_leaders(
         evidence = replace(evidence, is_current=False)
     request = checked.prepared.request
     policies = cluster.inventory.policies
-    keeps_by_default = policies.pods.park and Check.LEADER_CHANGED not in request.overrides
+    may_edit = checked.prepared.may_edit(cluster)
+    keeps_by_default = may_edit and Check.LEADER_CHANGED not in request.overrides
     planner = LeaderPlanner(
         snapshot,
         evidence,
         keeps=request.protects or keeps_by_default,
-        delays=request.protects or policies.pods.park,
+        delays=request.protects or may_edit,
         fences=request.protects,
         reverts_volumes=policies.volumes not in (None, Volumes.NONE),
         restarts_pods=policies.workers.restart in (Restart.PODS, Restart.REBOOT),

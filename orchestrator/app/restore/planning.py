@@ -27,7 +27,7 @@ from orchestrator.core.applications.forecast import ApplicationForecast
 from orchestrator.core.checks.bump import bump_amount, tools_can_bump
 from orchestrator.core.checks.snapshot import check_other_machines
 from orchestrator.core.cost.comparison import count_objects
-from orchestrator.core.hosts.pods import PodListing, host_volume_words
+from orchestrator.core.hosts.pods import HostWorkloads, PodListing, host_volume_words
 from orchestrator.core.model.applications import Protection, ProtectiveWrite
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.cost import Cost
@@ -65,7 +65,10 @@ async def make_plan(request: PlanRequest, source: ReadableSnapshot, session: Ses
     cluster = await session.cluster()
     prepared = await request.prepare(source, cluster)
     with prepared.assuming(cluster):
-        return await _plan_checked(await check_restore(prepared, cluster), session)
+        checked = await check_restore(prepared, cluster)
+        forecast = await forecast_checked(checked, session)
+        findings = refuse_endangered(forecast.effects.applications.leaders or (), request.overrides)
+        return await plan_forecast(checked, forecast, session, new_run_id(cluster.clock), findings)
 
 
 @dataclass(frozen=True, slots=True)
@@ -81,33 +84,60 @@ class _PlanInputs:
     findings: Sequence[Finding]
 
 
-async def _plan_checked(checked: CheckedRestore, session: Session) -> PlannedRestore:
+@dataclass(frozen=True, slots=True)
+class RestoreForecast:
+    relay: Relay
+    workloads: HostWorkloads
+    costing: DetailedCost
+    bump_by: int
+    effects: ApplicationForecast
+
+
+async def forecast_checked(
+    checked: CheckedRestore, session: Session, earlier: RestoreForecast | None = None
+) -> RestoreForecast:
+    """Predict what the restore does. The hosts and the live keys are not read again after an ``earlier`` forecast."""
     cluster = await session.cluster()
     request = checked.prepared.request
-    scan = checked.scan
-    (relay, workloads), costing = await asyncio.gather(
-        discover_links_and_pods(cluster, checked.masters, scan.contents.volumes),
-        _compute_cost(request, checked, session),
-    )
+    if earlier:
+        relay = earlier.relay
+        workloads = earlier.workloads
+        costing = earlier.costing
+    else:
+        (relay, workloads), costing = await asyncio.gather(
+            discover_links_and_pods(cluster, checked.masters, checked.scan.contents.volumes),
+            _compute_cost(request, checked, session),
+        )
     facts_by_host = checked.preflight.observation.facts_by_host
     method = restore_method(checked.strategy, checked.tool)
-    bump_by = bump_amount(cluster.inventory, facts_by_host, method, scan.facts)
+    bump_by = bump_amount(cluster.inventory, facts_by_host, method, checked.scan.facts)
     parks = can_park(cluster.inventory, facts_by_host, bump_by) and not request.is_for_runbook
-    forecast = await forecast_restore(cluster, checked, costing, workloads, protects=request.protects, can_park=parks)
-    forecast = await forecast_leaders(cluster, checked, costing, workloads.pods, forecast)
-    findings = refuse_endangered(forecast.applications.leaders or (), request.overrides)
-    volumes = (*scan.contents.volumes, *forecast.newer_volumes)
-    pods = PodListing(workloads.pods, forecast.known_by_node, volumes, forecast.sidecars)
-    if forecast.parking and not request.is_for_runbook:
-        parking = complete_parking(forecast.parking, cluster.inventory, facts_by_host, pods)
-        pods = replace(pods, parking=parking, services=forecast.services)
-    writes = (*forecast.writes, *(pods.parking.writes if pods.parking else ()))
-    sent, bump = await _prepare_file(session, checked, writes, forecast.live, bump_by)
-    findings += check_other_machines(cluster.inventory, sent.contents, checked.prepared.move)
-    plan = _plan_restore(cluster, checked, _PlanInputs(sent, bump, relay, pods, costing.cost, forecast, findings))
+    effects = await forecast_restore(cluster, checked, costing, workloads, protects=request.protects, can_park=parks)
+    effects = await forecast_leaders(cluster, checked, costing, workloads.pods, effects)
+    return RestoreForecast(relay, workloads, costing, bump_by, effects)
+
+
+async def plan_forecast(
+    checked: CheckedRestore, forecast: RestoreForecast, session: Session, run: str, findings: Sequence[Finding] = ()
+) -> PlannedRestore:
+    cluster = await session.cluster()
+    request = checked.prepared.request
+    facts_by_host = checked.preflight.observation.facts_by_host
+    effects = forecast.effects
+    volumes = (*checked.scan.contents.volumes, *effects.newer_volumes)
+    pods = PodListing(forecast.workloads.pods, effects.known_by_node, volumes, effects.sidecars)
+    if effects.parking and not request.is_for_runbook:
+        parking = complete_parking(effects.parking, cluster.inventory, facts_by_host, pods)
+        pods = replace(pods, parking=parking, services=effects.services)
+    writes = (*effects.writes, *(pods.parking.writes if pods.parking else ()))
+    sent, bump = await _prepare_file(session, checked, writes, effects.live, forecast.bump_by)
+    findings = (*findings, *check_other_machines(cluster.inventory, sent.contents, checked.prepared.move))
+    inputs = _PlanInputs(sent, bump, forecast.relay, pods, forecast.costing.cost, effects, findings)
+    plan = _plan_restore(cluster, checked, inputs, run)
     if checked.predecessor:
         plan = take_over_from(checked.predecessor, plan, cluster, facts_by_host)
-    return PlannedRestore(PlanPreview(plan, costing.rows, lists_objects=request.lists_objects), sent.path, checked)
+    preview = PlanPreview(plan, forecast.costing.rows, lists_objects=request.lists_objects)
+    return PlannedRestore(preview, sent.path, checked)
 
 
 async def _prepare_file(
@@ -154,7 +184,7 @@ async def _compute_cost(request: PlanRequest, checked: CheckedRestore, session: 
     return DetailedCost(cost)
 
 
-def _plan_restore(cluster: Cluster, checked: CheckedRestore, work: _PlanInputs) -> Plan:
+def _plan_restore(cluster: Cluster, checked: CheckedRestore, work: _PlanInputs, run: str) -> Plan:
     inventory = cluster.inventory
     facts_by_host = checked.preflight.observation.facts_by_host
     request = checked.prepared.request
@@ -163,7 +193,6 @@ def _plan_restore(cluster: Cluster, checked: CheckedRestore, work: _PlanInputs) 
     sent = work.sent
     is_copy = sent.path != source.path
     origin = None if is_copy else source.origin
-    run = new_run_id(cluster.clock)
     masters = build_masters(inventory, facts_by_host, run)
     members = restored_members(inventory, facts_by_host, strategy)
     planner = RestorePlanner(

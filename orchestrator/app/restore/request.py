@@ -100,6 +100,10 @@ class PreparedRestore:
         """Which other machines replace the snapshot's masters."""
         return None
 
+    def may_edit(self, cluster: Cluster) -> bool:
+        """Return whether the copy gets the edits that need no decision."""
+        return cluster.inventory.policies.pods.park
+
     def default_strategy(self, cluster: Cluster) -> str:
         """Return the strategy to use unless the operator chooses one. If it is empty, the distribution's is used."""
         return "manual" if self.source.salvage_losses and _needs_manual_strategy(cluster) else ""

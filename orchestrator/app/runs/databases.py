@@ -34,8 +34,13 @@ async def find_database_problems(
     for leader in leaders:
         reports = await _read(api, *_locate(leader), partial(read_report, leader.system))
         problem = evaluate_report(leader, next(iter(reports), None), leases.get(leader.system, ()), hosts)
-        if leader.is_at_risk and leader.state is LeaderState.UNKNOWN and not api.plan.is_undo:
+        if leader.is_at_risk and leader.state is LeaderState.UNKNOWN and api.plan.restores_snapshot:
             problem = problem or (PodOutlook.UNKNOWN, "its primary was unknown, so check that it has the latest writes")
+        if leader.is_at_risk and leader.state is LeaderState.CHANGED and api.plan.is_undo:
+            problem = problem or (
+                PodOutlook.UNKNOWN,
+                "its primary was reverted, so check that it has the latest writes",
+            )
         if problem:
             problems |= dict.fromkeys(workloads_of(leader), problem)
     return problems

@@ -59,7 +59,7 @@ class RunDisks:
 
     async def detach_unmounted(self, api: RestoredApi) -> None:
         """Detach the disks that Kubernetes does not know of, from the hosts that confirm that they are unmounted."""
-        if not any(moved.needs_only_detach for moved in self.open):
+        if not any(moved.needs_only_detach or moved.is_suspected for moved in self.open):
             return
         try:
             attachments = await api.read_all(ATTACHMENTS_PATH, read_attachment)

@@ -14,7 +14,7 @@ from orchestrator.app.session.live_keys import read_live_keys
 from orchestrator.core.cost.live_keys import newest_serving_member
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.cost import Cost
-from orchestrator.core.model.plan import MasterFacts, Plan, PlanKind
+from orchestrator.core.model.plan import MasterFacts, Plan
 from orchestrator.core.model.restored_state import VerifiedHash
 from orchestrator.core.verification.evidence import (
     Evidence,
@@ -51,7 +51,7 @@ async def collect_evidence(cluster: Cluster, plan: Plan, verified_hash: Verified
 
 
 def _empty_evidence(plan: Plan) -> Evidence | None:
-    if plan.kind is not PlanKind.RESTORE or plan.snapshot is None or plan.restored is None:
+    if not plan.restores_snapshot or plan.snapshot is None or plan.restored is None:
         return None
     return Evidence(revision=plan.restored.revision, snapshot_keys=plan.snapshot.live_keys)
 

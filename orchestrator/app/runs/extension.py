@@ -6,6 +6,7 @@ import asyncio
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from orchestrator.app.runs.remake import remake_snapshot
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.session import Session
 from orchestrator.core.model.plan import Plan, Push
@@ -15,7 +16,7 @@ from orchestrator.ports import PushSource
 
 @dataclass
 class RunExtension:
-    """The hooks of an attempt. They do nothing by default, and a feature overrides those that it needs.
+    """The hooks of an attempt. A feature overrides those that it needs.
 
     Attributes:
         snapshot: A local copy of the plan's snapshot.
@@ -32,6 +33,10 @@ class RunExtension:
     async def open_push(self, push: Push, session: Session) -> PushSource | None:
         """Return the content of a file that the feature uploads. It may be secret, so it is not in the plan."""
         return None
+
+    async def remake_snapshot(self, session: Session) -> Path:
+        """Create the file for the masters again, when neither this laptop nor a master has it."""
+        return await remake_snapshot(session, self.plan, self.snapshot, self.identity)
 
     async def explain_halt(self) -> list[str]:
         """Return further lines for the error of a run that has halted after etcd's start."""

@@ -76,7 +76,7 @@ async def _correct(
     assert plan.restored is not None
     assert member.member.config is not None
     now_s = cluster.clock.time()
-    may_edit = plan.inventory.policies.pods.park or plan.protection is not None
+    may_edit = plan.inventory.policies.pods.park or plan.protection is not None or plan.is_edited_rollback
     outcome, writes = forecast_later_moves(restored, changes, now_s, may_edit=may_edit)
     if not writes:
         return outcome

@@ -19,7 +19,7 @@ from orchestrator.core.model.plan import Plan, PlanKind
 from orchestrator.core.runs.choices import absent_hosts, restore_choices
 from orchestrator.core.text import join_names
 from orchestrator.core.timeouts import QUERY_S
-from orchestrator.errors import HaltedError, NextStep, NotConfirmedError, suggest_command
+from orchestrator.errors import HaltedError, NextStep, NotConfirmedError, suggest_command, suggest_retry
 from orchestrator.etcd.members import ResponseError
 from orchestrator.kubernetes.fields import ENCRYPTED_PREFIX, without_keys
 from orchestrator.kubernetes.outline_store import OutlineStore
@@ -100,6 +100,9 @@ async def refuse_changed_leaders(cluster: Cluster, plan: Plan) -> None:
 async def halt_on_changed_leaders(cluster: Cluster, plan: Plan) -> None:
     """Raise HaltedError after a later failover. With the API servers stopped, no record can change any more."""
     changed = await _recheck(cluster, plan)
+    if plan.is_edited_rollback and changed != []:
+        advice = "the API servers stay down until you plan the rollback again"
+        raise HaltedError(f"{_describe(changed)}; {advice}", suggest_command("rollback", plan.run))
     if changed:
         raise StaleRunError(plan, changed)
     if changed is None:  # the API servers could not serve without etcd
@@ -109,6 +112,8 @@ async def halt_on_changed_leaders(cluster: Cluster, plan: Plan) -> None:
 
 
 def _plan_again(plan: Plan) -> NextStep:
+    if plan.is_edited_rollback:
+        return suggest_retry()
     again = suggest_command("restore", **restore_choices(plan))
     return again if plan.inventory.policies.pods.park else again.with_options(protect=True)
 

@@ -13,7 +13,7 @@ from pathlib import Path
 from orchestrator.adapters.listing import suggest_listing
 from orchestrator.adapters.push_source import FileSource, RemoteSource
 from orchestrator.app.runs.extension import RunExtension
-from orchestrator.app.runs.remake import missing_snapshot_error, remake_snapshot
+from orchestrator.app.runs.remake import missing_snapshot_error
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.session import Session
 from orchestrator.app.session.sudo_log import warn_of_sudo_log
@@ -135,7 +135,8 @@ class PushSources:
         """Recreate the snapshot, only once for all masters."""
         async with self._lock:
             if self._file is None:
-                self._file = FileSource(await remake_snapshot(self._session, self.plan, self.snapshot, self.identity))
+                extension = self.extension or RunExtension(self.cluster, self.plan, self.snapshot, self.identity)
+                self._file = FileSource(await extension.remake_snapshot(self._session))
         return self._file
 
 

@@ -59,7 +59,7 @@ class Bases:
     async def try_all(self) -> None:
         if self.request.backup:  # a mistyped name should not cost a whole salvage
             await locate_snapshot(self.request.backup.location, self.session)
-        await self._try_wanted_data()
+        await self.try_wanted_data()
         await self._try_other_data()
         if self.request.backup:
             await self._try_backups(self.request.backup, is_named=True)
@@ -75,7 +75,7 @@ class Bases:
             yield SnapshotRequest(location, self.request.identity, typed=f"{directory}/")
         yield SnapshotRequest(LatestScheduled(), self.request.identity)
 
-    async def _try_wanted_data(self) -> None:
+    async def try_wanted_data(self) -> None:
         for database in self.surviving_data.databases:
             if self._is_wanted(database):
                 await self._try_database(database)
@@ -99,6 +99,8 @@ class Bases:
         return not self.request.only_host and may_have_newer_backup(self.search.wanted_wals, has_majority=has_majority)
 
     def _is_wanted(self, database: StoredDatabase) -> bool:
+        if self.request.kept_by:
+            return f".kr-{self.request.kept_by}/" in database.path
         if self.request.directory:
             return is_within(database.path, self.request.directory)
         return self.surviving_data.is_own(database)

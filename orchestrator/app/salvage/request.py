@@ -27,6 +27,7 @@ class SalvageRequest:
         directory: The data on that master whose history is wanted, instead of the member's own.
         etcd: A binary to upload and use there.
         includes_member: Whether ``directory`` holds the member's own data, whose WAL may be on another disk.
+        kept_by: The run whose set-aside data is wanted, on all masters.
     """
 
     path: Path
@@ -37,6 +38,7 @@ class SalvageRequest:
     identity: Path | None = None
     allow_unhashed: bool = False
     includes_member: bool = False
+    kept_by: str = ""
 
     def __post_init__(self) -> None:
         if self.path.suffix != ".db":
@@ -57,6 +59,8 @@ class SalvageRequest:
 
     def wants(self, source: WalSource) -> bool:
         """Return whether this WAL defines the wanted history."""
+        if self.kept_by:
+            return source.kept_by == self.kept_by
         if self.includes_member and source.kind is WalPlace.LIVE:
             return True
         if self.directory:

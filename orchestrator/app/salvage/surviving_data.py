@@ -108,7 +108,7 @@ async def _list_surviving_data(
         surviving_data.failed[host] = "its etcd has started a new cluster"
         databases = [database for database in databases if not surviving_data.is_own(database)]
         wals = [source for source in wals if source.kind is not WalPlace.LIVE]
-    elif not request.directory:
+    elif not (request.directory or request.kept_by):
         own = await read_wal_end(cluster, facts)
         if isinstance(own, SalvageCandidate):
             surviving_data.candidates += (own,)

@@ -7,6 +7,7 @@ from orchestrator.app.old_settings.manifests import OldSettingsRun
 from orchestrator.app.put_back.bundles import BundleRun
 from orchestrator.app.rebuild.run import RebuildRun
 from orchestrator.app.runs.extension import RunExtension
+from orchestrator.app.stored_runs.edited_rollback import EditedRollbackRun
 from orchestrator.core.model.plan import Plan, PlanKind
 
 
@@ -15,6 +16,8 @@ def extension_for(plan: Plan) -> type[RunExtension]:
         return BundleRun
     if plan.rebuild and plan.kind is PlanKind.RESTORE:
         return RebuildRun
+    if plan.is_edited_rollback:
+        return EditedRollbackRun
     if plan.manifests:
         return OldSettingsRun
     if plan.newcomer:

@@ -14,7 +14,7 @@ from orchestrator.app.runs.history import RunState
 from orchestrator.app.runs.workers import with_current_workers
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.stored_runs.loading import LoadedRun, load_run, wait_for_stale_heartbeat
-from orchestrator.core.model.plan import Plan, PlanKind
+from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.plans.leave_out import refuse_minority
 from orchestrator.core.plans.trust import foreign_parts
@@ -111,7 +111,7 @@ def require_markers(plan: Plan, state: RunState, late: Collection[str]) -> None:
 
 def require_enough_masters(plan: Plan, state: RunState) -> None:
     """Raise RefusedError if too few masters are left to finish this restore."""
-    if plan.kind is PlanKind.RESTORE:
+    if plan.restores_snapshot:
         refuse_minority(plan, fallback_command(plan, _current_phase(plan, state), avoid=_left_out_names(plan)))
 
 

@@ -28,6 +28,7 @@ from orchestrator.app.session.plan_header import assemble_plan
 from orchestrator.app.session.refusals import refuse_blocked
 from orchestrator.app.session.session import Session
 from orchestrator.app.stored_runs.applications import forecast_rollback, with_services
+from orchestrator.app.stored_runs.edited_rollback import ChosenRollback, choose_rollback
 from orchestrator.app.stored_runs.leftovers import find_leftovers
 from orchestrator.app.stored_runs.loading import LoadedRun, load_run, wait_for_stale_heartbeat
 from orchestrator.core.checks import blockers
@@ -48,6 +49,7 @@ from orchestrator.core.plans.leave_out import drop_waits_without_quorum
 from orchestrator.core.plans.rebuild.undo import with_files_undone, with_planned_facts
 from orchestrator.core.plans.trust import credible_records
 from orchestrator.core.plans.undo import abort, finish, rollback
+from orchestrator.core.plans.undo.edited import replacing
 from orchestrator.core.plans.undo.finish import NothingLeftError
 from orchestrator.core.plans.undo.paths import with_planned_paths
 from orchestrator.core.plans.undo.pods import rollback_pod_listing, undo_parking
@@ -94,6 +96,7 @@ class PlannedUndo:
         target: The run to undo, as it was when the undo was planned.
         other_runs: For `finish`, the ids of the other runs whose files are deleted too.
         overrides: The blockers that the operator has overridden.
+        failed: The unfinished rollback of the same run that this rollback replaces.
     """
 
     plan: Plan
@@ -103,6 +106,12 @@ class PlannedUndo:
     pods: PodListing
     other_runs: tuple[str, ...] = ()
     overrides: tuple[str, ...] = ()
+    failed: LoadedRun | None = None
+
+    @property
+    def latest(self) -> LoadedRun:
+        """The run from which the undo takes over."""
+        return self.failed or self.target
 
 
 @dataclass(frozen=True, slots=True)
@@ -117,14 +126,20 @@ class UndoRequest:
 async def undo_run(request: UndoRequest, session: Session) -> CompletedRun | PlanPreview:
     cluster = await session.cluster()
     planned = await plan_undo(cluster, request.kind, request.run, request.overrides)
+    chosen = ChosenRollback(planned.plan)
+    if planned.kind is PlanKind.ROLLBACK and planned.target.plan.kind is PlanKind.RESTORE:
+        chosen = await choose_rollback(planned.plan, planned.target, planned.failed, session)
     if request.dry_run:
         # Without a run id, `finish` also deletes the files of earlier aborts and rollbacks. Adding the id to the
         # suggested command would make it do less than this plan.
-        named = () if planned.other_runs and not request.run else (planned.plan.undoes,)
+        named = () if planned.other_runs and not request.run else (planned.latest.plan.run,)
         next_step = suggest_command(planned.kind, *named, override=planned.overrides)
-        return preview_plan(session, planned.plan, next_step)
-    await confirm_plan(session, planned.plan, left_out=cluster.inventory.left_out)
-    return await run_plan(planned.target.cluster, await fence_and_replan(planned), Attempt(request.options))
+        return preview_plan(session, chosen.plan, next_step)
+    await confirm_plan(session, chosen.plan, left_out=cluster.inventory.left_out)
+    plan = await fence_and_replan(planned)
+    if chosen.plan is not planned.plan:
+        plan = chosen.plan
+    return await run_plan(planned.target.cluster, plan, Attempt(request.options, chosen.file))
 
 
 async def plan_undo(
@@ -196,8 +211,13 @@ async def _plan_undo(
 ) -> PlannedUndo:
     """Plan the undo of one run. With ``sweeps``, `finish` also deletes the files of earlier aborts and rollbacks."""
     loaded = await wait_for_stale_heartbeat(cluster, await load_run(cluster, run))
+    failed = None
+    if run and kind is PlanKind.ROLLBACK and _can_be_replaced(loaded):
+        failed = loaded
+        loaded = await load_run(failed.cluster, failed.plan.undoes)
+    else:
+        _require_applicable(kind, loaded)
     undone = loaded.plan
-    _require_applicable(kind, loaded)
     if has_phase_started(loaded.state.records, PhaseName.STOP):
         manifests = await returning_manifests(loaded.cluster, undone, kind)
     else:
@@ -207,7 +227,7 @@ async def _plan_undo(
     loaded.cluster.inventory = complete_from_plan(loaded.cluster.inventory, undone.inventory, facts_by_host)
     # Two competing runs may each have locked some masters, and either run may be unlocked.
     if kind is not PlanKind.UNLOCK:
-        _refuse_other_run_locks(loaded, facts_by_host)
+        _refuse_other_run_locks(failed or loaded, facts_by_host)
     past = next((past for past in runs if past.plan.run == undone.run), None)
     other_runs = (
         runs_finished_with(past, runs, include_earlier_undos=sweeps) if past and kind is PlanKind.FINISH else ()
@@ -215,7 +235,7 @@ async def _plan_undo(
     pods = PodListing()
     if kind is PlanKind.ROLLBACK and undone.kind is PlanKind.RESTORE:
         pods = await _pods_since_restore(loaded, facts_by_host)
-    plan = await _build_plan(kind, loaded, facts_by_host, pods, new_run_id(cluster.clock), other_runs)
+    plan = await _build_plan(kind, loaded, facts_by_host, pods, new_run_id(cluster.clock), other_runs, failed)
     findings: list[Finding] = []
     if kind is PlanKind.ROLLBACK and undone.kind is PlanKind.RESTORE:
         require_kept_manifests(loaded.cluster.inventory, undone, manifests)
@@ -229,7 +249,12 @@ async def _plan_undo(
     plan = _with_findings(plan, tuple(apply_overrides(finding, overrides) for finding in findings), overridden)
     if kind is PlanKind.FINISH:
         plan = plan.model_copy(update={"lost": (*plan.lost, *describe_kept_runs(runs, (undone.run, *other_runs)))})
-    return PlannedUndo(plan, kind, loaded, facts_by_host, pods, other_runs, overridden)
+    return PlannedUndo(plan, kind, loaded, facts_by_host, pods, other_runs, overridden, failed)
+
+
+def _can_be_replaced(loaded: LoadedRun) -> bool:
+    has_ended = is_released(loaded.plan, loaded.state.records) or loaded.state.undone_by
+    return loaded.plan.is_edited_rollback and not has_ended
 
 
 async def _pods_since_restore(loaded: LoadedRun, facts_by_host: Mapping[str, HostFacts]) -> PodListing:
@@ -296,7 +321,9 @@ async def fence_and_replan(undo: PlannedUndo) -> Plan:
     run = undo.target.plan.run
     state = await require_run(loaded.cluster, run)
     refreshed = replace(loaded, state=replace(state, records=credible_records(loaded.plan, state.records)))
-    new_plan = await _build_plan(undo.kind, refreshed, undo.facts_by_host, undo.pods, undo.plan.run, undo.other_runs)
+    new_plan = await _build_plan(
+        undo.kind, refreshed, undo.facts_by_host, undo.pods, undo.plan.run, undo.other_runs, undo.failed
+    )
     if new_plan.phases != undo.plan.phases:
         raise NotConfirmedError(
             f"run {run} has changed since its plan was shown", _suggest_again(undo), is_lasting=False
@@ -321,7 +348,7 @@ async def _observe_hosts(loaded: LoadedRun) -> dict[str, HostFacts]:
 
 
 def _suggest_again(undo: PlannedUndo) -> NextStep:
-    return suggest_command(undo.kind, undo.target.plan.run, override=undo.overrides)
+    return suggest_command(undo.kind, undo.latest.plan.run, override=undo.overrides)
 
 
 def _refuse_other_run_locks(loaded: LoadedRun, facts_by_host: Mapping[str, HostFacts]) -> None:
@@ -342,6 +369,7 @@ async def _build_plan(
     pods: PodListing,
     run: str,
     other_runs: Sequence[str],
+    failed: LoadedRun | None,
 ) -> Plan:
     cluster = loaded.cluster
     state = loaded.state
@@ -373,6 +401,8 @@ async def _build_plan(
         pods=pods,
     )
     phases = drop_waits_without_quorum(kind, cluster.inventory, with_files_undone(kind, undone, planner(undone)))
+    if failed:
+        phases = replacing(phases, failed.plan, failed.state.records, undone)
     undo = assemble_plan(
         cluster,
         kind,
@@ -407,12 +437,12 @@ async def _fence(undo: PlannedUndo) -> None:
     if undo.kind is PlanKind.FINISH:
         return
     cluster = undo.target.cluster
-    run = undo.target.plan.run
+    run = undo.latest.plan.run
     cluster.reporter.note(f"waiting until no step of run {run} is running")
-    attempt = new_attempt_name(undo.target.state.newest_attempt + 1)
+    attempt = new_attempt_name(undo.latest.state.newest_attempt + 1)
     masters = [host.name for host in cluster.inventory.hosts_to_stop if host.name in cluster.remotes]
     settles = asyncio.gather(*(cluster.remotes[name].settle(run, attempt, SETTLE_WAIT_S) for name in masters))
-    results, _ = await asyncio.gather(settles, _fence_workers(undo.target, attempt))
+    results, _ = await asyncio.gather(settles, _fence_workers(undo.latest, attempt))
     for name, result in zip(masters, results, strict=True):
         if result.ok:
             continue

@@ -182,8 +182,7 @@ class AttachmentForecast:
 
     def _describe_risk(self, moved: MovedDisk) -> str | None:
         if moved.stale:
-            cause = "cannot be edited" if self._input.may_edit else "is not corrected with `park: false`"
-            record = f"its stale attachment to {join_names(moved.stale)} {cause}"
+            record = f"its stale attachment to {join_names(moved.stale)} will not be corrected"
             return f"its pod may fail to start, or WRITE TO ANOTHER DISK, because {record}"
         if silent := [node for node in moved.unrecorded if node not in self._input.disks_by_node]:
             return f"its disk may be attached to {join_names(silent)} (not reached), and must be detached there first"

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from typing import NamedTuple
 
 from orchestrator.core.health.lists import Object, name_of
@@ -16,11 +16,15 @@ class LiveAttachment(NamedTuple):
     name: str
     volume: str
     is_attached: bool
+    node: str = ""
+    driver: str = ""
 
 
 def read_attachment(value: Object) -> LiveAttachment:
-    volume = str(value["spec"]["source"].get("persistentVolumeName"))
-    return LiveAttachment(name_of(value), volume, bool(value["status"].get("attached")))
+    spec = value["spec"]
+    is_attached = bool(value["status"].get("attached"))
+    volume = str(spec["source"].get("persistentVolumeName"))
+    return LiveAttachment(name_of(value), volume, is_attached, str(spec["nodeName"]), str(spec["attacher"]))
 
 
 def still_open(
@@ -30,13 +34,23 @@ def still_open(
     attached = {attachment.volume for attachment in attachments if attachment.is_attached}
     known = {attachment.name for attachment in attachments}.union(detached)
     remaining = []
-    for moved in disks:
+    for moved in _with_found_records(disks, attachments):
         nodes = {node: id_ for node, id_ in moved.unrecorded.items() if moved.disk.attachment_name(node) not in known}
         if moved.stale:
             remaining.append(moved)
         elif nodes and (moved.is_shared or moved.volume not in attached):
             remaining.append(moved.model_copy(update={"unrecorded": nodes}))
     return remaining
+
+
+def _with_found_records(disks: Iterable[MovedDisk], attachments: Sequence[LiveAttachment]) -> Iterator[MovedDisk]:
+    for moved in disks:
+        if not moved.is_suspected:
+            yield moved
+        elif any(attachment.driver == moved.driver for attachment in attachments):  # others need no attachment
+            stale = tuple(one.node for one in attachments if one.volume == moved.volume and one.is_attached)
+            unrecorded = {node: "" for node in moved.unrecorded if node not in stale}
+            yield moved.model_copy(update={"stale": stale, "unrecorded": unrecorded, "is_suspected": False})
 
 
 def pods_at_risk(moved: MovedDisk, pods: Iterable[LivePod]) -> list[LivePod]:

@@ -18,7 +18,7 @@ from orchestrator.core.model.applications import ProtectiveWrite
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, block
 from orchestrator.core.model.leaders import Leader, LeaderAction, LeaderState
-from orchestrator.core.model.plan import Plan, PlanKind
+from orchestrator.core.model.plan import Plan
 from orchestrator.core.text import join_names
 from orchestrator.kubernetes.fields import ObjectError
 from orchestrator.kubernetes.outline_store import OutlineStore
@@ -190,7 +190,7 @@ def check_leaders(leaders: Sequence[Leader]) -> Iterator[Finding]:
 
 def leaders_to_recheck(plan: Plan) -> list[Leader]:
     """Return the leaders for which a failover after the plan would make the plan unsafe."""
-    if plan.kind is not PlanKind.RESTORE:
+    if not plan.restores_snapshot:
         return []
     databases = [leader for leader in plan.leaders if leader.is_database]
     leaders = [leader for leader in databases if leader.recorded is not None or leader.actual]

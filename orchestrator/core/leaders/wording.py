@@ -66,6 +66,13 @@ def with_leaders(applications: Applications, leaders: Sequence[Leader], *, is_ro
     return applications.model_copy(update={"leaders": tuple(leaders), "effects": effects})
 
 
+def with_unedited_leaders(rollback: Applications, leaders: Sequence[Leader]) -> Applications:
+    """Replace the leaders of a plain rollback, which cannot delay a failover."""
+    others = tuple(effect for effect in rollback.effects if effect.kind not in EFFECT_KINDS.values())
+    undelayed = [leader.model_copy(update={"old_failover_delay_s": None, "must_restart": False}) for leader in leaders]
+    return with_leaders(rollback.model_copy(update={"effects": others}), undelayed, is_rollback=True)
+
+
 def leader_effects(leaders: Sequence[Leader], *, is_rollback: bool = False) -> list[Effect]:
     """Return the databases first. Equal sentences are merged, as for thousands of Longhorn replicas."""
     groups = defaultdict(list)

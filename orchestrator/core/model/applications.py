@@ -116,6 +116,7 @@ class MovedDisk(Frozen):
         recorded: The Nodes for which the restore writes a VolumeAttachment, or null if it cannot correct any.
         stale: The Nodes that keep a wrong VolumeAttachment.
         unrecorded: The Nodes that may have the disk without a VolumeAttachment, with the driver's ids, if known.
+        is_suspected: Whether the plan could not read its VolumeAttachments. The run takes them from the API.
         pods: In a result, the pods that use a wrong VolumeAttachment.
     """
 
@@ -127,6 +128,7 @@ class MovedDisk(Frozen):
     recorded: tuple[str, ...] | None = None
     stale: tuple[str, ...] = ()
     unrecorded: dict[str, str] = Field(default_factory=dict)
+    is_suspected: bool = False
     pods: tuple[str, ...] = ()
 
     @property
@@ -139,7 +141,7 @@ class MovedDisk(Frozen):
 
     @property
     def is_open(self) -> bool:
-        return bool(self.stale or self.unrecorded)
+        return bool(self.stale or self.unrecorded or self.is_suspected)
 
     @property
     def needs_only_detach(self) -> bool:

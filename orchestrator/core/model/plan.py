@@ -55,7 +55,7 @@ from orchestrator.frozen import Frozen, canonical_json, canonical_text
 from orchestrator.kubernetes.volumes import Volume
 from orchestrator.parse_limit import estimate_model_memory, longest_text_within
 
-PLAN_FORMAT = 12
+PLAN_FORMAT = 13
 """The format number of the plans that this release writes.
 
 Format 2 adds the host role `skipped` and the steps `commit.disarm`, `api.wait` and `api.controllers`.
@@ -74,6 +74,7 @@ Format 10 adds ``default_writes``, and ``addresses`` and ``keeps_status`` in ``p
 repeat the copy of the snapshot.
 Format 11 adds the effect `resize-reverted`, and an effect's ``pods``.
 Format 12 adds the applications' moved disks, with the write `renew-attachment` and the effect `disk-orphaned`.
+Format 13 lets a rollback have a ``snapshot``. An older release would take it for one that leaves no quorum.
 """
 _FIRST_PACKED_FORMAT = 7
 _FIRST_EXPANDED_FORMAT = 9
@@ -543,6 +544,15 @@ class Plan(Frozen):
         return bool(self.undoes) and self.kind is not PlanKind.RESTORE
 
     @property
+    def is_edited_rollback(self) -> bool:
+        """Whether this rollback restores an edited copy of the set-aside data, instead of renaming that data."""
+        return self.kind is PlanKind.ROLLBACK and self.snapshot is not None
+
+    @property
+    def restores_snapshot(self) -> bool:
+        return self.kind is PlanKind.RESTORE or self.is_edited_rollback
+
+    @property
     def snapshot_address(self) -> str:
         """Where the snapshot, or the base of its replay, was read. An undo may have that of the undone restore."""
         return "" if self.kind is PlanKind.PUT_BACK else self.snapshot_path
@@ -557,7 +567,7 @@ class Plan(Frozen):
     @property
     def returns_to_outage(self) -> bool:
         """Whether this undoes a restore that the cluster still needs. Only then does an undo remember the snapshot."""
-        return self.kind.reverts_a_run and bool(self.snapshot_path)
+        return self.kind.reverts_a_run and bool(self.snapshot_path) and not self.is_edited_rollback
 
     @property
     def leaves_no_quorum(self) -> bool:
@@ -623,7 +633,7 @@ class Plan(Frozen):
     @property
     def writes(self) -> tuple[ProtectiveWrite, ...]:
         """The changes to objects in the copy of the snapshot, in order."""
-        parking = self.parking.writes if self.parking and self.snapshot else ()  # a rollback only releases pods
+        parking = self.parking.writes if self.parking and self.snapshot else ()  # a plain rollback only releases pods
         return (*self.protective_writes, *parking)
 
     @property

@@ -369,8 +369,9 @@ def replan_workers(
     """
     if plan.leaves_no_quorum:
         return plan.model_copy(update={"inventory": merged})
-    inventory = with_rollback_restart(merged) if plan.kind is PlanKind.ROLLBACK else merged
-    is_stale = plan.kind is PlanKind.RESTORE and not plan.bump
+    is_renamed = plan.kind is PlanKind.ROLLBACK and not plan.is_edited_rollback
+    inventory = with_rollback_restart(merged) if is_renamed else merged
+    is_stale = plan.restores_snapshot and not plan.bump
     planner = WorkerRestartPlanner(
         inventory,
         facts_by_host,
@@ -378,7 +379,7 @@ def replan_workers(
         plan.run,
         with_masters=False,
         watches_are_stale=is_stale,
-        is_bumped=plan.kind is PlanKind.RESTORE and not is_stale,
+        is_bumped=plan.restores_snapshot and not is_stale,
         hints=_planned_hints(plan),
         parking=plan.parking,
     )

@@ -34,7 +34,7 @@ def can_release(phases: Iterable[Phase]) -> bool:
 
 def left_parked(plan: Plan) -> tuple[StillParked, ...]:
     """Return the pods that are parked in the data to which an undo returns, if the undo cannot release them."""
-    if plan.parking is None or not plan.kind.reverts_a_run:
+    if plan.parking is None or not plan.kind.reverts_a_run or plan.is_edited_rollback:
         return ()
     reason = f"an earlier restore parked it, and this {plan.kind} cannot verify that its replacement pod has terminated"
     return tuple(StillParked(pod, reason) for pod in plan.parking.parked_before)

@@ -35,6 +35,8 @@ def fallback_command(plan: Plan, phase: PhaseName, avoid: Collection[str] = ()) 
     ``avoid`` lists the masters that may lack the run's files, which are its copy of the snapshot and the old data.
     """
     names = [planned.name for planned in plan.phases]
+    if plan.is_edited_rollback and not avoid:  # the set-aside data is untouched, and can still be renamed
+        return suggest_command("rollback", plan.run, without=absent_hosts(plan))
     if plan.kind is PlanKind.RESTORE and not plan.undoes:
         if PhaseName.START not in names[: names.index(phase) + 1]:
             return suggest_command("abort", plan.run, without=absent_hosts(plan))

@@ -14,7 +14,7 @@ from pydantic import Field
 from orchestrator.core.hosts.api_calls import ApiAccess, read_node_statuses
 from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.model.call import Script
-from orchestrator.core.model.plan import Plan, PlanKind
+from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.restored_state import VerifiedHash
 from orchestrator.core.model.script_header import ScriptValues
 from orchestrator.core.model.step_name import PhaseName
@@ -171,7 +171,7 @@ def without_counts(query: Script) -> Script:
 
 def expected_counts(plan: Plan) -> dict[str, int]:
     """Return the snapshot's object count for each resource whose count is expected to stay the same."""
-    if plan.kind is not PlanKind.RESTORE or plan.cost is None:
+    if not plan.restores_snapshot or plan.cost is None:
         return {}
     ignored = SELF_MANAGED_RESOURCES | NOT_SERVED
     steady = [row for row in plan.cost.counts if row.resource not in ignored]

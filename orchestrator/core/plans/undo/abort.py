@@ -125,6 +125,8 @@ def plan_unlock(target: UndoTarget) -> tuple[Phase, ...]:
     has_stopped_services = target.has_phase_started(PhaseName.STOP) or target.holds or target.down
     if has_stopped_services and target.plan.kind is not PlanKind.JOIN:
         raise target.refused("has begun to stop services: resume it, or see `status` for alternatives", "resume")
+    if target.plan.is_edited_rollback:  # its restore counts as undone, and could never be rolled back
+        raise target.refused("is a rollback, which must end", "resume")
     claimed = tuple(master for master in target.masters if master.name in target.run_locks)
     if not claimed:
         raise RefusedError(

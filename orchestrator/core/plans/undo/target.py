@@ -33,6 +33,8 @@ from orchestrator.core.text import agree, join_names, pluralize
 from orchestrator.core.timeouts import RESTART_S
 from orchestrator.errors import RefusedError, suggest_command
 
+NOT_UNDONE = "not undone: what controllers have done outside etcd since, such as volumes and load balancers"
+
 
 @dataclass(frozen=True, slots=True)
 class RunLeftovers:
@@ -296,7 +298,7 @@ def describe_undo_loss(kind: PlanKind, target: UndoTarget) -> tuple[str, ...]:
     texts = [
         f"everything written since the restore of revision {restored.revision}{since}",
         _describe_effect_on_pods(target, newest or restored.revision),
-        "not undone: what controllers have done outside etcd since, such as volumes and load balancers",
+        NOT_UNDONE,
     ]
     empty = join_names([master.name for master in target.masters_without_data])
     if empty and not target.rollback_has_no_quorum:

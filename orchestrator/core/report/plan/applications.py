@@ -33,6 +33,7 @@ _TO_CHECK = (
     EffectKind.RUNS_TWICE,
     EffectKind.CUT_OFF,
     EffectKind.FALSE_SUCCESS,
+    EffectKind.DISK_DELETED,
     EffectKind.DISK_MOVED,
     EffectKind.DISK_ORPHANED,
     EffectKind.ADDRESS_UNALLOCATED,
@@ -86,7 +87,7 @@ def application_lines(plan: Plan, *, shows_all: bool) -> Lines:
     if hidden_count := len(applications.effects) - len(shown):
         texts.append(f"and {hidden_count:,} more, which --diff lists")
     texts += applications.unknown
-    if plan.is_undo:
+    if not plan.restores_snapshot:
         return (
             ("applications", "the pods from before the restore will replace the newer ones"),
             *(("", text) for text in texts),
@@ -147,7 +148,7 @@ def _gap_lines(plan: Plan) -> list[str]:
 
 
 def write_lines(plan: Plan) -> tuple[str, ...]:
-    if plan.is_undo:
+    if not plan.restores_snapshot:
         return ()
     lines = [_describe_write(write) for write in plan.protective_writes if write.kind not in _DISK_WRITES]
     lines += [describe_correction(moved) for moved in plan.moved_disks if moved.recorded is not None]
@@ -194,7 +195,7 @@ def release_lines(plan: Plan, health: ApplicationHealth | None = None) -> tuple[
     """Return a sentence and a command for each object that the restore has suspended, retained or fenced."""
     releases = list(leader_commands(plan.leaders, health.reset_delays if health else ()))
     releases += disk_advice(plan.applications or Applications(), health)
-    if not plan.is_undo:
+    if plan.restores_snapshot:
         releases += filter(None, map(_release, plan.protective_writes))
         releases += recreation_advice(plan.applications or Applications())
     return tuple((printable(sentence), printable(command)) for sentence, command in releases)

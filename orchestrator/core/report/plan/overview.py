@@ -71,6 +71,10 @@ PLAN_TITLES = {
     PlanKind.UNLOCK: "Unlock the masters of",
 }
 """The title for each kind of plan. The cluster's name is appended to it."""
+_EDITED_ROLLBACK = (
+    "an edited copy of the data from before the restore will be restored, to protect disks, primaries or PVs; "
+    "the set-aside data will stay untouched"
+)
 _STRATEGY_NOTES = {"aided": "its agent will restore the data", "manual": "etcd's tool will restore the data"}
 
 
@@ -96,7 +100,10 @@ def _describe_workers(plan: Plan) -> str:
 
 def summary_lines(plan: Plan, *, names_objects: bool = True) -> Lines:
     """Return what the operator decides on: the snapshot, the loss, the outage, the reboots and how to undo it."""
-    lines = [*(cost_warnings(plan.cost) if plan.cost else ()), *snapshot_lines(plan), *_rebuild_lines(plan)]
+    if plan.is_edited_rollback:
+        lines = [("method", _EDITED_ROLLBACK)]
+    else:
+        lines = [*(cost_warnings(plan.cost) if plan.cost else ()), *snapshot_lines(plan), *_rebuild_lines(plan)]
     losses = describe_losses(plan, names_objects=names_objects)
     lines += [("" if number else "lost", text) for number, text in enumerate(losses)]
     lines += application_lines(plan, shows_all=not names_objects)
@@ -111,7 +118,7 @@ def summary_lines(plan: Plan, *, names_objects: bool = True) -> Lines:
         lines.append(("", f"pods may take up to {format_duration(plan.estimate.pods_s)} of that outage to stop"))
     lines += _reboot_lines(plan)
     lines += long_restart_lines(plan, stops_pods=_stops_workers_pods(plan))
-    if plan.snapshot and (phase := point_of_no_return(plan)):
+    if plan.kind is PlanKind.RESTORE and (phase := point_of_no_return(plan)):
         lines.append(("undo", _describe_undo(plan, phase)))
     if plan.wal_hint:
         lines.append(("instead", plan.wal_hint))
@@ -283,7 +290,7 @@ def old_data_paths(plan: Plan) -> dict[str, str]:
     The paths are taken from the scripts of the `keep` phase. A master that rejoins the cluster may have no old data.
     For a rollback, the old data is the data that the rollback replaces.
     """
-    if plan.kind is PlanKind.ROLLBACK:
+    if plan.kind is PlanKind.ROLLBACK and not plan.is_edited_rollback:
         swaps = (step for phase in plan.phases for step in phase.steps if step.name == StepName.COMMIT_SWAP)
         return {step.host: str(step.act.values["aside"]) for step in swaps if isinstance(step.act, Script)}
     phase = plan.phase(PhaseName.KEEP) if plan.kind is not PlanKind.JOIN or plan.estimate.kept_bytes else None
@@ -310,7 +317,7 @@ def consequence_lines(plan: Plan, *, brief: bool = False) -> Lines:
     With ``brief``, the explanations are omitted, and so are volumes if there are none.
     """
     lines = list[tuple[str, str]]()
-    if plan.snapshot:
+    if plan.kind is PlanKind.RESTORE:
         if not brief or plan.volumes or plan.inventory.policies.volumes is not Volumes.NONE:
             lines += [("volumes", _describe_volume_policy(plan)), *_volume_lines(plan)]
         lines += [] if brief else [("", BACKUP_SCOPE_NOTE)]

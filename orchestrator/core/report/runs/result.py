@@ -397,8 +397,10 @@ def _verdict(plan: Plan, result: RunResult, late_masters: tuple[str, ...]) -> st
     elif plan.kind.reverts_a_run and plan.rebuild and plan.rebuild.hosts:
         hosts = join_names(list(plan.rebuild.hosts))
         verdict = f"undone: run {plan.undoes} is undone; the archive's files were removed from {hosts}"
-    elif plan.is_undo:
+    elif plan.is_undo and not late_masters:
         verdict = _UNDO_VERDICTS[plan.kind].format(run=plan.undoes)
+        if plan.is_edited_rollback:
+            verdict += ", with the plan's protective changes"
         if plan.returns_to_outage:
             verdict += "; the cluster has no quorum, as before that run"
     if result.are_restarts_withheld:

@@ -107,7 +107,7 @@ def with_exits(summary: StatusSummary, exits: Mapping[str, str]) -> StatusSummar
 
 def _describe_no_return(plan: Plan, name: PhaseName) -> str:
     """Say whether the run is before or past the point of no return. Only a restore has such a point."""
-    no_return = point_of_no_return(plan) if plan.snapshot else None
+    no_return = point_of_no_return(plan) if plan.snapshot and not plan.is_undo else None
     if no_return is None:
         return ""
     names = [phase.name for phase in plan.phases]

@@ -268,7 +268,7 @@ def _application_tables(plan: Plan, end: CompletedRun | None) -> tuple[ReportTab
     if releases := release_lines(plan, end.health if end else None):
         tables.append(ReportTable(title="Commands to run afterwards", rows=(("object", "command"), *releases)))
     effects = [(line,) for line in (*effect_lines(plan), *map(describe_parking, planned_pods(plan)))]
-    if effects and not plan.is_undo:
+    if effects and plan.restores_snapshot:
         tables.append(ReportTable(title="Effects on the applications, as planned", rows=(("effect",), *effects)))
     return tuple(tables)
 

@@ -1,0 +1,31 @@
+"""Salvage the data that a run has set aside. That data is only read."""
+
+from __future__ import annotations
+
+from orchestrator.app.replay.wal import WalAccess
+from orchestrator.app.salvage.bases import Bases
+from orchestrator.app.salvage.request import SalvageRequest
+from orchestrator.app.salvage.search import Search
+from orchestrator.app.salvage.surviving_data import find_surviving_data
+from orchestrator.app.session.local_snapshot import ReadableSnapshot
+from orchestrator.app.session.session import Session
+from orchestrator.errors import RefusedError
+
+
+async def salvage_set_aside(run: str, session: Session) -> ReadableSnapshot:
+    """Return a temporary snapshot with every write from before the run. Raises OrchestratorError."""
+    cluster = await session.cluster(needs=())
+    masters = (await cluster.observe([host.name for host in cluster.inventory.masters])).facts_by_host
+    spool = session.new_spool()
+    request = SalvageRequest(spool.path / "set-aside.db", kept_by=run)
+    data = await find_surviving_data(cluster, masters, request)
+    wals = sorted(filter(request.wants, data.wals), key=str)
+    if not cluster.inventory.is_majority(len({wal.host for wal in wals if wal.end})):  # a minority may lack writes
+        raise RefusedError("too few masters have a readable WAL from before the restore")
+    data.databases.sort(key=lambda database: (-database.written_s, database.host))  # `resume` needs the same bytes
+    search = Search(WalAccess(wals, cluster.reporter, cluster, masters), wals, None)
+    await Bases(request, session, cluster, data, search, spool).try_wanted_data()
+    if search.best is None or not search.is_complete:
+        reasons = "; ".join(f"{base}: {reason}" for base, reason in search.unused.items())
+        raise RefusedError(f"the data from before the restore cannot be read to its last write ({reasons})")
+    return ReadableSnapshot(search.best.path, search.best.reach.base)

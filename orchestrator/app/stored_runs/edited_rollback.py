@@ -1,0 +1,133 @@
+"""A rollback that restores an edited copy of the set-aside data, because a disk, a primary or a PV needs it.
+
+The plain rollback, which only renames directories, is planned first. It remains the way back if anything here fails.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+from orchestrator.app.restore.checks import examine_restore
+from orchestrator.app.restore.planning import forecast_checked, plan_forecast
+from orchestrator.app.restore.request import PlanRequest, PreparedRestore
+from orchestrator.app.runs.extension import RunExtension
+from orchestrator.app.runs.remake import remake_snapshot
+from orchestrator.app.runs.takeover import Predecessor
+from orchestrator.app.session.cluster import Cluster
+from orchestrator.app.session.host_pods import read_host_pods
+from orchestrator.app.session.local_snapshot import ReadableSnapshot
+from orchestrator.app.session.optional import Unavailable, optional
+from orchestrator.app.session.session import Session
+from orchestrator.app.session.snapshot_scan import scan_snapshot
+from orchestrator.app.snapshots import SnapshotRequest
+from orchestrator.app.stored_runs.loading import LoadedRun
+from orchestrator.core import timeouts
+from orchestrator.core.applications.rollback import may_have_stateful_data, needs_copy, suspect_disks, with_risks
+from orchestrator.core.backups.locations import LocalLocation
+from orchestrator.core.leaders.wording import with_unedited_leaders
+from orchestrator.core.model.applications import Applications
+from orchestrator.core.model.check_name import Check
+from orchestrator.core.model.plan import Plan
+from orchestrator.core.model.step_name import PhaseName
+from orchestrator.core.plans.undo.edited import as_rollback, copy_obstacle, may_have_served
+from orchestrator.core.runs.unresumable import with_fallback
+from orchestrator.errors import HaltedError, OrchestratorError
+
+
+@dataclass(frozen=True, slots=True)
+class ChosenRollback:
+    """``file`` is the edited copy, if the plan has one."""
+
+    plan: Plan
+    file: Path | None = None
+
+
+@dataclass(frozen=True)
+class _PreparedRollback(PreparedRestore):
+    edits: bool
+
+    def may_edit(self, cluster: Cluster) -> bool:
+        return self.edits
+
+
+class EditedRollbackRun(RunExtension):
+    async def remake_snapshot(self, session: Session) -> Path:
+        try:
+            source = await _salvage(self.plan.undoes, session)
+            return await remake_snapshot(session, self.plan, source.path, None)
+        except OrchestratorError as error:
+            halted = HaltedError("the copy of the data from before the restore cannot be created again")
+            raise with_fallback(halted, self.plan, PhaseName.STAGE) from error
+
+
+async def _salvage(run: str, session: Session) -> ReadableSnapshot:
+    from orchestrator.app.salvage.set_aside import salvage_set_aside
+
+    return await salvage_set_aside(run, session)
+
+
+async def choose_rollback(plain: Plan, target: LoadedRun, failed: LoadedRun | None, outer: Session) -> ChosenRollback:
+    """``failed`` is an unfinished rollback of the same restore, which this one replaces."""
+    restore = target.plan
+    if plain.leaves_no_quorum or not (
+        may_have_stateful_data(restore) and may_have_served(restore, target.state.records)
+    ):
+        return ChosenRollback(plain)
+    cluster = replace(target.cluster)  # the checks complete its inventory
+    session = Session.on(cluster)
+    outer.cleanup.push_async_callback(session.cleanup.aclose)
+    cluster.reporter.note("reading the data from before the restore, to check its disks, primaries and PVs")
+    chosen = await optional(_choose(plain, target, failed, session), timeouts.COPY_S)
+    if not isinstance(chosen, Unavailable):
+        return chosen
+    workloads = await read_host_pods(cluster)
+    disks_by_node = {cluster.inventory.host(host).node: uses for host, uses in workloads.disks.items()}
+    return _unprotected(plain, suspect_disks(restore, disks_by_node), chosen.reason)
+
+
+async def _choose(plain: Plan, target: LoadedRun, failed: LoadedRun | None, session: Session) -> ChosenRollback:
+    cluster = await session.cluster(needs=())
+    restore = target.plan
+    latest = failed or target
+    prepared = await _prepare(plain, restore, latest, session)
+    checked = await examine_restore(prepared, cluster)
+    forecast = await forecast_checked(checked, session)
+    if forecast.effects.parking is None:
+        raise OrchestratorError("the applications cannot be examined")
+    if not needs_copy(forecast.effects):
+        return _unprotected(plain, forecast.effects.applications, None)
+    failed_steps = failed.state.records if failed else None
+    obstacle = copy_obstacle(restore, cluster.inventory, checked.preflight.findings, failed_steps)
+    if obstacle is None:
+        predecessor = checked.predecessor or Predecessor(latest.plan.run, None, has_started_etcd=True)
+        work = plan_forecast(replace(checked, predecessor=predecessor), forecast, session, run=plain.run)
+        planned = await optional(work, timeouts.COPY_S)
+        if not isinstance(planned, Unavailable):
+            return ChosenRollback(as_rollback(planned.preview.plan, plain, cluster.scripts), planned.file)
+        obstacle = planned.reason
+    unedited = replace(checked, prepared=replace(prepared, edits=False))
+    return _unprotected(plain, (await forecast_checked(unedited, session, forecast)).effects.applications, obstacle)
+
+
+async def _prepare(plain: Plan, restore: Plan, latest: LoadedRun, session: Session) -> _PreparedRollback:
+    source = await _salvage(restore.run, session)
+    # A restore with this override has left the primaries alone, but its rollback need not.
+    overrides = frozenset((*plain.overrides, Check.QUORUM_HEALTHY)) - {Check.LEADER_CHANGED}
+    tool = Path(restore.tool.path) if restore.tool and latest.is_ours else None  # a host's plan could name any file
+    request = PlanRequest(
+        snapshot=SnapshotRequest(LocalLocation(str(source.path))),
+        overrides=overrides,
+        strategy=restore.strategy,
+        tool=tool,
+        take_over=latest.plan.run if latest.state.run_locks else "",
+    )
+    scan = await scan_snapshot(await session.cluster(needs=()), source.path, overrides)
+    return _PreparedRollback(request, source, scan, edits=True)
+
+
+def _unprotected(plain: Plan, found: Applications, obstacle: str | None) -> ChosenRollback:
+    applications = with_risks(plain.applications or Applications(), found, obstacle)
+    if found.leaders is not None:
+        applications = with_unedited_leaders(applications, found.leaders)
+    return ChosenRollback(plain.model_copy(update={"applications": applications}))

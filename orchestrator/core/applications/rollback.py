@@ -1,0 +1,61 @@
+"""Whether a rollback needs an edited copy of the old data, and what it risks without one."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+
+from orchestrator.core.applications.forecast import ApplicationForecast
+from orchestrator.core.hosts.disks import DiskUse
+from orchestrator.core.model.applications import Applications, Effect, EffectKind, MovedDisk, WriteKind
+from orchestrator.core.model.cost import VOLUMES, ChangeKind
+from orchestrator.core.model.plan import Plan
+from orchestrator.core.runs.timeline import to_unix_time
+
+_RISKS = (EffectKind.DISK_DELETED, EffectKind.DISK_MOVED, EffectKind.DISK_ORPHANED)
+
+
+def may_have_stateful_data(restore: Plan) -> bool:
+    """Return False if the data from before the restore certainly has no PV and no database."""
+    cost = restore.cost
+    if restore.volumes or restore.leaders or cost is None or not cost.compared_with:
+        return True
+    return bool(cost.changes(VOLUMES, ChangeKind.CREATED).total)
+
+
+def needs_copy(forecast: ApplicationForecast) -> bool:
+    """Return whether a disk, a primary or a PV needs an edit. A restarting primary alone keeps its record."""
+    return any(write.kind is not WriteKind.DELAY_FAILOVER for write in forecast.writes)
+
+
+def with_risks(applications: Applications, unedited: Applications, obstacle: str | None) -> Applications:
+    """Add to a plain rollback what the forecast of the old data has found."""
+    risks = [
+        effect.model_copy(update={"is_preventable": False}) for effect in unedited.effects if effect.kind in _RISKS
+    ]
+    gaps = [f"cannot protect disks, primaries or PVs, because {obstacle}"] if obstacle else []
+    changes = {
+        "effects": (*risks, *applications.effects),
+        "unknown": (*gaps, *applications.unknown),
+        "moved_disks": unedited.moved_disks,
+    }
+    return applications.model_copy(update=changes)
+
+
+def suspect_disks(restore: Plan, disks_by_node: Mapping[str, Sequence[DiskUse]]) -> Applications:
+    """Without the old data, suspect each disk that the restore has moved, or that was mounted anew since."""
+    disks = {moved.disk: moved.model_copy(update={"unrecorded": {}}) for moved in restore.moved_disks}
+    claims = {volume.name: volume.claim for volume in restore.volumes}
+    restored_s = to_unix_time(restore.made_at_utc)
+    for node, uses in disks_by_node.items():
+        for use in uses:
+            if use.volume in claims and use.since_s > restored_s:
+                found = MovedDisk(**use.disk._asdict(), volume=use.volume, claim=claims[use.volume])
+                disks.setdefault(use.disk, found).unrecorded[node] = ""
+    suspected = {"recorded": None, "stale": (), "is_suspected": True}
+    moved_disks = tuple(disks[disk].model_copy(update=suspected) for disk in sorted(disks))
+    what = "may have moved since the restore, so its pod may fail to start, or WRITE TO ANOTHER DISK"
+    effects = [Effect(kind=EffectKind.DISK_MOVED, subject=moved.subject, what=what) for moved in moved_disks]
+    what = "was retained by the restore, and may be deleted with its data"
+    retained = [write.name for write in restore.protective_writes if write.kind is WriteKind.RETAIN_VOLUME]
+    effects += [Effect(kind=EffectKind.DISK_DELETED, subject=f"volume {name}", what=what) for name in retained]
+    return Applications(effects=tuple(effects), moved_disks=moved_disks)

@@ -1,0 +1,67 @@
+"""The plan of a rollback through an edited copy: a restore of the set-aside data, under the name of a rollback."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+
+from orchestrator.core.checks import blockers
+from orchestrator.core.inventory.inventory import Inventory
+from orchestrator.core.model.finding import Finding
+from orchestrator.core.model.plan import Phase, Plan, PlanKind
+from orchestrator.core.model.step_name import PhaseName, StepName
+from orchestrator.core.plans.pods import releases_after, with_kubelet_releases
+from orchestrator.core.plans.steps import make_phase
+from orchestrator.core.plans.summary import left_out_warnings
+from orchestrator.core.plans.take_over import with_take_over
+from orchestrator.core.plans.undo.target import NOT_UNDONE, UndoTarget
+from orchestrator.core.runs.markers import RecordsByHost, has_phase_started
+from orchestrator.core.scripts import scripts_used_by
+
+
+def may_have_served(restore: Plan, records: RecordsByHost) -> bool:
+    """Return False if no API server has started on the restored data, so that nothing can have moved."""
+    return has_phase_started(records, PhaseName.API) or not restore.steps_named(StepName.API_START)
+
+
+def copy_obstacle(
+    restore: Plan, inventory: Inventory, findings: Sequence[Finding], failed: RecordsByHost | None
+) -> str | None:
+    """``failed`` has the steps of an unfinished rollback through a copy. One that a failover halts ends in `stop`."""
+    if failed is not None and (
+        has_phase_started(failed, PhaseName.DOWN) or not has_phase_started(failed, PhaseName.STOP)
+    ):
+        return "the rollback through an edited copy has failed"
+    if not (inventory.policies.pods.park or restore.protection):
+        return "`policies.pods.park` is false"
+    if restore.manifests or restore.rebuilt_hosts:
+        return "the restore has also replaced the masters' files"
+    return next((f"{finding.name}: {finding.what}" for finding in blockers(findings)), None)
+
+
+def as_rollback(copy: Plan, plain: Plan, scripts: Mapping[str, str]) -> Plan:
+    """Return the restore of the copy with the plain rollback's identity, checks and `undo` hook."""
+    assert copy.applications is not None
+    volumes = plain.phase(PhaseName.VOLUMES) or make_phase(PhaseName.VOLUMES, ())
+    phases = tuple(volumes if phase.name is PhaseName.VOLUMES else phase for phase in copy.phases)
+    effects = tuple(effect.model_copy(update={"is_preventable": False}) for effect in copy.applications.effects)
+    without_advice = {"effects": effects, "needs_protection": False, "ready_before": copy.applications.ready}
+    changes = {
+        "kind": PlanKind.ROLLBACK,
+        "undoes": plain.undoes,
+        "phases": phases,
+        "files": scripts_used_by(phases, scripts),
+        "findings": plain.findings,
+        "overrides": plain.overrides,
+        "settings": None,
+        "applications": copy.applications.model_copy(update=without_advice),
+        "lost": (plain.lost[0], NOT_UNDONE, *left_out_warnings(copy.inventory, copy.strategy, copy.members)),
+    }
+    return copy.model_copy(update=changes)
+
+
+def replacing(phases: Sequence[Phase], failed: Plan, records: RecordsByHost, target: UndoTarget) -> tuple[Phase, ...]:
+    """Adapt a plain rollback, so that it takes over from an edited one that has failed."""
+    if has_phase_started(records, PhaseName.START):  # the volumes are reverted already
+        phases = [phase for phase in phases if phase.name is not PhaseName.VOLUMES]
+    phases = with_take_over(phases, target.masters, failed.run, failed)
+    return with_kubelet_releases(phases, releases_after(failed, target.inventory, stops_pods=target.may_stop_pods))
