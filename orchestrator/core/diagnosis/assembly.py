@@ -109,6 +109,7 @@ def _way_back(copy: Source, observations: Observations) -> Cause | None:
     path = facts.member.config.member_path
     return Cause(
         f"{directory} has this cluster's data from {format_utc(copy.written_s)}",
-        "move it back, unless you have a newer backup elsewhere; then check again",
+        "move it back, unless you have a newer backup elsewhere; then check again. If the cluster has run on other "
+        f"data since, use `restore --salvage --from {copy.address}`: only that protects moved disks and primaries",
         (shell_line(("mkdir", "-p", posixpath.dirname(path))), shell_line(("mv", "-T", directory, path))),
     )
