@@ -33,13 +33,16 @@ class AddressForecast:
         running = [pod for pod in chain(*forecast_input.pods_by_node.values()) if pod.addresses]
         self._users = {address: f"{pod.namespace}/{pod.name}" for pod in running for address in pod.addresses}
         self._changes: dict[str, dict[str, str | None]] = {}
+        self._unmoved: set[str] = set()  # the addresses that their users already have in the snapshot
         for pod in running:
-            name = f"{pod.namespace}/{pod.name}"
-            stored = forecast_input.snapshot.get("Pod", name, "PodAddresses")
-            if stored and stored.metadata.uid == pod.uid:
-                changes = {entry.ip: current_address(entry.ip, pod.addresses) for entry in stored.status.podIPs}
-                if any(old != new for old, new in changes.items()):
-                    self._changes[name] = changes
+            with forecast_input.failures.examining(f"Pod {pod.namespace}/{pod.name}"):
+                name = f"{pod.namespace}/{pod.name}"
+                stored = forecast_input.snapshot.get("Pod", name, "PodAddresses")
+                if stored and stored.metadata.uid == pod.uid:
+                    changes = {entry.ip: current_address(entry.ip, pod.addresses) for entry in stored.status.podIPs}
+                    self._unmoved.update(changes.keys() & pod.addresses)
+                    if any(old != new for old, new in changes.items()):
+                        self._changes[name] = changes
 
     def writes(self, parked: Collection[str]) -> tuple[ProtectiveWrite, ...]:
         if not (self._forecast_input.can_park and self._users):
@@ -72,21 +75,23 @@ class AddressForecast:
 
     def _pod_writes(self, parked: Collection[str]) -> Iterator[ProtectiveWrite]:
         for name, changes in sorted(self._changes.items()):
-            addresses = list(changes.values())
-            if name not in parked and all(addresses):
-                status = {"podIP": addresses[0], "podIPs": [{"ip": address} for address in addresses]}
-                yield patch_write(WriteKind.CORRECT_ADDRESS, "PodAddresses", name, {"status": status})
+            with self._forecast_input.failures.examining(f"Pod {name}"):
+                addresses = list(changes.values())
+                if name not in parked and all(addresses):
+                    status = {"podIP": addresses[0], "podIPs": [{"ip": address} for address in addresses]}
+                    yield patch_write(WriteKind.CORRECT_ADDRESS, "PodAddresses", name, {"status": status})
 
     def _endpoint_writes(self) -> Iterator[ProtectiveWrite]:
         snapshot = self._forecast_input.snapshot
         for name in snapshot.names("EndpointSlice"):
-            endpoint_slice = snapshot.get("EndpointSlice", name, "EndpointSliceAddresses")
-            patches = {}
-            for position, endpoint in enumerate(endpoint_slice.endpoints if endpoint_slice else ()):
-                if patch := self._endpoint_patch(name.partition("/")[0], endpoint):
-                    patches[str(position)] = patch
-            if patches:
-                yield patch_write(WriteKind.CORRECT_ADDRESS, "EndpointSliceAddresses", name, {"endpoints": patches})
+            with self._forecast_input.failures.examining(f"EndpointSlice {name}"):
+                endpoint_slice = snapshot.get("EndpointSlice", name, "EndpointSliceAddresses")
+                patches = {}
+                for position, endpoint in enumerate(endpoint_slice.endpoints if endpoint_slice else ()):
+                    if patch := self._endpoint_patch(name.partition("/")[0], endpoint):
+                        patches[str(position)] = patch
+                if patches:
+                    yield patch_write(WriteKind.CORRECT_ADDRESS, "EndpointSliceAddresses", name, {"endpoints": patches})
 
     def _endpoint_patch(self, namespace: str, endpoint: Outline) -> Patch | None:
         target = endpoint.targetRef
@@ -96,5 +101,7 @@ class AddressForecast:
         new = self._changes.get(pod, {}).get(old, old)
         if new and new != old:
             return {"addresses": [new]}
+        if new and old in self._unmoved:
+            return None
         is_taken = target.uid not in self._groups.running and self._users.get(old, pod) != pod
         return {"conditions": {"ready": False, "serving": False}} if is_taken or new is None else None

@@ -56,14 +56,15 @@ def older_configuration(forecast_input: ForecastInput, groups: PodGroups) -> dic
     workloads = {Workload(kind, name) for kind in _TEMPLATE_KINDS for name in snapshot.names(kind)}
     sentences = {}
     for workload in workloads.union(groups.by_workload):
-        if exchange := _describe_exchange(snapshot, live, workload):
-            sentences[workload] = exchange
-        if workload.name.partition("/")[0] not in namespaces:
-            continue
-        uses = _template_uses(snapshot, workload) | _pod_uses(snapshot, workload, groups.by_workload.get(workload))
-        changes = {use: changed_keys(use[0]) for use in uses if use[0] in rewritten}
-        if change := _describe_changes(changes):
-            sentences[workload] = f"{change}; it {exchange}" if exchange else change
+        with forecast_input.failures.examining(workload):
+            if exchange := _describe_exchange(snapshot, live, workload):
+                sentences[workload] = exchange
+            if workload.name.partition("/")[0] not in namespaces:
+                continue
+            uses = _template_uses(snapshot, workload) | _pod_uses(snapshot, workload, groups.by_workload.get(workload))
+            changes = {use: changed_keys(use[0]) for use in uses if use[0] in rewritten}
+            if change := _describe_changes(changes):
+                sentences[workload] = f"{change}; it {exchange}" if exchange else change
     return sentences
 
 

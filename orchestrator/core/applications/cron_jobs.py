@@ -23,13 +23,14 @@ UNTIL_STOP_S = 60
 def cron_job_harms(forecast_input: ForecastInput) -> Iterator[Harm]:
     seen_runs_s = _runs_on_hosts(forecast_input)
     for name, cron_job in forecast_input.snapshot.items("CronJob"):
-        live_object = forecast_input.live_object("CronJob", name)
-        if forecast_input.is_replaced("CronJob", name):
-            yield Harm(EffectKind.REMOVED, f"CronJob {name}", RECREATED)
-        if cron_job.spec.suspend and live_object and not live_object.spec.suspend:
-            yield Harm(EffectKind.REMOVED, f"CronJob {name}", "will be suspended again")
-        elif not (cron_job.spec.suspend or is_terminating(cron_job)):
-            yield from _active_cron_job_harms(forecast_input, name, cron_job, seen_runs_s.get(name, 0))
+        with forecast_input.failures.examining(f"CronJob {name}"):
+            live_object = forecast_input.live_object("CronJob", name)
+            if forecast_input.is_replaced("CronJob", name):
+                yield Harm(EffectKind.REMOVED, f"CronJob {name}", RECREATED)
+            if cron_job.spec.suspend and live_object and not live_object.spec.suspend:
+                yield Harm(EffectKind.REMOVED, f"CronJob {name}", "will be suspended again")
+            elif not (cron_job.spec.suspend or is_terminating(cron_job)):
+                yield from _active_cron_job_harms(forecast_input, name, cron_job, seen_runs_s.get(name, 0))
     for name in forecast_input.created("CronJob"):
         yield Harm(EffectKind.REMOVED, f"CronJob {name}", "will be deleted, because it is not in the snapshot")
 

@@ -23,16 +23,18 @@ _ADDRESS_RECORDS = {
 def deletion_harms(forecast_input: ForecastInput) -> Iterator[Harm]:
     snapshot = forecast_input.snapshot
     for name, namespace in snapshot.items("Namespace"):
-        if is_terminating(namespace):
-            what = "will be deleted with all its contents, because it is Terminating in the snapshot"
-            yield Harm(EffectKind.NAMESPACE_DELETED, f"namespace {name}", what)
-        elif forecast_input.is_replaced("Namespace", name):
-            what = "will lose all its current contents, because the snapshot has an older namespace of that name"
-            yield Harm(EffectKind.NAMESPACE_DELETED, f"namespace {name}", what)
+        with forecast_input.failures.examining(f"namespace {name}"):
+            if is_terminating(namespace):
+                what = "will be deleted with all its contents, because it is Terminating in the snapshot"
+                yield Harm(EffectKind.NAMESPACE_DELETED, f"namespace {name}", what)
+            elif forecast_input.is_replaced("Namespace", name):
+                what = "will lose all its current contents, because the snapshot has an older namespace of that name"
+                yield Harm(EffectKind.NAMESPACE_DELETED, f"namespace {name}", what)
     for name, custom in snapshot.items(CUSTOM):
-        if is_terminating(custom):
-            what = "is being deleted in the snapshot, so its controller may delete the resources that it manages"
-            yield Harm(EffectKind.DELETION_RESUMES, name, what)
+        with forecast_input.failures.examining(name):
+            if is_terminating(custom):
+                what = "is being deleted in the snapshot, so its controller may delete the resources that it manages"
+                yield Harm(EffectKind.DELETION_RESUMES, name, what)
     in_use = {pod.namespace for pod in forecast_input.running_pods() if pod.namespace}
     for name in in_use.union(forecast_input.created("Namespace")).difference(snapshot.names("Namespace")):
         what = "will be deleted with all its contents, because it is newer than the snapshot"
@@ -43,15 +45,16 @@ def webhook_harms(forecast_input: ForecastInput, groups: PodGroups) -> Iterator[
     gone_pods = {name for group in groups.by_workload.values() for name in group.gone}
     for kind in ("MutatingWebhookConfiguration", "ValidatingWebhookConfiguration"):
         for name, configuration in forecast_input.snapshot.items(kind):
-            hooks = _refusing_hooks(configuration)
-            live_object = forecast_input.live_object(kind, name)
-            was_removed = live_object is not None and bool(hooks.keys() - _refusing_hooks(live_object).keys())
-            if was_removed or (hooks and forecast_input.is_deleted(kind, name)):
-                what = "will be restored, and will reject writes while its backend is unreachable"
-                yield Harm(EffectKind.WEBHOOK_RETURNS, f"webhook {name}", what)
-            elif any(_has_no_server(forecast_input, hook, gone_pods) for hook in hooks.values()):
-                what = "will reject writes until its backend is ready; none of its pods in the snapshot is running"
-                yield Harm(EffectKind.WEBHOOK_RETURNS, f"webhook {name}", what)
+            with forecast_input.failures.examining(f"webhook {name}"):
+                hooks = _refusing_hooks(configuration)
+                live_object = forecast_input.live_object(kind, name)
+                was_removed = live_object is not None and bool(hooks.keys() - _refusing_hooks(live_object).keys())
+                if was_removed or (hooks and forecast_input.is_deleted(kind, name)):
+                    what = "will be restored, and will reject writes while its backend is unreachable"
+                    yield Harm(EffectKind.WEBHOOK_RETURNS, f"webhook {name}", what)
+                elif any(_has_no_server(forecast_input, hook, gone_pods) for hook in hooks.values()):
+                    what = "will reject writes until its backend is ready; none of its pods in the snapshot is running"
+                    yield Harm(EffectKind.WEBHOOK_RETURNS, f"webhook {name}", what)
 
 
 def _refusing_hooks(configuration: Outline) -> dict[str, Outline]:

@@ -27,7 +27,7 @@ from orchestrator.core.applications.workloads import (
     ready_workloads,
     workload_harms,
 )
-from orchestrator.core.applications.writes import WRITTEN_KINDS, edits_encrypted_value
+from orchestrator.core.applications.writes import WRITTEN_KINDS, edits_encrypted_value, new_values
 from orchestrator.core.model.applications import (
     Applications,
     ChangedService,
@@ -66,6 +66,8 @@ class ApplicationForecast:
     sidecars: Mapping[str, str] = field(default_factory=dict)
     parking: Parking | None = None
     services: tuple[ChangedService, ...] = ()
+    left_nodes: Collection[str] = ()
+    errors: tuple[Exception, ...] = ()
 
 
 def no_forecast(snapshot: OutlineStore, reason: str, *, may_edit: bool = False) -> ApplicationForecast:
@@ -81,15 +83,17 @@ def no_forecast(snapshot: OutlineStore, reason: str, *, may_edit: bool = False) 
     writes: list[ProtectiveWrite] = []
     if may_edit:
         with failures.examining("PVs"):
-            alone = ForecastInput(snapshot, now_s=0)
+            alone = ForecastInput(snapshot, now_s=0, failures=failures)
             _, writes = _prevent_by_default(alone, list(volume_harms(alone)))
     known = None if snapshot.is_all_unreadable("Pod") else known_by_node
-    return ApplicationForecast(Applications(unknown=tuple(failures.lines)), known, tuple(writes))
+    applications = Applications(unknown=tuple(failures.lines))
+    return ApplicationForecast(applications, known, tuple(writes), errors=tuple(failures.errors.values()))
 
 
 def forecast_applications(forecast_input: ForecastInput, *, protects: bool) -> ApplicationForecast:
-    groups = PodGroups(forecast_input)
     failures = ForecastFailures()
+    forecast_input = replace(forecast_input, failures=failures)
+    groups = PodGroups(forecast_input)
     doubts: Mapping[Workload, str] = {}
     with failures.examining("Secrets and ConfigMaps"):
         doubts = older_configuration(forecast_input, groups)
@@ -118,11 +122,13 @@ def forecast_applications(forecast_input: ForecastInput, *, protects: bool) -> A
     effects = sorted((*effects, *disks.effects), key=_rank)
     workloads = {f"{kind} {name}" for kind in SERVING_KINDS for name in forecast_input.snapshot.names(kind)}
     silent_nodes = _silent_nodes(forecast_input)
-    ready = ready_workloads(forecast_input.snapshot)
+    ready = ready_workloads(forecast_input.snapshot, failures)
+    volumes = tuple(newer_volumes(forecast_input))
+    sidecars = find_sidecars(forecast_input, groups)
     applications = Applications(
         effects=tuple(effects),
         unaffected=len(workloads - {effect.subject for effect in effects}),
-        ready=(*_with_doubts(ready, doubts), *other_ready_workloads(forecast_input.snapshot, groups, doubts)),
+        ready=(*_with_doubts(ready, doubts), *other_ready_workloads(forecast_input.snapshot, groups, doubts, failures)),
         ready_before=_ready_live_workloads(forecast_input, ready),
         needs_protection=would_help and not protects,
         silent_nodes=silent_nodes,
@@ -138,10 +144,12 @@ def forecast_applications(forecast_input: ForecastInput, *, protects: bool) -> A
         tuple(dict.fromkeys(writes)),
         gaps,
         forecast_input.live,
-        tuple(newer_volumes(forecast_input)),
-        find_sidecars(forecast_input, groups),
+        volumes,
+        sidecars,
         disks.add_to(parking),
         endpoints.services,
+        left_nodes=set(filter(forecast_input.has_left, groups.known_by_node)),
+        errors=tuple(failures.errors.values()),
     )
 
 
@@ -177,7 +185,17 @@ def _find_harms(forecast_input: ForecastInput, groups: PodGroups, failures: Fore
     for subject, generator in generators.items():
         with failures.examining(subject):
             harms += generator
-    return harms
+    return [_with_valid_writes(forecast_input, harm) for harm in harms]
+
+
+def _with_valid_writes(forecast_input: ForecastInput, harm: Harm) -> Harm:
+    """Try the writes now, because a later error would cost the whole copy."""
+    with forecast_input.failures.examining(describe_subject(harm.subject)):
+        if not _is_encrypted(forecast_input, harm):
+            new_values(harm.writes, forecast_input.snapshot, forecast_input.live)
+        return harm
+    fallback = () if harm.default_writes == harm.writes else harm.default_writes
+    return replace(harm, writes=fallback, default_writes=fallback, remains=True)
 
 
 def _prevent_by_default(
@@ -229,7 +247,7 @@ def _ready_live_workloads(forecast_input: ForecastInput, in_snapshot: Readiness)
     if live is None:
         return None
     unchanged = {key: workload for key, workload in in_snapshot.items() if live.shares(forecast_input.snapshot, *key)}
-    return tuple(ready_workloads(live, unchanged).values())
+    return tuple(ready_workloads(live, forecast_input.failures, unchanged).values())
 
 
 def _is_encrypted(forecast_input: ForecastInput, harm: Harm) -> bool:
@@ -310,12 +328,13 @@ def find_sidecars(forecast_input: ForecastInput, groups: PodGroups) -> dict[str,
     """Return the sidecars' names, joined with commas, by the prefix of their pods' `NAMESPACE/NAME`."""
     sidecars = {}
     for workload, group in groups.by_workload.items():
-        containers = [
-            container for spec in _specs(forecast_input, workload, group) for container in spec.initContainers
-        ]
-        names = [container.name for container in containers if container.restartPolicy == "Always"]
-        if names:
-            sidecars[workload.name] = ",".join(dict.fromkeys(names))
+        with forecast_input.failures.examining(workload):
+            containers = [
+                container for spec in _specs(forecast_input, workload, group) for container in spec.initContainers
+            ]
+            names = [container.name for container in containers if container.restartPolicy == "Always"]
+            if names:
+                sidecars[workload.name] = ",".join(dict.fromkeys(names))
     return sidecars
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
+from orchestrator.core.applications.failures import ForecastFailures
 from orchestrator.core.hosts.disks import DiskUse
 from orchestrator.core.hosts.pods import HostPod
 from orchestrator.core.model.applications import EffectKind, ProtectiveWrite
@@ -64,6 +65,7 @@ class ForecastInput:
     may_be_restored: bool = False
     inherited: Parking = field(default_factory=Parking)
     parked_before: tuple[ParkedPod, ...] = ()
+    failures: ForecastFailures = field(default_factory=ForecastFailures)
 
     @property
     def has_current_objects(self) -> bool:

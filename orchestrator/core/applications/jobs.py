@@ -26,12 +26,14 @@ _REPEATS = "will repeat the work that it has done since the snapshot"
 
 def job_harms(forecast_input: ForecastInput, groups: PodGroups) -> Iterator[Harm]:
     for name, job in forecast_input.snapshot.items("Job"):
-        if not (has_finished(job) or is_terminating(job)):
-            yield from _UnfinishedJob(forecast_input, groups, name, job).harms()
+        with forecast_input.failures.examining(f"Job {name}"):
+            if not (has_finished(job) or is_terminating(job)):
+                yield from _UnfinishedJob(forecast_input, groups, name, job).harms()
     with_pods = {name for kind, name in groups.by_workload if kind == "Job"}
     for name in with_pods.union(forecast_input.live.names("Job") if forecast_input.live else ()):
-        if what := _describe_end(forecast_input, name, groups.by_workload.get(Workload("Job", name), PodGroup())):
-            yield Harm(EffectKind.CUT_OFF, f"Job {name}", what)
+        with forecast_input.failures.examining(f"Job {name}"):
+            if what := _describe_end(forecast_input, name, groups.by_workload.get(Workload("Job", name), PodGroup())):
+                yield Harm(EffectKind.CUT_OFF, f"Job {name}", what)
 
 
 def _describe_end(forecast_input: ForecastInput, name: str, group: PodGroup) -> str | None:

@@ -41,14 +41,17 @@ def _newer_node_harms(forecast_input: ForecastInput) -> Iterator[Harm]:
             yield Harm(EffectKind.NODE_FORGOTTEN, f"Node {name}", what)
     if forecast_input.live is None:
         return
-    stored = {name: (node.metadata.uid, _ranges(node)) for name, node in forecast_input.snapshot.items("Node")}
-    stored_uids = {uid for uid, _ in stored.values()}
-    newer = {
-        name: _ranges(node)
-        for name, node in forecast_input.live.items("Node")
-        if node.metadata.uid not in stored_uids and not is_terminating(node)
-    }
-    staying = {name: ranges for name, (_, ranges) in stored.items() if name not in newer}
+    staying = {}
+    newer = {}
+    for name in sorted(known):
+        with forecast_input.failures.examining(f"Node {name}"):
+            stored = forecast_input.snapshot.get("Node", name)
+            node = forecast_input.live.get("Node", name)
+            is_newer = stored is None or forecast_input.is_replaced("Node", name)
+            if node and is_newer and not is_terminating(node):
+                newer[name] = _ranges(node)
+            elif stored:
+                staying[name] = _ranges(stored)
     for name, ranges in newer.items():
         replacement = next((other for other, taken in staying.items() if taken & ranges), "")
         write = ProtectiveWrite(kind=WriteKind.KEEP_NODE, name=name, argument=replacement, is_from_live=True)
@@ -73,8 +76,9 @@ def _left_node_harms(forecast_input: ForecastInput, groups: PodGroups) -> Iterat
         if workload.kind == "DaemonSet":  # its pod is needed nowhere else
             continue
         for name in group.stored:
-            if (node := _node_of(forecast_input, name)) in left:
-                stranded[node].append(name)
+            with forecast_input.failures.examining(f"Pod {name}"):
+                if (node := _node_of(forecast_input, name)) in left:
+                    stranded[node].append(name)
     for node, names in stranded.items():
         pods = join_names(sorted(names))
         what = f"has left the cluster, but will be restored with {pods}; delete the Node to reschedule its pods"
@@ -88,13 +92,14 @@ def _node_of(forecast_input: ForecastInput, name: str) -> str | None:
 
 def _restriction_harms(forecast_input: ForecastInput) -> Iterator[Harm]:
     for name, node in forecast_input.snapshot.items("Node"):
-        live_object = forecast_input.live_object("Node", name)
-        if live_object is None or live_object.metadata.uid != node.metadata.uid:
-            continue
-        if lost := _restrictions(live_object) - _restrictions(node):
-            yield Harm(EffectKind.NODE_RESTRICTIONS, f"Node {name}", f"will lose {join_names(sorted(lost))}")
-        if lifted := _restrictions(node) - _restrictions(live_object):
-            yield Harm(EffectKind.NODE_RESTRICTIONS, f"Node {name}", f"will regain {join_names(sorted(lifted))}")
+        with forecast_input.failures.examining(f"Node {name}"):
+            live_object = forecast_input.live_object("Node", name)
+            if live_object is None or live_object.metadata.uid != node.metadata.uid:
+                continue
+            if lost := _restrictions(live_object) - _restrictions(node):
+                yield Harm(EffectKind.NODE_RESTRICTIONS, f"Node {name}", f"will lose {join_names(sorted(lost))}")
+            if lifted := _restrictions(node) - _restrictions(live_object):
+                yield Harm(EffectKind.NODE_RESTRICTIONS, f"Node {name}", f"will regain {join_names(sorted(lifted))}")
 
 
 def _restrictions(node: Outline) -> set[str]:
@@ -113,13 +118,15 @@ def _omitted_node_harms(forecast_input: ForecastInput, groups: PodGroups) -> Ite
         return
     nodes = join_names(sorted(omitted))
     for workload, group in groups.by_workload.items():
-        if not workload.is_stateful_set:
-            continue
-        unlocated = set(group.stored) - {f"{pod.namespace}/{pod.name}" for pod in group.newer}
-        names = [name for name in unlocated if _may_be_replaced(forecast_input, groups, name)]
-        if names:
-            what = f"may run {join_names(sorted(names))} twice; a replacement may be on {nodes} (not in the inventory)"
-            yield Harm(EffectKind.RUNS_TWICE, str(workload), what)
+        with forecast_input.failures.examining(workload):
+            if not workload.is_stateful_set:
+                continue
+            unlocated = set(group.stored) - {f"{pod.namespace}/{pod.name}" for pod in group.newer}
+            names = [name for name in unlocated if _may_be_replaced(forecast_input, groups, name)]
+            if names:
+                pods = join_names(sorted(names))
+                what = f"may run {pods} twice; a replacement may be on {nodes} (not in the inventory)"
+                yield Harm(EffectKind.RUNS_TWICE, str(workload), what)
 
 
 def _may_be_replaced(forecast_input: ForecastInput, groups: PodGroups, name: str) -> bool:
@@ -137,8 +144,9 @@ def unwatched_stateful_sets(forecast_input: ForecastInput, groups: PodGroups) ->
     stores = list(filter(None, (forecast_input.snapshot, forecast_input.live)))
     subjects = set()
     for workload, group in groups.by_workload.items():
-        if omitted and workload.is_stateful_set:
-            pods = (store.get("Pod", name) for name in group.stored for store in stores)
-            if any(pod and pod.spec.nodeName in omitted for pod in pods):
-                subjects.add(str(workload))
+        with forecast_input.failures.examining(workload):
+            if omitted and workload.is_stateful_set:
+                pods = (store.get("Pod", name) for name in group.stored for store in stores)
+                if any(pod and pod.spec.nodeName in omitted for pod in pods):
+                    subjects.add(str(workload))
     return sorted(subjects)

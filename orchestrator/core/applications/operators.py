@@ -24,10 +24,11 @@ def operator_harms(forecast_input: ForecastInput, groups: PodGroups) -> Iterator
     snapshot = forecast_input.snapshot
     replicas: Counter[Workload] = Counter()
     for workload, group in groups.by_workload.items():
-        owner = _custom_owner(snapshot, workload)
-        if owner and owner.kind not in _KNOWN_OWNERS:
-            pods = filter(None, (snapshot.get("Pod", name) for name in group.stored))
-            replicas[owner] += sum(has_lasting_volume(pod) and pod.spec.restartPolicy == "Always" for pod in pods)
+        with forecast_input.failures.examining(workload):
+            owner = _custom_owner(snapshot, workload)
+            if owner and owner.kind not in _KNOWN_OWNERS:
+                pods = filter(None, (snapshot.get("Pod", name) for name in group.stored))
+                replicas[owner] += sum(has_lasting_volume(pod) and pod.spec.restartPolicy == "Always" for pod in pods)
     if owners := sorted(str(owner) for owner, count in replicas.items() if count > 1):
         what = "may record a leader in etcd; after a failover, reverting that record can promote a stale replica"
         yield Harm(EffectKind.REPLICATED_DATA, join_names(owners), what)

@@ -19,6 +19,7 @@ from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass, field
+from functools import partial
 
 from orchestrator.core.applications.earlier_restore import recreated_deployments, unbound_running_pods
 from orchestrator.core.applications.forecast_input import ForecastInput, Harm
@@ -95,11 +96,14 @@ def choose_parking(forecast_input: ForecastInput, groups: PodGroups, removed: Co
     """Decide about all pods but the ``removed`` ones, which `--protect` deletes from the copy of the snapshot."""
     chooser = _Chooser(forecast_input, groups)
     for workload, group in groups.by_workload.items():
-        for name in chooser.candidates(group):
-            if name not in removed:
-                chooser.consider(name, workload, group)
-        chooser.consider_missing(workload, group)
-        chooser.report_duplicates(workload, group)
+        stop_newer = partial(chooser.stop_newer_pods, workload)
+        with forecast_input.failures.examining(workload, stop_newer):
+            for name in chooser.candidates(group):
+                if name not in removed:
+                    with forecast_input.failures.examining(f"Pod {name}", stop_newer):
+                        chooser.consider(name, workload, group)
+            chooser.consider_missing(workload, group)
+            chooser.report_duplicates(workload, group)
     chooser.consider_unknown_pods()
     chooser.report_unscheduled_pods(removed)
     chooser.report_unprotected_workloads()
@@ -207,15 +211,16 @@ def _in_live_data(forecast_input: ForecastInput, groups: PodGroups) -> Iterator[
     known = {(node, uid) for node, uids in groups.known_by_node.items() for uid in uids}
     volume_by_pvc = _volumes_by_pvc(live)
     for name in live.names("Pod"):
-        if name in running or live.shares(forecast_input.snapshot, "Pod", name):
-            continue
-        pod = live.get("Pod", name)
-        if pod is None or has_ended(pod) or (pod.spec.nodeName, pod.metadata.uid) in known:
-            continue
-        if groups.running.get(pod.metadata.uid) == pod.spec.nodeName:
-            continue
-        volumes = _volumes_of(name, pod, volume_by_pvc)
-        yield _NewerPod(pod.metadata.uid, name, pod.spec.nodeName, groups.workload_of(name, pod), volumes)
+        with forecast_input.failures.examining(f"Pod {name}"):
+            if name in running or live.shares(forecast_input.snapshot, "Pod", name):
+                continue
+            pod = live.get("Pod", name)
+            if pod is None or has_ended(pod) or (pod.spec.nodeName, pod.metadata.uid) in known:
+                continue
+            if groups.running.get(pod.metadata.uid) == pod.spec.nodeName:
+                continue
+            volumes = _volumes_of(name, pod, volume_by_pvc)
+            yield _NewerPod(pod.metadata.uid, name, pod.spec.nodeName, groups.workload_of(name, pod), volumes)
 
 
 def _volumes_by_pvc(store: OutlineStore) -> dict[str, str]:
@@ -305,15 +310,16 @@ class _Chooser:
             return
         self._stop(self._reachable(workload, newer), ())
 
+    def stop_newer_pods(self, workload: Workload) -> None:
+        """Keep a workload from running twice although its pods could not be examined."""
+        self._stop(filter(self._is_currently_exclusive, self._newer.by_workload.get(workload, ())), ())
+
     def consider_unknown_pods(self) -> None:
         """Stop the pods that may have replaced a pod which cannot be read."""
         unreadable = self._snapshot.unreadable.get("Pod", set())
-        if not unreadable:
-            return
         for workload, group in self._groups.by_workload.items():
             if not unreadable.isdisjoint(group.unknown):
-                newer = self._newer.by_workload.get(workload, ())
-                self._stop([pod for pod in newer if self._is_currently_exclusive(pod)], ())
+                self.stop_newer_pods(workload)
         for node, pods in self._groups.doubtful_by_node.items():
             for pod in pods:
                 if pod.is_stateful:
@@ -347,13 +353,15 @@ class _Chooser:
         if not self._unreachable_workers:
             return
         for workload, group in self._groups.by_workload.items():
-            nodes = self._exposed[workload].intersection(self._unreachable_workers)
-            if any(self._may_have_unseen_replacement(name, workload) for name in group.unknown):
-                nodes.update(self._unreachable_workers)
-            if nodes:
-                hosts = join_names(sorted(map(self._host, nodes)))
-                what = f"may run twice; a replacement pod may be on {hosts} (unreachable), and its pod is not parked"
-                self.choice.harms.append(Harm(EffectKind.RUNS_TWICE, str(workload), what))
+            with self._forecast_input.failures.examining(workload):
+                nodes = self._exposed[workload].intersection(self._unreachable_workers)
+                if any(self._may_have_unseen_replacement(name, workload) for name in group.unknown):
+                    nodes.update(self._unreachable_workers)
+                if nodes:
+                    hosts = join_names(sorted(map(self._host, nodes)))
+                    risk = f"a replacement pod may be on {hosts} (unreachable)"
+                    what = f"may run twice; {risk}, and its pod is not parked"
+                    self.choice.harms.append(Harm(EffectKind.RUNS_TWICE, str(workload), what))
 
     def _may_have_unseen_replacement(self, name: str, workload: Workload) -> bool:
         """Return whether this pod must not run twice, and may have been replaced on an unreachable worker."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections import defaultdict
 from dataclasses import dataclass, field
+from functools import partial
 from typing import NamedTuple
 
 from orchestrator.core.applications.forecast_input import ForecastInput
@@ -88,18 +89,23 @@ class PodGroups:
         self._on_hosts = {pod.uid for pods in forecast_input.pods_by_node.values() for pod in pods}
         self._workload_by_owner: dict[str, Workload] = {}
         for name, pod in forecast_input.snapshot.items("Pod"):
-            self._add_stored(name, pod)
+            with forecast_input.failures.examining(f"Pod {name}", partial(self._mark_unreadable, name)):
+                self._add_stored(name, pod)
         unreadable = forecast_input.snapshot.unreadable.get("Pod", set())
         for name in sorted(unreadable):
-            self.by_workload[self._workload_by_name(name)].unknown.append(name)
+            with forecast_input.failures.examining(f"Pod {name}"):
+                self.by_workload[self._workload_by_name(name)].unknown.append(name)
         for node, pods in forecast_input.pods_by_node.items():
             known = set(self.known_by_node.get(node, ()))
             for host_pod in pods:
                 if not host_pod.containers or host_pod.uid in known:
                     continue
-                if f"{host_pod.namespace}/{host_pod.name}" in unreadable:
-                    self.doubtful_by_node[node].append(host_pod)
-                else:
+                name = f"{host_pod.namespace}/{host_pod.name}"
+                doubt = partial(self._add_doubtful, node, host_pod)
+                if name in unreadable:
+                    doubt()
+                    continue
+                with forecast_input.failures.examining(f"Pod {name}", doubt):
                     self.by_workload[self.workload_of_host_pod(host_pod)].newer.append(host_pod)
 
     def workload_of(self, name: str, pod: Outline) -> Workload:
@@ -114,6 +120,12 @@ class PodGroups:
         if namesake := self._forecast_input.snapshot.get("Pod", name) or self._forecast_input.live_object("Pod", name):
             return self.workload_of(name, namesake)
         return self._workload_by_name(name)
+
+    def _mark_unreadable(self, name: str) -> None:
+        self._forecast_input.snapshot.unreadable.setdefault("Pod", set()).add(name)
+
+    def _add_doubtful(self, node: str, pod: HostPod) -> None:
+        self.doubtful_by_node[node].append(pod)
 
     def _add_stored(self, name: str, pod: Outline) -> None:
         uid = pod.metadata.uid

@@ -17,11 +17,12 @@ def resize_harms(forecast_input: ForecastInput, groups: PodGroups) -> Iterator[H
     if live is None:
         return
     for workload, group in groups.by_workload.items():
-        changes_by_pod = [list(_changes(forecast_input.snapshot, live, name)) for name in group.kept]
-        if resized := list(filter(None, changes_by_pod)):
-            changes = sorted({change for changes in resized for change in changes})
-            what = f"will have the resize of {pluralize(len(resized), 'pod')} reverted: {join_names(changes)}"
-            yield Harm(EffectKind.RESIZE_REVERTED, str(workload), what)
+        with forecast_input.failures.examining(workload):
+            changes_by_pod = [list(_changes(forecast_input.snapshot, live, name)) for name in group.kept]
+            if resized := list(filter(None, changes_by_pod)):
+                changes = sorted({change for changes in resized for change in changes})
+                what = f"will have the resize of {pluralize(len(resized), 'pod')} reverted: {join_names(changes)}"
+                yield Harm(EffectKind.RESIZE_REVERTED, str(workload), what)
 
 
 def _changes(snapshot: OutlineStore, live: OutlineStore, name: str) -> Iterator[str]:

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
+from contextlib import nullcontext
 from typing import NamedTuple
 
+from orchestrator.core.applications.failures import ForecastFailures
 from orchestrator.core.applications.forecast_input import ForecastInput, Harm
 from orchestrator.core.applications.pod_groups import PodGroups
 from orchestrator.core.applications.writes import edits_encrypted_value, patch_write
@@ -31,17 +33,18 @@ class PodEndpoint(NamedTuple):
     position: int
 
 
-def ready_endpoints(store: OutlineStore) -> dict[str, list[PodEndpoint]]:
+def ready_endpoints(store: OutlineStore, failures: ForecastFailures | None = None) -> dict[str, list[PodEndpoint]]:
     """Return the pods behind each Service."""
     by_service = defaultdict(list)
     for name, endpoint_slice in store.items("EndpointSlice"):
-        namespace = name.partition("/")[0]
-        service = as_mapping(endpoint_slice.metadata.labels).get("kubernetes.io/service-name")
-        for position, endpoint in enumerate(endpoint_slice.endpoints):
-            target = endpoint.targetRef
-            if service and target.kind == "Pod" and endpoint.conditions.ready:
-                found = PodEndpoint(f"{namespace}/{target.name}", target.uid, endpoint.nodeName, name, position)
-                by_service[f"{namespace}/{service}"].append(found)
+        with failures.examining(f"EndpointSlice {name}") if failures else nullcontext():
+            namespace = name.partition("/")[0]
+            service = as_mapping(endpoint_slice.metadata.labels).get("kubernetes.io/service-name")
+            for position, endpoint in enumerate(endpoint_slice.endpoints):
+                target = endpoint.targetRef
+                if service and target.kind == "Pod" and endpoint.conditions.ready:
+                    found = PodEndpoint(f"{namespace}/{target.name}", target.uid, endpoint.nodeName, name, position)
+                    by_service[f"{namespace}/{service}"].append(found)
     return by_service
 
 
@@ -50,25 +53,26 @@ class ServiceForecast:
         self._forecast_input = forecast_input
         self._groups = groups
         self._gone = {name: workload for workload, group in groups.by_workload.items() for name in group.gone}
-        self._endpoints = ready_endpoints(forecast_input.snapshot) if self._gone else {}
+        self._endpoints = ready_endpoints(forecast_input.snapshot, forecast_input.failures) if self._gone else {}
         self.services = tuple(self._changed_services())
 
     def _changed_services(self) -> Iterator[ChangedService]:
         forecast_input = self._forecast_input
         are_all_pods_seen = set(forecast_input.workers) <= forecast_input.pods_by_node.keys()
         for name, endpoints in sorted(self._endpoints.items()):
-            gone = [endpoint for endpoint in endpoints if endpoint.pod in self._gone]
-            if not gone:
-                continue
-            workloads = {self._gone[endpoint.pod] for endpoint in gone}
-            newer = [pod.uid for workload in workloads for pod in self._groups.by_workload[workload].newer]
-            yield ChangedService(
-                name=name,
-                loses_all=len(gone) == len(endpoints),
-                may_be_serving=bool(newer) or not are_all_pods_seen,
-                nodes=tuple(sorted({endpoint.node for endpoint in gone})),
-                newer=frozenset(newer),
-            )
+            with forecast_input.failures.examining(f"Service {name}"):
+                gone = [endpoint for endpoint in endpoints if endpoint.pod in self._gone]
+                if not gone:
+                    continue
+                workloads = {self._gone[endpoint.pod] for endpoint in gone}
+                newer = [pod.uid for workload in workloads for pod in self._groups.by_workload[workload].newer]
+                yield ChangedService(
+                    name=name,
+                    loses_all=len(gone) == len(endpoints),
+                    may_be_serving=bool(newer) or not are_all_pods_seen,
+                    nodes=tuple(sorted({endpoint.node for endpoint in gone})),
+                    newer=frozenset(newer),
+                )
 
     def add_to(self, parking: Parking) -> Parking:
         nodes = {}
@@ -83,7 +87,10 @@ class ServiceForecast:
         snapshot = self._forecast_input.snapshot
         endpoints = [endpoint for group in self._endpoints.values() for endpoint in group]
         pods = self._gone.keys() & {endpoint.pod for endpoint in endpoints}
-        marks = {name: self._mark_pod(name) for name in sorted(pods.difference(edited))}
+        marks = {}
+        for name in sorted(pods.difference(edited)):
+            with self._forecast_input.failures.examining(f"Pod {name}"):
+                marks[name] = self._mark_pod(name)
         yield from filter(None, marks.values())
         patches: dict[str, dict[str, object]] = defaultdict(dict)
         for endpoint in endpoints:
@@ -92,9 +99,10 @@ class ServiceForecast:
                     "conditions": {"ready": False, "serving": False}
                 }
         for name, patch in patches.items():
-            write = patch_write(WriteKind.MARK_UNREADY, "EndpointSlice", name, {"endpoints": patch})
-            if not edits_encrypted_value([write], snapshot, None):
-                yield write
+            with self._forecast_input.failures.examining(f"EndpointSlice {name}"):
+                write = patch_write(WriteKind.MARK_UNREADY, "EndpointSlice", name, {"endpoints": patch})
+                if not edits_encrypted_value([write], snapshot, None):
+                    yield write
 
     def _mark_pod(self, name: str) -> ProtectiveWrite | None:
         snapshot = self._forecast_input.snapshot

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator
 from contextlib import suppress
+from dataclasses import replace
 
 from orchestrator.core.applications.forecast_input import ForecastInput, Harm
 from orchestrator.core.model.applications import EffectKind, ProtectiveWrite, WriteKind
@@ -19,19 +20,41 @@ from orchestrator.kubernetes.volumes import Volume, read_volume
 VOLUME = "PersistentVolume"
 CLAIM = "PersistentVolumeClaim"
 _CLUSTER_KINDS = ("Namespace", "Node", VOLUME)
+_HEARTBEATS = frozenset(("events", "leases", "masterleases", "nodes"))
 
 
 def volume_harms(forecast_input: ForecastInput) -> Iterator[Harm]:
     snapshot = forecast_input.snapshot
     terminating = {custom.metadata.uid for _, custom in snapshot.items(CUSTOM) if is_terminating(custom)}
-    for name, volume in snapshot.items(VOLUME):
-        yield from _stored_volume_harms(forecast_input, name, volume, _release_reason(snapshot, volume, terminating))
+    is_unchanged = _is_cluster_unchanged(forecast_input)
+    for name in snapshot.names(VOLUME):
+        with forecast_input.failures.examining(f"PV {name}"):
+            if volume := snapshot.get(VOLUME, name):
+                release = _release_reason(snapshot, volume, terminating)
+                for harm in _stored_volume_harms(forecast_input, name, volume, release):
+                    yield replace(harm, default_writes=()) if is_unchanged else harm
     for name in forecast_input.created(VOLUME):
-        live_object = forecast_input.live_object(VOLUME, name)
-        if live_object and (write := _keep_binding(forecast_input, name, live_object)):
-            yield _newer_volume_harm(forecast_input, pvc_name(live_object), write)
+        with forecast_input.failures.examining(f"PV {name}"):
+            live_object = forecast_input.live_object(VOLUME, name)
+            if live_object and (write := _keep_binding(forecast_input, name, live_object)):
+                yield _newer_volume_harm(forecast_input, pvc_name(live_object), write)
     if not forecast_input.has_current_objects:
         yield from _mounted_volume_harms(forecast_input)
+
+
+def _is_cluster_unchanged(forecast_input: ForecastInput) -> bool:
+    """Compare everything: someone may have stopped a PV's provisioner, which the restore starts again."""
+    snapshot = forecast_input.snapshot
+    live = forecast_input.live
+    if live is None or live is snapshot:  # a replay to the end was not compared with anything
+        return False
+    if forecast_input.live_note or forecast_input.may_be_restored:
+        return False
+    if not _HEARTBEATS.issuperset(forecast_input.changed_resources):
+        return False
+    kinds = [kind for resource, kind in KINDS.items() if resource not in _HEARTBEATS]
+    objects = ((kind, name) for kind in kinds for name in (*snapshot.names(kind), *live.names(kind)))
+    return all(live.shares(snapshot, *place) for place in objects)
 
 
 def newer_volumes(forecast_input: ForecastInput) -> Iterator[Volume]:
@@ -39,7 +62,7 @@ def newer_volumes(forecast_input: ForecastInput) -> Iterator[Volume]:
     if forecast_input.live is None:
         return
     for name in forecast_input.created(VOLUME):
-        with suppress(ObjectError):
+        with forecast_input.failures.examining(f"PV {name}"), suppress(ObjectError):
             yield read_volume(forecast_input.live.value(VOLUME, name))
 
 
@@ -122,13 +145,14 @@ def _mounted_volume_harms(forecast_input: ForecastInput) -> Iterator[Harm]:
     if unknown:  # a host cannot tell a PersistentVolume from a share that a pod mounts directly
         unknown -= {volume.name for _, pod in forecast_input.snapshot.items("Pod") for volume in pod.spec.volumes}
     for name, pod in users.items():
-        versions = [forecast_input.snapshot.get(VOLUME, name), newest.get(VOLUME, name)]
-        if name in unknown:
-            what = f"is not in the snapshot, so pod {pod} will get an empty volume if it is recreated"
-            yield Harm(EffectKind.EMPTY_DISK, f"volume {name}", what)
-        elif all(volume and not pvc_name(volume) for volume in versions):
-            what = f"will become available to any PVC, with the data of pod {pod}"
-            yield Harm(EffectKind.DISK_UNRESERVED, f"volume {name}", what, _retain(name, versions[0]), remains=True)
+        with forecast_input.failures.examining(f"PV {name}"):
+            versions = [forecast_input.snapshot.get(VOLUME, name), newest.get(VOLUME, name)]
+            if name in unknown:
+                what = f"is not in the snapshot, so pod {pod} will get an empty volume if it is recreated"
+                yield Harm(EffectKind.EMPTY_DISK, f"volume {name}", what)
+            elif all(volume and not pvc_name(volume) for volume in versions):
+                what = f"will become available to any PVC, with the data of pod {pod}"
+                yield Harm(EffectKind.DISK_UNRESERVED, f"volume {name}", what, _retain(name, versions[0]), remains=True)
 
 
 def _keep_binding(forecast_input: ForecastInput, name: str, live_object: Outline) -> ProtectiveWrite | None:

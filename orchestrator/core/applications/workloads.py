@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator, Mapping
 
+from orchestrator.core.applications.failures import ForecastFailures
 from orchestrator.core.applications.forecast_input import RECREATED, ForecastInput, Harm
 from orchestrator.core.applications.images import describe_images
 from orchestrator.core.applications.jobs import describe_cut
@@ -20,21 +21,22 @@ Readiness = Mapping[tuple[str, str], ReadyWorkload]
 _REMOVED = "will be deleted, because it is not in the snapshot"
 
 
-def ready_workloads(store: OutlineStore, known: Readiness | None = None) -> Readiness:
+def ready_workloads(store: OutlineStore, failures: ForecastFailures, known: Readiness | None = None) -> Readiness:
     """Return the workloads that have ready pods and are meant to keep them. The ``known`` ones are not decoded."""
     terminating = {name for name, namespace in store.items("Namespace") if is_terminating(namespace)}
     known = known or {}
     ready = {}
     for kind in SERVING_KINDS:
         for name in store.names(kind):
-            workload = known.get((kind, name)) or _read_ready(store, kind, name)
-            if workload and workload.namespace not in terminating:
-                ready[kind, name] = workload
+            with failures.examining(f"{kind} {name}"):
+                workload = known.get((kind, name)) or _read_ready(store, kind, name)
+                if workload and workload.namespace not in terminating:
+                    ready[kind, name] = workload
     return ready
 
 
 def other_ready_workloads(
-    snapshot: OutlineStore, groups: PodGroups, doubts: Mapping[Workload, str]
+    snapshot: OutlineStore, groups: PodGroups, doubts: Mapping[Workload, str], failures: ForecastFailures
 ) -> Iterator[ReadyWorkload]:
     """Count the ready pods of other controllers, such as a database's, whose own status cannot be read."""
     counts: Counter[tuple[str, str, str]] = Counter()
@@ -43,13 +45,14 @@ def other_ready_workloads(
         if workload.kind in (*SERVING_KINDS, "Job", "Pod"):
             continue
         for name in group.stored:
-            pod = snapshot.get("Pod", name)
-            if pod and _is_serving(pod):
-                owner = next(owner for owner in pod.metadata.ownerReferences if owner.controller)
-                kind = short_kind(qualified_kind(owner.kind, owner.apiVersion))
-                key = (kind, name.partition("/")[0], owner.name)
-                counts[key] += 1
-                doubt_by_owner[key] = doubts.get(workload)
+            with failures.examining(f"Pod {name}"):
+                pod = snapshot.get("Pod", name)
+                if pod and _is_serving(pod):
+                    owner = next(owner for owner in pod.metadata.ownerReferences if owner.controller)
+                    kind = short_kind(qualified_kind(owner.kind, owner.apiVersion))
+                    key = (kind, name.partition("/")[0], owner.name)
+                    counts[key] += 1
+                    doubt_by_owner[key] = doubts.get(workload)
     for (kind, namespace, name), replicas in counts.items():
         doubt = doubt_by_owner[kind, namespace, name]
         yield ReadyWorkload(kind=kind, namespace=namespace, name=name, replicas=replicas, doubt=doubt)
@@ -84,11 +87,12 @@ def workload_harms(forecast_input: ForecastInput, groups: PodGroups) -> Iterator
             workloads.discard(Workload(kind, name))
             yield Harm(EffectKind.REMOVED, f"{kind} {name}", _REMOVED)
     for workload in workloads:
-        group = groups.by_workload[workload]
-        if workload.kind == "Pod" and workload.name not in forecast_input.snapshot.names("Pod"):
-            yield Harm(EffectKind.REMOVED, str(workload), _REMOVED)
-        elif _has_changed(forecast_input, workload, group):
-            yield from _changed_workload_harms(forecast_input, groups, workload)
+        with forecast_input.failures.examining(workload):
+            group = groups.by_workload[workload]
+            if workload.kind == "Pod" and workload.name not in forecast_input.snapshot.names("Pod"):
+                yield Harm(EffectKind.REMOVED, str(workload), _REMOVED)
+            elif _has_changed(forecast_input, workload, group):
+                yield from _changed_workload_harms(forecast_input, groups, workload)
 
 
 def _has_changed(forecast_input: ForecastInput, workload: Workload, group: PodGroup) -> bool:

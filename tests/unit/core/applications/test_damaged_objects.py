@@ -2,6 +2,7 @@
 
 import json
 import random
+from pkgutil import resolve_name
 
 import pytest
 
@@ -11,6 +12,7 @@ from orchestrator.core.leaders.protection import LeaderPlanner
 from orchestrator.kubernetes.fields import PROTOBUF_PREFIX
 from orchestrator.kubernetes.outlines import KINDS, VIEWS, patch_object
 from tests.unit.core.applications.databases import cloudnative_pg, evidence, kubevirt, longhorn, mariadb, patroni, rook
+from tests.unit.core.applications.moved_pods import DB, HOSTS, NEW_DB
 from tests.unit.core.applications.objects import forecast_input, pod, pvc, running, stored, volume, workload
 
 ODD_VALUES = (None, "", "x", "\ud800", "9999-12-31T23:59:59Z", -1, 10**30, 1.5, True, [], ["x"], [{}], {}, {"0": {}})
@@ -113,5 +115,34 @@ def test_an_error_in_one_forecast_leaves_the_others(monkeypatch):
 
     forecast = plan([volume("disk", "gone")], None, protects=False)
 
-    assert any(line.startswith("unknown: the effects on Jobs") for line in forecast.applications.unknown)
+    assert any(line.startswith("cannot protect Jobs") for line in forecast.applications.unknown)
     assert [write.kind for write in forecast.writes] == ["retain-volume"]
+
+
+def fail_on(monkeypatch, function, name):
+    path = f"orchestrator.core.applications.{function}"
+    original = resolve_name(path)
+    monkeypatch.setattr(path, lambda *arguments: int("x") if name in arguments else original(*arguments))
+
+
+@pytest.mark.parametrize("protects", [False, True])
+def test_an_error_costs_only_its_own_pv(monkeypatch, protects):
+    fail_on(monkeypatch, "volumes._stored_volume_harms", "a")
+
+    forecast = plan([volume(name, "gone") for name in "abc"], None, protects)
+
+    assert [write.name for write in forecast.writes] == ["b", "c"]
+    assert forecast.applications.unknown[-1].startswith("cannot protect PV a,")
+    assert forecast.errors[0].__traceback__
+
+
+@pytest.mark.parametrize("function", ["parking._Chooser.consider", "pod_groups.PodGroups._still_exists"])
+def test_after_an_error_a_pods_replacement_is_stopped_and_other_pods_are_parked(monkeypatch, function):
+    fail_on(monkeypatch, function, "shop/db-0")
+    pods = [NEW_DB, running("queue-0", "newer", has_identity=True)]
+    given = forecast_input([*DB, pod("queue-0", "StatefulSet queue")], pods=pods, can_park=True, hosts_by_node=HOSTS)
+
+    parking = forecast_applications(given, protects=False).parking
+
+    assert [parked.name for parked in parking.pods] == ["shop/queue-0"]
+    assert parking.stopping == {"host-1": ("new",)}
