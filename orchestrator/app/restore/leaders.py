@@ -10,6 +10,7 @@ from orchestrator.app.restore.checks import CheckedRestore
 from orchestrator.app.restore.cost import DetailedCost
 from orchestrator.app.runs.leaders import gather_evidence, load_keys_if_needed
 from orchestrator.app.session.cluster import Cluster
+from orchestrator.app.session.optional import log_failure
 from orchestrator.app.session.refusals import describe_blockers
 from orchestrator.app.session.terminal import ask
 from orchestrator.core.applications.forecast import ApplicationForecast
@@ -17,7 +18,7 @@ from orchestrator.core.checks import blockers
 from orchestrator.core.cost.live_keys import is_only_behind
 from orchestrator.core.hosts.history import is_of_other_cluster
 from orchestrator.core.hosts.pods import HostPod
-from orchestrator.core.inventory.declared import Restart, Volumes
+from orchestrator.core.inventory.declared import Volumes
 from orchestrator.core.leaders.protection import LeaderPlanner, check_leaders, endangered
 from orchestrator.core.leaders.table import find_leaders
 from orchestrator.core.leaders.wording import is_preventable
@@ -57,9 +58,10 @@ async def forecast_leaders(
         delays=request.protects or may_edit,
         fences=request.protects,
         reverts_volumes=policies.volumes not in (None, Volumes.NONE),
-        restarts_pods=policies.workers.restart in (Restart.PODS, Restart.REBOOT),
     )
     planned = planner.add_to(forecast)
+    for error in planned.errors:  # they include those of the rest of the forecast
+        log_failure(error)
     offers_fence = request.may_ask and keeps_by_default
     if offers_fence and await _wants_fence(cluster, planned.applications.leaders or ()):
         return replace(planner, fences=True).add_to(forecast)

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from orchestrator.core.applications.failures import ForecastFailures
 from orchestrator.core.applications.writes import patch_write
 from orchestrator.core.leaders.system import FAILOVER_DELAY_S, LeaderRecord, PostgresSystem
 from orchestrator.core.model.applications import ProtectiveWrite, WriteKind
@@ -35,13 +36,15 @@ _POSITION_SCRIPT = (
 
 class CloudNativePG(PostgresSystem):
     name = SystemName.CLOUDNATIVE_PG
+    recreates_pod_during_delay = False  # ErrWaitingOnFailOverDelay ends the reconciliation (cluster_controller.go)
 
-    def find(self, store: OutlineStore) -> Iterator[Leader]:
+    def find(self, store: OutlineStore, failures: ForecastFailures) -> Iterator[Leader]:
         for name in store.names(_KIND):
-            cluster = store.get(_KIND, name)
-            instances = tuple(sorted(cluster.status.instanceNames)) if cluster else ()
-            workload = f"Cluster/{name.partition('/')[2]}"
-            yield Leader(system=self.name, kind=_KIND, name=name, instances=instances, workloads=(workload,))
+            with failures.examining(f"{self.name} {name}"):
+                cluster = store.get(_KIND, name)
+                instances = tuple(sorted(cluster.status.instanceNames)) if cluster else ()
+                workload = f"Cluster/{name.partition('/')[2]}"
+                yield Leader(system=self.name, kind=_KIND, name=name, instances=instances, workloads=(workload,))
 
     def read(self, store: OutlineStore, leader: Leader) -> LeaderRecord | None:
         cluster = store.get(_KIND, leader.name)

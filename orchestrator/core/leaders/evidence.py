@@ -21,6 +21,9 @@ from orchestrator.kubernetes.outline_store import OutlineStore
 _INSTANCE_SUFFIX = re.compile(r"-[bcdfghjklmnpqrstvwxz2456789]{4}-0$|-[0-9]+$")
 """A number, or the random part and the ordinal if each instance has a StatefulSet of its own."""
 _FORMER_PRIMARY = (ServerRole.STOPPED_PRIMARY, ServerRole.DEMOTED)
+_LEADING = (ServerRole.PRIMARY, ServerRole.SOURCE, ServerRole.DEMOTED)
+_STOPPED = (ServerRole.STOPPED_PRIMARY, ServerRole.DETACHED)
+_IGNORED = PostgresServer(ServerRole.DETACHED, timeline=0)
 _Servers = Mapping[str, PostgresServer | None]
 """A database's servers by instance. None means that no host shows its server or its volume."""
 
@@ -43,8 +46,18 @@ class LeaderEvidence:
     def servers_of(self, leader: Leader) -> _Servers:
         pods = self.pods.get(leader.subject, ())
         names = [*leader.instances, *(pod.name for pod in pods)]
-        running = {pod.name: self.servers[pod.uid] for pod in pods if pod.uid in self.servers}
+        shown = [pod for pod in pods if pod.uid in self.servers]
+        shown.sort(key=lambda pod: self.servers[pod.uid].role not in _STOPPED)  # an old namesake may keep its mount
+        running = {pod.name: self.servers[pod.uid] for pod in shown}
         return {name: running.get(name) for name in names}
+
+    def without_leftovers(self, leader: Leader, restored: LeaderRecord, unready: Collection[str]) -> LeaderEvidence:
+        """Discount the volumes of broken members. The ``unready`` instances were already broken in the snapshot."""
+        live = read_record(self.live, leader)
+        seen = {name: server for name, server in self.servers_of(leader).items() if server}
+        members = _Members(seen, live or restored, self.is_current and live is not None, unready)
+        pods = [pod for pod in self.pods.get(leader.subject, ()) if pod.uid in self.servers]
+        return replace(self, servers={pod.uid: members.weigh(pod.name) for pod in pods})
 
     def shows_promotion(self, leader: Leader) -> bool:
         """Return whether a database that was a standby has begun to accept writes."""
@@ -56,7 +69,11 @@ class LeaderEvidence:
     def identity_change(self, leader: Leader, restored: LeaderRecord) -> str | None:
         """Return why the database is not the one in the snapshot any more, whatever its primary is called."""
         live = read_record(self.live, leader) or restored
-        on_hosts = {server.system_id for server in self.servers_of(leader).values() if server}
+        servers = self.servers_of(leader)
+        on_hosts = {server.system_id for server in servers.values() if server}
+        primary = servers.get(leader.actual or "")
+        if primary and primary.system_id:
+            on_hosts = {primary.system_id}
         system_ids = (on_hosts - {""}) or ({live.system_id} - {""})
         if restored.system_id and system_ids and restored.system_id not in system_ids:
             return "it was recreated or upgraded, and has another system identifier"
@@ -84,6 +101,49 @@ class LeaderEvidence:
     def timeline_of(self, leader: Leader) -> int:
         live = read_record(self.live, leader)
         return max(_highest_timeline(self.servers_of(leader)), live.timeline if live else 0)
+
+
+@dataclass(frozen=True, slots=True)
+class _Members:
+    """A member that never starts may keep a higher timeline from a failed promotion, or from another database."""
+
+    servers: Mapping[str, PostgresServer]
+    record: LeaderRecord
+    is_current: bool
+    unready: Collection[str]
+
+    def weigh(self, name: str) -> PostgresServer:
+        server = self.servers[name]
+        if name == self.record.leader:
+            return server
+        primaries = {key: other for key, other in self.servers.items() if other.role in _LEADING}
+        if self.is_current and self.record.leader in primaries:
+            primaries = {self.record.leader: primaries[self.record.leader]}
+        if self._is_foreign(server, primaries.values()):
+            return _IGNORED
+        if server.role not in _STOPPED:
+            return server
+        if self.is_current and (self.record.leader in primaries or self.record.is_standby):
+            return _IGNORED
+        followed = {other.timeline for other in self.servers.values() if other.role is ServerRole.REPLICA}
+        if server.timeline in followed or server.timeline <= self.record.timeline:
+            return server
+        has_working_primary = any(primary.timeline in followed for primary in primaries.values())
+        if has_working_primary and name in self.unready:
+            return _IGNORED
+        # A failover away from an isolated primary looks the same. So the timeline counts, but elects nobody.
+        is_disputed = bool(primaries) or self.is_current or name in self.unready
+        if is_disputed and not self.record.is_standby:
+            return replace(server, role=ServerRole.DETACHED)
+        return server
+
+    def _is_foreign(self, server: PostgresServer, primaries: Collection[PostgresServer]) -> bool:
+        own_ids = {primary.system_id for primary in primaries} - {""}
+        # If every volume has another identifier than an old record, the database was recreated.
+        is_confirmed = any(other.system_id == self.record.system_id for other in self.servers.values())
+        if not own_ids and (self.is_current or is_confirmed):
+            own_ids = {self.record.system_id} - {""}
+        return bool(own_ids) and server.system_id not in ("", *own_ids)
 
 
 def instance_pods(

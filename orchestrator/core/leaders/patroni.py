@@ -11,6 +11,7 @@ import re
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping
 
+from orchestrator.core.applications.failures import ForecastFailures
 from orchestrator.core.applications.writes import patch_write
 from orchestrator.core.leaders.system import FAILOVER_DELAY_S, LeaderRecord, PostgresSystem
 from orchestrator.core.model.applications import ProtectiveWrite, WriteKind
@@ -34,18 +35,19 @@ def lock_name(kind: str, scope: str) -> str:
 class Patroni(PostgresSystem):
     name = SystemName.PATRONI
 
-    def find(self, store: OutlineStore) -> Iterator[Leader]:
+    def find(self, store: OutlineStore, failures: ForecastFailures) -> Iterator[Leader]:
         # After a move from Endpoints to ConfigMaps both exist, but only one lock is renewed.
         oldest_first = sorted(_find_scopes(store), key=lambda found: _renewed_at(store, *found[:2]))
         scopes = {scope: (kind, scope, labels) for kind, scope, labels in oldest_first}.values()
         pods_by_namespace = _patroni_pods(store, {scope.partition("/")[0] for _, scope, _ in scopes})
         for kind, scope, labels in scopes:
-            pods = pods_by_namespace[scope.partition("/")[0]]
-            members = {name: pod for name, pod in pods.items() if _is_member(pod, labels)}
-            owners = [owner for pod in members.values() for owner in pod.metadata.ownerReferences]
-            workloads = sorted({f"{owner.kind}/{owner.name}" for owner in owners})
-            instances = tuple(sorted(members))
-            yield Leader(system=self.name, kind=kind, name=scope, instances=instances, workloads=tuple(workloads))
+            with failures.examining(f"{self.name} {scope}"):
+                pods = pods_by_namespace[scope.partition("/")[0]]
+                members = {name: pod for name, pod in pods.items() if _is_member(pod, labels)}
+                owners = [owner for pod in members.values() for owner in pod.metadata.ownerReferences]
+                workloads = sorted({f"{owner.kind}/{owner.name}" for owner in owners})
+                instances = tuple(sorted(members))
+                yield Leader(system=self.name, kind=kind, name=scope, instances=instances, workloads=tuple(workloads))
 
     def record_names(self, leader: Leader) -> tuple[str, ...]:
         return lock_name(leader.kind, leader.name), f"{leader.name}-config", f"{leader.name}-sync"

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 
 from orchestrator.core.applications.failures import ForecastFailures
 from orchestrator.core.applications.forecast import ApplicationForecast
@@ -12,7 +12,7 @@ from orchestrator.core.hosts.pods import HostPod
 from orchestrator.core.hosts.postgres import ServerRole
 from orchestrator.core.leaders.evidence import LeaderEvidence, compare_leader
 from orchestrator.core.leaders.system import FAILOVER_DELAY_S, LeaderRecord, PostgresSystem
-from orchestrator.core.leaders.table import SYSTEMS, find_leaders, read_record
+from orchestrator.core.leaders.table import SYSTEMS, find_leaders, read_record, record_objects
 from orchestrator.core.leaders.wording import describe_leader, is_preventable, with_leaders
 from orchestrator.core.model.applications import ProtectiveWrite
 from orchestrator.core.model.check_name import Check
@@ -22,7 +22,8 @@ from orchestrator.core.model.plan import Plan
 from orchestrator.core.text import join_names
 from orchestrator.kubernetes.fields import ObjectError
 from orchestrator.kubernetes.outline_store import OutlineStore
-from orchestrator.kubernetes.outlines import true_conditions
+from orchestrator.kubernetes.outlines import is_terminating, true_conditions
+from orchestrator.kubernetes.parked_pods import has_ended
 
 _Protected = tuple[Leader, Sequence[ProtectiveWrite]]
 
@@ -35,7 +36,7 @@ class LeaderPlanner:
         keeps: Whether to write a changed leader's record.
         delays: Whether to delay a failover.
         fences: Whether to fence a database whose leader is unknown.
-        restarts_pods: Whether the workers' restart stops every pod.
+        parked: The Node of each parked pod. It is empty if the run deletes the pod.
     """
 
     snapshot: OutlineStore
@@ -44,24 +45,40 @@ class LeaderPlanner:
     delays: bool
     fences: bool
     reverts_volumes: bool = False
-    restarts_pods: bool = False
+    parked: Mapping[str, str] = field(default_factory=dict)
+    left_nodes: Collection[str] = ()
 
     def add_to(self, forecast: ApplicationForecast) -> ApplicationForecast:
         failures = ForecastFailures()
+        parked = {pod.name: pod.node for pod in forecast.parking.pods} if forecast.parking else {}
+        planner = replace(self, parked=parked, left_nodes=forecast.left_nodes)
         decided = []
         writes: list[ProtectiveWrite] = []
         for found in find_leaders(self.snapshot, failures):
             leader = _with(found, obstacle="its objects cannot be read")
             with failures.examining(found.subject):
-                leader, own_writes = self._decide(found)
+                leader, own_writes = planner._for_database(found)._decide(found)
                 writes += own_writes
+                if planner._is_stranded(leader):
+                    risk = "a replica that lacks the last writes may be promoted"
+                    reason = f"the restored pod {leader.actual} cannot start"
+                    failures.lines.append(f"cannot protect {leader.subject}, because {reason}; {risk}")
             decided.append(leader)
         applications = with_leaders(forecast.applications, decided)
         needs_protection = applications.needs_protection or any(map(is_preventable, decided))
         changes = {"needs_protection": needs_protection, "unknown": (*applications.unknown, *failures.lines)}
-        return replace(
-            forecast, applications=applications.model_copy(update=changes), writes=(*writes, *forecast.writes)
-        )
+        applications = applications.model_copy(update=changes)
+        errors = (*forecast.errors, *failures.errors.values())
+        return replace(forecast, applications=applications, writes=(*writes, *forecast.writes), errors=errors)
+
+    def _for_database(self, leader: Leader) -> LeaderPlanner:
+        record = read_record(self.snapshot, leader) or LeaderRecord("")
+        unready = [name for name in leader.instances if not self._was_ready(f"{leader.namespace}/{name}")]
+        return replace(self, evidence=self.evidence.without_leftovers(leader, record, unready))
+
+    def _was_ready(self, name: str) -> bool:
+        pod = self.snapshot.get("Pod", name)
+        return pod is not None and "Ready" in true_conditions(pod)
 
     def _decide(self, found: Leader) -> _Protected:
         record = read_record(self.snapshot, found)
@@ -96,11 +113,20 @@ class LeaderPlanner:
         except ObjectError:
             return _with(leader, obstacle="its objects cannot be read"), ()
         allowed = {LeaderAction.KEPT: self.keeps, LeaderAction.NONE: self.delays, LeaderAction.FENCED: self.fences}
+        is_still_electing = not record.leader and self._has_same_records(leader)
+        if is_still_electing and not self.fences:
+            return leader, ()
         if allowed[protected.action]:
             return protected, writes
         if protected.action is LeaderAction.FENCED and leader.state is LeaderState.UNCHANGED:
             return _with(leader, state=LeaderState.UNKNOWN), ()  # it is gone, and its successor may lag
         return leader, ()
+
+    def _has_same_records(self, leader: Leader) -> bool:
+        live = self.evidence.live
+        if live is None or not self.evidence.is_current:
+            return False
+        return all(live.value(*place) == self.snapshot.value(*place) for place in record_objects([leader]))
 
     def _with_obstacle(self, leader: Leader) -> Leader:
         """Treat a leader that was rebuilt on another volume as changed, although it has the same name."""
@@ -130,9 +156,8 @@ class LeaderPlanner:
         is_delayed = (record.failover_delay_s or 0) >= FAILOVER_DELAY_S
         # Patroni's delay ends by itself, so it also covers a kept leader that is only slow to reach the API.
         is_free = leader.action is LeaderAction.KEPT and record.failover_delay_s is None
-        is_restarted = self.restarts_pods and record.failover_delay_s is not None  # Patroni's delay would end sooner
-        must_restart = self._may_start_late(leader, is_restarted=is_restarted)
-        wants_delay = is_free or must_restart
+        must_restart = self._may_start_late(leader)
+        wants_delay = (is_free or must_restart) and self._can_start(system, leader)
         if wants_delay and len(leader.instances) > 1 and not is_delayed:
             leader = _with(leader, old_failover_delay_s=record.failover_delay_s, must_restart=must_restart)
             writes.append(system.delay_failover(leader))
@@ -150,18 +175,42 @@ class LeaderPlanner:
         bound = {volume.spec.claimRef.name for volume in volumes if volume}
         return not mounted or pvcs <= bound
 
-    def _may_start_late(self, leader: Leader, *, is_restarted: bool) -> bool:
+    def _is_stranded(self, leader: Leader) -> bool:
+        system = SYSTEMS[leader.system]
+        if not isinstance(system, PostgresSystem) or leader.action in (LeaderAction.FENCED, LeaderAction.REVERTED):
+            return False
+        if not leader.actual or len(leader.instances) == 1:
+            return False
+        return self._may_start_late(leader) and not self._can_start(system, leader)
+
+    def _can_start(self, system: PostgresSystem, leader: Leader) -> bool:
+        """Return whether the leader's pod can start during a delay, which otherwise only prolongs the outage."""
+        name = f"{leader.namespace}/{leader.actual}"
+        pod = self.snapshot.get("Pod", name)
+        if name not in self.snapshot.names("Pod") or self.parked.get(name) == "":
+            return system.recreates_pod_during_delay
+        if pod is None:  # it is unreadable
+            return True
+        if self.parked.get(name, pod.spec.nodeName) in self.left_nodes:
+            return False
+        return system.recreates_pod_during_delay or not (is_terminating(pod) or has_ended(pod))
+
+    def _may_start_late(self, leader: Leader) -> bool:
         """Return whether a replica may be ready before the leader, and be promoted without its last writes."""
+        name = f"{leader.namespace}/{leader.actual}"
         on_hosts = self._pods_named(leader, leader.actual)
-        pod = self.snapshot.get("Pod", f"{leader.namespace}/{leader.actual}")
+        has_changed = leader.state is not LeaderState.UNCHANGED
         if not on_hosts:  # an unchanged leader on a dead host needs an ordinary failover
-            return leader.state is not LeaderState.UNCHANGED
+            return has_changed
+        pod = self.snapshot.get("Pod", name)
+        running = {other.uid for other in on_hosts if other.containers}
+        is_replaced = bool(running) and (pod is None or pod.metadata.uid not in running)
+        if is_replaced or name in self.parked:
+            return True
+        if not self._was_ready(name):  # the restore does not make an old defect worse
+            return has_changed
         server = self.evidence.servers_of(leader).get(leader.actual or "")
-        if is_restarted or (server and server.role is ServerRole.STOPPED_PRIMARY):
-            return True
-        if pod is None or "Ready" not in true_conditions(pod):
-            return True
-        return not any(other.uid == pod.metadata.uid and other.containers for other in on_hosts)
+        return not running or (server is not None and server.role is ServerRole.STOPPED_PRIMARY)
 
     def _pods_named(self, leader: Leader, instance: str | None) -> list[HostPod]:
         return [pod for pod in self.evidence.pods.get(leader.subject, ()) if pod.name == instance]
@@ -218,6 +267,7 @@ def _has_changed(leader: Leader, record: LeaderRecord) -> bool:
 def leaders_after_rollback(leaders: Sequence[Leader], evidence: LeaderEvidence) -> Iterator[Leader]:
     """Compare with the records from before the restore, which a rollback restores unchanged."""
     for leader in leaders:
-        compared = compare_leader(leader, LeaderRecord(leader.recorded or ""), evidence)
+        record = LeaderRecord(leader.recorded or "")
+        compared = compare_leader(leader, record, evidence.without_leftovers(leader, record, unready=()))
         action = leader.action if leader.action is LeaderAction.REVERTED else LeaderAction.NONE
         yield _with(compared, action=action, obstacle=None, old_failover_delay_s=None, must_restart=False)

@@ -6,6 +6,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 
+from orchestrator.core.applications.failures import ForecastFailures
 from orchestrator.core.model.applications import ProtectiveWrite
 from orchestrator.core.model.leaders import Leader, SystemName
 from orchestrator.kubernetes.outline_store import OutlineStore
@@ -49,7 +50,7 @@ class System(ABC):
     risk = "a stale replica can be promoted, which loses committed writes"
 
     @abstractmethod
-    def find(self, store: OutlineStore) -> Iterator[Leader]:
+    def find(self, store: OutlineStore, failures: ForecastFailures) -> Iterator[Leader]:
         """Yield the system's databases, including those whose record is unreadable."""
 
     @abstractmethod
@@ -63,6 +64,8 @@ class System(ABC):
 
 class PostgresSystem(System):
     """A system whose leader a restore can keep. Add one only after it has run in the lab."""
+
+    recreates_pod_during_delay = True
 
     @abstractmethod
     def keep(self, snapshot: OutlineStore, leader: Leader, record: LeaderRecord) -> Iterator[ProtectiveWrite]:

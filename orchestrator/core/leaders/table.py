@@ -32,14 +32,15 @@ class _ComparedSystem(System):
     name_suffix: str = ""
     workload_kind: str = ""
 
-    def find(self, store: OutlineStore) -> Iterator[Leader]:
+    def find(self, store: OutlineStore, failures: ForecastFailures) -> Iterator[Leader]:
         for name in store.names(self.kind):
-            if not name.endswith(self.name_suffix):
-                continue
-            outline = store.get(self.kind, name)
-            workloads = (f"{self.workload_kind}/{name.partition('/')[2]}",) if self.workload_kind else ()
-            if outline is None or self.leader_of(outline) is not None:
-                yield Leader(system=self.name, kind=self.kind, name=name, workloads=workloads)
+            with failures.examining(f"{self.name} {name}"):
+                if not name.endswith(self.name_suffix):
+                    continue
+                outline = store.get(self.kind, name)
+                workloads = (f"{self.workload_kind}/{name.partition('/')[2]}",) if self.workload_kind else ()
+                if outline is None or self.leader_of(outline) is not None:
+                    yield Leader(system=self.name, kind=self.kind, name=name, workloads=workloads)
 
     def read(self, store: OutlineStore, leader: Leader) -> LeaderRecord | None:
         outline = store.get(self.kind, leader.name)
@@ -100,7 +101,7 @@ def find_leaders(snapshot: OutlineStore, failures: ForecastFailures | None = Non
     leaders: list[Leader] = []
     for system in _SYSTEMS:
         with failures.examining(system.name):
-            leaders += system.find(snapshot)
+            leaders += system.find(snapshot, failures)
     return sorted(leaders, key=lambda leader: leader.subject)
 
 

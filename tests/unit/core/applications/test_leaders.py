@@ -388,3 +388,29 @@ def test_storage_only_warns_and_never_hides_a_database():
     assert applications.effects[0].subject == "Patroni shop/db"
     assert [leader.action for leader in leaders_to_recheck(plan)] == ["kept"]
     assert [effect.subject.split()[0] for effect in effects_to_check(plan)] == ["KubeVirt", "Longhorn"]
+
+
+@pytest.mark.parametrize("role", ["stopped-primary", "detached"])
+@pytest.mark.parametrize(("is_current", "primary"), [(True, "db-2"), (False, None)])
+def test_a_stopped_volume_does_not_replace_a_running_primary(database, role, is_current, primary):
+    leader, _, copy = decide(database(), f"replica@2 primary@2 {role}@9", database("db-2", 2), is_current)
+
+    assert leader.actual == primary
+    assert read_record(copy, leader).timeline < 9
+
+
+@pytest.mark.parametrize("can_park", [True, False])
+def test_without_its_node_a_primary_is_awaited_only_if_its_pod_is_recreated(database, can_park):
+    pods = [running("db-1", uid="newer", volumes=("pv-db-1",))]
+    given = replace(forecast_input(database(), lost_nodes={"w1"}, can_park=can_park), pods_by_node={"w2": pods})
+    found = evidence(given.snapshot, live=database(), pods=pods)
+    planner = LeaderPlanner(given.snapshot, found, keeps=True, delays=True, fences=False)
+
+    forecast = planner.add_to(forecast_applications(given, protects=False))
+
+    assert bool(forecast.writes) == (can_park and database is patroni)
+    assert forecast.writes or "db-1 cannot start" in forecast.applications.unknown[-1]
+
+
+def test_an_election_that_is_still_stuck_is_left_alone(database):
+    assert not decide(database(""), "stopped-primary@1 detached@1 detached@1", database(""), protects=False)[1]
