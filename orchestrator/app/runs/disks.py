@@ -23,7 +23,8 @@ from orchestrator.core.timeouts import QUERY_S
 from orchestrator.core.verification.api_queries import api_server_queries
 from orchestrator.kubernetes.attachments import CsiDisk, new_attachment
 
-_POLL_S = 2.0
+_POLL_S = 1.0
+"""A released pod asks for its disk at once, and each refusal doubles the attacher's delay."""
 
 
 class RunDisks:

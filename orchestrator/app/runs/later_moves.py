@@ -8,6 +8,8 @@ from hashlib import sha256
 from orchestrator.adapters.push_source import BytesSource
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.live_keys import list_live_directory, read_live_values
+from orchestrator.app.session.optional import log_failure
+from orchestrator.core.applications.failures import ForecastFailures
 from orchestrator.core.applications.later_moves import (
     Values,
     forecast_later_moves,
@@ -77,7 +79,10 @@ async def _correct(
     assert member.member.config is not None
     now_s = cluster.clock.time()
     may_edit = plan.inventory.policies.pods.park or plan.protection is not None or plan.is_edited_rollback
-    outcome, writes = forecast_later_moves(restored, changes, now_s, may_edit=may_edit)
+    failures = ForecastFailures()
+    outcome, writes = forecast_later_moves(restored, changes, now_s, failures, may_edit=may_edit)
+    for error in failures.errors.values():
+        log_failure(error)
     if not writes:
         return outcome
     cluster.reporter.note(f"recording {pluralize(len(outcome.moved_disks), 'disk')} that moved after the plan")
@@ -85,5 +90,5 @@ async def _correct(
     values = {**client_values(member.member.config), "transactions": tuple(transactions)}
     output = await cluster.query(member.host, Script(file="start/attachments.sh", values=values))
     if output.exit_code != 0:
-        outcome, _ = forecast_later_moves(restored, changes, now_s, may_edit=False)
+        outcome, _ = forecast_later_moves(restored, changes, now_s, ForecastFailures(), may_edit=False)
     return outcome

@@ -29,13 +29,12 @@ def referenced_keys(store: OutlineStore) -> Iterator[bytes]:
 
 
 def forecast_later_moves(
-    restored: OutlineStore, changes: Values, now_s: float, *, may_edit: bool
+    restored: OutlineStore, changes: Values, now_s: float, failures: ForecastFailures, *, may_edit: bool
 ) -> tuple[Applications, list[ProtectiveWrite]]:
     """``restored`` has the changed VolumeAttachments, and what they refer to."""
     live = restored.with_changes(changes)
-    forecast_input = ForecastInput(restored, now_s, live, may_edit=may_edit)
+    forecast_input = ForecastInput(restored, now_s, live, may_edit=may_edit, failures=failures)
     forecast = AttachmentForecast(forecast_input)
-    failures = ForecastFailures()
     forecast.examine(PodGroups(forecast_input), failures)
     if restored.unreadable or live.unreadable:
         failures.lines.append("the objects are encrypted, so a pod may have mounted the wrong disk")

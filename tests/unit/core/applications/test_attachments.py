@@ -2,6 +2,7 @@ from random import Random
 
 import pytest
 
+from orchestrator.core.applications.failures import ForecastFailures
 from orchestrator.core.applications.forecast import forecast_applications
 from orchestrator.core.applications.later_moves import forecast_later_moves
 from orchestrator.core.applications.writes import new_values
@@ -107,7 +108,7 @@ def test_moves_after_the_plan_are_corrected_from_the_objects_alone():
             live.etcd_key("VolumeAttachment", name): live.value("VolumeAttachment", name) or None for name in names
         }
 
-        outcome, writes = forecast_later_moves(restored, changes, NOW_S, may_edit=True)
+        outcome, writes = forecast_later_moves(restored, changes, NOW_S, ForecastFailures(), may_edit=True)
 
         copy = restored.with_changes(new_values(writes, restored, None))
         assert list(faults(cloud, copy, outcome.moved_disks, cloud.nodes)) == [], seed
