@@ -23,7 +23,13 @@ from orchestrator.app.session.snapshot_scan import scan_snapshot
 from orchestrator.app.snapshots import SnapshotRequest
 from orchestrator.app.stored_runs.loading import LoadedRun
 from orchestrator.core import timeouts
-from orchestrator.core.applications.rollback import may_have_stateful_data, needs_copy, suspect_disks, with_risks
+from orchestrator.core.applications.rollback import (
+    may_have_stateful_data,
+    needs_copy,
+    suspect_disks,
+    with_doubted_databases,
+    with_risks,
+)
 from orchestrator.core.backups.locations import LocalLocation
 from orchestrator.core.leaders.wording import with_unedited_leaders
 from orchestrator.core.model.applications import Applications
@@ -130,4 +136,5 @@ def _unprotected(plain: Plan, found: Applications, obstacle: str | None) -> Chos
     applications = with_risks(plain.applications or Applications(), found, obstacle)
     if found.leaders is not None:
         applications = with_unedited_leaders(applications, found.leaders)
+    applications = with_doubted_databases(applications, found.ready)
     return ChosenRollback(plain.model_copy(update={"applications": applications}))

@@ -31,6 +31,7 @@ from orchestrator.app.stored_runs.applications import forecast_rollback, with_se
 from orchestrator.app.stored_runs.edited_rollback import ChosenRollback, choose_rollback
 from orchestrator.app.stored_runs.leftovers import find_leftovers
 from orchestrator.app.stored_runs.loading import LoadedRun, load_run, wait_for_stale_heartbeat
+from orchestrator.core.applications.rollback import has_new_primary
 from orchestrator.core.checks import blockers
 from orchestrator.core.checks.returning_files import (
     check_abort,
@@ -138,6 +139,9 @@ async def undo_run(request: UndoRequest, session: Session) -> CompletedRun | Pla
     await confirm_plan(session, chosen.plan, left_out=cluster.inventory.left_out)
     plan = await fence_and_replan(planned)
     if chosen.plan is not planned.plan:
+        if chosen.file is None and has_new_primary(planned.plan, plan):  # `run_plan` rechecks only for a copy
+            problem = "a database's primary has changed since the plan was shown; nothing was changed"
+            raise NotConfirmedError(problem, _suggest_again(planned), is_lasting=False)
         plan = chosen.plan
     return await run_plan(planned.target.cluster, plan, Attempt(request.options, chosen.file))
 

@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 
 from orchestrator.core.applications.forecast import ApplicationForecast
 from orchestrator.core.hosts.disks import DiskUse
-from orchestrator.core.model.applications import Applications, Effect, EffectKind, MovedDisk, WriteKind
+from orchestrator.core.model.applications import Applications, Effect, EffectKind, MovedDisk, ReadyWorkload, WriteKind
 from orchestrator.core.model.cost import VOLUMES, ChangeKind
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.runs.timeline import to_unix_time
@@ -17,7 +17,9 @@ _RISKS = (EffectKind.DISK_DELETED, EffectKind.DISK_MOVED, EffectKind.DISK_ORPHAN
 def may_have_stateful_data(restore: Plan) -> bool:
     """Return False if the data from before the restore certainly has no PV and no database."""
     cost = restore.cost
-    if restore.volumes or restore.leaders or cost is None or not cost.compared_with:
+    if restore.volumes or restore.leaders:
+        return True
+    if cost is None or not cost.compared_with:
         return True
     return bool(cost.changes(VOLUMES, ChangeKind.CREATED).total)
 
@@ -41,6 +43,30 @@ def with_risks(applications: Applications, unedited: Applications, obstacle: str
     return applications.model_copy(update=changes)
 
 
+def with_doubted_databases(applications: Applications, ready: Sequence[ReadyWorkload]) -> Applications:
+    """Make the result report each database at risk. ``ready_before`` lacks those whose pods belong to an operator."""
+    leaders = applications.leaders or ()
+    at_risk = [leader for leader in leaders if leader.is_at_risk]
+    doubted = {(leader.namespace, name) for leader in at_risk for name in leader.workloads}
+    if not doubted:
+        return applications
+    workloads = {_place(workload): workload for workload in ready if _place(workload) in doubted}
+    workloads |= {_place(workload): workload for workload in applications.ready_before or ()}
+    for place in doubted.intersection(workloads):
+        workloads[place] = workloads[place].model_copy(update={"doubt": "may have a stale primary"})
+    return applications.model_copy(update={"ready_before": tuple(workloads.values())})
+
+
+def _place(workload: ReadyWorkload) -> tuple[str, str]:
+    return workload.namespace, f"{workload.kind}/{workload.name}"
+
+
+def has_new_primary(shown: Plan, replanned: Plan) -> bool:
+    before = {leader.subject: leader.actual for leader in shown.leaders}
+    databases = [leader for leader in replanned.leaders if leader.is_database]
+    return any(leader.actual not in (None, before.get(leader.subject)) for leader in databases)
+
+
 def suspect_disks(restore: Plan, disks_by_node: Mapping[str, Sequence[DiskUse]]) -> Applications:
     """Without the old data, suspect each disk that the restore has moved, or that was mounted anew since."""
     disks = {moved.disk: moved.model_copy(update={"unrecorded": {}}) for moved in restore.moved_disks}
@@ -58,4 +84,5 @@ def suspect_disks(restore: Plan, disks_by_node: Mapping[str, Sequence[DiskUse]])
     what = "was retained by the restore, and may be deleted with its data"
     retained = [write.name for write in restore.protective_writes if write.kind is WriteKind.RETAIN_VOLUME]
     effects += [Effect(kind=EffectKind.DISK_DELETED, subject=f"volume {name}", what=what) for name in retained]
-    return Applications(effects=tuple(effects), moved_disks=moved_disks)
+    ready = restore.applications.ready if restore.applications else ()
+    return Applications(effects=tuple(effects), moved_disks=moved_disks, ready=ready)

@@ -15,6 +15,7 @@ from orchestrator.core.plans.summary import left_out_warnings
 from orchestrator.core.plans.take_over import with_take_over
 from orchestrator.core.plans.undo.target import NOT_UNDONE, UndoTarget
 from orchestrator.core.runs.markers import RecordsByHost, has_phase_started
+from orchestrator.core.runs.progress import PriorResult, evaluate_past, records_for_step
 from orchestrator.core.scripts import scripts_used_by
 
 
@@ -63,5 +64,11 @@ def replacing(phases: Sequence[Phase], failed: Plan, records: RecordsByHost, tar
     """Adapt a plain rollback, so that it takes over from an edited one that has failed."""
     if has_phase_started(records, PhaseName.START):  # the volumes are reverted already
         phases = [phase for phase in phases if phase.name is not PhaseName.VOLUMES]
+    phases = [_without_done_steps(phase, records) if phase.name is PhaseName.VOLUMES else phase for phase in phases]
     phases = with_take_over(phases, target.masters, failed.run, failed)
     return with_kubelet_releases(phases, releases_after(failed, target.inventory, stops_pods=target.may_stop_pods))
+
+
+def _without_done_steps(phase: Phase, records: RecordsByHost) -> Phase:
+    due = [step for step in phase.steps if evaluate_past(step, records_for_step(step, records)) is not PriorResult.DONE]
+    return phase.model_copy(update={"steps": tuple(due)})
