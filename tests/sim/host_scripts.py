@@ -373,7 +373,7 @@ async def test(world: World, host: SimHost, call: ScriptCall) -> int:
 
 async def stat(world: World, host: SimHost, call: ScriptCall) -> int:
     *flags, path = call.args
-    if flags != ["-c", "%s"]:
+    if flags not in (["-c", "%s"], ["-L", "-c", "%s"]):
         raise UnknownCommandError(f"stat {flags}")
     if not host.disk.is_file(path):
         return 1

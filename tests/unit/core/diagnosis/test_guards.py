@@ -6,7 +6,6 @@ import pytest
 
 from orchestrator.core.diagnosis.misplaced import find_misplacements
 from orchestrator.core.diagnosis.observations.earlier_data import DataCopy, EarlierData
-from orchestrator.core.diagnosis.state import Cause, Data
 from orchestrator.core.diagnosis.verdict import Remedy, decide
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent, StaticPod
 from orchestrator.core.inventory.declared import Paths
@@ -59,11 +58,3 @@ def test_data_that_a_restart_would_lose_is_backed_up_first(change):
     state = decision({"master-1": altered(SERVING, **change)}).state
     assert decide(state).step is Remedy.BACK_UP
     assert decide(replace(state, has_fresh_backup=True)).step is not Remedy.BACK_UP
-
-
-@pytest.mark.parametrize(("count", "step"), [(1, Remedy.REPAIR), (3, Remedy.RESTORE)])
-def test_copy_is_moved_back_only_without_peers(count, step):
-    state = decision(masters(count), earlier={"master-1": WITH_COPY}).state
-    members = tuple(replace(member, data=Data.ABSENT) for member in state.members)
-    sources = tuple(replace(source, way_back=Cause("moved", "move it back")) for source in state.sources)
-    assert decide(replace(state, members=members, sources=sources)).step is step

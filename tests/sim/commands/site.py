@@ -1,0 +1,274 @@
+"""The use cases of `restore`, `resume` and the undos on simulated hosts, with real snapshot files.
+
+Stand-ins replace the hosts' facts, the download of a database, the check of the API servers and the HTML report. The
+simulator's invariants are off, because they know only one snapshot.
+"""
+
+import asyncio
+import sys
+from dataclasses import replace
+from pathlib import Path
+from tempfile import TemporaryDirectory, mkdtemp
+from unittest.mock import AsyncMock, Mock
+
+import pytest
+
+from orchestrator.adapters.screen.reporters import QuietReporter
+from orchestrator.adapters.stores.spool import Spool
+from orchestrator.app.restore import leaders
+from orchestrator.app.restore.commands import RestoreRequest, restore
+from orchestrator.app.restore.request import PlanRequest
+from orchestrator.app.runs import execute, served
+from orchestrator.app.runs.execute import RunOptions
+from orchestrator.app.salvage.bases import Bases
+from orchestrator.app.session import confirm
+from orchestrator.app.session.cluster import Cluster
+from orchestrator.app.session.session import Session
+from orchestrator.app.snapshots import SnapshotRequest
+from orchestrator.app.stale_runs import aborting_if_stale
+from orchestrator.app.stored_runs.resume import ResumeRequest, resume
+from orchestrator.app.stored_runs.undo import UndoRequest, undo_run
+from orchestrator.core.hosts.etcd_tools import RestoreTool, ToolLocation
+from orchestrator.core.inventory.declared import Restart, Volumes
+from orchestrator.core.model.outcome import Output
+from orchestrator.core.verification.api_check import ApiCheckResult
+from orchestrator.core.verification.api_queries import ApiServerResponses
+from orchestrator.distros import KUBLR
+from orchestrator.ports import Connections
+from tests.sim import manual
+from tests.sim.clock import VirtualClock, run_in_virtual_time
+from tests.sim.cluster import SimDistro, make_world, with_data_entries, with_login
+from tests.sim.commands.objects import WAL_SEGMENT, ObjectStore, list_remains
+from tests.sim.commands.shop import AWAY, HOME, Shop
+from tests.sim.faults import LaptopLink
+from tests.sim.history import MemberHistory, from_file, to_file
+from tests.sim.host import DB
+from tests.sim.host_scripts import ACTIONS
+from tests.sim.probes import PROBES
+from tests.sim.remote import SimRemote
+from tests.support import builders
+from tests.support.facts_text import facts_text
+
+_SILENT_SCRIPTS = (
+    "observe/contents.sh",
+    "observe/earlier_data.sh",
+    "observe/is_program.sh",
+    "observe/leaders.sh",
+    "observe/pods.sh",
+    "observe/sudo.sh",
+    "observe/symptoms.sh",
+    "observe/wal.sh",
+    "resolve/is_resolved.sh",
+)
+"""Their output is empty, which the product treats as unknown."""
+
+
+def simulate(story, *, masters=1, park=True, volumes=Volumes.NONE, strategy="manual"):
+    """Return the result of ``story(site)``."""
+    inventory = builders.inventory(masters, volumes=volumes, restart=Restart.SERVICES, batch=2)
+    pods = inventory.policies.pods.model_copy(update={"park": park})
+    inventory = inventory.model_copy(update={"policies": inventory.policies.model_copy(update={"pods": pods})})
+
+    async def run():
+        with TemporaryDirectory() as directory, pytest.MonkeyPatch.context() as patch:
+            return await story(Site(inventory, strategy, Path(directory), patch))
+
+    return run_in_virtual_time(run())
+
+
+class Site:
+    """A cluster and its operator. ``events`` has what happens, once, at the "confirmation" or as a phase begins."""
+
+    def __init__(self, inventory, strategy, directory, patch):
+        self.strategy = strategy
+        self.directory = directory
+        self.patch = patch
+        self.world = make_world(inventory=inventory)
+        self.world.start_ticking()
+        self.store = ObjectStore(self.world)
+        self.shop = Shop()
+        self.events = {}
+        self.fence_prompt = AsyncMock(return_value="n")
+        self.shown_plan = None
+        self._published = {}
+        self._add_scripts()
+        self._add_stand_ins()
+        self._use_new_laptop()
+
+    def publish(self):
+        """Write the applications' changes to etcd, if it runs."""
+        values = self.shop.values()
+        keys = sorted({*values, *self._published})
+        if self.world.quorum():
+            self.store.write({key: values.get(key) for key in keys if values.get(key) != self._published.get(key)})
+        self._published = values
+
+    async def change(self, change):
+        await asyncio.sleep(10)
+        self.change_now(change)
+
+    def change_now(self, change):
+        change(self.shop)
+        self.publish()
+
+    async def back_up(self):
+        await asyncio.sleep(10)
+        self.publish()
+        (self.directory / "backup.db").write_bytes(self.store.snapshot_of(self.world.masters[0].etcd))
+
+    def destroy_etcd(self):
+        for host in self.world.masters:
+            host.kill_etcd()
+            host.disk.write(DB, "damaged")
+
+    def crash_laptop(self):
+        self._link.disconnect()
+        self._command.cancel()
+        self._use_new_laptop()
+
+    def _use_new_laptop(self):
+        self.patch.setenv("XDG_STATE_HOME", mkdtemp(dir=self.directory))
+
+    async def restore(self, *, protects=False):
+        snapshot = SnapshotRequest.parse(str(self.directory / "backup.db"), None)
+        overrides = frozenset({"quorum-healthy"})
+        plan = PlanRequest(snapshot=snapshot, overrides=overrides, strategy=self.strategy, protects=protects)
+        return await self._run(aborting_if_stale(restore), RestoreRequest(plan, RunOptions()))
+
+    async def undo(self, kind="rollback", run=None):
+        return await self._run(undo_run, UndoRequest(kind, run, frozenset(), RunOptions(), dry_run=False))
+
+    async def resume(self):
+        return await self._run(aborting_if_stale(resume), ResumeRequest(None, None, RunOptions()))
+
+    async def _run(self, use_case, request):
+        self.store.received = None
+        self._link = LaptopLink()
+        remotes = {name: _Remote(self.world, host, self._link) for name, host in self.world.hosts.items()}
+        reporter = QuietReporter()
+        reporter.phase = lambda name, *_: self._trigger(name)
+        distro = _distro(self.world)
+        cluster = Cluster(
+            self.world.inventory, distro, builders.scripts(), Connections(remotes), VirtualClock(), reporter
+        )
+        session = Session.on(cluster)
+        async with session.cleanup:
+            session.cleanup.callback(self._link.disconnect)
+            self._command = asyncio.ensure_future(use_case(request, session))
+            return await self._command
+
+    def _trigger(self, moment):
+        if event := self.events.pop(moment, None):
+            event()
+
+    def _add_scripts(self):
+        def report_host(host, call):
+            return facts_text(self.shop.host_facts(host.name))
+
+        scripts = {
+            **dict.fromkeys(_SILENT_SCRIPTS, lambda *_: ""),
+            "api/parked.sh": self.store.list_or_bind_parked,
+            "down/replaced.sh": self.store.record_changes,
+            "observe/containers.sh": report_host,
+            "observe/disks.sh": report_host,
+            "observe/host_pods.sh": report_host,
+            "observe/list.sh": self.store.list_objects,
+            "observe/live_keys.sh": self.store.list_keys,
+            "observe/live_values.sh": self.store.read_values,
+            "observe/pods_and_transfer.sh": report_host,
+            "observe/postgres.sh": lambda *_: facts_text(self.shop.servers()),
+            "observe/remains.sh": list_remains,
+            "recover/ask.sh": self.store.patch_database,
+            "start/attachments.sh": self.store.transact,
+        }
+        for name, script in scripts.items():
+            self.patch.setitem(PROBES, name, _printing(script))
+            self.patch.setitem(ACTIONS, name, _printing(script))
+        self.patch.setitem(ACTIONS, "stage/restore.sh", self._restore_file)
+        self.patch.setattr("tests.sim.host.from_file", self._open_in_pod)
+
+    def _open_in_pod(self, file):
+        """Kublr's pod restores a real snapshot, and otherwise reads the simulator's JSON."""
+        return from_file(file) if file.isascii() else self.store.restore(file)
+
+    async def _restore_file(self, world, host, call):
+        history = self.store.restore(host.disk.read(call["snapshot"]), int(call["bump"] or 0))
+        host.disk.write("/converted", to_file(history))
+        return await manual.restore(
+            world, host, replace(call, values={**call.values, "snapshot": "/converted", "bump": ""})
+        )
+
+    def _add_stand_ins(self):
+        nodes = dict.fromkeys((HOME, AWAY), "Ready")
+        server = ApiServerResponses(host="master-1", readyz="ok", nodes=nodes, renewed=tuple(nodes))
+        use = self.patch.setattr
+        use(served.ControlPlaneCheck, "run", AsyncMock(return_value=None))
+        use(execute, "query_api_servers", AsyncMock(return_value=(server,)))
+        use(served, "evaluate_api_servers", lambda *_: ApiCheckResult(answers=(server,), ready_nodes=2))
+        use(execute, "write_attempt_report", lambda *_: None)
+        use(Bases, "_fetch", self._download)
+        use(Session, "new_spool", self._spool_factory())
+        use(asyncio, "to_thread", _call_at_once)
+        use(MemberHistory, "hash_kv", lambda history, _: int(history.latest_value("hash") or 1))
+        use(sys, "stdin", Mock(isatty=lambda: True))
+        use(leaders, "ask", self.fence_prompt)
+        use(confirm, "ask", self._confirm)
+        use(confirm, "print_plan", self._show)
+        for name in ("check", "on_etcd_start", "on_action_start", "record_command", "report_violation"):
+            use(self.world.checker, name, lambda *_: None)
+
+    def _spool_factory(self):
+        """A real spool starts a process."""
+        return lambda session: Spool(Path(session.cleanup.enter_context(TemporaryDirectory(dir=self.directory))))
+
+    async def _download(self, database, spool):
+        history = from_file(self.world.hosts[database.host].disk.read(database.path))
+        spool.part_path("base").write_bytes(self.store.snapshot_of(history))
+
+    def _show(self, console, preview):
+        self.shown_plan = preview.plan
+
+    async def _confirm(self, question):
+        await asyncio.sleep(2)
+        self._trigger("confirmation")
+        return self.world.inventory.cluster
+
+
+class _Remote(SimRemote):
+    async def query(self, command):
+        if command.argv[0] == "observe/wal_segment.sh":  # a simulated script prints only text
+            return Output(0, WAL_SEGMENT)
+        return await super().query(command)
+
+
+def _distro(world):
+    views = builders.masters(len(world.masters), quorum=True)
+    tools = (RestoreTool(ToolLocation.HOST, "/usr/local/bin/etcdutl", "3.5.21"),)
+
+    class Distro(SimDistro):
+        def read_host(self, host, facts, clock_offset_s):
+            reported = super().read_host(host, facts, clock_offset_s)
+            if host.name not in views:
+                return replace(reported, machine=replace(views["master-1"].machine, hostname=host.name))
+            view = with_login(builders.self_contained(views[host.name]))
+            master = world.hosts[host.name]
+            live = None
+            if master.etcd:
+                live = replace(view.member.live, revision=master.etcd.revision, has_quorum=world.has_quorum(master))
+            view = with_data_entries(view, master)
+            return builders.altered(view, markers=reported.markers, live=live, tools=tools, owner="0:0 700 ?")
+
+    return Distro(KUBLR.etcd, KUBLR.control, KUBLR.new_master_instructions, KUBLR.default_units)
+
+
+def _printing(script):
+    async def run(world, host, call):
+        call.print_line(script(host, call))
+        return 0
+
+    return run
+
+
+async def _call_at_once(function, *args, **kwargs):
+    """Virtual time does not wait for a thread."""
+    return function(*args, **kwargs)

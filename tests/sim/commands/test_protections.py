@@ -1,0 +1,218 @@
+"""Each protection, from the command to the file that the masters restore, and to the result.
+
+A test is a row of the table, and ``column`` is the command. Rows with the same story share its run.
+"""
+
+from dataclasses import dataclass
+from functools import cache
+
+import pytest
+
+from orchestrator.core.leaders.cloudnative_pg import FENCE_ANNOTATION
+from orchestrator.core.leaders.system import FAILOVER_DELAY_S
+from orchestrator.core.report.runs.result import CompletedRun
+from orchestrator.errors import HaltedError, NotConfirmedError, OrchestratorError, RefusedError
+from tests.sim.commands.objects import Objects, is_parked
+from tests.sim.commands.shop import AWAY, HOME, Shop
+from tests.sim.commands.site import simulate
+from tests.unit.core.applications.objects import DELETING, pvc, stored, volume
+
+PLAIN = "plain"
+PROTECT = "--protect"
+NO_PARKING = "park: false"
+ROLLBACK = "rollback"
+COMMANDS = (PLAIN, PROTECT, NO_PARKING, ROLLBACK)
+
+
+@dataclass(frozen=True)
+class Column:
+    command: str
+    is_readable: bool = True
+
+    def __str__(self):
+        return f"{self.command}, {'readable' if self.is_readable else 'destroyed'}"
+
+
+READABLE = [Column(command) for command in COMMANDS]
+DESTROYED = [Column(command, is_readable=False) for command in COMMANDS]
+every_column = pytest.mark.parametrize("column", READABLE + DESTROYED, ids=str)
+# Without etcd, no controller can move a disk or promote a replica after the plan.
+while_etcd_runs = pytest.mark.parametrize("column", READABLE, ids=str)
+
+
+@dataclass(frozen=True)
+class Outcome:
+    """``copy`` is None if the masters got no file, and ``live`` if etcd is down at the end."""
+
+    result: CompletedRun | OrchestratorError
+    copy: Objects | None
+    live: Objects | None
+    was_asked: bool
+    is_api_up: bool
+
+
+@cache
+def run(column, change, *, before=None, at=None, answer="n"):
+    """Go back to the time before a change, which happens before the command, or ``at`` a moment of it."""
+
+    async def story(site):
+        site.fence_prompt.return_value = answer
+        if before:
+            before(site.shop)
+        await site.back_up()
+        if column.command == ROLLBACK:
+            await site.restore()
+        if at:
+            await site.change(rescue_volume)  # so that a rollback needs the copy
+            site.events[at] = lambda: site.change_now(change)
+        else:
+            await site.change(change)
+        if not column.is_readable:
+            site.destroy_etcd()
+        try:
+            if column.command == ROLLBACK:
+                result = await site.undo()
+            else:
+                result = await site.restore(protects=column.command == PROTECT)
+            assert result.error is None
+        except OrchestratorError as error:
+            result = error
+        live = site.store.live if site.world.quorum() else None
+        return Outcome(result, site.store.received, live, site.fence_prompt.called, bool(site.world.serving_master))
+
+    return simulate(story, park=column.command != NO_PARKING)
+
+
+def cron_job(last_run):
+    return stored("CronJob", "shop/night", {"schedule": "0 2 * * *"}, {"lastScheduleTime": last_run})
+
+
+def begin_work(shop):
+    shop.add(volume("ledger", "ledger"), pvc("ledger", **DELETING))
+    shop.add(stored("Job", "shop/pay", {"completions": 1}, {"active": 1}), cron_job("2026-11-21T02:00:00Z"))
+
+
+def rescue_volume(shop):
+    shop.add(volume("ledger", "ledger", "Retain"))
+
+
+def carry_on(shop):
+    shop.move_disk()
+    rescue_volume(shop)
+    complete = {"conditions": [{"type": "Complete", "status": "True"}]}
+    shop.add(stored("Job", "shop/pay", {"completions": 1}, complete), cron_job("2026-11-22T02:00:00Z"))
+    shop.add(stored("Node", "worker-3"), volume("newer", "newer"), pvc("newer"))
+
+
+def after_work(column):
+    return run(column, carry_on, before=begin_work)
+
+
+def promote_new_pod(shop):
+    shop.switch_over()
+    shop.recreated.add(shop.primary)
+
+
+def hide_servers(shop):
+    shop.reports_servers = False
+
+
+def unconfirmed(outcome):
+    return [workload.name for workload in outcome.result.health.unconfirmed]
+
+
+@every_column
+def test_moved_disk(column):
+    outcome = after_work(column)
+    if column.command == NO_PARKING:
+        assert outcome.copy.attached_nodes == [HOME]
+        assert "files" in unconfirmed(outcome)
+    else:
+        assert outcome.copy.attached_nodes == [AWAY]
+        assert not outcome.result.health.disks
+
+
+@while_etcd_runs
+def test_disk_that_moves_after_the_plan(column):
+    outcome = run(column, Shop.move_disk, before=begin_work, at="stage")
+    assert outcome.copy.attached_nodes == [HOME]
+    if column.command == NO_PARKING:
+        assert outcome.live.attached_nodes == [HOME]
+        assert unconfirmed(outcome) == ["files"]
+    else:
+        assert outcome.live.attached_nodes == [AWAY]
+        assert outcome.result.health.is_healthy
+
+
+@every_column
+def test_retained_pv(column):
+    policy = after_work(column).copy.read("PersistentVolume", "ledger")["spec"]["persistentVolumeReclaimPolicy"]
+    assert policy == ("Delete" if column.command == NO_PARKING else "Retain")
+
+
+@every_column
+def test_parked_pod(column):
+    outcome = after_work(column)
+    assert is_parked(outcome.copy.read("Pod", "shop/files-0")) is (column.command != NO_PARKING)
+    assert outcome.live.read("Pod", "shop/files-0")["spec"]["nodeName"] == HOME
+
+
+@every_column
+def test_finished_job(column):
+    job = after_work(column).copy.read("Job", "shop/pay")
+    assert ("conditions" in job["status"]) is (column == Column(PROTECT))
+    assert ("suspend" in job["spec"]) is (column == Column(PROTECT, is_readable=False))
+
+
+@every_column
+def test_run_of_a_cron_job(column):
+    last_run = after_work(column).copy.read("CronJob", "shop/night")["status"]["lastScheduleTime"]
+    assert last_run.startswith("2026-11-22" if column.command == PROTECT else "2026-11-21")
+
+
+@every_column
+@pytest.mark.parametrize(("kind", "name"), [("Node", "worker-3"), ("PersistentVolume", "newer")])
+def test_newer_object(column, kind, name):
+    assert bool(after_work(column).copy.read(kind, name)) is (column == Column(PROTECT))
+
+
+@every_column
+def test_kept_primary_with_a_delay_and_its_reset(column):
+    outcome = run(column, promote_new_pod)
+    if column.command == NO_PARKING:
+        assert isinstance(outcome.result, RefusedError)
+        assert "leader-changed" in outcome.result.message
+        assert outcome.copy is None
+    else:
+        assert outcome.copy.primary == "db-2"
+        assert outcome.copy.database["spec"]["failoverDelay"] == FAILOVER_DELAY_S
+        assert outcome.live.database["spec"]["failoverDelay"] == 0
+        assert outcome.result.health.reset_delays == ("shop/db",)
+
+
+@while_etcd_runs
+@pytest.mark.parametrize(("moment", "error"), [("confirmation", NotConfirmedError), ("stop", HaltedError)])
+def test_late_failover(column, moment, error):
+    outcome = run(column, Shop.switch_over, before=begin_work, at=moment)
+    assert isinstance(outcome.result, error)
+    assert "has changed since the plan" in outcome.result.message
+    assert outcome.live.primary == "db-2"
+    awaits_new_plan = column.command == ROLLBACK and moment == "stop"
+    assert outcome.is_api_up is not awaits_new_plan
+
+
+@every_column
+def test_fence_question_answered_no(column):
+    outcome = run(column, hide_servers)
+    assert outcome.was_asked is (column == Column(PLAIN, is_readable=False))
+    is_fenced = FENCE_ANNOTATION in outcome.live.database["metadata"].get("annotations", ())
+    assert is_fenced is (column == Column(PROTECT, is_readable=False))
+    assert outcome.result.health.is_healthy is column.is_readable
+
+
+@pytest.mark.parametrize("answer", ["y", ""])
+def test_fence_question_answered_yes(answer):
+    outcome = run(Column(PLAIN, is_readable=False), hide_servers, answer=answer)
+    assert FENCE_ANNOTATION in outcome.copy.database["metadata"]["annotations"]
+    (database,) = outcome.result.health.not_back
+    assert "fenced" in database.reason

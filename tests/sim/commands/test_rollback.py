@@ -1,0 +1,183 @@
+"""The rollback through an edited copy, and the rename that it falls back to."""
+
+import asyncio
+import re
+from functools import partial, wraps
+from unittest.mock import Mock
+
+import pytest
+
+from orchestrator.app.sources.remote_snapshot import SnapshotJobError
+from orchestrator.core.inventory.declared import HookPlace
+from orchestrator.core.model.applications import EffectKind
+from orchestrator.errors import HaltedError, NotConfirmedError
+from tests.sim.commands.shop import AWAY, HOME, Shop
+from tests.sim.commands.site import simulate
+from tests.sim.hooks import HOOK, POLICIES, UNDO
+from tests.sim.host import STATE, VOLUME
+from tests.unit.core.applications.objects import stored
+
+FAULTS = {
+    "salvage": ("orchestrator.app.salvage.bases.Bases._fetch", SnapshotJobError("Input/output error")),
+    "forecast": ("orchestrator.app.restore.applications.forecast_applications", ValueError()),
+    "copy": ("orchestrator.app.runs.snapshot_copy.write_parts", OSError(28, "No space left on device")),
+}
+
+
+def after_restore(**options):
+    """Run the test after a restore that has lost a Namespace. Its first parameter is the site."""
+
+    def decorate(test):
+        async def story(site, arguments):
+            await site.back_up()
+            await site.change(lambda shop: shop.add(stored("Namespace", "lost")))
+            await site.restore()
+            assert not site.store.live.read("Namespace", "lost")
+            await test(site, **arguments)
+
+        @wraps(partial(test, None))
+        def run(**arguments):
+            simulate(partial(story, arguments=arguments), **options)
+
+        return run
+
+    return decorate
+
+
+def assert_rolled_back(site, completed, *, is_edited):
+    assert completed.error is None
+    assert completed.plan.is_edited_rollback is is_edited
+    assert site.store.live.read("Namespace", "lost")
+    for host in site.world.masters:
+        assert site.world.api_ready(host)
+        assert not host.disk.is_file(f"{STATE}/claim")
+        assert not host.disk.is_file(f"{STATE}/hold")
+
+
+def assert_disk_is_at_risk(site, completed):
+    assert site.store.live.attached_nodes == [HOME]
+    applications = site.shown_plan.applications
+    assert EffectKind.DISK_MOVED in [effect.kind for effect in applications.effects]
+    assert "cannot protect disks, primaries or PVs" in applications.unknown[0]
+    assert "files" in [workload.name for workload in completed.health.unconfirmed]
+
+
+def leftovers(site):
+    files = {(host.name, path): file for host in site.world.masters for path, file in host.disk.files.items()}
+    return {place: file for place, file in files.items() if re.search(r"\.kr-|/snapshot\.db$", place[1])}
+
+
+async def interrupt_rollback(site, phase):
+    """Return the id of an edited rollback whose laptop has died at the start of the phase."""
+    await site.change(Shop.move_disk)
+    site.events[phase] = site.crash_laptop
+    with pytest.raises(asyncio.CancelledError):
+        await site.undo()
+    assert site.shown_plan.is_edited_rollback
+    await asyncio.sleep(100)  # its heartbeat expires
+    return site.shown_plan.run
+
+
+@after_restore()
+async def test_rename_suffices_without_changes_and_has_the_same_json(site):
+    renamed = await site.undo()
+    assert_rolled_back(site, renamed, is_edited=False)
+    assert not renamed.plan.applications.unknown
+    assert renamed.health.is_healthy
+
+    await site.restore()
+    await site.change(Shop.move_disk)
+    edited = await site.undo()
+    assert_rolled_back(site, edited, is_edited=True)
+    documents = [run.document().model_dump(mode="json") for run in (renamed, edited)]
+    assert documents[0].keys() == documents[1].keys()
+    assert documents[0]["kind"] == documents[1]["kind"]
+    assert renamed.plan.kind == edited.plan.kind == "rollback"
+
+
+@after_restore(masters=3)
+async def test_set_aside_data_is_untouched_until_finish_deletes_everything(site):
+    set_aside = {place: file for place, file in leftovers(site).items() if place[1].startswith(VOLUME)}
+    assert len(set_aside) == 6
+    await site.change(Shop.move_disk)
+    assert_rolled_back(site, await site.undo(), is_edited=True)
+    assert set_aside.items() <= leftovers(site).items()
+    await site.undo("finish")
+    assert not list(leftovers(site))
+
+
+@pytest.mark.parametrize("part", FAULTS)
+@after_restore()
+async def test_failure_leads_to_the_rename_with_its_risks(site, part):
+    target, error = FAULTS[part]
+    site.patch.setattr(target, Mock(side_effect=error))
+    await site.change(Shop.move_disk)
+    await site.change(Shop.switch_over)
+    completed = await site.undo()
+    assert_rolled_back(site, completed, is_edited=False)
+    assert_disk_is_at_risk(site, completed)
+    assert "db" in [workload.name for workload in completed.health.unconfirmed]
+
+
+@after_restore(park=False)
+async def test_park_false_leads_to_the_rename_with_its_risks(site):
+    await site.change(Shop.move_disk)
+    completed = await site.undo()
+    assert_rolled_back(site, completed, is_edited=False)
+    assert_disk_is_at_risk(site, completed)
+
+
+@pytest.mark.parametrize("phase", [None, "volumes", "start", "api"])
+@after_restore(volumes=POLICIES[HookPlace.MASTERS])
+async def test_only_the_undo_hook_runs_and_only_once(site, phase):
+    if phase:
+        completed = await site.undo(run=await interrupt_rollback(site, phase))
+    else:
+        await site.change(Shop.move_disk)
+        completed = await site.undo()
+    assert_rolled_back(site, completed, is_edited=phase is None)
+    assert [execution.program for execution in site.world.checker.hooks.executions] == [HOOK, UNDO]
+
+
+@after_restore(masters=3, strategy="aided")
+async def test_another_laptop_creates_the_copy_again(site):
+    await interrupt_rollback(site, "stage")
+    assert site.store.received is None
+    assert_rolled_back(site, await site.resume(), is_edited=True)
+    assert site.store.live.attached_nodes == [AWAY]
+
+
+@pytest.mark.parametrize("phase", ["stage", "stop", "keep", "commit", "start", "api", "release"])
+@after_restore()
+async def test_rename_replaces_an_unfinished_rollback(site, phase):
+    completed = await site.undo(run=await interrupt_rollback(site, phase))
+    assert_rolled_back(site, completed, is_edited=False)
+    assert_disk_is_at_risk(site, completed)
+    await site.undo("finish")
+    assert not list(leftovers(site))
+
+
+@after_restore()
+async def test_rollback_that_has_stopped_only_the_api_servers_gets_a_new_copy(site):
+    assert_rolled_back(site, await site.undo(run=await interrupt_rollback(site, "down")), is_edited=True)
+
+
+@after_restore()
+async def test_rollback_that_a_failover_has_halted_is_planned_again(site):
+    await site.change(Shop.move_disk)
+    site.events["stop"] = lambda: site.change_now(Shop.switch_over)
+    with pytest.raises(HaltedError):
+        await site.undo()
+    assert_rolled_back(site, await site.undo(run=site.shown_plan.run), is_edited=True)
+    assert site.store.live.primary == "db-2"
+    await site.undo("finish")
+    assert not list(leftovers(site))
+
+
+@after_restore()
+async def test_rename_is_not_confirmed_after_a_failover_at_its_prompt(site):
+    site.events["confirmation"] = lambda: site.change_now(Shop.switch_over)
+    with pytest.raises(NotConfirmedError):
+        await site.undo()
+    assert_rolled_back(site, await site.undo(), is_edited=True)
+    assert site.store.live.primary == "db-2"
