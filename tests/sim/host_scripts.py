@@ -382,10 +382,11 @@ async def stat(world: World, host: SimHost, call: ScriptCall) -> int:
 
 
 async def remove(world: World, host: SimHost, call: ScriptCall) -> int:
-    flag, path = call.args
+    flag, *paths = call.args
     if flag != "-f":
         raise UnknownCommandError(f"rm {flag}")
-    host.disk.remove(path)
+    for path in paths:
+        host.disk.remove(path)
     return 0
 
 

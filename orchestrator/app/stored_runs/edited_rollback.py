@@ -38,7 +38,9 @@ from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.plans.undo.edited import as_rollback, copy_obstacle, may_have_served
 from orchestrator.core.runs.unresumable import with_fallback
+from orchestrator.engine.observe import read_newest_attempt_name
 from orchestrator.errors import HaltedError, OrchestratorError
+from orchestrator.ports import HostReadError
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,11 +62,23 @@ class _PreparedRollback(PreparedRestore):
 class EditedRollbackRun(RunExtension):
     async def remake_snapshot(self, session: Session) -> Path:
         try:
-            source = await _salvage(self.plan.undoes, session)
+            source = await self._salvage_during_run(session)
             return await remake_snapshot(session, self.plan, source.path, None)
-        except OrchestratorError as error:
+        except (OrchestratorError, HostReadError) as error:
             halted = HaltedError("the copy of the data from before the restore cannot be created again")
             raise with_fallback(halted, self.plan, PhaseName.STAGE) from error
+
+    async def _salvage_during_run(self, session: Session) -> ReadableSnapshot:
+        """Return the connections to this run afterwards: a salvage settles them for runs of its own."""
+        remotes = self.cluster.remotes
+        run = self.plan.run
+        masters = self.plan.inventory.masters
+        attempts = {host.name: await read_newest_attempt_name(remotes, host, run) for host in masters}
+        try:
+            return await _salvage(self.plan.undoes, session)
+        finally:
+            for host, attempt in attempts.items():  # the host's next step reports a failure
+                await remotes[host].settle(run, attempt, timeouts.SETTLE_WAIT_S)
 
 
 async def _salvage(run: str, session: Session) -> ReadableSnapshot:

@@ -20,11 +20,11 @@ from orchestrator.app.restore.commands import RestoreRequest, restore
 from orchestrator.app.restore.request import PlanRequest
 from orchestrator.app.runs import execute, served
 from orchestrator.app.runs.execute import RunOptions
-from orchestrator.app.salvage.bases import Bases
 from orchestrator.app.session import confirm
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.session import Session
 from orchestrator.app.snapshots import SnapshotRequest
+from orchestrator.app.sources.remote_snapshot import RemoteSnapshotJob
 from orchestrator.app.stale_runs import aborting_if_stale
 from orchestrator.app.stored_runs.resume import ResumeRequest, resume
 from orchestrator.app.stored_runs.undo import UndoRequest, undo_run
@@ -50,6 +50,7 @@ from tests.support import builders
 from tests.support.facts_text import facts_text
 
 _SILENT_SCRIPTS = (
+    "backup/sweep.sh",
     "observe/contents.sh",
     "observe/earlier_data.sh",
     "observe/is_program.sh",
@@ -168,6 +169,7 @@ class Site:
         scripts = {
             **dict.fromkeys(_SILENT_SCRIPTS, lambda *_: ""),
             "api/parked.sh": self.store.list_or_bind_parked,
+            "backup/database.sh": _copy_database,
             "down/replaced.sh": self.store.record_changes,
             "observe/containers.sh": report_host,
             "observe/disks.sh": report_host,
@@ -206,7 +208,7 @@ class Site:
         use(execute, "query_api_servers", AsyncMock(return_value=(server,)))
         use(served, "evaluate_api_servers", lambda *_: ApiCheckResult(answers=(server,), ready_nodes=2))
         use(execute, "write_attempt_report", lambda *_: None)
-        use(Bases, "_fetch", self._download)
+        use(RemoteSnapshotJob, "download", lambda *arguments: self._download(*arguments))
         use(Session, "new_spool", self._spool_factory())
         use(asyncio, "to_thread", _call_at_once)
         use(MemberHistory, "hash_kv", lambda history, _: int(history.latest_value("hash") or 1))
@@ -221,9 +223,9 @@ class Site:
         """A real spool starts a process."""
         return lambda session: Spool(Path(session.cleanup.enter_context(TemporaryDirectory(dir=self.directory))))
 
-    async def _download(self, database, spool):
-        history = from_file(self.world.hosts[database.host].disk.read(database.path))
-        spool.part_path("base").write_bytes(self.store.snapshot_of(history))
+    async def _download(self, job, spool, name):
+        history = from_file(self.world.hosts[job.remote.name].disk.read(f"{job.directory}/safety.db"))
+        spool.part_path(name).write_bytes(self.store.snapshot_of(history))
 
     def _show(self, console, preview):
         self.shown_plan = preview.plan
@@ -259,6 +261,11 @@ def _distro(world):
             return builders.altered(view, markers=reported.markers, live=live, tools=tools, owner="0:0 700 ?")
 
     return Distro(KUBLR.etcd, KUBLR.control, KUBLR.new_master_instructions, KUBLR.default_units)
+
+
+def _copy_database(host, call):
+    host.disk.write(f"{call.run_dir}/safety.db", host.disk.read(call["database"]))
+    return ""
 
 
 def _printing(script):
