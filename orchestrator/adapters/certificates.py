@@ -9,6 +9,7 @@ from contextlib import suppress
 
 from cryptography import x509
 from cryptography.exceptions import InvalidSignature, UnsupportedAlgorithm
+from cryptography.hazmat.primitives.serialization import load_pem_private_key
 
 from orchestrator.core.backups.file_tree import FileTree
 from orchestrator.core.hosts.trust import Certificate
@@ -56,6 +57,15 @@ def is_foreign_ca(bundle: bytes, own: bytes) -> bool:
         certificates = x509.load_pem_x509_certificates(own)
         return not any(_vouches_for(authority, each) for authority in authorities for each in certificates)
     except (ValueError, x509.InvalidVersion, UnsupportedAlgorithm):
+        return False
+
+
+def is_key_of(bundle: bytes, key: bytes) -> bool:
+    """Return whether the private key belongs to a certificate in the bundle. False if either is unreadable."""
+    try:
+        public = load_pem_private_key(key, None).public_key()
+        return any(each.public_key() == public for each in x509.load_pem_x509_certificates(bundle))
+    except (ValueError, TypeError, x509.InvalidVersion, UnsupportedAlgorithm):
         return False
 
 

@@ -4,11 +4,10 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Iterable
-from contextlib import aclosing
-from itertools import chain
+from contextlib import aclosing, suppress
 from pathlib import Path
 
-from orchestrator.adapters.certificates import is_foreign_ca
+from orchestrator.adapters.certificates import is_foreign_ca, is_key_of
 from orchestrator.adapters.objects.at_rest import EncryptionKeys, parse_keys
 from orchestrator.adapters.stores.pki_copy import read_copy
 from orchestrator.app.restore.authorities import read_authorities, read_object
@@ -18,7 +17,7 @@ from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.session import Session
 from orchestrator.app.session.snapshot_scan import SnapshotScan, scan_snapshot
 from orchestrator.app.sources.archives import Archive, open_archive
-from orchestrator.app.sources.pki_copies import find_copies
+from orchestrator.app.sources.pki_copies import find_copies, no_copy_error
 from orchestrator.core.backups.host_files import ArchiveMetadata
 from orchestrator.core.backups.pki_copy import PKI, PkiCopy
 from orchestrator.core.checks.rebuild.hosts import check_pki_copy
@@ -39,15 +38,31 @@ from orchestrator.reasons import reason_for
 async def derive_archive(
     cluster: Cluster, source: ReadableSnapshot, overrides: frozenset[str], *others: KeyConsumer
 ) -> tuple[Archive, SnapshotScan, Iterable[Finding]]:
-    """Use the closest copy that has the snapshot's CA, or else the closest. Raises RefusedError."""
-    copies = find_copies(source.address, cluster.inventory)
-    closest = next(copies)
-    cluster.archived_keys = _encryption_files(closest)
+    """Read the snapshot again if its settings may need the copy's encryption keys. Raises RefusedError."""
     scan = await scan_snapshot(cluster, source.path, overrides, *others)
-    matching = next((copy for copy in chain([closest], copies) if _has_snapshots_ca(copy, scan)), None)
-    copy = matching or closest
+    copy, has_snapshots_ca = _choose_copy(source.address, scan, cluster)
     cluster.archived_keys = _encryption_files(copy)
-    return _derive(copy, scan, cluster), scan, check_pki_copy(copy.address, has_snapshots_ca=matching is not None)
+    if cluster.archived_keys and any(use.resource != "secrets" for use in scan.contents.encryption):
+        scan = await scan_snapshot(cluster, source.path, overrides)
+    return _derive(copy, scan, cluster), scan, check_pki_copy(copy.address, has_snapshots_ca=has_snapshots_ca)
+
+
+def _choose_copy(snapshot: str, scan: SnapshotScan, cluster: Cluster) -> tuple[PkiCopy, bool]:
+    """Return a copy, and whether it has the snapshot's CA. Anyone can have ca.crt, so ca.key is what is verified."""
+    rejected = []
+    usable = []
+    for copy in find_copies(snapshot):
+        if not copy.lacking and is_key_of(copy.ca, copy.ca_key):
+            if is_key_of(_snapshots_cas(copy, scan), copy.ca_key):
+                return copy, True
+            # New CAs, or an intermediate CA, count only if the operator has put them next to the snapshot.
+            if Path(copy.address).parent == Path(snapshot).parent.resolve():
+                usable.append(copy)
+        rejected.append(copy)
+    if not usable:
+        raise no_copy_error(snapshot, rejected, cluster.inventory)
+    matching = next((copy for copy in usable if not is_foreign_ca(_snapshots_cas(copy, scan), copy.ca)), None)
+    return matching or usable[0], matching is not None
 
 
 async def open_planned_archive(
@@ -77,10 +92,12 @@ def _decrypted(copy: PkiCopy, scan: SnapshotScan) -> OutlineStore:
     return objects
 
 
-def _has_snapshots_ca(copy: PkiCopy, scan: SnapshotScan) -> bool:
+def _snapshots_cas(copy: PkiCopy, scan: SnapshotScan) -> bytes:
     """One of the ConfigMaps is enough, because a rotation or an earlier restore may have changed only the other."""
-    bundles = read_authorities(_decrypted(copy, scan))
-    return not is_foreign_ca(b"\n".join(bundles.values()), copy.ca)
+    objects = scan.outlines
+    with suppress(UsageError):  # another copy's invalid encryption configuration must not end the search
+        objects = _decrypted(copy, scan)
+    return b"\n".join(read_authorities(objects).values())
 
 
 def _derive(copy: PkiCopy, scan: SnapshotScan, cluster: Cluster) -> Archive:

@@ -26,7 +26,7 @@ async def try_rebuild(
             preflight, _ = await prepared.check(RestoreMethod(resolve_strategy(cluster, "")), cluster)
     except NoCertificatesError as error:
         what, _, remedy = error.message.partition("\n  ")
-        choices = [("only if ca.key is lost for good", error.next_step)] if error.next_step else []
+        choices = [("only if ca.key is lost for good", error.new_pki)] if error.new_pki else []
         return (block(Check.REBUILD, "", what, remedy),), choices
     except (RefusedError, UsageError) as error:
         return tuple(block(Check.REBUILD, "", line.strip(), "") for line in error.message.splitlines()), []

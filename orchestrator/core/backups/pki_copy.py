@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import posixpath
+import re
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
+from datetime import datetime, timedelta
 
 from orchestrator.core.backups.file_tree import FileTree
 from orchestrator.core.backups.host_files import ARCHIVE_METADATA_FILE, HostFile
@@ -12,6 +14,7 @@ from orchestrator.core.hosts.join.kubeadm import SHARED_FILES
 
 KUBERNETES = "/etc/kubernetes"
 PKI = f"{KUBERNETES}/pki"
+_DATE = re.compile(r"(?<!\d)(20\d\d)[-_./]?([01]\d)[-_./]?([0-3]\d)(?:[-_./ T]?([01]\d|2[0-3])[-_.:]?([0-5]\d))?")
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,8 +29,22 @@ class PkiCopy:
         return self.tree.content(f"{PKI}/ca.crt") or b""
 
     @property
+    def ca_key(self) -> bytes:
+        return self.tree.content(f"{PKI}/ca.key") or b""
+
+    @property
     def lacking(self) -> list[str]:
         return [name for name in SHARED_FILES if not self.tree.content(f"{PKI}/{name}")]
+
+
+def time_apart(copy: str, snapshot: str) -> timedelta:
+    """Compare the dates in two paths. Without dates that start with the year, only equal numbers are close."""
+    try:
+        dates = ["{}-{}-{}T{:0>2}:{:0>2}".format(*_DATE.findall(path)[-1]) for path in (copy, snapshot)]
+        return abs(datetime.fromisoformat(dates[0]) - datetime.fromisoformat(dates[1]))
+    except (IndexError, ValueError):
+        stamps = re.findall(r"\d\d[-_.\d]{2,}\d\d", snapshot)
+        return timedelta() if any(stamp in copy for stamp in stamps) else timedelta.max
 
 
 def recognize_copy(address: str, files: Iterable[HostFile]) -> PkiCopy | None:

@@ -3,11 +3,13 @@
 import hashlib
 import io
 import json
+import os
 import tarfile
 from base64 import b64encode
 
 import pytest
 import yaml
+from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
 from harness.certificates import CertificateAuthority
 from harness.kubernetes_objects import configmap_bytes
@@ -21,6 +23,7 @@ from orchestrator.app.restore.authorities import compare_ca
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.session import Session
+from orchestrator.app.sources.pki_copies import find_copies
 from orchestrator.core.backups.file_tree import FileTree
 from orchestrator.core.checks import blockers
 from orchestrator.core.hosts.host_facts import ApiServerFacts, HostFacts, MemberFacts
@@ -49,6 +52,14 @@ apiServer: {certSANs: [declared.example]}
 """
 
 
+@pytest.fixture
+def tmp_path(tmp_path):
+    """Keep other tests' copies out of the search's reach."""
+    folder = tmp_path / "home/backups/snapshots"
+    folder.mkdir(parents=True)
+    return folder
+
+
 def cluster(**remotes):
     inventory = builders.inventory().model_copy(update={"distribution": "kubeadm"})
     return Cluster(inventory, KUBEADM, builders.scripts(), connections(remotes), SystemClock(), Session().reporter)
@@ -57,11 +68,13 @@ def cluster(**remotes):
 def pki(prefix="pki/", authority=OLD):
     files = dict.fromkeys(SHARED_FILES, b"shared")
     files["ca.crt"] = authority.pem
+    files["ca.key"] = authority.key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
     files["apiserver.crt"] = authority.new_pair("api", "old-1", "10.0.0.1", "added.example").certificate
     return {prefix + name: content for name, content in files.items()}
 
 
 def write_tar(path, files):
+    path.parent.mkdir(parents=True, exist_ok=True)
     with tarfile.open(path, "w:gz") as tar:
         for name, content in files.items():
             entry = tarfile.TarInfo(name)
@@ -159,6 +172,54 @@ async def test_the_closest_copy_with_the_snapshots_ca_is_used(tmp_path):
     assert archive.address == str(closest)
 
 
+@pytest.mark.parametrize("place", ["certs/a.tgz", "../a.tgz", "../pki/2026-03-02/a.tgz", "../../certs/old-1/a.tgz"])
+async def test_a_copy_in_a_neighbouring_folder_outranks_new_cas(tmp_path, place):
+    write_tar(tmp_path / "new-pki.tar", pki(authority=NEW) | {"keys.yml": b"kind: EncryptionConfiguration"})
+    copy = write_tar((tmp_path / place).resolve(), pki())
+    archive, _, findings = await derive(tmp_path)
+    assert archive.address == str(copy)
+    assert not blockers(tuple(findings))
+
+
+@pytest.mark.parametrize("prefix", ["", "pki/", "etc/kubernetes/pki/"])
+async def test_a_neighbouring_directory_is_used_whole(tmp_path, prefix):
+    folder = tmp_path.parent / "pki/2026-03-02"
+    for name, content in pki(prefix).items():
+        (folder / name).parent.mkdir(parents=True, exist_ok=True)
+        (folder / name).write_bytes(content)
+    archive, _, _ = await derive(tmp_path)
+    assert archive.address == str(folder)
+
+
+@pytest.mark.parametrize(
+    ("place", "certificate"),
+    [("../a.tgz", NEW.pem), ("../a.tgz", NEW.pem + OLD.pem), ("a.tgz", OLD.pem), ("a.tgz", b"nonsense")],
+    ids=["another cluster", "bundle", "only the certificate", "unreadable"],
+)
+async def test_a_copy_without_the_cas_key_is_listed_but_not_used(tmp_path, place, certificate):
+    write_tar(tmp_path / place, pki(authority=NEW) | {"pki/ca.crt": certificate})
+    with pytest.raises(RefusedError, match=r"a\.tgz is a copy of pki, but lacks") as refusal:
+        await derive(tmp_path)
+    assert refusal.value.next_step.command == "check"
+
+
+@pytest.mark.parametrize(
+    ("snapshot", "closest", "other"),
+    [
+        ("etcd_20260302.db", "k8s-cert_20260302.tar", "k8s-cert_20260301.tar"),
+        ("etcd3-20260301.db", "10.0.0.1-2026-02-28.tar", "10.0.0.1-2026-03-09.tar"),
+        ("etcd_2026-03-02_14:00:01.db", "k8s_20260302135958.tar", "k8s_20260302145900.tar"),
+        ("etcd-02-03-2026.db", "k8s-02-03-2026.tar", "k8s-01-03-2026.tar"),
+        ("etcd-20260302.db", "2026/03/02.tar", "k8s-20261939.tar"),
+    ],
+)
+def test_only_the_date_in_a_name_orders_the_copies(tmp_path, snapshot, closest, other):
+    os.utime(write_tar(tmp_path / closest, pki()), (0, 0))
+    write_tar(tmp_path / other, pki())
+    (tmp_path / snapshot).touch()
+    assert next(find_copies(str(tmp_path / snapshot))).address == str(tmp_path / closest)
+
+
 async def test_a_resumed_run_derives_the_same_files(tmp_path):
     write_tar(tmp_path / "pki.tgz", pki())
     archive, scan, _ = await derive(tmp_path)
@@ -173,7 +234,8 @@ async def test_without_the_keys_the_refusal_says_what_can_be_saved(tmp_path, fil
     with pytest.raises(RefusedError, match=reason) as refusal:
         await derive(tmp_path)
     assert "saves every object" in refusal.value.message
-    assert "new-pki.tar" in refusal.value.next_step.command
+    assert "new-pki.tar" in refusal.value.new_pki.command
+    assert refusal.value.next_step.command == "check"
 
 
 async def test_put_back_leads_to_the_rebuild(tmp_path):
