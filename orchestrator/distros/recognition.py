@@ -16,11 +16,11 @@ from orchestrator.distros.control_kublr import AGENT_CONFIG_DIR
 from orchestrator.errors import RefusedError
 
 
-def detect_distribution(facts_by_distro: Mapping[str, HostFacts], *, has_remains: bool = False) -> str:
+def detect_distribution(facts_by_distro: Mapping[str, HostFacts], *, was_master: bool = False) -> str:
     """Return the name of a master's distribution, such as `kubeadm`.
 
     ``facts_by_distro`` maps each distribution's name to the facts that its parser read from this master.
-    ``has_remains`` says that it has a member's data or keys, which make it a master even without etcd's settings.
+    ``was_master`` says that a member's data, its keys or a snapshot make it a master even without etcd's settings.
 
     Raises RefusedError if the host has no etcd member. The message says where etcd runs, if the host's API server
     reveals that.
@@ -29,7 +29,7 @@ def detect_distribution(facts_by_distro: Mapping[str, HostFacts], *, has_remains
     if kublr.member.config and _has_unit(kublr, "kublr.service"):
         return "kublr"
     if kubeadm.member.config is None:
-        if not has_remains or _other_etcd_hosts(kubeadm):
+        if not was_master or _other_etcd_hosts(kubeadm):
             raise RefusedError(_no_member_message(kubeadm))
         if _has_unit(facts_by_distro["systemd"], "kube-apiserver.service"):
             return "systemd"
@@ -70,7 +70,10 @@ def _no_member_message(facts: HostFacts) -> str:
     if elsewhere := ", ".join(_other_etcd_hosts(facts)):
         return f"{facts.host} has no etcd member: its API server uses the etcd on {elsewhere}; use one of these hosts"
     reason = "; ".join(fault.what for fault in facts.faults) or "no etcd was found"
-    return f"{facts.host} is not a master: {reason}; use a host with an etcd member"
+    return (
+        f"{facts.host} is not a master: {reason}; use a host with an etcd member\n"
+        "  if all masters were reinstalled, repeat this command with --snapshot and your backup, which lists the hosts"
+    )
 
 
 DEFAULT_DISTRIBUTION = "kubeadm"

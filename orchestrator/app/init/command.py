@@ -94,7 +94,8 @@ async def init(request: InitRequest, session: Session) -> InitResult:
         found.draft, request.out, name=request.name, distribution=request.distribution, key=request.key_path
     )
     write_inventory(draft, request.out)
-    return InitResult(str(request.out), draft, found.unreachable, found.unknown)
+    snapshot = request.snapshot.typed if request.snapshot and found.is_reinstalled else None
+    return InitResult(str(request.out), draft, found.unreachable, found.unknown, snapshot)
 
 
 async def draft_from_file(path: Path, name: str, groups: GroupChoice | None = None) -> tuple[Draft, tuple[str, ...]]:

@@ -44,6 +44,7 @@ from orchestrator.core.timeouts import reading_s
 from orchestrator.distros import DISTROS
 from orchestrator.distros.recognition import describe_etcd_setup, detect_distribution
 from orchestrator.engine.observe import observe, raise_if_unreachable
+from orchestrator.errors import RefusedError
 from orchestrator.etcd.members import ResponseError
 from orchestrator.etcd.snapshot import read_learners
 from orchestrator.kubernetes.nodes import Node, NodesReader
@@ -76,6 +77,7 @@ class ClusterDiscovery:
     draft: Draft
     unreachable: Mapping[str, str] = field(default_factory=dict)
     unknown: tuple[str, ...] = ()
+    is_reinstalled: bool = False
 
 
 async def read_topology(snapshot: SnapshotRequest, session: Session) -> SnapshotTopology:
@@ -106,11 +108,16 @@ async def discover_cluster(
     seed = Draft("cluster", "kubeadm", login, key, masters=(first,))
     async with _connect(seed, session) as (cluster, seed):
         raise_if_unreachable(cluster.connections.failures, "")
-        distribution, facts = await _detect_distribution(cluster, seed)
+        distribution, facts = await _detect_distribution(cluster, seed, backup)
         topology, unknown = (backup, ()) if backup else await _query_topology(cluster, facts)
         members = topology.members
         hosts = discover_hosts(facts, login.address, members, topology.nodes)
+        is_reinstalled = await _is_empty(cluster, facts)
     unknown += unstarted_member_notes(members)
+    if is_reinstalled:
+        _require_recorded_master(first, hosts.masters, members)
+        unknown += ("whether the other hosts still have the snapshot's addresses: correct any that have changed",)
+        seed = replace(seed, guess=f"{facts.host} has no etcd")
     confirmed_key = seed.masters[0].host_key
     masters = tuple(
         replace(master, host_key=confirmed_key) if master.address == login.address else master
@@ -131,9 +138,9 @@ async def discover_cluster(
         unknown += (f"the hosts' aliases: cannot read the ssh_config: {reason_for(error, 'it is invalid')}",)
     async with _connect(draft, session) as (cluster, draft):
         unreachable = {host: output.reason for host, output in cluster.connections.failures.items()}
-    return ClusterDiscovery(
-        draft, unreachable, (*unknown, _SINGLE_MASTER_HINT) if len(masters) == 1 and backup is None else unknown
-    )
+    if len(masters) == 1 and backup is None:
+        unknown += (_SINGLE_MASTER_HINT,)
+    return ClusterDiscovery(draft, unreachable, unknown, is_reinstalled)
 
 
 @asynccontextmanager
@@ -180,7 +187,7 @@ def draft_to_inventory(draft: Draft) -> Inventory:
     return load_draft(draft, "these hosts")
 
 
-async def _detect_distribution(cluster: Cluster, seed: Draft) -> tuple[str, HostFacts]:
+async def _detect_distribution(cluster: Cluster, seed: Draft, backup: SnapshotTopology | None) -> tuple[str, HostFacts]:
     """Return the distribution of the draft's only master, and the master's facts."""
 
     async def observe_as(distribution: str) -> HostFacts:
@@ -196,11 +203,24 @@ async def _detect_distribution(cluster: Cluster, seed: Draft) -> tuple[str, Host
     facts_by_distribution = dict(
         zip(DISTROS, await asyncio.gather(*(observe_as(name) for name in DISTROS)), strict=True)
     )
-    has_remains = False
-    if facts_by_distribution["kubeadm"].member.config is None:
-        has_remains = any(await _find_remains(cluster))
-    detected = detect_distribution(facts_by_distribution, has_remains=has_remains)
+    was_master = backup is not None or not await _is_empty(cluster, facts_by_distribution["kubeadm"])
+    detected = detect_distribution(facts_by_distribution, was_master=was_master)
     return detected, facts_by_distribution[detected]
+
+
+async def _is_empty(cluster: Cluster, facts: HostFacts) -> bool:
+    return facts.member.config is None and not any(await _find_remains(cluster))
+
+
+def _require_recorded_master(host: DraftHost, masters: tuple[DraftHost, ...], members: Members) -> None:
+    """Only its name or address ties an empty machine to the snapshot, which may be another cluster's."""
+    if not members or [master.address for master in masters].count(host.address) != 1:
+        recorded = printable(join_names([f"{name} at {' '.join(urls)}" for name, urls in members.items()]))
+        raise RefusedError(
+            f"{host.name} has no etcd, and its name and address do not identify one of the snapshot's masters "
+            f"({recorded or 'none'}): use one of those, or this cluster's snapshot\n"
+            "  to rebuild on other machines, list them and the workers in an Ansible inventory, and use `init --from`"
+        )
 
 
 async def _find_remains(cluster: Cluster) -> tuple[list[str], list[str]]:

@@ -20,15 +20,19 @@ class InitResult(Summary, Suggesting):
     Attributes:
         unreachable: For each host that cannot be reached yet, the reason.
         unknown: What could not be determined, each in the form "WHAT: WHY".
+        snapshot: The backup that `check` needs next.
     """
 
     path: str
     draft: Draft
     unreachable: Mapping[str, str]
     unknown: Sequence[str]
+    snapshot: str | None = None
 
     def lines(self) -> Lines:
-        return (*self._facts(), ("next", self.render(suggest_command("check", inventory=self.path))))
+        check = suggest_command("check", inventory=self.path)
+        line = self.render(check.with_options(snapshot=self.snapshot))  # empty if the snapshot came through a pipe
+        return (*self._facts(), ("next", line or self.render(check)))
 
     def _facts(self) -> Iterator[tuple[str, str]]:
         draft = self.draft

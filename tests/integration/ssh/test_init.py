@@ -3,15 +3,19 @@
 import shlex
 from dataclasses import replace
 from pathlib import Path
-from unittest.mock import AsyncMock
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
+from harness.next_steps import render_after
 from harness.sshd import Sshd
 from orchestrator.adapters.config.inventory_file import load_inventory
 from orchestrator.app.init import from_master
 from orchestrator.app.init.command import InitRequest, init
 from orchestrator.app.session.session import Session
+from orchestrator.app.snapshots import SnapshotRequest
+from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.errors import RefusedError
 from orchestrator.etcd.members import ResponseError
 from tests.integration.cli.command import run_forked
 from tests.support.builders import altered, etcd_of, masters
@@ -66,6 +70,32 @@ async def test_worker_is_read_from_the_database_and_reached(sshd, hosts, tmp_pat
     (worker,) = load_inventory(Path("shop.yml")).workers
     assert worker.address == address
     assert worker.jump == bastion
+
+
+async def init_empty_machine(hosts, monkeypatch, hostname):
+    Path(".ssh").mkdir()
+    Path(".ssh/config").write_text(block("new", "127.0.0.3", hosts))
+    Path("backup.db").write_bytes(cron_snapshot(1, member="master-1"))
+    observation = Mock(facts_by_host={"new": altered(HostFacts("new"), hostname=hostname)})
+    monkeypatch.setattr(from_master, "observe", AsyncMock(return_value=observation))
+    monkeypatch.setattr(from_master, "_find_remains", AsyncMock(return_value=([], [])))
+    request = InitRequest(Path("shop.yml"), "new", snapshot=SnapshotRequest.parse("backup.db", None))
+    async with Session.for_files(None, quiet=True) as session:
+        return await init(request, session)
+
+
+async def test_reinstalled_master_gets_the_snapshots_hosts(hosts, monkeypatch):
+    result = await init_empty_machine(hosts, monkeypatch, "master-1")
+    lines = dict(replace(result, render=render_after("init new")).lines())
+    assert lines["next"] == "orchestrator check -i shop.yml --snapshot backup.db"
+    assert [host.name for host in load_inventory(Path("shop.yml")).hosts] == ["master-1", "worker-1"]
+
+
+@pytest.mark.parametrize("hostname", ["worker-1", "staging-1"])
+async def test_another_empty_machine_is_not_taken_for_a_master(hosts, monkeypatch, hostname):
+    with pytest.raises(RefusedError, match="master-1 at"):
+        await init_empty_machine(hosts, monkeypatch, hostname)
+    assert not Path("shop.yml").exists()
 
 
 def test_repeated_init_prints_a_command_that_works():

@@ -20,9 +20,9 @@ def test_leftover_unit_does_not_hide_kubeadm() -> None:
 def test_data_or_keys_make_a_master_without_settings() -> None:
     bare = altered(HostFacts("cp-2"), etcd_servers=("https://127.0.0.1:2379",), own_addresses=frozenset({"10.0.0.2"}))
     facts = dict.fromkeys(("kublr", "kubeadm", "systemd"), bare)
-    with pytest.raises(RefusedError, match="is not a master"):
+    with pytest.raises(RefusedError, match=r"is not a master.*\n.*reinstalled.*--snapshot"):
         detect_distribution(facts)
-    assert detect_distribution(facts, has_remains=True) == "kubeadm"
+    assert detect_distribution(facts, was_master=True) == "kubeadm"
     members = {"cp-1": ("https://10.0.0.1:2380",), "cp-2": ("https://10.0.0.2:2380",)}
     assert [host.address for host in discover_hosts(bare, "alias", members, ()).masters] == ["10.0.0.1", "alias"]
     assert [host.address for host in discover_hosts(bare, "alias", {}, ()).masters] == ["alias"]

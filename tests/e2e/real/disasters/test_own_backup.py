@@ -17,17 +17,19 @@ from harness.real.scene import Scene
 from tests.e2e.real.reinstall import assert_all_masters_vote, destroy, wipe, with_masters
 
 MANUAL = Path(__file__).parents[4] / "docs/rebuild.md"
+SNAPSHOTS = "backups/snapshots"
+"""Deep enough that the search for `pki` does not reach another case's copy."""
 
 
 def test_a_bare_snapshot_rebuilds_the_masters(scene: Scene, laptop: Laptop, tmp_path: Path) -> None:
     real = scene.real
     try:
         save_backups(scene, tmp_path)
-        rebuild_from_pki(scene, laptop, tmp_path / "pki")
+        rebuild_from_pki(scene, laptop, tmp_path / "pki" / SNAPSHOTS)
         each(real.hosts.masters[1:], lambda host: destroy(real, host))
         scene = replace(scene, real=with_masters(real, real.hosts.masters[:1]))
-        return_from_second_init(scene, laptop, tmp_path / "all")
-        rebuild_without_keys(scene, laptop, tmp_path / "none")
+        return_from_second_init(scene, laptop, tmp_path / "all" / SNAPSHOTS)
+        rebuild_without_keys(scene, laptop, tmp_path / "none" / SNAPSHOTS)
         keep_the_new_ca(scene, laptop)
     finally:
         real.down()
@@ -36,20 +38,26 @@ def test_a_bare_snapshot_rebuilds_the_masters(scene: Scene, laptop: Laptop, tmp_
 def save_backups(scene: Scene, folder: Path) -> None:
     machines = scene.real.machines
     for name in ("pki", "all", "none"):
-        (folder / name).mkdir()
-        shutil.copy(scene.backup, folder / name / "snapshot.db")
+        (folder / name / SNAPSHOTS).mkdir(parents=True)
+        shutil.copy(scene.backup, folder / name / SNAPSHOTS / "snapshot.db")
+    tar = folder / "pki/backups/certs/k8s-cert_2027-01-02.tar.gz"
+    tar.parent.mkdir()
     machines.shell("master-2", "tar -czf /root/pki.tgz -C /etc/kubernetes pki")
-    run(["docker", "cp", f"{machines.container('master-2')}:/root/pki.tgz", str(folder / "pki")])
-    run(["docker", "cp", f"{machines.container('master-2')}:/etc/kubernetes", str(folder / "all")])
+    run(["docker", "cp", f"{machines.container('master-2')}:/root/pki.tgz", str(tar)])
+    run(["docker", "cp", f"{machines.container('master-2')}:/etc/kubernetes", str(folder / "all" / SNAPSHOTS)])
 
 
 def rebuild_from_pki(scene: Scene, laptop: Laptop, backup: Path) -> None:
     real = scene.real
     each(real.hosts.masters, lambda host: wipe(real, host))
-    plain = laptop.run("restore", *scene.confirmed, "--snapshot", f"{backup}/")
-    assert "--with-secrets" in next_command(plain), plain
-    refused = laptop.run("put-back", *scene.confirmed, "--from", backup / "pki.tgz")
-    checked = laptop.json(*next_command(refused))
+    (laptop.home / ".ssh").mkdir(parents=True, exist_ok=True)
+    shutil.copy(real.folder / "known_hosts", laptop.home / ".ssh")
+    login = (f"ops@{real.machines.addresses['master-1']}", "--key", real.folder / "id_ed25519")
+    init = ("init", *login, "--name", real.machines.name, "-o", "prod-1.yml")
+    assert "--snapshot" in laptop.run(*init).error
+    written = laptop.run(*init, "--snapshot", backup / "snapshot.db")
+    assert written.code == 0, written
+    checked = laptop.json(*next_command(written))
     laptop.json(*shlex.split(checked["next"])[1:], "--confirm", real.machines.name)
     assert_all_masters_vote(real)
     assert scene.texts() == scene.known
@@ -101,7 +109,7 @@ def keep_the_new_ca(scene: Scene, laptop: Laptop) -> None:
 
 
 def next_command(ended: FinishedCommand) -> list[str]:
-    return shlex.split(ended.err.rpartition("next: ")[2].splitlines()[0])[1:]
+    return shlex.split(re.findall(r"(?m)^next:? +orchestrator (.+)", ended.out)[-1])
 
 
 def warns_of_other_ca(scene: Scene, laptop: Laptop, *source: str) -> bool:
