@@ -59,6 +59,7 @@ class ObjectStore:
         self.world = world
         self.states = [Objects()]
         self.received = None
+        self._has_controllers = False
 
     def objects_of(self, history):
         return self.states[int(history.latest_value("objects") or 0)]
@@ -96,6 +97,7 @@ class ObjectStore:
 
     def restore(self, file, amount=0):
         """Return the data that etcd makes of a real snapshot. Its HashKV is the product's own prediction."""
+        self._has_controllers = False
         parsed = read_snapshot(memoryview(file))
         versions = [decode_version(parsed.keys.entry(ordinal)) for ordinal in parsed.keys.live_ordinals()]
         self.received = Objects((version.key, version) for version in versions if version.key)
@@ -134,7 +136,12 @@ class ObjectStore:
         found = self._range(host, lambda each: each.key.startswith(directory) and each.create_revision >= oldest)
         return http_response(found)
 
+    def elect_controllers(self, host, call):
+        self._has_controllers = True
+        return "yes"
+
     def transact(self, host, call):
+        assert not self._has_controllers, "the controller-manager has already read the attachments"
         for transaction in call.args:
             (request,) = json.loads(transaction)["success"][0].values()
             self.write({b64decode(request["key"]): b64decode(request.get("value", "")) or None})

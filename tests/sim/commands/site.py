@@ -54,7 +54,6 @@ _SILENT_SCRIPTS = (
     "observe/contents.sh",
     "observe/earlier_data.sh",
     "observe/is_program.sh",
-    "observe/leaders.sh",
     "observe/pods.sh",
     "observe/sudo.sh",
     "observe/symptoms.sh",
@@ -136,8 +135,8 @@ class Site:
         plan = PlanRequest(snapshot=snapshot, overrides=overrides, strategy=self.strategy, protects=protects)
         return await self._run(aborting_if_stale(restore), RestoreRequest(plan, RunOptions()))
 
-    async def undo(self, kind="rollback", run=None):
-        return await self._run(undo_run, UndoRequest(kind, run, frozenset(), RunOptions(), dry_run=False))
+    async def undo(self, kind="rollback", run=None, *, dry_run=False):
+        return await self._run(undo_run, UndoRequest(kind, run, frozenset(), RunOptions(), dry_run=dry_run))
 
     async def resume(self):
         return await self._run(aborting_if_stale(resume), ResumeRequest(None, None, RunOptions()))
@@ -174,6 +173,7 @@ class Site:
             "observe/containers.sh": report_host,
             "observe/disks.sh": report_host,
             "observe/host_pods.sh": report_host,
+            "observe/leaders.sh": self.store.elect_controllers,
             "observe/list.sh": self.store.list_objects,
             "observe/live_keys.sh": self.store.list_keys,
             "observe/live_values.sh": self.store.read_values,

@@ -7,6 +7,7 @@ from unittest.mock import Mock
 
 import pytest
 
+from harness.wal import BASE_INDEX, committed, encode_segments, numbered
 from orchestrator.app.sources.remote_snapshot import SnapshotJobError
 from orchestrator.core.inventory.declared import HookPlace
 from orchestrator.core.model.applications import EffectKind
@@ -117,6 +118,27 @@ async def test_failure_leads_to_the_rename_with_its_risks(site, part):
     assert_rolled_back(site, completed, is_edited=False)
     assert_disk_is_at_risk(site, completed)
     assert "db" in [workload.name for workload in completed.health.unconfirmed]
+
+
+@after_restore()
+async def test_no_copy_is_made_of_data_that_lacks_the_last_write(site):
+    (longer,) = encode_segments(committed(numbered([b"", b""], BASE_INDEX)))
+    site.patch.setattr("tests.sim.commands.objects.WAL_SEGMENT", longer)  # it is listed, but not downloaded
+    await site.change(Shop.move_disk)
+    completed = await site.undo()
+    assert_rolled_back(site, completed, is_edited=False)
+    assert "cannot be read to its last write" in completed.plan.applications.unknown[0]
+
+
+@after_restore(masters=3)
+async def test_no_copy_is_made_from_a_minority_of_the_wals(site):
+    for host, path in leftovers(site):
+        if host != "master-1" and path.endswith(".wal"):
+            site.world.hosts[host].disk.remove(path)
+    await site.change(Shop.move_disk)
+    plan = (await site.undo(dry_run=True)).plan
+    assert not plan.is_edited_rollback
+    assert "too few masters" in plan.applications.unknown[0]
 
 
 @after_restore(park=False)
