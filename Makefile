@@ -177,7 +177,8 @@ full-addons: $(VENV_READY)
 	ADDONS=yes CNPG=1.25.1 $(PYTEST) $(SLOWEST) $(addprefix tests/e2e/real/addons/test_,databases.py rolling_update.py)
 
 full-disks: $(VENV_READY)
-	DISKS=yes $(PYTEST) $(SLOWEST) -rP tests/e2e/real/disks
+	DISKS=yes $(PYTEST) $(SLOWEST) -rP tests/e2e/real/disks -k 'not killed'
+	DISKS=yes LAYOUT=kublr $(PYTEST) $(SLOWEST) -rP tests/e2e/real/disks -k killed
 
 full-upgrade: $(VENV_READY)
 	LAYOUT=kubeadm KUBERNETES=oldest $(PYTEST) $(SLOWEST) tests/e2e/real/upgrade

@@ -20,8 +20,7 @@ from harness.real.hosts import log_progress
 SETTLES_WITHIN_S = 90.0
 """Well below the six minutes after which Kubernetes detaches a disk by force."""
 _RECENT_S = 2.0
-_HARMFUL_EVENTS = ("detach-while-mounted", "wrong-disk", "attach-conflict")
-"""The stand-in refuses to attach a disk that another machine has, but a real driver may detach it there."""
+_HARMFUL_EVENTS = ("detach-while-mounted", "wrong-disk")
 
 
 @dataclass(slots=True)
@@ -157,6 +156,13 @@ class DiskLab:
             writers = {write.app for write in self.cloud.writes(disk.handle)}
             found |= {f"{app} wrote to {disk.handle}" for app in writers if DISK_OF[app] != disk}
         return sorted(found)
+
+    def contested_disks(self) -> set[str]:
+        """Return the disks that the attacher requested while another machine had them mounted.
+
+        The stand-in refuses that, but a real driver may detach the disk from the other machine.
+        """
+        return {event.disk for event in self.cloud.events() if event.kind == "refuse-while-mounted"}
 
     def wait_settled(self, apps: Collection[str]) -> None:
         """Wait until exactly these applications write to their disks, and the attachments match their pods."""

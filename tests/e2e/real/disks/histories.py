@@ -63,13 +63,17 @@ class History:
                 placed |= step.apps
         return placed
 
+    @property
+    def lasting_apps(self) -> set[str]:
+        """The applications that run both before and after the restore."""
+        return self.at_backup.keys() & self.at_restore.keys()
+
     def undisturbed_apps(self) -> set[str]:
-        """Return the applications that run before and after the restore, and do not have to wait for a host."""
+        """Return the lasting applications that do not have to wait for a host."""
         if self.restart == "reboot":
             return set()
         down = self.workers_that(Action.LOSE, Action.REBOOT_WITHOUT_API)
-        apps = self.at_backup.keys() & self.at_restore.keys()
-        return {app for app in apps if down.isdisjoint((self.at_backup[app], self.at_restore[app]))}
+        return {app for app in self.lasting_apps if down.isdisjoint((self.at_backup[app], self.at_restore[app]))}
 
     def __str__(self) -> str:
         placed = " ".join(map("@".join, self.at_backup.items()))

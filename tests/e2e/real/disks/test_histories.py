@@ -1,9 +1,10 @@
-"""After a plain restore, every application writes to its own disk. SEEDS="7 8" chooses other histories."""
+"""After a restore or rollback, every application writes to its own disk. SEEDS="7 8" chooses other histories."""
 
 import os
 
 import pytest
 
+from harness.laptop import with_release
 from harness.real.disks.lab import DiskLab
 from tests.e2e.real.disks.histories import Action, History, Step, generate
 from tests.e2e.real.disks.trial import Trial, unfinished_marker
@@ -12,6 +13,8 @@ RELEASE_SEEDS = (2, 3, 4, 5, 6, 9, 11, 19, 23)
 SEEDS = tuple(map(int, os.environ.get("SEEDS", "").split())) or RELEASE_SEEDS
 ONE_EACH = {"orders": "worker-1", "ledger": "worker-2", "search": "worker-3"}
 MOVE_ORDERS = Step(Action.MOVE, {"orders": "worker-2"})
+SWAP = Step(Action.MOVE, {"orders": "worker-2", "ledger": "worker-1"})
+RELEASE_0_9_0 = "15e2f2c7"
 
 
 @pytest.fixture
@@ -47,8 +50,12 @@ def test_a_seeded_history(lab, laptop, seed):
         trial.run_printed_commands(result)
     else:
         assert result["healthy"], result["applications"]
-    trial.assert_on_own_disks(history.at_backup)
-    trial.assert_short_downtime()
+    trial.assert_restored()
+    slow_apps = trial.slow_apps()
+    if history.actions.isdisjoint((Action.DESTROY_ETCD, Action.LOSE)):
+        trial.roll_back()
+    assert not slow_apps
+    assert not lab.contested_disks()
 
 
 def test_disks_move_between_plan_and_apply(lab, laptop):
@@ -60,7 +67,9 @@ def test_disks_move_between_plan_and_apply(lab, laptop):
     result = trial.run("apply", saved)
 
     assert result["healthy"], result["applications"]
-    trial.assert_on_own_disks(ONE_EACH)
+    trial.assert_restored()
+    trial.roll_back()
+    assert not lab.contested_disks()
 
 
 def test_without_parking_the_workload_is_unconfirmed_and_the_printed_commands_repair_it(lab, laptop):
@@ -70,4 +79,28 @@ def test_without_parking_the_workload_is_unconfirmed_and_the_printed_commands_re
 
     assert [workload["name"] for workload in result["applications"]["unconfirmed"]] == ["orders"]
     trial.run_printed_commands(result)
-    trial.assert_on_own_disks(ONE_EACH)
+    trial.assert_restored()
+
+
+def test_a_restore_by_an_older_release_rolls_back(lab, laptop):
+    trial = Trial(lab, with_release(laptop, RELEASE_0_9_0), History(ONE_EACH, (SWAP,)))
+    trial.run("restore", *trial.play(), "--protect")
+    trial.assert_restored()
+
+    trial.user.laptop = laptop
+    trial.roll_back()
+
+    assert not lab.contested_disks()
+
+
+def test_other_laptops_resume_a_killed_rollback(lab, laptop):
+    trial = Trial(lab, laptop, generate(37))
+    trial.run("restore", *trial.play())
+    trial.assert_restored()
+
+    trial.abandon_in("safeguard", "rollback")  # no master has the edited copy yet
+    trial.abandon_in("start", "resume")
+    result = trial.run("resume", "-i", trial.inventory)
+
+    trial.assert_rolled_back(result)
+    assert not lab.contested_disks()

@@ -3,6 +3,7 @@
 import json
 from contextlib import suppress
 from subprocess import TimeoutExpired
+from uuid import uuid4
 
 import yaml
 
@@ -10,6 +11,7 @@ from harness.laptop import Laptop
 from harness.real.applications.logs import now_s
 from harness.real.disks.lab import DiskLab
 from harness.real.hosts import log_progress
+from harness.real.scene import Scene
 from tests.e2e.real.addons.user import User
 from tests.e2e.real.disks.histories import Action, History, Step
 
@@ -23,13 +25,14 @@ def unfinished_marker(real):
 
 
 class Trial:
-    """One history. ``run`` and ``assert_on_own_disks`` suit any command that replaces etcd's data."""
+    """One history, with its restore and rollback."""
 
     def __init__(self, lab: DiskLab, laptop: Laptop, history: History):
         self.lab = lab
         self.user = User(lab.real, laptop)
         self.history = history
         self.inventory = lab.real.inventory.with_name("disks.yml")
+        self.last_write = f"last-write-{uuid4()}"
         self.started_s = now_s()
 
     def play(self, *, park=True):
@@ -42,11 +45,12 @@ class Trial:
         *_, backup = self.user.back_up()
         for step in self.history.steps:
             self.take(step)
-        assert self.lab.harm() == [], "the history itself did harm"
+        self._assert_no_harm()
         self._write_inventory(park)
 
         options = ["-i", self.inventory, "--snapshot", backup]
         if Action.DESTROY_ETCD not in self.history.actions:
+            self.lab.kubectl("create", "configmap", self.last_write)
             options += ["--override", "quorum-healthy"]
         for worker in self.history.workers_that(Action.LOSE):
             options += ["--without", worker]
@@ -92,25 +96,56 @@ class Trial:
         print(f"{arguments[0]} took {now_s() - self.started_s:.0f} s")
         assert ended.code == 0, ended
         unfinished_marker(self.lab.real).unlink()
-        return json.loads(ended.out)
+        result = json.loads(ended.out)
+        print(f"applications: {result['applications']}")
+        return result
+
+    def abandon_in(self, phase, command):
+        """Kill the command in that phase, and change to a laptop that knows nothing of the run."""
+        laptop = self.user.laptop
+        unfinished_marker(self.lab.real).touch()
+        Scene(self.lab.real).abandon_in(phase, laptop, command, "-i", self.inventory, *self.user.confirmation)
+        self.user.laptop = Laptop(laptop.home.with_name(f"laptop-after-{phase}"), None)
 
     def _has_ended_without_harm(self, process):
         with suppress(TimeoutExpired):
             process.popen.wait(5)
-        assert not self.lab.harm()
+        self._assert_no_harm()
         return process.popen.returncode is not None
 
+    def _assert_no_harm(self):
+        harm = self.lab.harm()
+        assert not harm, "; ".join(harm)
+
     def run_printed_commands(self, result):
-        for entry in result["held_back"]:
-            print(f"{entry['meaning']}\n$ {entry['command']}")
+        for entry in (*result["parked_pods"], *result["held_back"]):
+            print(f"$ {entry['command']}")
             self.user.shell(entry["command"])
 
-    def assert_on_own_disks(self, apps):
+    def _assert_on_own_disks(self, apps):
         self.lab.wait_settled(apps)
         assert not self.lab.harm()
 
-    def assert_short_downtime(self):
-        """Compare the last run with Kubernetes' own move of each application."""
+    def assert_restored(self):
+        self._assert_on_own_disks(self.history.at_backup)
+        assert not self._has_last_write(), "an object that is newer than the backup still exists"
+        print("verified: the restore")
+
+    def assert_rolled_back(self, result):
+        assert result["healthy"], result["applications"]
+        self._assert_on_own_disks(self.history.at_restore)
+        assert self._has_last_write(), "the last write before the restore is lost"
+        longest_s = max(self.lab.downtime_s(app, self.started_s) for app in self.history.lasting_apps)
+        print(f"verified: the rollback, in which an application was down for up to {longest_s:.1f} s")
+
+    def roll_back(self):
+        self.assert_rolled_back(self.run("rollback", "-i", self.inventory))
+
+    def _has_last_write(self):
+        return self.last_write in self.lab.kubectl("get", "configmaps", "--output=name")
+
+    def slow_apps(self):
+        """Return the applications that the last run kept down for much longer than Kubernetes' own move."""
         too_slow = []
         for app in sorted(self.lab.move_downtimes_s.keys() & self.history.undisturbed_apps()):
             usual_s = self.lab.move_downtimes_s[app]
@@ -118,4 +153,4 @@ class Trial:
             print(f"{app} was down for {actual_s:.1f} s, and for {usual_s:.1f} s when Kubernetes moved it")
             if actual_s > usual_s + EXTRA_DOWNTIME_S:
                 too_slow.append(app)
-        assert not too_slow
+        return too_slow

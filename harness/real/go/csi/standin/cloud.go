@@ -32,6 +32,8 @@ func logEvent(kind, disk, machine string) error {
 // A machine is the cloud's view of the host with this name.
 type machine string
 
+const anyMachine machine = "*"
+
 func (m machine) path(parts ...string) string {
 	return filepath.Join(cloud, "machines", string(m), filepath.Join(parts...))
 }
@@ -49,7 +51,7 @@ func linksTo(disk, pattern string) []string {
 }
 
 func isAttachedAnywhere(disk string) bool {
-	_, found := machine("*").slotOf(disk)
+	_, found := anyMachine.slotOf(disk)
 	return found
 }
 
@@ -93,10 +95,14 @@ func (m machine) detach(disk string) error {
 	if err := os.Remove(m.path("slots", slot)); err != nil {
 		return err
 	}
-	if len(linksTo(disk, m.path("mounts", "*"))) > 0 {
+	if m.hasMounted(disk) {
 		return logEvent("detach-while-mounted", disk, string(m))
 	}
 	return logEvent("detach", disk, string(m))
+}
+
+func (m machine) hasMounted(disk string) bool {
+	return len(linksTo(disk, m.path("mounts", "*"))) > 0
 }
 
 // mountLink is the path of the link that names the disk at a mount point.

@@ -44,7 +44,11 @@ func ensureAttached(disk string, target machine, isShared bool) (string, error) 
 	if isShared || !isAttachedAnywhere(disk) {
 		return target.attach(disk)
 	}
-	if err := logEvent("attach-conflict", disk, string(target)); err != nil {
+	event := "refuse"
+	if anyMachine.hasMounted(disk) {
+		event = "refuse-while-mounted"
+	}
+	if err := logEvent(event, disk, string(target)); err != nil {
 		return "", err
 	}
 	return "", status.Errorf(codes.FailedPrecondition, "another machine has the disk %s", disk)
