@@ -9,6 +9,7 @@ from __future__ import annotations
 import contextlib
 import os
 import shutil
+import stat
 from collections.abc import AsyncIterator, Iterator
 from pathlib import Path
 
@@ -27,6 +28,8 @@ from orchestrator.core.backups.catalog import (
     metadata_path_for,
 )
 from orchestrator.core.backups.foreign import ListedFile
+from orchestrator.core.hosts.writers import describe_writer
+from orchestrator.core.text import to_int
 from orchestrator.errors import UsageError
 from orchestrator.ports import Progress
 
@@ -109,7 +112,7 @@ class BackupDirectory:
         directory = self.path / subdirectory
         with _read_errors(directory):
             stats = {path.name: path.stat() for path in directory.iterdir() if path.is_file()}
-        return [ListedFile(name, stat.st_size, stat.st_mtime) for name, stat in stats.items()]
+        return [ListedFile(name, status.st_size, status.st_mtime) for name, status in stats.items()]
 
     async def list_subdirectories(self, subdirectory: str) -> list[str]:
         directory = self.path / subdirectory
@@ -142,6 +145,21 @@ def list_local_backups(directory: Path, cluster: str = "") -> tuple[StoredBackup
     except OSError as error:
         next_step = suggest_listing(Path(error.filename or directory))
         raise UsageError(f"cannot read {error.filename}: {error.strerror}", next_step) from error
+
+
+def find_other_writer(file: Path) -> str | None:
+    """Return who else could have written the file, or a directory above it."""
+    # In a user namespace, root's directories appear with another owner.
+    users = {0, os.getuid(), Path("/").stat().st_uid, to_int(os.environ.get("SUDO_UID", ""))}
+    for path in (file, *file.absolute().parents, file.resolve(), *file.resolve().parents):
+        with _read_errors(path):
+            status = path.lstat()
+        open_bits = 0o002 if status.st_gid in (0, os.getgid()) else 0o022
+        is_sticky = stat.S_ISDIR(status.st_mode) and status.st_mode & stat.S_ISVTX
+        is_open = status.st_mode & open_bits and not (is_sticky or path.is_symlink())
+        if is_open or status.st_uid not in users:
+            return describe_writer(f"{path} has owner uid {status.st_uid}, mode {stat.S_IMODE(status.st_mode):o}")
+    return None
 
 
 class LocalSnapshot:

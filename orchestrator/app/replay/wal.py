@@ -14,10 +14,13 @@ from pathlib import Path
 from orchestrator.adapters.replay.segments import find_local_sources, read_segment_file, unpack_segment
 from orchestrator.app.replay.locations import wal_locations
 from orchestrator.app.session.cluster import Cluster
+from orchestrator.app.session.session import Session
 from orchestrator.app.session.sudo_log import warn_of_sudo_log
 from orchestrator.core import timeouts
 from orchestrator.core.backups.locations import HostLocation, parse_location
+from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.hosts.writers import read_untrusted
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.outcome import Output
 from orchestrator.core.replay.reading import EntryConsumer, IsEnough, WalSequence
@@ -159,6 +162,7 @@ async def _list_wals(
     unread = {host: "its etcd configuration cannot be read" for host in facts_by_host if host not in scripts}
     for host, (listed, output) in zip(scripts, listings, strict=True):
         sources += listed
+        warn_of_untrusted(cluster, host, output.text)
         if output.exit_code != 0:
             unread[host] = printable(output.reason)
     return sources, unread
@@ -172,3 +176,8 @@ async def _list_host(cluster: Cluster, host: str, script: Script) -> tuple[list[
         if all(source.end for source in sources if source.kind is WalPlace.LIVE):
             break
     return sources, output
+
+
+def warn_of_untrusted(cluster: Cluster, host: str, listing: str) -> None:
+    for path, reason in read_untrusted(parse_facts(listing)).items():
+        Session.on(cluster).warn(f"skipped {host}:{printable(path)}: {reason}")

@@ -8,6 +8,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 
 from orchestrator.app.replay.locations import wal_locations
+from orchestrator.app.replay.wal import warn_of_untrusted
 from orchestrator.app.salvage.request import SalvageRequest
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.sudo_log import warn_of_sudo_log
@@ -102,6 +103,7 @@ async def _list_surviving_data(
     assert etcd is not None
     values = {**wal_locations(cluster, host, etcd, _backup_directory(request)), "named": request.directory}
     output = await cluster.query(host, Script(file="observe/remains.sh", values=values), MAX_LISTING_BYTES)
+    warn_of_untrusted(cluster, host, output.text)
     databases = parse_databases(host, output.text)
     wals = list({source.directory: source for source in reversed(parse_wal_listing(host, output.text))}.values())
     if host in (*membership.started_anew, *membership.outsiders) and not request.only_host:

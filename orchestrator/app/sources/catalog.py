@@ -12,8 +12,8 @@ from pathlib import Path
 from orchestrator.adapters.clock import SystemClock
 from orchestrator.adapters.screen.layout import print_warning
 from orchestrator.adapters.screen.reporters import stderr_console
-from orchestrator.adapters.stores.directory import list_local_backups
-from orchestrator.adapters.stores.master import list_master_backups
+from orchestrator.adapters.stores.directory import find_other_writer, list_local_backups
+from orchestrator.adapters.stores.master import MasterDirectory, list_master_backups
 from orchestrator.adapters.stores.wal_archive import list_local_archive, list_master_archive
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.optional import Unavailable, optional
@@ -71,7 +71,28 @@ def find_local_backups(cluster_name: str) -> dict[Path, StoredBackup]:
     for directory in _LOCAL_BACKUP_DIRECTORIES:
         with suppress(UsageError):
             found |= {directory / backup.file: backup for backup in list_local_backups(directory, cluster_name)}
-    return found
+    return {path: backup for path, backup in found.items() if may_choose_local(path)}
+
+
+def may_choose_local(path: Path) -> bool:
+    if reason := find_other_writer(path):
+        _warn_skipped(None, [f"{printable(str(path))}: {reason}"])
+    return reason is None
+
+
+async def _trusted(survey: Survey, location: Location, cluster: Cluster | None) -> Survey:
+    """Drop the files that an ordinary user could have written. A store has no owners to compare."""
+    names = [skip.name for skip in survey.unused() if skip.prospect is SnapshotLikelihood.UNDECIDED]
+    reasons: Mapping[str, str | None] = {}
+    if isinstance(location, LocalLocation):
+        reasons = {name: find_other_writer(Path(location.path, name)) for name in names}
+    elif isinstance(location, HostLocation) and cluster and names:
+        directory = MasterDirectory(master_connection(location, cluster), location.path, cluster.scripts)
+        reasons = await directory.find_untrusted(names)
+    untrusted = [Skipped(str(location.child(name)), reason) for name, reason in reasons.items() if reason]
+    _warn_skipped(cluster.reporter if cluster else None, describe_skipped(untrusted))
+    backups = tuple(backup for backup in survey.backups if not reasons.get(backup.file))
+    return Survey(backups, tuple(skip for skip in survey.skipped if not reasons.get(skip.name)), survey.files)
 
 
 async def list_backups_at(
@@ -100,8 +121,8 @@ async def _search(location: Location, cluster: Cluster | None, name: str) -> Sur
     """List the named cluster's backups, and search further only if none is good."""
     backups = await list_backups_at(location, cluster, name)
     if any(backup.good for backup in backups):
-        return Survey(backups)
-    return await survey_at(location, cluster, backups)
+        return await _trusted(Survey(backups), location, cluster)
+    return await _trusted(await survey_at(location, cluster, backups), location, cluster)
 
 
 async def wal_coverages_at(
@@ -340,7 +361,8 @@ async def _list_scheduled_backups(
     ``is_expected`` says that the master has a schedule.
     """
     try:
-        return await list_backups_at(location, cluster, cluster.inventory.cluster)
+        backups = await list_backups_at(location, cluster, cluster.inventory.cluster)
+        return (await _trusted(Survey(backups), location, cluster)).backups
     except UsageError as error:
         # The error's message starts with the host's name, which completes the phrase.
         _warn_skipped(cluster.reporter, [f"the backups on {error.message}"] if is_expected else [])

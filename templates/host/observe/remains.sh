@@ -3,8 +3,13 @@
 # values: [named]
 #   named   a further directory or database, which the operator has named
 {% include "host/observe/wal.sh" %}
+databases=''
 describe_database() { # FILE
-    if [ -f "$1" ]; then echo "$(stat -c %Y "$1") $1"; fi
+    case $1 in *[[:cntrl:]]*) return 0 ;; esac # A second line would pass for another database.
+    if [ -f "$1" ] && may_choose "$1" "$1"; then
+        databases="$databases$(stat -c %Y "$1") $1
+"
+    fi
 }
 each_directory() { # FUNCTION: calls it for each directory that may be a `member` directory, or a data directory.
     for directory in "$member" "$data"/* "$data"/.kr-* "$data"[._-]* "$data"[0-9]* "${data%/*}"/member* "$named"; do
@@ -26,10 +31,9 @@ describe_other_wals() {
         if [ "$other" != "$member/wal" ] && [ "$other" != "$wal" ]; then describe KEPT "$other"; fi
     done
 }
-{
-    each_directory describe_databases
-    if [ -n "$named" ]; then describe_database "$named" && describe_database "$named/db"; fi
-} | fact databases
+each_directory describe_databases
+if [ -n "$named" ]; then describe_database "$named" && describe_database "$named/db"; fi
+fact databases printf %s "$databases"
 each_directory describe_other_wals
 if [ -n "$named" ]; then describe KEPT "$named"; fi
 if [ -n "$wal" ]; then

@@ -7,6 +7,7 @@
 #                       It has the members' ids as protobuf varints in hex, separated by `|`. Their WALs are also
 #                       searched for the images of the control plane, which show an upgrade.
 {% include "host/lib/facts/facts.sh" %}
+{% include "host/lib/data/other_writer.sh" %}
 {% include "host/lib/kubernetes/mirrored_images.sh" %}
 quick_gzip() { # The default level takes several times as long.
     if command -v gzip >/dev/null; then gzip -c -1; else cat; fi
@@ -32,6 +33,14 @@ is_wanted() { # SEGMENT: its second record has the member's id (etcd 3.5, server
     if [ -z "$owners" ] || ! command -v od >/dev/null; then return 0; fi
     od -A n -v -t x1 -N 256 "$1" | tr -d ' \n' | grep -qE "$owners"
 }
+untrusted_count=0
+may_choose() { # PATH FILE...: reports PATH if not. etcd's own files, a run's and the operator's are not our choice.
+    case $1/ in "$member"/* | "${wal:-$member}"/* | "$data".kr-* | "$data"/.kr-* | "${named:-$member}"/*) return 0 ;; esac
+    refusal=$(passes_over "$@") || return 0
+    untrusted_count=$((untrusted_count + 1))
+    fact "untrusted_$untrusted_count" printf %s "$refusal"
+    return 1
+}
 number=0
 describe() { # KIND DIRECTORY
     oldest='' last=''
@@ -39,6 +48,7 @@ describe() { # KIND DIRECTORY
         if [ -f "$file" ]; then oldest=${oldest:-$file} last=$file; fi
     done
     [ -n "$last" ] || return 0
+    may_choose "$2" "$2"/*.wal* || return 0
     echo "$1 $(stat -c %Y "$last") $2" | fact "wal_directory_$number"
     for file in "$2"/*.wal*; do echo "${file##*/}"; done | fact "wal_files_$number"
     if [ "$1" != ARCHIVE ] && is_wanted "$last"; then
