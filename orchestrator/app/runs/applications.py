@@ -103,6 +103,7 @@ class _Wait:
         self.began_s = self.clock.monotonic()
         self.restored_s = run.result.up_at_s or self.began_s
         self.total = 0
+        self.dead_disk_nodes: set[str] = set()
         self.pages_of_pods = 0
         self.containers: dict[str, Collection[str]] = {}
         self.shortfalls: dict[WorkloadName, Shortfall] = {}
@@ -115,6 +116,7 @@ class _Wait:
         rest = {
             "failing_webhooks": self.failing_webhooks,
             "unchecked": (*self.unchecked, *self.disks.unchecked),
+            "dead_disk_nodes": tuple(sorted(self.dead_disk_nodes)),
             "disks": tuple(self.disks.open),
             "reset_delays": tuple(self.reset_delays),
             "waited_s": self.clock.monotonic() - self.began_s,
@@ -182,8 +184,8 @@ class _Wait:
         await self._query_hosts(unconfirmed_nodes({*expected, *delayed}, pods, hosts))
         warnings = await self._read_warnings(unstarted_namespaces(expected, pods), restored_s)
         self.disks.open = [with_pods(moved, pods) for moved in self.disks.open]
-        stuck_claims = frozenset(moved.claim for moved in self.disks.open if moved.stale)
-        hosts = replace(hosts, containers=self.containers, warnings=warnings, stuck_claims=stuck_claims)
+        self.dead_disk_nodes = {pod.node for pod in pods if pod.claims}.intersection(hosts.dead_nodes)
+        hosts = replace(hosts, containers=self.containers, warnings=warnings, stuck_claims=self.disks.stuck_claims)
         doubts = doubts_about(ready_workloads(self.plan)) | disk_doubts(self.disks.open, pods)
         shortfalls = find_shortfalls(expected, live, pods, hosts, doubts)
         problems = await find_database_problems(self.api, expected, hosts)

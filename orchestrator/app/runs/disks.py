@@ -38,6 +38,12 @@ class RunDisks:
         self.open = [moved for moved in plan.moved_disks if moved.is_open]
         self.unchecked: list[str] = []
 
+    @property
+    def stuck_claims(self) -> frozenset[str]:
+        """The PVCs that only the operator can repair."""
+        connected = {host.node for host in self._plan.inventory.hosts if host.name in self._cluster.remotes}
+        return frozenset(moved.claim for moved in self.open if moved.stale or moved.unrecorded.keys() - connected)
+
     async def add_later_moves(self, attempt: str, late: Collection[str]) -> None:
         if self._has_later_moves:
             return

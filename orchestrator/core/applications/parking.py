@@ -438,7 +438,7 @@ class _Chooser:
         self, name: str, pod: Outline, replacements: list[_NewerPod], suspects: Iterable[str], volumes: frozenset[str]
     ) -> None:
         uid = pod.metadata.uid
-        node = self._next_node(pod, replacements)
+        node = self._node_with_its_disks(name, pod, replacements, volumes) or self._next_node(pod, replacements)
         others = [replacement for replacement in replacements if (replacement.uid, replacement.node) != (uid, node)]
         awaited = [ReplacementPod(host=self._host(worker)) for worker in suspects]
         for replacement in others:
@@ -447,6 +447,18 @@ class _Chooser:
             awaited.append(ReplacementPod(host=self._host(replacement.node), uid=replacement.uid, mounts=mounts))
             self.choice.grace_s = max(self.choice.grace_s, replacement.grace_s)
         self.choice.pods.append(ParkedPod(name=name, uid=uid, node=node, rivals=tuple(dict.fromkeys(awaited))))
+
+    def _node_with_its_disks(
+        self, name: str, pod: Outline, replacements: list[_NewerPod], volumes: frozenset[str]
+    ) -> str | None:
+        """Return the replacement's Node, if the pod's own may be gone. The scheduler takes that Node for Ready."""
+        if not (volumes and has_identity(pod)) or pod.spec.nodeName in self._forecast_input.pods_by_node:
+            return None
+        for replacement in replacements:
+            is_successor = replacement.name == name and volumes <= replacement.volumes
+            if is_successor and replacement.uid in self._groups.running:
+                return replacement.node if replacement.node in self._snapshot.names("Node") else None
+        return None
 
     def _next_node(self, pod: Outline, replacements: list[_NewerPod]) -> str:
         """Return the pod's old Node, or an empty string if its controller must recreate the pod."""

@@ -39,7 +39,8 @@ def still_open(
         if moved.stale:
             remaining.append(moved)
         elif nodes and (moved.is_shared or moved.volume not in attached):
-            remaining.append(moved.model_copy(update={"unrecorded": nodes}))
+            waiting = tuple(one.name for one in attachments if one.volume == moved.volume and not one.is_attached)
+            remaining.append(moved.model_copy(update={"unrecorded": nodes, "waiting": waiting}))
     return remaining
 
 

@@ -49,6 +49,7 @@ class ApplicationHealth(Frozen):
         waited_s: How long the check took. It does not count as outage.
         reset_delays: The CloudNativePG Clusters whose `spec.failoverDelay` has its usual value again.
         disks: The moved disks that need a repair.
+        dead_disk_nodes: The Nodes that have pods with a PVC, and whose kubelets do not renew their leases.
     """
 
     back: int = 0
@@ -59,6 +60,7 @@ class ApplicationHealth(Frozen):
     waited_s: float = 0
     reset_delays: tuple[str, ...] = ()
     disks: tuple[MovedDisk, ...] = ()
+    dead_disk_nodes: tuple[str, ...] = ()
 
     @property
     def total(self) -> int:

@@ -117,6 +117,7 @@ class MovedDisk(Frozen):
         stale: The Nodes that keep a wrong VolumeAttachment.
         unrecorded: The Nodes that may have the disk without a VolumeAttachment, with the driver's ids, if known.
         is_suspected: Whether the plan could not read its VolumeAttachments. The run takes them from the API.
+        waiting: In a result, the VolumeAttachments that wait for it.
         pods: In a result, the pods that use a wrong VolumeAttachment.
     """
 
@@ -129,6 +130,7 @@ class MovedDisk(Frozen):
     stale: tuple[str, ...] = ()
     unrecorded: dict[str, str] = Field(default_factory=dict)
     is_suspected: bool = False
+    waiting: tuple[str, ...] = ()
     pods: tuple[str, ...] = ()
 
     @property

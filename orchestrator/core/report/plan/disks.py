@@ -30,8 +30,10 @@ def disk_advice(applications: Applications, health: ApplicationHealth | None) ->
     for moved in disks:
         yield from _remount_advice(moved)
     if health is None or health.not_back:
-        for node in applications.unreachable_disk_nodes:
-            sentence = f"Node {node} has disks. ONLY if it is powered off, release them (untaint it if it returns):"
+        for node in sorted({*applications.unreachable_disk_nodes, *(health.dead_disk_nodes if health else ())}):
+            sentence = (
+                f"Node {node} has disks or their pods. ONLY if it is powered off, release them (untaint it later):"
+            )
             yield sentence, shell_line(("kubectl", "taint", "--overwrite", "node", node, _OUT_OF_SERVICE))
 
 
@@ -42,6 +44,9 @@ def _detach_advice(moved: MovedDisk) -> Iterator[tuple[str, str]]:
     for node, node_id in moved.unrecorded.items():
         attachment = canonical_text(new_attachment(moved.disk, moved.volume, node, node_id))
         deletion = f"kubectl delete --timeout=2m volumeattachment {moved.disk.attachment_name(node)}"
+        if moved.waiting:  # any change ends the attacher's backoff, of up to five minutes
+            retry = ("kubectl", "annotate", "--overwrite", "volumeattachment", *moved.waiting, f"detached-from={node}")
+            deletion += f" && {shell_line(retry)}"
         state = f"{describe_subject(moved.subject)} may still be attached to {node}."
         hosts = "that host" if moved.is_shared else "each host"
         yield (

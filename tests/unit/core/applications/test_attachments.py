@@ -130,7 +130,7 @@ def test_a_disk_needs_no_detach_once_the_storage_has_attached_it_again():
     applications, _ = restore(one_move().forecast_input(is_readable=False, silent=["w2"]))
     failing = LiveAttachment(attachment_name("plain", "w1"), "plain", is_attached=False)
 
-    assert still_open(applications.moved_disks, [failing], ()) == list(applications.moved_disks)
+    assert [moved.waiting for moved in still_open(applications.moved_disks, [failing], ())] == [(failing.name,)]
     assert still_open(applications.moved_disks, [failing._replace(is_attached=True)], ()) == []
 
 

@@ -141,6 +141,16 @@ def test_a_pod_whose_node_has_left_is_recreated():
     assert parked.node == ""
 
 
+@pytest.mark.parametrize(("mounted", "node"), [("pv", "w2"), ("other", "")])
+def test_a_pod_whose_node_has_left_stays_with_its_disk(mounted, node):
+    old = pod("db-0", "StatefulSet db", volumes=[{"persistentVolumeClaim": {"claimName": "data"}}])
+    snapshot = [*DB[:-1], old, volume("pv", "data"), stored("Node", "w2")]
+
+    (parked,) = parking(snapshot, {"w2": [running("db-0", "new", volumes=(mounted,))]}, lost_nodes={"w1"}).pods
+
+    assert parked.node == node
+
+
 def test_a_pod_that_was_placed_after_the_backup_stays_where_it_runs():
     snapshot = [*DB[:-1], pod("db-0", "StatefulSet db", node="")]
 
