@@ -5,7 +5,8 @@ The plain rollback, which only renames directories, is planned first. It remains
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from orchestrator.app.restore.checks import examine_restore
@@ -31,24 +32,40 @@ from orchestrator.core.applications.rollback import (
     with_risks,
 )
 from orchestrator.core.backups.locations import LocalLocation
+from orchestrator.core.hosts.disks import DiskUse
 from orchestrator.core.leaders.wording import with_unedited_leaders
 from orchestrator.core.model.applications import Applications
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.plans.undo.edited import as_rollback, copy_obstacle, may_have_served
+from orchestrator.core.plans.workers import with_rollback_restart
 from orchestrator.core.runs.unresumable import with_fallback
 from orchestrator.engine.observe import read_newest_attempt_name
 from orchestrator.errors import HaltedError, OrchestratorError
+from orchestrator.kubernetes.attachments import CsiDisk
 from orchestrator.ports import HostReadError
+
+_WAL_SEGMENT_BYTES = 64 << 20
 
 
 @dataclass(frozen=True, slots=True)
 class ChosenRollback:
-    """``file`` is the edited copy, if the plan has one."""
+    """``file`` is the edited copy, if the plan has one. ``disks`` are those of the hosts, if they needed no copy."""
 
     plan: Plan
     file: Path | None = None
+    disks: Mapping[str, Sequence[DiskUse]] = field(default_factory=dict)
+
+    async def have_disks_moved(self, cluster: Cluster) -> bool:
+        if not any(self.disks.values()):
+            return False
+        current = (await read_host_pods(cluster)).disks
+        return any(_mounted(current[host]) != _mounted(self.disks[host]) for host in current.keys() & self.disks.keys())
+
+
+def _mounted(uses: Sequence[DiskUse]) -> set[CsiDisk]:
+    return {use.disk for use in uses if use.is_mounted}
 
 
 @dataclass(frozen=True)
@@ -90,20 +107,30 @@ async def _salvage(run: str, session: Session) -> ReadableSnapshot:
 async def choose_rollback(plain: Plan, target: LoadedRun, failed: LoadedRun | None, outer: Session) -> ChosenRollback:
     """``failed`` is an unfinished rollback of the same restore, which this one replaces."""
     restore = target.plan
-    if plain.leaves_no_quorum or not (
-        may_have_stateful_data(restore) and may_have_served(restore, target.state.records)
-    ):
+    may_need_edits = may_have_stateful_data(restore) and may_have_served(restore, target.state.records)
+    if plain.leaves_no_quorum or not may_need_edits:
         return ChosenRollback(plain)
     cluster = replace(target.cluster)  # the checks complete its inventory
     session = Session.on(cluster)
     outer.cleanup.push_async_callback(session.cleanup.aclose)
     cluster.reporter.note("reading the data from before the restore, to check its disks, primaries and PVs")
-    chosen = await optional(_choose(plain, target, failed, session), timeouts.COPY_S)
+    chosen = await optional(_choose(plain, target, failed, session), _time_limit_s(target, failed))
     if not isinstance(chosen, Unavailable):
         return chosen
     workloads = await read_host_pods(cluster)
     disks_by_node = {cluster.inventory.host(host).node: uses for host, uses in workloads.disks.items()}
     return _unprotected(plain, suspect_disks(restore, disks_by_node), chosen.reason)
+
+
+def _time_limit_s(target: LoadedRun, failed: LoadedRun | None) -> float:
+    """Wait less while an unfinished run may keep the API down, and hardly at all if only a warning can result."""
+    restore = target.plan
+    assert restore.snapshot is not None
+    if not (failed or target).state.run_locks:
+        return timeouts.COPY_S
+    if copy_obstacle(restore, target.cluster.inventory, (), failed.state.records if failed else None):
+        return timeouts.DIAGNOSIS_S
+    return 4 * timeouts.reading_s(restore.snapshot.size_bytes + _WAL_SEGMENT_BYTES)
 
 
 async def _choose(plain: Plan, target: LoadedRun, failed: LoadedRun | None, session: Session) -> ChosenRollback:
@@ -116,10 +143,12 @@ async def _choose(plain: Plan, target: LoadedRun, failed: LoadedRun | None, sess
     if forecast.effects.parking is None:
         raise OrchestratorError("the applications cannot be examined")
     if not needs_copy(forecast.effects):
-        return _unprotected(plain, forecast.effects.applications, None)
+        return replace(_unprotected(plain, forecast.effects.applications, None), disks=forecast.workloads.disks)
     failed_steps = failed.state.records if failed else None
     obstacle = copy_obstacle(restore, cluster.inventory, checked.preflight.findings, failed_steps)
     if obstacle is None:
+        if not forecast.bump_by:
+            cluster.inventory = with_rollback_restart(cluster.inventory)
         predecessor = checked.predecessor or Predecessor(latest.plan.run, None, has_started_etcd=True)
         work = plan_forecast(replace(checked, predecessor=predecessor), forecast, session, run=plain.run)
         planned = await optional(work, timeouts.COPY_S)

@@ -137,6 +137,9 @@ async def undo_run(request: UndoRequest, session: Session) -> CompletedRun | Pla
         next_step = suggest_command(planned.kind, *named, override=planned.overrides)
         return preview_plan(session, chosen.plan, next_step)
     await confirm_plan(session, chosen.plan, left_out=cluster.inventory.left_out)
+    if not session.confirm and await chosen.have_disks_moved(planned.target.cluster):  # a prompt can wait for hours
+        problem = "a disk has moved since the plan was shown; nothing was changed"
+        raise NotConfirmedError(problem, _suggest_again(planned), is_lasting=False)
     plan = await fence_and_replan(planned)
     if chosen.plan is not planned.plan:
         if chosen.file is None and has_new_primary(planned.plan, plan):  # `run_plan` rechecks only for a copy

@@ -35,6 +35,7 @@ def with_risks(applications: Applications, unedited: Applications, obstacle: str
         effect.model_copy(update={"is_preventable": False}) for effect in unedited.effects if effect.kind in _RISKS
     ]
     gaps = [f"cannot protect disks, primaries or PVs, because {obstacle}"] if obstacle else []
+    gaps += [line for line in unedited.unknown if line not in applications.unknown]
     changes = {
         "effects": (*risks, *applications.effects),
         "unknown": (*gaps, *applications.unknown),

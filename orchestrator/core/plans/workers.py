@@ -369,8 +369,8 @@ def replan_workers(
     """
     if plan.leaves_no_quorum:
         return plan.model_copy(update={"inventory": merged})
-    is_renamed = plan.kind is PlanKind.ROLLBACK and not plan.is_edited_rollback
-    inventory = with_rollback_restart(merged) if is_renamed else merged
+    rewinds = plan.kind is PlanKind.ROLLBACK and not plan.bump
+    inventory = with_rollback_restart(merged) if rewinds else merged
     is_stale = plan.restores_snapshot and not plan.bump
     planner = WorkerRestartPlanner(
         inventory,

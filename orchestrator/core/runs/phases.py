@@ -115,7 +115,7 @@ def waits_for_operator(phase: Phase) -> bool:
 
 def give_back_steps(plan: Plan, failed: Phase, hosts: Sequence[str]) -> list[Step]:
     """Return the steps that release these hosts if ``failed`` is the claim phase. Other failures keep the locks."""
-    if failed.name is not PhaseName.CLAIM:
+    if failed.name is not PhaseName.CLAIM or plan.is_undo:  # an undo has ended its target, and must stay resumable
         return []
     releases = [step for step in plan.steps_in(PhaseName.RELEASE) if step.name == StepName.RELEASE_CLAIM]
     return [step for step in releases if step.host in hosts]

@@ -59,15 +59,22 @@ def take_over_command(plan: Plan, phase: PhaseName, avoid: Collection[str] = ())
     """
     masters = plan.inventory.masters
     host = next((master for master in masters if master.name not in avoid), masters[0])
-    restore_run = plan.undoes if plan.is_undo else plan.run
+    restore_run = plan.run if plan.restores_snapshot else plan.undoes or plan.run
     snapshot = f"{host.name}:{host.paths.state}/{restore_run}/snapshot.db"
-    is_staged = plan.is_undo or phase not in (PhaseName.CLAIM, PhaseName.SAFEGUARD, PhaseName.STAGE, PhaseName.RESOLVE)
+    is_staged = restore_run != plan.run or phase not in (
+        PhaseName.CLAIM,
+        PhaseName.SAFEGUARD,
+        PhaseName.STAGE,
+        PhaseName.RESOLVE,
+    )
     choices = restore_choices(plan) | {"take_over": plan.run}
     # A rebuild finds its secrets archive only beside the original snapshot.
     needs_archive = plan.rebuild and plan.snapshot_address
     if is_staged and not needs_archive:  # the copy is already rolled forward
         choices |= {"snapshot": snapshot, "at": None, "wal": None, "with_secrets": False}
     overrides = restore_overrides(plan) - {Check.REFUSED_VERSION}  # an undo's override was about other data
+    if plan.is_edited_rollback and not is_staged:  # its address is that of a set-aside database
+        overrides |= {Check.UNHASHED, Check.QUORUM_HEALTHY}
     if phase is PhaseName.START:  # the members that did start may be a quorum
         overrides.add(Check.QUORUM_HEALTHY)
     choices["override"] = sorted(overrides)

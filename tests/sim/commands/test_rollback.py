@@ -11,11 +11,12 @@ from harness.wal import BASE_INDEX, committed, encode_segments, numbered
 from orchestrator.app.sources.remote_snapshot import SnapshotJobError
 from orchestrator.core.inventory.declared import HookPlace
 from orchestrator.core.model.applications import EffectKind
-from orchestrator.errors import HaltedError, NotConfirmedError
+from orchestrator.errors import HaltedError, NotConfirmedError, OrchestratorError
 from tests.sim.commands.shop import AWAY, HOME, Shop
 from tests.sim.commands.site import simulate
 from tests.sim.hooks import HOOK, POLICIES, UNDO
 from tests.sim.host import STATE, VOLUME
+from tests.sim.host_scripts import ACTIONS
 from tests.unit.core.applications.objects import stored
 
 FAULTS = {
@@ -203,3 +204,28 @@ async def test_rename_is_not_confirmed_after_a_failover_at_its_prompt(site):
         await site.undo()
     assert_rolled_back(site, await site.undo(), is_edited=True)
     assert site.store.live.primary == "db-2"
+
+
+@after_restore()
+async def test_a_disk_that_moves_at_the_prompt_ends_the_rename(site):
+    site.events["confirmation"] = lambda: site.change_now(Shop.move_disk)
+    with pytest.raises(NotConfirmedError):
+        await site.undo()
+
+    assert_rolled_back(site, await site.undo(), is_edited=True)
+
+
+@after_restore(masters=3)
+async def test_a_failed_claim_keeps_the_rollback_resumable(site, monkeypatch):
+    take = ACTIONS["claim/take.sh"]
+
+    async def fail_last(world, host, command):
+        return 1 if host.name == "master-3" else await take(world, host, command)
+
+    await site.change(Shop.move_disk)
+    with monkeypatch.context() as patch:
+        patch.setitem(ACTIONS, "claim/take.sh", fail_last)
+        with pytest.raises(OrchestratorError):
+            await site.undo()
+
+    assert_rolled_back(site, await site.resume(), is_edited=True)

@@ -6,6 +6,7 @@ from collections.abc import Mapping, Sequence
 
 from orchestrator.core.checks import blockers
 from orchestrator.core.inventory.inventory import Inventory
+from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding
 from orchestrator.core.model.plan import Phase, Plan, PlanKind
 from orchestrator.core.model.step_name import PhaseName, StepName
@@ -28,10 +29,10 @@ def copy_obstacle(
     restore: Plan, inventory: Inventory, findings: Sequence[Finding], failed: RecordsByHost | None
 ) -> str | None:
     """``failed`` has the steps of an unfinished rollback through a copy. One that a failover halts ends in `stop`."""
-    if failed is not None and (
-        has_phase_started(failed, PhaseName.DOWN) or not has_phase_started(failed, PhaseName.STOP)
-    ):
-        return "the rollback through an edited copy has failed"
+    if failed is not None:
+        may_be_stale = has_phase_started(failed, PhaseName.STOP) and not has_phase_started(failed, PhaseName.DOWN)
+        if not may_be_stale:
+            return "this replaces an unfinished rollback through an edited copy, which `resume` would continue"
     if not (inventory.policies.pods.park or restore.protection):
         return "`policies.pods.park` is false"
     if restore.manifests or restore.rebuilt_hosts:
@@ -46,16 +47,18 @@ def as_rollback(copy: Plan, plain: Plan, scripts: Mapping[str, str]) -> Plan:
     phases = tuple(volumes if phase.name is PhaseName.VOLUMES else phase for phase in copy.phases)
     effects = tuple(effect.model_copy(update={"is_preventable": False}) for effect in copy.applications.effects)
     without_advice = {"effects": effects, "needs_protection": False, "ready_before": copy.applications.ready}
+    writes, lower_revision, *_ = plain.lost
+    lost = (writes,) if copy.bump else (writes, lower_revision)
     changes = {
         "kind": PlanKind.ROLLBACK,
         "undoes": plain.undoes,
         "phases": phases,
         "files": scripts_used_by(phases, scripts),
         "findings": plain.findings,
-        "overrides": plain.overrides,
+        "overrides": tuple(name for name in plain.overrides if name != Check.LEADER_CHANGED),
         "settings": None,
         "applications": copy.applications.model_copy(update=without_advice),
-        "lost": (plain.lost[0], NOT_UNDONE, *left_out_warnings(copy.inventory, copy.strategy, copy.members)),
+        "lost": (*lost, NOT_UNDONE, *left_out_warnings(copy.inventory, copy.strategy, copy.members)),
     }
     return copy.model_copy(update=changes)
 

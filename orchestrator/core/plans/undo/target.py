@@ -10,6 +10,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
 from orchestrator.core import timeouts
+from orchestrator.core.checks.bump import AUTO_REVISIONS
 from orchestrator.core.hosts.distro import Distro
 from orchestrator.core.hosts.host_facts import HostFacts, RunLock
 from orchestrator.core.hosts.pods import PodListing
@@ -294,7 +295,9 @@ def describe_undo_loss(kind: PlanKind, target: UndoTarget) -> tuple[str, ...]:
     # A master that the restore excluded still counts the revisions of the old history.
     own = [facts.member.revision for name, facts in target.facts_by_host.items() if name in target.plan.masters]
     written = max(own, default=0) - restored.revision
-    since = f": {pluralize(written, 'revision')}" if written > 0 else ""
+    since = (
+        f": {pluralize(written, 'revision')}" if 0 < written < AUTO_REVISIONS // 2 else ""
+    )  # more would be a later bump
     texts = [
         f"everything written since the restore of revision {restored.revision}{since}",
         _describe_effect_on_pods(target, newest or restored.revision),

@@ -172,6 +172,8 @@ def _choices(plan: Plan, records: RecordsByHost, name: PhaseName) -> tuple[Opera
         "restore": "if this run cannot finish: restores the snapshot again in a new run, which takes over",
         "unlock": "abandons the run, and unlocks the masters",
     }
+    if plan.is_edited_rollback:
+        meanings["rollback"] = "if this run cannot finish: rolls back again, but may not protect disks and primaries"
     choice = OperatorChoice(fallback, meanings[fallback.command])
     if plan.can_run:
         return resume, choice

@@ -630,7 +630,9 @@ def test_each_host_releases_its_own_leases_only_if_all_controllers_were_stopped(
 
 def test_restore_and_rollback_say_which_data_they_set_aside() -> None:
     target = undo_target(*STARTED)
-    undo = target.plan.model_copy(update={"kind": PlanKind.ROLLBACK, "phases": rollback.plan_rollback(target)})
+    undo = target.plan.model_copy(
+        update={"kind": PlanKind.ROLLBACK, "snapshot": None, "phases": rollback.plan_rollback(target)}
+    )
     assert describe_set_aside(target.plan).startswith(f"the data from before the restore, in {KEPT}")
     assert describe_set_aside(undo).startswith(f"the restored data and all writes since, in {DATA}.kr-{UNDO_RUN}")
 
