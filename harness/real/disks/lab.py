@@ -20,7 +20,6 @@ from harness.real.hosts import log_progress
 SETTLES_WITHIN_S = 90.0
 """Well below the six minutes after which Kubernetes detaches a disk by force."""
 _RECENT_S = 2.0
-_HARMFUL_EVENTS = ("detach-while-mounted", "wrong-disk")
 
 
 @dataclass(slots=True)
@@ -148,10 +147,14 @@ class DiskLab:
         writes = [write for write in self.cloud.writes(DISK_OF[app].handle) if write.app == app]
         return [write for write in writes if write.at_s > since_s]
 
-    def harm(self) -> list[str]:
-        """Describe every foreign write and harmful call since the reset."""
-        events = [event for event in self.cloud.events() if event.kind in _HARMFUL_EVENTS]
-        found = {f"{event.kind}: {event.disk} on {event.host}" for event in events}
+    def forced_detaches(self) -> list[str]:
+        events = [event for event in self.cloud.events() if event.kind == "detach-while-mounted"]
+        return [f"{event.disk} was detached while {event.host} had it mounted" for event in events]
+
+    def mix_ups(self) -> list[str]:
+        """Describe every foreign write, and every time that the driver found the wrong disk."""
+        events = [event for event in self.cloud.events() if event.kind == "wrong-disk"]
+        found = {f"{event.host} took {event.disk} for another disk" for event in events}
         for disk in DISKS:
             writers = {write.app for write in self.cloud.writes(disk.handle)}
             found |= {f"{app} wrote to {disk.handle}" for app in writers if DISK_OF[app] != disk}

@@ -68,6 +68,13 @@ class History:
         """The applications that run both before and after the restore."""
         return self.at_backup.keys() & self.at_restore.keys()
 
+    @property
+    def has_lost_node(self) -> bool:
+        """A Node that has left counts as lost if the backup has a pod there that no longer runs anywhere."""
+        stopped = self.at_backup.keys() - self.lasting_apps
+        their_workers = {self.at_backup[app] for app in stopped}
+        return Action.LOSE in self.actions or bool(their_workers & self.workers_that(Action.LEAVE))
+
     def undisturbed_apps(self) -> set[str]:
         """Return the lasting applications that do not have to wait for a host."""
         if self.restart == "reboot":

@@ -9,7 +9,7 @@ from harness.real.disks.lab import DiskLab
 from tests.e2e.real.disks.histories import Action, History, Step, generate
 from tests.e2e.real.disks.trial import Trial, unfinished_marker
 
-RELEASE_SEEDS = (2, 3, 4, 5, 6, 9, 11, 19, 23)
+RELEASE_SEEDS = (2, 3, 4, 5, 6, 9, 11, 19, 30)
 SEEDS = tuple(map(int, os.environ.get("SEEDS", "").split())) or RELEASE_SEEDS
 ONE_EACH = {"orders": "worker-1", "ledger": "worker-2", "search": "worker-3"}
 MOVE_ORDERS = Step(Action.MOVE, {"orders": "worker-2"})
@@ -46,7 +46,7 @@ def test_a_seeded_history(lab, laptop, seed):
 
     result = trial.run("restore", *trial.play())
 
-    if Action.LOSE in history.actions:
+    if history.has_lost_node:
         trial.run_printed_commands(result)
     else:
         assert result["healthy"], result["applications"]
@@ -73,11 +73,16 @@ def test_disks_move_between_plan_and_apply(lab, laptop):
 
 
 def test_without_parking_the_workload_is_unconfirmed_and_the_printed_commands_repair_it(lab, laptop):
-    trial = Trial(lab, laptop, History(ONE_EACH, (MOVE_ORDERS,)))
+    """Two disks exchange their slots, so their pods start. The slot of the third disk is empty."""
+    returning = {"orders": "worker-1", "ledger": "worker-1"}
+    at_backup = returning | {"search": "worker-2"}
+    steps = (Step(Action.MOVE, dict.fromkeys(at_backup, "worker-3")), Step(Action.MOVE_BACK, returning))
+    trial = Trial(lab, laptop, History(at_backup, steps), park=False)
 
-    result = trial.run("restore", *trial.play(park=False))
+    result = trial.run("restore", *trial.play())
 
-    assert [workload["name"] for workload in result["applications"]["unconfirmed"]] == ["orders"]
+    assert {workload["name"] for workload in result["applications"]["unconfirmed"]} == set(returning)
+    assert {workload["name"] for workload in result["applications"]["not_back"]} == {"search"}
     trial.run_printed_commands(result)
     trial.assert_restored()
 

@@ -17,25 +17,27 @@ from tests.e2e.real.disks.histories import Action, History, Step
 
 EXTRA_DOWNTIME_S = 15
 RUN_WITHIN_S = 600
+CHECK_FAILED = 20
 
 
 def unfinished_marker(real):
-    """Return the file that exists until a run has succeeded, or the cluster is removed."""
+    """Return the file that exists until a run has ended, or the cluster is removed."""
     return real.folder / "unfinished-run"
 
 
 class Trial:
     """One history, with its restore and rollback."""
 
-    def __init__(self, lab: DiskLab, laptop: Laptop, history: History):
+    def __init__(self, lab: DiskLab, laptop: Laptop, history: History, *, park=True):
         self.lab = lab
         self.user = User(lab.real, laptop)
         self.history = history
+        self.park = park
         self.inventory = lab.real.inventory.with_name("disks.yml")
         self.last_write = f"last-write-{uuid4()}"
         self.started_s = now_s()
 
-    def play(self, *, park=True):
+    def play(self):
         """Take a backup and make the changes. Return the options that restore the backup."""
         print(self.history)
         for worker in self.history.workers_that(Action.JOIN):
@@ -46,7 +48,7 @@ class Trial:
         for step in self.history.steps:
             self.take(step)
         self._assert_no_harm()
-        self._write_inventory(park)
+        self._write_inventory()
 
         options = ["-i", self.inventory, "--snapshot", backup]
         if Action.DESTROY_ETCD not in self.history.actions:
@@ -77,9 +79,11 @@ class Trial:
             case Action.DESTROY_ETCD:
                 self.lab.destroy_etcd()
 
-    def _write_inventory(self, park):
+    def _write_inventory(self):
         document = yaml.safe_load(self.lab.real.inventory.read_text())
-        document["policies"] |= {"workers": {"restart": self.history.restart}, "pods": {"park": park}}
+        document["policies"]["workers"]["restart"] = self.history.restart
+        if not self.park:
+            document["policies"]["pods"] = {"park": False, "ready_timeout_s": 15}
         for worker in self.history.workers_that(Action.LEAVE):
             del document["workers"]["hosts"][worker]
         self.inventory.write_text(yaml.safe_dump(document))
@@ -94,11 +98,20 @@ class Trial:
             self.lab.real.wait(lambda: self._has_ended_without_harm(process), "end of the run", RUN_WITHIN_S)
             ended = process.end()
         print(f"{arguments[0]} took {now_s() - self.started_s:.0f} s")
-        assert ended.code == 0, ended
+        assert ended.code in (0, CHECK_FAILED), ended.err[-2000:]
         unfinished_marker(self.lab.real).unlink()
         result = json.loads(ended.out)
         print(f"applications: {result['applications']}")
+        if ended.code == CHECK_FAILED:
+            self._assert_only_a_removed_node_is_reported(result, ended.error)
         return result
+
+    def _assert_only_a_removed_node_is_reported(self, result, error):
+        """Without the live objects, a Node that has left looks like one that the restore has broken."""
+        assert {Action.LEAVE, Action.DESTROY_ETCD} <= self.history.actions, error
+        (worker,) = self.history.workers_that(Action.LEAVE)
+        (failure,) = result["api"]["failures"]
+        assert failure["what"].startswith(f"node {worker} "), error
 
     def abandon_in(self, phase, command):
         """Kill the command in that phase, and change to a laptop that knows nothing of the run."""
@@ -114,7 +127,9 @@ class Trial:
         return process.popen.returncode is not None
 
     def _assert_no_harm(self):
-        harm = self.lab.harm()
+        harm = self.lab.forced_detaches()
+        if self.park:  # otherwise the records stay wrong until the operator repairs them
+            harm += self.lab.mix_ups()
         assert not harm, "; ".join(harm)
 
     def run_printed_commands(self, result):
@@ -124,7 +139,7 @@ class Trial:
 
     def _assert_on_own_disks(self, apps):
         self.lab.wait_settled(apps)
-        assert not self.lab.harm()
+        self._assert_no_harm()
 
     def assert_restored(self):
         self._assert_on_own_disks(self.history.at_backup)
