@@ -38,6 +38,7 @@ class NextStep:
         kind: Which of the typed options carry over. See the `suggest_` functions.
         options: The changes, by the option's long name: `take_over` for `--take-over`, `from_` for `--from`.
         commands: For `ssh`: what to run on the host, already quoted. Each command gets its own `ssh` call.
+        then: The calls for further hosts, each of which runs only if all before it have succeeded.
     """
 
     kind: Literal["program", "ours", "variant", "again"]
@@ -46,6 +47,7 @@ class NextStep:
     options: Mapping[str, Change] = field(default_factory=dict, hash=False)
     replaced_value: tuple[str, str] = ("", "")  # a retry replaces the first value with the second
     commands: tuple[str, ...] = ()
+    then: tuple[NextStep, ...] = ()
 
     def with_options(self, **options: Change) -> NextStep:
         """Return the step with these changes in place of its own changes to the same options."""

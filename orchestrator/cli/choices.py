@@ -99,7 +99,8 @@ def render(step: NextStep, typed: Choices, inventory: str = "") -> str:
     """Return a suggestion as a shell line, or an empty string if it could not run."""
     if step.kind == "program":  # its name is not quoted: it may be a shell variable
         line = " ".join((step.command, *map(quote_readably, step.arguments)))
-        return " && ".join(f"{line} {command}" for command in step.commands) or line
+        calls = [f"{line} {command}" for command in step.commands]
+        return " && ".join((*calls, *(render(further, typed) for further in step.then))) or line
     suggested = apply_step(step, typed, inventory)
     return suggested.shell_line() if suggested else ""
 

@@ -48,11 +48,29 @@ def etcd_config_texts(facts: Mapping[str, str]) -> dict[str, str]:
 
 def with_static_pods(host: Host, host_facts: HostFacts, facts: Mapping[str, str]) -> HostFacts:
     pods, findings = read_pods(host, facts)
-    return replace(host_facts, pods=pods, faults=findings, moved_pods=_moved_pods(host, pods, facts))
+    moved = _moved_pods(host, pods, facts)
+    return replace(host_facts, pods=pods, faults=findings, moved_pods=moved, spare_pods=_spare_etcds(pods, facts))
+
+
+def _spare_etcds(pods: Sequence[StaticPod], facts: Mapping[str, str]) -> tuple[StaticPod, ...]:
+    """Return the other manifests of the etcd pod, if the open database shows which one is current.
+
+    If no database is open, the file with the standard name stays, and the diagnosis compares the data before a start.
+    """
+    etcds = [pod for pod in pods if pod.component is ControlPlaneComponent.ETCD]
+    if "open_data" not in facts or len({(pod.name, posixpath.dirname(pod.path)) for pod in etcds}) != 1:
+        return ()
+    if open_data := facts["open_data"].split():
+        current = [pod for pod in etcds if posixpath.normpath(pod.data) in open_data]
+    else:
+        current = list(filter(_has_standard_name, etcds))
+    if len({pod.containers_sha256 for pod in current}) != 1:
+        return ()
+    return tuple(pod for pod in etcds if pod is not max(current, key=_has_standard_name))
 
 
 def _moved_pods(host: Host, in_place: Sequence[StaticPod], facts: Mapping[str, str]) -> tuple[StaticPod, ...]:
-    """Return one manifest for each missing component, and those that were in a renamed directory with them."""
+    """Return one manifest for each missing component, and those of other pods that were moved with them."""
     # A file that is in place but invalid was not moved, and must not be replaced by a copy.
     taken = {posixpath.basename(path).partition(".")[0] for path in manifest_texts(facts)}
     found = []
@@ -63,10 +81,15 @@ def _moved_pods(host: Host, in_place: Sequence[StaticPod], facts: Mapping[str, s
     found = [pod for pod in found if "force-new-cluster" not in dict(pod.flags)]  # from an earlier emergency
     present = {None, *(pod.component for pod in in_place)}
     moved = {pod.component: pod for pod in reversed(found) if pod.component not in present}
-    renamed = {posixpath.dirname(pod.path) for pod in moved.values() if pod.path.startswith(host.paths.manifests)}
-    beside = [pod for pod in found if posixpath.dirname(pod.path) in renamed]
-    others = [pod for pod in beside if not pod.component]
-    return (*moved.values(), *(() if in_place else others))
+    directories = {posixpath.dirname(pod.path) for pod in moved.values()}
+    others: dict[str, StaticPod] = {}
+    for pod in sorted(found, key=lambda pod: pod.path):  # `kube-vip.yaml` comes before its `.bak`
+        is_renamed = pod.path.startswith(host.paths.manifests) and not in_place
+        was_moved = is_renamed or pod.path in facts.get("moved_along", "").split()
+        if was_moved and not pod.component and posixpath.dirname(pod.path) in directories:
+            others.setdefault(pod.name, pod)
+    running = {pod.name for pod in in_place}
+    return (*moved.values(), *(pod for name, pod in others.items() if name not in running))
 
 
 def read_pods(host: Host, facts: Mapping[str, str]) -> tuple[tuple[StaticPod, ...], tuple[Finding, ...]]:
@@ -83,6 +106,9 @@ def read_pods(host: Host, facts: Mapping[str, str]) -> tuple[tuple[StaticPod, ..
         except ManifestError as error:
             findings.append(_ignored_finding(host, str(error)))
     pods, etcd_findings = choose_etcd(host, pods)
+    if spare := _spare_etcds(pods, facts):
+        pods.sort(key=lambda pod: pod in spare)
+        etcd_findings = [finding for finding in etcd_findings if finding.name != Check.ETCD_AMBIGUOUS]
     findings += etcd_findings
     kubelet_path = facts.get("kubelet_pod_path")
     if kubelet_path is not None and (kubelet_path.strip() or any(pod.component for pod in pods)):
@@ -154,19 +180,17 @@ def _input_files(container: Container) -> Iterator[str]:
 
 
 def _check_duplicates(host: Host, pods: Sequence[StaticPod]) -> Iterator[Finding]:
-    """Block if a component has two manifests. kubelet runs both, so a copy starts a second etcd on the same data."""
+    """Block if a component has two manifests. Of two pods with one name, it is undefined which kubelet runs."""
     for component in ControlPlaneComponent:
         duplicates = sorted(
             (pod for pod in pods if pod.component is component), key=lambda pod: (not _has_standard_name(pod), pod.path)
         )
         for copy in duplicates[1:]:
-            yield block(
-                Check.STATIC_POD_TWICE,
-                host.name,
-                f"kubelet runs two pods of {component}: {duplicates[0].path} and {copy.path}",
-                f"keep the right one; for example: mv -n {shlex.quote(copy.path)} {_quoted_parent_directory(host)}",
-                can_override=True,
-            )
+            what = f"kubelet may run either of two manifests of {component}: {duplicates[0].path} and {copy.path}"
+            remedy = f"keep the right one; for example: mv -n {shlex.quote(copy.path)} {_quoted_parent_directory(host)}"
+            if component is ControlPlaneComponent.ETCD and copy.containers_sha256 != duplicates[0].containers_sha256:
+                remedy = "keep the one that etcd runs on, as the other may open other data; `check` looks for it"
+            yield block(Check.STATIC_POD_TWICE, host.name, what, remedy, can_override=copy.data == duplicates[0].data)
 
 
 def _has_standard_name(pod: StaticPod) -> bool:

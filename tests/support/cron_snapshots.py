@@ -2,6 +2,7 @@
 
 import hashlib
 import json
+import re
 from datetime import UTC, datetime
 
 from harness.kubernetes_objects import configmap_bytes, lease_bytes, node_bytes, object_bytes
@@ -23,3 +24,8 @@ def cron_snapshot(day, *, uid="ours", ca=CA, writes=0, member="etcd0", master="m
     pairs = [(f"/registry/{key}".encode(), value) for key, value in values.items()]
     database = snapshot_bytes(base_buckets(pairs, members=[(b"1", record.encode())]))
     return database + hashlib.sha256(database).digest()
+
+
+def confine_search(script, root):
+    """Make a host script search for data below this directory, and not on the whole machine."""
+    return re.sub(r"(places|parents)='.*'", lambda line: re.sub(r"(?<=[' ])/", f"{root}/", line[0]), script)

@@ -54,7 +54,7 @@ def print_diagnosis(console: Console, diagnosis: Diagnosis, render: Render) -> N
     steps = list(diagnosis.choices)
     if diagnosis.next_step and render(diagnosis.next_step):
         # Waiting for a machine loses nothing, so it comes before the commands that give the machine up.
-        is_first = diagnosis.verdict.if_lost or diagnosis.state.misplacements
+        is_first = diagnosis.verdict.if_lost or diagnosis.verdict.stale
         steps.insert(0 if is_first else len(steps), ("next", diagnosis.next_step))
     for label, step in steps:
         _print_step(console, step, render, f"{label}: ")
@@ -68,16 +68,19 @@ def print_diagnosis(console: Console, diagnosis: Diagnosis, render: Render) -> N
 
 
 def _print_step(console: Console, step: NextStep, render: Render, label: str) -> None:
-    """Print each command for a host as an `ssh` call of its own."""
+    """Print the `ssh` calls as one command, which the shell continues after each `&&`."""
     if not step.commands:
         print_next_command(console, render(step), label)
         return
-    login = [quote_readably(argument) for argument in step.arguments]
-    for command in step.commands:
-        text = Text(_fold(label + step.command, [*login, *_words(command)], console.width))
+    calls = [(part, command) for part in (step, *step.then) for command in part.commands]
+    for number, (part, command) in enumerate(calls, 1):
+        words = [*map(quote_readably, part.arguments), *_words(command)]
+        if number < len(calls):
+            words[-1] += " &&"
+        text = Text(_fold(label + part.command, words, console.width))
         text.stylize("bold", 0, len(label))
         console.print(text, soft_wrap=True)
-        label = "then: ".rjust(len(label))
+        label = " " * len(label)
 
 
 def _words(command: str) -> list[str]:

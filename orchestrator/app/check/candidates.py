@@ -8,6 +8,7 @@ from pathlib import Path
 
 from orchestrator.adapters.stores.snapshot_file import open_snapshot
 from orchestrator.app.session.download import database_query, downloaded
+from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.optional import Unavailable, optional
 from orchestrator.app.session.session import Session
 from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
@@ -22,7 +23,11 @@ from orchestrator.etcd.snapshot import SnapshotError
 
 
 async def read_candidates(
-    candidates: Sequence[Source], observations: Observations, identity: Path | None, session: Session
+    candidates: Sequence[Source],
+    observations: Observations,
+    identity: Path | None,
+    named: ReadableSnapshot | None,
+    session: Session,
 ) -> dict[str, DataSummary | Flaw]:
     """Skip a candidate that cannot be fetched. A failed download does not mean that its data is unusable."""
     readings: dict[str, DataSummary | Flaw] = {}
@@ -30,11 +35,14 @@ async def read_candidates(
     sizes = [observations.membership.database_bytes, *(backup.size_bytes for backup in observations.backups.values())]
     limit_s = reading_s(max(sizes))
     for source in candidates:
-        has_no_database = source.flaw is Flaw.ABSENT or source.kind is SourceKind.WAL
+        has_no_database = source.flaw in (Flaw.ABSENT, Flaw.DAMAGED) or source.has_only_wal
         if has_no_database or (source.is_encrypted and not identity):
             continue
         session.reporter.note(f"reading {printable(source.address)}")
-        reading = await optional(_read(source, observations, identity, session), limit_s)
+        if named and source.address == named.address:
+            reading = await optional(_read_file(named.path, observations.etcd_prefix), limit_s)
+        else:
+            reading = await optional(_read(source, observations, identity, session), limit_s)
         if isinstance(reading, Unavailable):
             session.reporter.note(f"{printable(source.address)} was not read: {reading.reason}")
         else:
@@ -45,7 +53,7 @@ async def read_candidates(
 async def _read(
     source: Source, observations: Observations, identity: Path | None, session: Session
 ) -> DataSummary | Flaw:
-    prefix = next(iter(observations.membership.configured.values())).api.etcd_prefix
+    prefix = observations.etcd_prefix
     if source.kind is SourceKind.BACKUP:
         backup = await load_snapshot(SnapshotRequest.parse(source.address, identity), session)
         return await _read_file(backup.path, prefix)

@@ -11,18 +11,19 @@ from orchestrator.app.restore.authorities import compare_ca, compare_live_ca
 from orchestrator.app.session import checking
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.health import report_full_database
+from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.optional import Unavailable, optional
 from orchestrator.app.session.refusals import refuse_locked
 from orchestrator.app.session.session import Session
 from orchestrator.app.session.snapshot_scan import SnapshotScan, scan_snapshot
 from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
-from orchestrator.app.sources.catalog import query_schedules, warn_of_unused_backups
+from orchestrator.app.sources.catalog import query_schedules
 from orchestrator.core.checks.agreement import check_agreement, check_configured_version
 from orchestrator.core.diagnosis.advice import Diagnosis, diagnose
 from orchestrator.core.diagnosis.dead_addresses import check_master_leases
 from orchestrator.core.diagnosis.findings import cause_findings
 from orchestrator.core.diagnosis.observed import Observations
-from orchestrator.core.diagnosis.verdict import FollowUp, Question, is_healthy
+from orchestrator.core.diagnosis.verdict import FollowUp, is_healthy
 from orchestrator.core.diagnosis.wal_archives import check_wal_archives
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.finding import Finding, sort_findings
@@ -82,11 +83,8 @@ async def check_cluster(request: CheckRequest, session: Session) -> CheckResult:
         _compare_ca(cluster, observations, scan), find_unlisted_nodes(cluster, observations)
     )
     findings += other_ca + unlisted
-    observations = await _prepare_advice(observations, diagnose(observations, findings), request, session)
+    observations = await _prepare_advice(observations, diagnose(observations, findings), request, source, session)
     diagnosis = diagnose(observations, findings)
-    needs_backup = (diagnosis.verdict.if_lost or diagnosis.verdict).step is Question.WHERE_IS_A_BACKUP
-    if needs_backup and not diagnosis.state.possible_backup:
-        await warn_of_unused_backups(cluster, observations.schedules or {})
     restore = diagnosis.verdict.restore
     if restore and restore.with_secrets:
         from orchestrator.app.rebuild.trial import try_rebuild
@@ -120,15 +118,18 @@ async def _compare_ca(cluster: Cluster, observations: Observations, scan: Snapsh
 
 
 async def _prepare_advice(
-    observations: Observations, draft: Diagnosis, request: CheckRequest, session: Session
+    observations: Observations,
+    draft: Diagnosis,
+    request: CheckRequest,
+    named: ReadableSnapshot | None,
+    session: Session,
 ) -> Observations:
     """Add the observations that only some verdicts need."""
     if draft.candidates:
         from orchestrator.app.check.candidates import read_candidates
 
-        return replace(
-            observations, readings=await read_candidates(draft.candidates, observations, request.identity, session)
-        )
+        readings = await read_candidates(draft.candidates, observations, request.identity, named, session)
+        return replace(observations, readings=readings)
     if draft.verdict.follow_up is FollowUp.BACK_UP and observations.schedules is None:
         answer = await optional(query_schedules(await session.cluster(needs=())), reading_s(0))
         if isinstance(answer, Unavailable):

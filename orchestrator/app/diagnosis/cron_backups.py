@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
-import asyncio
 import os
 import posixpath
 from dataclasses import replace
+from pathlib import Path
 
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.optional import Unavailable, optional
 from orchestrator.app.session.session import Session
 from orchestrator.app.session.sudo_log import warn_of_sudo_log
+from orchestrator.app.sources.catalog import may_choose_local
 from orchestrator.app.sources.foreign import read_foreign, read_in_order
 from orchestrator.app.sources.locations import open_directory
 from orchestrator.app.sources.survey import recognise, survey_directory
@@ -20,15 +21,14 @@ from orchestrator.core.backups.foreign import (
     ListedFile,
     Skipped,
     SnapshotLikelihood,
-    backup_directory_search,
     describe_skipped,
     may_be_cron_snapshot,
     promising,
+    skip_by_name,
 )
 from orchestrator.core.backups.locations import HostLocation, LocalLocation, Location, parent_of, parse_location
 from orchestrator.core.diagnosis.observed import Observations
 from orchestrator.core.diagnosis.sources import describe_foreign, is_our_snapshot
-from orchestrator.core.model.outcome import Command
 from orchestrator.core.text import pluralize
 
 _LISTING_S = 10
@@ -36,28 +36,19 @@ _LISTING_S = 10
 
 async def list_cron_files(cluster: Cluster, observations: Observations) -> list[ListedFile]:
     """Return the files that may be snapshots. Each name is a value for `--snapshot`."""
-    hosts = filter(observations.may_have_backups, observations.masters)
-    by_host = await asyncio.gather(*(_backup_directories(cluster, host) for host in hosts))
-    places: list[Location] = [place for found in by_host for place in found]
-    if os.path.isdir("backups"):  # noqa: PTH112, ASYNC240 - never raises
-        places.append(LocalLocation("backups"))
-    listings = await asyncio.gather(*(optional(_list_files(cluster, place), _LISTING_S) for place in places))
     files = []
-    for place, listing in zip(places, listings, strict=True):
+    for host, earlier in observations.earlier.items():
+        of_runs = f"{observations.inventory.host(host).paths.state}/"
+        found = [file for file in earlier.files if not file.name.startswith(of_runs)]
+        files += [replace(file, name=f"{host}:{file.name}") for file in found if not skip_by_name(file.name)]
+    if os.path.isdir("backups"):  # noqa: PTH112, ASYNC240 - never raises
+        listing = await optional(_list_files(cluster, LocalLocation("backups")), _LISTING_S)
         if isinstance(listing, Unavailable):
-            Session.on(cluster).warn(f"{place} was not searched: {listing.reason}")
+            Session.on(cluster).warn(f"backups was not searched: {listing.reason}")
         else:
-            files += listing
-    return files
-
-
-async def _backup_directories(cluster: Cluster, host: str) -> list[HostLocation]:
-    argv = (*backup_directory_search(), "-print0")
-    output = await cluster.remotes[host].query(Command(argv, timeout_s=_LISTING_S))
-    if output.failure:  # a mount may hang; the exit status only says that a parent is missing
-        Session.on(cluster).warn(f"{host}: only /var/backups is searched for snapshots: {output.reason}")
-        return [HostLocation(host, "/var/backups")]
-    return [HostLocation(host, path) for path in output.text.split("\0")[:-1] if path.isprintable()]
+            files += [file for file in listing if may_choose_local(Path(file.name))]
+    known = {observations.snapshot, *observations.backups}
+    return [file for file in files if file.name not in known]
 
 
 async def _list_files(cluster: Cluster, place: Location) -> list[ListedFile]:

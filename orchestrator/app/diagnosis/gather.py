@@ -97,7 +97,14 @@ async def investigate(
         **await ask(cluster, queries.service_queries(observations, state), read_symptoms),
     }
     observations = replace(observations, symptoms=symptoms)
-    if queries.may_need_backup(observations, state):
+    is_etcd_healthy = len(state.serving) == len(observations.master_hosts)
+    has_fault = any(service.fault for service in state.services)
+    if reads_files and is_etcd_healthy and has_fault:
+        earlier = await ask(cluster, queries.earlier_data_queries(observations, has_fault=True), read_earlier_data)
+        observations = replace(observations, earlier={**observations.earlier, **earlier})
+        state = assemble_state(observations)
+    is_for_plan = observations.snapshot and not (reads_files or state.has_quorum)
+    if queries.may_need_backup(observations, state) and not is_for_plan:
         observations = await _with_own_backups(cluster, observations)
         if reads_files:
             observations = await with_cron_backups(cluster, observations, backups_s)
@@ -123,7 +130,7 @@ async def with_cron_backups(cluster: Cluster, observations: Observations, limit_
         return observations
     from orchestrator.app.diagnosis.cron_backups import list_cron_files, read_cron_backups
 
-    if not draft.verdict.chooses_data:  # the cluster may simply be new
+    if draft.state.named or not draft.verdict.chooses_data:  # there is usable data already
         limit_s = COMPARE_FILES_S
     files = files_to_read(await list_cron_files(cluster, observations), draft, observations.now_s)
     found = await read_cron_backups(cluster, observations, files, limit_s)
@@ -147,12 +154,13 @@ async def diagnose_for_plan(
     snapshot: str,
     versions: Versions,
     snapshot_s: float,
+    salvaged_from: str = "",
 ) -> tuple[Finding, ...]:
     """Return what `check` would say about an outage, as findings for the plan."""
     # Waiting for an API server without its etcd, or for a download, would lengthen the outage.
     observations = await examine(cluster, first_observations(cluster, observation, snapshot, versions), tests_api=False)
     observations = await investigate(cluster, observations, reads_files=False)
-    return tuple(verdict_findings(diagnose(observations, findings), snapshot_s))
+    return tuple(verdict_findings(diagnose(observations, findings), snapshot_s, salvaged_from))
 
 
 async def _with_files_read(cluster: Cluster, observations: Observations, host: str) -> Observations:
@@ -200,8 +208,9 @@ async def find_unlisted_nodes(cluster: Cluster, observations: Observations) -> t
     if observations.open_run:
         return ()
     verdict = diagnose(observations).verdict
-    source = (verdict.if_lost or verdict).source
-    backup = observations.backups.get(source.address) if source else None
+    final = verdict.if_lost or verdict
+    restore = final.restore or final.stale
+    backup = observations.backups.get(restore.source.address) if restore else None
     nodes: Sequence[str] | None
     if observations.snapshot_facts:
         nodes = observations.snapshot_facts.nodes

@@ -96,8 +96,9 @@ async def _diagnose(checked: CheckedRestore, cluster: Cluster) -> tuple[Finding,
     preflight = checked.preflight
     versions = checked.scan.versions(checked.source.metadata)
     taken_s = snapshot_time_s(checked.scan.facts) or 0
+    source = checked.source
     return await diagnose_for_plan(
-        cluster, preflight.observation, preflight.findings, checked.source.address, versions, taken_s
+        cluster, preflight.observation, preflight.findings, source.address, versions, taken_s, source.salvaged_from
     )
 
 

@@ -51,4 +51,6 @@ async def load_source(request: SnapshotRequest | SalvageRequest, session: Sessio
     result = await salvage(request, session)
     session.reporter.note(f"salvaged {result.base} into {result.path}, which stays on this laptop")
     snapshot = await load_snapshot(SnapshotRequest(LocalLocation(result.path)), session)
+    if request.directory:
+        snapshot = replace(snapshot, salvaged_from=f"{request.only_host}:{request.directory}")
     return replace(snapshot, salvage_losses=result.losses([host.name for host in cluster.inventory.left_out]))

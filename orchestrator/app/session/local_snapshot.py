@@ -42,6 +42,7 @@ class ReadableSnapshot:
     spool: Spool | None = None
     facts: SnapshotFacts | None = None
     salvage_losses: tuple[str, ...] = ()
+    salvaged_from: str = ""
 
 
 @contextmanager

@@ -292,16 +292,6 @@ async def newest_scheduled_backup(
     return location.child(best.file), best
 
 
-async def warn_of_unused_backups(cluster: Cluster, schedules: Mapping[str, MasterSchedule]) -> None:
-    """Report the files that may be backups, before `check` says that it has found none."""
-    name = cluster.inventory.cluster
-    scheduled = [HostLocation(host, backup_directory(name, schedule.directory)) for host, schedule in schedules.items()]
-    lines, _ = await _find_unused_backups(cluster, scheduled)
-    with cluster.reporter.suspended():
-        for line in lines:
-            print_warning(stderr_console(), line)
-
-
 async def _find_unused_backups(
     cluster: Cluster, scheduled: Sequence[HostLocation]
 ) -> tuple[list[str], Location | None]:

@@ -66,6 +66,8 @@ async def _fetch(location: Location, session: Session) -> ReadableSnapshot:
         metadata = await stored.read_metadata()
     verify_checksum(str(location), checksums, lambda: sha256, session.reporter)
     origin = location if isinstance(location, HostLocation) else None
+    if origin and cluster and cluster.inventory.host(origin.host) in cluster.inventory.left_out:
+        origin = None  # that host takes no part in a run, so it cannot forward the file
     return ReadableSnapshot(spool.part_path(name), str(location), origin, metadata, spool=spool)
 
 

@@ -97,6 +97,7 @@ def master_connection(location: HostLocation, cluster: Cluster | None) -> Remote
     if cluster is None:
         raise UsageError(f"{location} is on a host: pass the inventory with -i; for a local file, write ./NAME")
     names = [host.name for host in cluster.inventory.hosts_to_stop]
+    names += [host.name for host in cluster.inventory.left_out if host.name in cluster.remotes]  # as after a reset
     if location.host not in names:
         raise UsageError(
             f"{location.host} is not a master of the inventory (expected one of {', '.join(names)}); "

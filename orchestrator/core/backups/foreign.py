@@ -21,7 +21,6 @@ from orchestrator.core.backups.wal_archive import ARCHIVE_DIRECTORY
 from orchestrator.core.text import join_names, printable
 from orchestrator.etcd.snapshot import SnapshotFacts
 
-_BACKUP_PARENTS = ("/", "/var", "/var/lib", "/opt", "/srv", "/mnt", "/data", "/root")
 _MAX_DEPTH = 5
 _MAX_REASONS = 6
 _DATE = re.compile(
@@ -197,14 +196,8 @@ def newest_of_each_cluster(paths: Sequence[str], read: Mapping[str, ForeignSnaps
     return list(newest.values())
 
 
-def backup_directory_search() -> tuple[str, ...]:
-    """Return a `find` command, without an action, that selects the usual directories of cron jobs."""
-    named_like_backups = ("(", "-iname", "*backup*", "-o", "-iname", "*etcd*snap*", ")")
-    return ("find", "-L", *_BACKUP_PARENTS, "-mindepth", "1", "-maxdepth", "1", *named_like_backups, "-type", "d")
-
-
 def may_be_cron_snapshot(path: str) -> bool:
-    """Return whether `check` may open a file that it has found. /var/backups also holds a copy of /etc/shadow."""
+    """Return whether `check` may open a file that it has found on the laptop."""
     is_other_file = re.search(r"/member/|/pki/|\.(key|pem|crt|conf|ya?ml|log|txt|sh)$", path)
     return not is_other_file and bool(re.search(r"etcd|snap|kube|k8s|\.db\b", path, re.IGNORECASE))
 

@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 
 from orchestrator.core.diagnosis.assembly import assemble_state
 from orchestrator.core.diagnosis.observed import Observations
+from orchestrator.core.diagnosis.repairs import repairs_to_run
 from orchestrator.core.diagnosis.state import ClusterState, Indication, Source, SourceKind
 from orchestrator.core.diagnosis.verdict import (
     FollowUp,
@@ -15,12 +16,12 @@ from orchestrator.core.diagnosis.verdict import (
     Restore,
     Verdict,
     decide,
-    restore_of_newest_copy,
+    other_restores,
 )
 from orchestrator.core.diagnosis.wording import candidate_labels, describe
 from orchestrator.core.hosts.etcdctl import etcdctl_command
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.inventory.host_commands import suggest_on_host
+from orchestrator.core.inventory.host_commands import suggest_on_host, suggest_on_hosts
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.finding import Finding
 from orchestrator.errors import Change, NextStep, suggest_command, suggest_external, suggest_variant
@@ -54,7 +55,11 @@ class Diagnosis:
     @property
     def candidates(self) -> tuple[Source, ...]:
         is_unexplained = self.verdict.step is Question.WHAT_IS_THE_CAUSE and not self.state.has_quorum
-        return self.state.candidates if self.verdict.chooses_data or is_unexplained else ()
+        if self.state.misplacements:
+            return ()
+        is_in_doubt = any(source.is_forked or source.way_back for source in self.state.candidates)
+        matters = self.verdict.chooses_data or is_unexplained or is_in_doubt
+        return self.state.candidates if matters else ()
 
     def undo(self, evidence: Indication) -> NextStep | None:
         return evidence.undo or suggest_on_host(evidence.host, evidence.commands, self.inventory)
@@ -68,6 +73,11 @@ def diagnose(observations: Observations, findings: Sequence[Finding] = ()) -> Di
     if step and not (verdict.can_start or verdict.if_lost):
         choices += (("then", step),)
         step = None
+    # A cluster that already runs on most masters is repaired in any case.
+    is_settled = observations.inventory.is_majority(len(state.serving)) or verdict.if_lost
+    if step and not is_settled and other_restores(state, verdict):
+        choices += (("to keep the current data", step),)
+        step = None
     return Diagnosis(state, verdict, describe(state, verdict), observations.inventory, step, choices)
 
 
@@ -76,6 +86,9 @@ def _etcdctl_master(state: ClusterState, observations: Observations) -> HostFact
 
 
 def _command(verdict: Verdict, state: ClusterState, observations: Observations) -> NextStep | None:
+    repairs = repairs_to_run(state, verdict)
+    if len(repairs) > 1 or (repairs and state.misplacements):
+        return suggest_on_hosts(repairs, observations.inventory)
     if verdict.cause:
         return suggest_on_host(verdict.hosts[0], verdict.cause.commands, observations.inventory)
     if verdict.restore:
@@ -92,16 +105,16 @@ def _command(verdict: Verdict, state: ClusterState, observations: Observations) 
             return suggest_on_host(
                 facts.host, _etcdctl_commands(verdict, state, facts, observations), observations.inventory
             )
-        case Question.WHERE_IS_A_BACKUP if state.possible_backup:
+        case Question.WHERE_IS_A_BACKUP if state.possible_backup and not verdict.stale:
             return suggest_variant("check", snapshot=state.possible_backup.address)
         case Remedy.COMPARE_DATA:
             return suggest_variant("check", compare_data=True)
         case Remedy.BACK_UP:
             return suggest_command("backup", to=".")
-    return _follow_up(verdict, observations.inventory)
+    return _follow_up(verdict)
 
 
-def _follow_up(verdict: Verdict, inventory: Inventory) -> NextStep | None:
+def _follow_up(verdict: Verdict) -> NextStep | None:
     match verdict.follow_up:
         case FollowUp.CHECK_AGAIN:
             return suggest_variant("check")
@@ -119,20 +132,25 @@ def _follow_up(verdict: Verdict, inventory: Inventory) -> NextStep | None:
         case FollowUp.SHOW_DELETIONS:
             return suggest_command("changes", deleted=True)
         case FollowUp.SEARCH_LAPTOP:  # an argument would be quoted, and the shell must expand the tilde
-            return suggest_external("find ~", "-name", f"{inventory.cluster}-*.db*")
+            names = ("-ipath", "*etcd*", "-o", "-iname", "*snap*", "-o", "-iname", "*.db*")
+            return suggest_external("find ~", "-type", "f", "(", *names, ")", "-not", "-path", "*/.*")
     return None
 
 
 def _choices(verdict: Verdict, state: ClusterState, observations: Observations) -> Iterator[tuple[str, NextStep]]:
-    yield from _same_repairs(verdict, state, observations.inventory)
-    if newest := restore_of_newest_copy(state, verdict):
-        yield "to keep the newest data", _restore(newest)
+    labels = candidate_labels(state)
+    for offer in other_restores(state, verdict):
+        condition = ", after resolving the blockers" if offer.blockers else ""
+        yield f"to keep {labels[offer.source.address]}{condition}", _restore(offer)
+    if stale := (verdict.if_lost or verdict).stale:
+        trial = suggest_variant("check", snapshot=stale.source.address)  # it shows what blocks the restore
+        is_blocked = stale.source.kind is SourceKind.BACKUP and (stale.blockers or stale.with_secrets)
+        yield "if there is nothing newer", trial if is_blocked else _restore(stale)
     if verdict.if_lost and verdict.if_lost.restore:
         yield _IF_LOST if verdict.can_start else "then", _restore(verdict.if_lost.restore)
     elif verdict.if_lost and verdict.if_lost.step is Remedy.REMOVE_MEMBER:
         yield _IF_LOST, suggest_variant("check", without=verdict.hosts)
     elif offers := (verdict.if_lost or verdict).offers:
-        labels = candidate_labels(state)
         for offer in offers:
             yield f"to keep {labels[offer.source.address]}", _restore(offer)
     elif verdict.step is Question.WHICH_HOST and not verdict.replaces:
@@ -145,15 +163,6 @@ def _choices(verdict: Verdict, state: ClusterState, observations: Observations) 
             yield "first", disable
 
 
-def _same_repairs(verdict: Verdict, state: ClusterState, inventory: Inventory) -> Iterator[tuple[str, NextStep]]:
-    """Save one check for each master. A running member is repaired alone, so that the others keep their quorum."""
-    for misplaced in state.misplacements[1:]:
-        is_same = verdict.cause and verdict.cause.summary == misplaced.cause.summary
-        step = suggest_on_host(misplaced.host, misplaced.cause.commands, inventory)
-        if step and is_same and not state.member(misplaced.host).running:
-            yield f"also on {misplaced.host}", step
-
-
 def _plan(restore: Restore) -> NextStep:
     return replace(_restore(restore), command="plan")
 
@@ -164,7 +173,7 @@ def _restore(restore: Restore) -> NextStep:
     if source.kind is SourceKind.BACKUP:
         options = {"snapshot": source.address, "at": restore.at, "with_settings": source.needs_settings}
     elif restore.names_data:
-        options = {"salvage": True, "from_": source.address}
+        options = {"salvage": True, "from_": source.address, "snapshot": source.wal_base}
     elif restore.overrides:
         options = {"salvage": True}
     else:

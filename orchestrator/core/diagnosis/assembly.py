@@ -8,7 +8,7 @@ from dataclasses import replace
 
 from orchestrator.core.backups.catalog import StoredBackup, cluster_uid
 from orchestrator.core.checks import blockers
-from orchestrator.core.diagnosis.candidates import find_candidates
+from orchestrator.core.diagnosis.candidates import with_candidates
 from orchestrator.core.diagnosis.defects import read_defects
 from orchestrator.core.diagnosis.lost_data import find_data_loss
 from orchestrator.core.diagnosis.members import find_split_sides, read_members
@@ -21,13 +21,13 @@ from orchestrator.core.diagnosis.sources import (
     is_our_backup,
     member_sources,
     named_source,
+    search_notes,
 )
 from orchestrator.core.diagnosis.state import Answer, Cause, ClusterState, Source
 from orchestrator.core.hosts.bare import can_sponsor
 from orchestrator.core.hosts.host_facts import HostFacts, LiveMember
 from orchestrator.core.hosts.new_cluster import NEW_CLUSTER_S
 from orchestrator.core.model.finding import Finding
-from orchestrator.core.replay.forecast import snapshot_time_s
 from orchestrator.core.text import format_utc, shell_line
 
 _FRESH_BACKUP_S = 120
@@ -54,14 +54,16 @@ def assemble_state(observations: Observations, findings: Sequence[Finding] = ())
         has_working_schedule=observations.has_working_schedule,
         may_hide_quorum=membership.may_hide_quorum,
         needs_manual_strategy=observations.is_aided and not observations.inventory.is_majority(restorable),
-        named_s=(snapshot_time_s(observations.snapshot_facts) or 0) if observations.snapshot_facts else 0,
+        now_s=observations.now_s,
+        search_notes=tuple(search_notes(observations)),
+        searched=tuple(sorted({place for earlier in observations.earlier.values() for place in earlier.places})),
         misplacements=tuple(find_misplacements(observations)),
     )
     if serving:
         state = _with_live_data(state, observations, serving)
     else:
         state = replace(state, sources=(*member_sources(observations, members), *state.sources))
-    return replace(state, candidates=find_candidates(state, observations))
+    return with_candidates(state, observations)
 
 
 def _with_live_data(state: ClusterState, observations: Observations, serving: Mapping[str, HostFacts]) -> ClusterState:

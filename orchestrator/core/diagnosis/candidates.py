@@ -5,32 +5,91 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
-from orchestrator.core.backups.catalog import cluster_uid
+from orchestrator.core.backups.catalog import BackupMetadata, cluster_uid, parse_timestamp
 from orchestrator.core.checks import blockers
 from orchestrator.core.checks.snapshot import check_snapshot_matches
 from orchestrator.core.diagnosis.data_summary import DataSummary
+from orchestrator.core.diagnosis.observations.earlier_data import DataCopy, EarlierData
 from orchestrator.core.diagnosis.observed import Observations
 from orchestrator.core.diagnosis.state import ClusterState, Flaw, Member, Outlook, Source, SourceKind
+from orchestrator.core.hosts.new_cluster import NEW_CLUSTER_S
 from orchestrator.core.model.check_name import Check
+from orchestrator.core.text import join_names
 
-_MAX_COPIES = 6
-"""Each candidate is downloaded. This allows for a restored and a moved directory on each of three masters."""
+_MAX_COPIES = 9
+"""Each candidate is downloaded. This allows for the original and two attempts on each of three masters."""
+_LONGEST_OUTAGE_S = 30 * 86400
 
 
-def find_candidates(state: ClusterState, observations: Observations) -> tuple[Source, ...]:
-    """Return nothing if the members' own data, or the dates of backups, settle what a restore would take."""
-    if state.open_run or (state.named and state.split_sides):
-        return ()
+def with_candidates(state: ClusterState, observations: Observations) -> ClusterState:
+    """Add none if the members' own data, or the dates of backups, settle what a restore would take."""
+    if state.open_run or not observations.membership.configured:
+        return state
     ours = [source for source in state.sources if source.is_ours]
     ours.sort(key=lambda source: source.newness, reverse=True)
-    copies = [source for source in ours if source.kind is SourceKind.COPY]
     members = [source for source in ours if source.is_of_member]
-    if state.split_sides:
-        members = list(_split_side_members(state, observations))
-    elif not copies or (ours[0] in members and not any(map(_is_unexplained, state.members))):
-        return ()
-    found = (*members, *copies[:_MAX_COPIES], *_newest_backups(ours, observations))
-    return tuple(_with_reading(source, observations) for source in found)
+    if state.split_sides or (state.serving and not state.loss):
+        members = list(_side_members(state, observations))
+    members = [_with_origin(source, observations) for source in members]
+    backups = _newest_backups(ours, members, observations)
+    copies = [source for source in ours if source.kind is SourceKind.COPY]
+    is_unexplained = any(map(_is_unexplained, state.members))
+    later = [*backups, *copies] if is_unexplained and not state.serving else [*backups, *copies, *members]
+    abandoned = []
+    if not state.loss:
+        abandoned = [copy for copy in copies if _is_abandoned(copy, later)]
+        abandoned += [copy for copy in copies if _was_replaced_by_run(copy, observations)]
+    sources = tuple(replace(source, is_ours=None) if source in abandoned else source for source in state.sources)
+    state = replace(state, sources=sources)
+    copies = [replace(copy, is_forked=_is_forked(copy, members)) for copy in copies if copy not in abandoned]
+    if state.serving and not state.loss:
+        is_open = False
+    elif state.named:
+        is_open = bool(copies or (ours and not state.named.wal_until_s))
+    else:
+        is_open = bool(copies) and (is_unexplained or not ours[0].is_of_member)
+    has_fork = any(copy.is_forked for copy in copies)
+    if not (is_open or state.split_sides or has_fork):
+        return state
+    # The original data is the oldest after several attempts, and must not be the one that the limit leaves unread.
+    unread = sorted(copies, key=lambda copy: (not copy.written_s, copy.restored_s))[_MAX_COPIES:]
+    if unread:
+        note = f"Too many to compare: {join_names([copy.address for copy in unread])}."
+        state = replace(state, search_notes=(*state.search_notes, note))
+    found = [*members, *(copy for copy in copies if copy not in unread), *backups]
+    candidates = [_with_reading(source, state, observations) for source in found]
+    if state.named:
+        reading = observations.readings.get(state.named.address)
+        named = replace(state.named, data_summary=reading if isinstance(reading, DataSummary) else None)
+        return replace(state, named=named, candidates=(*candidates, named))
+    return replace(state, candidates=tuple(candidates))
+
+
+def _with_origin(member: Source, observations: Observations) -> Source:
+    earlier = observations.earlier.get(member.host, EarlierData())
+    return replace(member, created_s=earlier.created_s, restored_s=earlier.restored_s)
+
+
+def _is_abandoned(copy: Source, others: list[Source]) -> bool:
+    """Return whether the cluster has run on other data for days, so that the operator has meant to replace the copy."""
+    left_s = copy.written_s or copy.restored_s
+    for other in others:
+        has_run_long = other.written_s - max(other.created_s, left_s) > NEW_CLUSTER_S
+        if left_s and (has_run_long or other.written_s - left_s > _LONGEST_OUTAGE_S):
+            return True
+    return False
+
+
+def _is_forked(copy: Source, members: list[Source]) -> bool:
+    if not (copy.written_s and members):
+        return False
+    if any(member.restored_s > copy.restored_s and not member.is_of_same_restore(copy) for member in members):
+        return True
+    # etcd purges the trace of a restore within hours. A new directory is restored while the old one still serves.
+    successors = [member for member in members if member.host == copy.host]
+    if len(members) == 1 and successors:
+        return successors[0].created_s > copy.created_s > 0
+    return all(member.created_s > copy.written_s for member in members)
 
 
 def _is_unexplained(member: Member) -> bool:
@@ -38,12 +97,16 @@ def _is_unexplained(member: Member) -> bool:
     return member.fault is not None and member.fault.outlook is Outlook.UNKNOWN
 
 
-def _split_side_members(state: ClusterState, observations: Observations) -> Iterator[Source]:
+def _side_members(state: ClusterState, observations: Observations) -> Iterator[Source]:
     """Members that run together share one history. Stopped members may not, so each is a separate candidate."""
-    for group in state.split_sides:
+    for group in state.split_sides or [tuple(member.host for member in state.serving)]:
         masters = [observations.facts[host] for host in group]
         if masters[0].member.live:
             masters = [max(masters, key=lambda facts: facts.member.revision)]
+        if (
+            not state.split_sides
+        ):  # the oldest directory shows when this history began; the other members may have joined
+            masters = [min(observations.membership.serving.values(), key=lambda facts: facts.volume.data_placed_s)]
         for facts in masters:
             assert facts.member.config is not None
             path = facts.member.config.member_path
@@ -65,17 +128,55 @@ def _has_applied_its_wal(host: str, observations: Observations) -> bool:
     return 0 < symptoms.reading.wal_index <= symptoms.reading.applied_index
 
 
-def _newest_backups(newest_first: list[Source], observations: Observations) -> list[Source]:
-    """Keep one backup per Kubernetes cluster, because a schedule also backs up a cluster that has started empty."""
-    by_uid: dict[str, Source] = {}
+def _newest_backups(newest_first: list[Source], members: list[Source], observations: Observations) -> list[Source]:
+    """Keep one backup per history, because a schedule also backs up a cluster that was restored or started empty."""
+    recent = (member.restored_s for member in members if member.written_s - member.restored_s < NEW_CLUSTER_S)
+    restored_s = max(recent, default=0)
+    by_history: dict[tuple[str, bool], Source] = {}
     for source in newest_first:
         if source.kind is SourceKind.BACKUP:
-            by_uid.setdefault(_recorded_uid(source, observations), source)
-    return list(by_uid.values())
+            by_history.setdefault((_recorded_uid(source, observations), source.written_s > restored_s), source)
+    return [source for source in by_history.values() if source.address != observations.snapshot]
 
 
-def _with_reading(source: Source, observations: Observations) -> Source:
+def _from_wal(source: Source, copy: DataCopy, state: ClusterState, observations: Observations) -> Source:
+    """Use the WAL of a damaged copy, if it begins with the cluster or may continue a backup. The replay checks that."""
+    bases = []
+    for backup in state.sources:
+        stored = observations.backups.get(backup.address)
+        if stored and backup.is_ours:
+            bases.append((backup, stored.metadata.snapshot if isinstance(stored.metadata, BackupMetadata) else None))
+    if state.named:
+        bases.append((state.named, observations.snapshot_facts))
+    wal = replace(source, written_s=copy.wal_written_s, wal_until_s=copy.wal_written_s, way_back=None)
+    for backup, facts in sorted(bases, key=lambda base: base[0].written_s, reverse=True):
+        has_gap = facts is not None and (facts.consistent_index or 0) + 1 < copy.wal_first_index
+        if copy.restored_s <= backup.written_s <= copy.wal_written_s and copy.wal_written_s and not has_gap:
+            return replace(wal, wal_base=backup.address)
+    is_whole = copy.wal_first_index == 0 and not copy.restored_s
+    return wal if copy.wal_written_s and is_whole else replace(source, flaw=Flaw.DAMAGED)
+
+
+def _was_replaced_by_run(copy: Source, observations: Observations) -> bool:
+    """Return whether the members serve what a later run has restored. The operator has confirmed that loss."""
+    for facts in observations.membership.serving.values():
+        runs_s = [parse_timestamp(run[: len("20261123t030000z")]) or 0 for run in facts.markers.attempts]
+        restored_s = observations.earlier.get(facts.host, EarlierData()).created_s
+        if 0 < facts.markers.bumped_to <= facts.member.revision and any(
+            copy.written_s <= run_s <= restored_s for run_s in runs_s
+        ):
+            return True
+    return False
+
+
+def _with_reading(source: Source, state: ClusterState, observations: Observations) -> Source:
     reading = observations.readings.get(source.address)
+    if source.kind is SourceKind.COPY:
+        copies = observations.earlier[source.host].copies
+        copy = next(copy for copy in copies if source.address == f"{source.host}:{copy.directory}")
+        if copy.is_damaged or reading is Flaw.DAMAGED:
+            source = _from_wal(source, copy, state, observations)
+            reading = None
     if isinstance(reading, Flaw):
         if source.flaw:
             return source
@@ -89,7 +190,7 @@ def _with_reading(source: Source, observations: Observations) -> Source:
 
 
 def _has_whole_wal(source: Source, observations: Observations) -> bool:
-    symptoms = observations.etcd_symptoms(source.address.partition(":")[0])
+    symptoms = observations.etcd_symptoms(source.host)
     if source.kind is not SourceKind.MEMBER or symptoms is None:
         return False
     return symptoms.wal is not None and symptoms.wal.is_whole

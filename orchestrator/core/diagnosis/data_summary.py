@@ -3,7 +3,11 @@
 from __future__ import annotations
 
 import hashlib
-from dataclasses import dataclass
+import struct
+import sys
+import zlib
+from collections.abc import Mapping
+from dataclasses import dataclass, field
 from datetime import datetime
 
 from orchestrator.etcd import wire
@@ -25,6 +29,8 @@ _SELF_RENEWING = (
 _WITH_STATUS = ("minions/", "pods/", "deployments/", "replicasets/", "daemonsets/", "statefulsets/")
 _COMPACTION_KEY = b"compact_rev_key"
 _MANAGED_FIELDS = 17  # of ObjectMeta
+_VERSION = struct.Struct("QI8s")
+"""An object's revision, a checksum of all that is stored, and a hash without its status. Tuples take more memory."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,6 +40,22 @@ class DataSummary:
     facts: SnapshotFacts
     objects: int
     digest: int
+    versions: Mapping[str, bytes] = field(default_factory=dict, compare=False, repr=False)
+
+    def writes_missing_from(self, other: DataSummary) -> list[str]:
+        """Return the objects that this data has written or deleted since the last write that both have.
+
+        A write that the other data has since overwritten may be listed too: only the live objects are compared.
+        """
+        shared = (version for key, version in self.versions.items() if other.versions.get(key) == version)
+        fork = max((_VERSION.unpack(version)[0] for version in shared), default=0)
+        keys = []
+        for key, version in self.versions.items():
+            revision, _, content = _VERSION.unpack(version)
+            if revision > fork and not other.versions.get(key, b"").endswith(content):
+                keys.append(key)
+        absent = other.versions.keys() - self.versions.keys()
+        return keys + sorted(f"{key} (deleted)" for key in absent if _VERSION.unpack(other.versions[key])[0] <= fork)
 
     @property
     def date_s(self) -> float:
@@ -48,7 +70,7 @@ class DataSummaryReader:
     def __init__(self, prefix: str) -> None:
         self._prefix = f"{prefix.rstrip('/')}/"
         self._contents = ContentsReader()
-        self._objects = 0
+        self._versions: dict[str, bytes] = {}
         self._digest = 0
 
     def add(self, user_key: bytes, pair: memoryview, mod_revision: int) -> None:
@@ -59,11 +81,13 @@ class DataSummaryReader:
         value = read_value(pair)
         if path.startswith(_WITH_STATUS):
             value = _without_status(value)
-        self._objects += 1
-        self._digest += int.from_bytes(hashlib.sha256(user_key + b"\0" + value).digest())
+        content = hashlib.sha256(user_key + b"\0" + value).digest()
+        self._digest += int.from_bytes(content)
+        self._versions[sys.intern(path[:-1])] = _VERSION.pack(mod_revision, zlib.crc32(pair), content)
 
     def result(self, facts: SnapshotFacts) -> DataSummary:
-        return DataSummary(facts.model_copy(update=self._contents.result().cluster_facts), self._objects, self._digest)
+        facts = facts.model_copy(update=self._contents.result().cluster_facts)
+        return DataSummary(facts, len(self._versions), self._digest, self._versions)
 
 
 def _without_status(value: bytes) -> bytes:

@@ -6,26 +6,44 @@ from collections.abc import Iterator
 
 from orchestrator.core.diagnosis.advice import Diagnosis
 from orchestrator.core.diagnosis.state import Cause, ClusterState, Data, Member, Service, ServiceKind, SourceKind
-from orchestrator.core.diagnosis.verdict import Remedy
+from orchestrator.core.diagnosis.verdict import Remedy, other_restores
 from orchestrator.core.diagnosis.wording import instruction, told_causes
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, warn
-from orchestrator.core.text import format_utc
+from orchestrator.core.replay.sources import is_within
+from orchestrator.core.text import join_names
+
+_STOPPING_S = 10
+"""Members that were stopped together have their last writes within this time."""
 
 
-def verdict_findings(diagnosis: Diagnosis, snapshot_s: float = 0) -> Iterator[Finding]:
+def verdict_findings(diagnosis: Diagnosis, snapshot_s: float = 0, salvaged_from: str = "") -> Iterator[Finding]:
     """Yield the verdict as a finding, for a plan that is made during an outage."""
     state = diagnosis.state
     if state.open_run:
         return
-    is_being_followed = diagnosis.verdict.step is Remedy.RESTORE and state.named
-    newest = state.newest_source if state.named else None
-    if newest and newest.kind is SourceKind.COPY and newest.written_s > snapshot_s:
-        what = f"{newest.address} has this cluster's data, last written at {format_utc(newest.written_s)}"
-        yield warn(Check.DIAGNOSIS, "", what, "if that is after the snapshot, `check` shows how to keep it")
-    yield warn(
-        Check.DIAGNOSIS, "", diagnosis.summary, "" if is_being_followed else instruction(state, diagnosis.verdict)
-    )
+    verdict = diagnosis.verdict
+    if state.named and (unused := list(_unused_copies(state, snapshot_s, salvaged_from))):
+        what = f"{join_names(unused)} may have writes that this restore lacks"
+        yield warn(Check.DIAGNOSIS, "", what, "`check` compares the data, and shows how to keep it")
+    has_offers = verdict.offers or other_restores(state, verdict)
+    is_being_followed = state.named and (verdict.step is Remedy.RESTORE or has_offers)
+    yield warn(Check.DIAGNOSIS, "", diagnosis.summary, "" if is_being_followed else instruction(state, verdict))
+
+
+def _unused_copies(state: ClusterState, snapshot_s: float, salvaged_from: str) -> Iterator[str]:
+    """Go by the times of the copies, because a plan does not wait for downloads."""
+    sources = {source.address: source for source in (*state.sources, *state.candidates)}.values()
+    origin = next((source for source in sources if is_within(f"{source.address}/snap/db", salvaged_from)), None)
+    for copy in sources:
+        if copy.kind is not SourceKind.COPY or not (copy.is_ours and copy.written_s):
+            continue
+        if origin:
+            may_have_more = copy.written_s > origin.written_s + _STOPPING_S or not copy.is_of_same_restore(origin)
+        else:
+            may_have_more = copy.written_s > snapshot_s or copy.is_forked
+        if may_have_more:
+            yield copy.address
 
 
 def cause_findings(state: ClusterState) -> Iterator[Finding]:

@@ -79,6 +79,10 @@ def _host_fault(subject: Subject, message: str) -> Cause | None:
     if _says(message, "address already in use|file already locked|flocked by another"):
         return _occupied(subject, message)
     if _says(message, "permission denied|operation not permitted|error listing data dir"):
+        if subject.is_etcd and subject.facts.machine.selinux_enforces:
+            remedy = "give its data the owner and the label that etcd needs, with `chown` and `restorecon -R`"
+            command = shell_line(("ls", "-lRZ", subject.directory))
+            return subject.repair("etcd lacks a permission, and SELinux is enforcing", remedy, command)
         remedy = "fix that path's permissions with `chown` and `chmod`, or with `restorecon` under SELinux"
         command = shell_line(("ls", "-lR", subject.directory)) if subject.is_etcd else subject.show_settings
         return subject.repair(f"{name} lacks a permission", remedy, command)

@@ -39,10 +39,11 @@ def find_data_loss(
     serving: Mapping[str, HostFacts], observations: Observations, sources: Sequence[Source]
 ) -> tuple[DataLoss, list[Source]] | None:
     """Return the loss, if there is one, and the sources from before it."""
-    new = list(serving)
-    if observations.membership.split_sides():  # then even established members were searched for earlier data
-        new = [host for host in new if may_be_new(serving[host], observations.now_s)]
-    traces = {host: observations.earlier[host] for host in new if host in observations.earlier}
+    traces = {}
+    for host, facts in serving.items():
+        earlier = observations.earlier.get(host)
+        if earlier and (earlier.deleted_at or may_be_new(facts, observations.now_s)):
+            traces[host] = earlier
     if not traces:
         return None
     facts = serving[next(iter(traces))]

@@ -96,6 +96,8 @@ def _examined(member: Member, observations: Observations, membership: Membership
         data, running_fault = _while_running(member, observations, membership)
         if link_fault := links.fault_of(member.host):
             link_fault = _outdated_peer_url(member, observations, membership) or link_fault
+        elif member.host in membership.on_loopback and not membership.split_sides():
+            link_fault = _outdated_peer_url(member, observations, membership)
         return replace(member, data=data, fault=running_fault or link_fault)
     elif not membership.serving and (obstacle := _obstacle_to_first_start(member, observations)):
         return replace(member, fault=obstacle)

@@ -34,6 +34,7 @@ def find_misplacements(observations: Observations) -> Iterator[Misplacement]:
         assert facts.member.config is not None
         master = _Master(observations, observations.inventory.host(name), facts, facts.member.config)
         found = (
+            master.spare_manifests(),
             master.moved_manifests(),
             master.scheduled_restore(),
             master.unmounted_data(),
@@ -60,6 +61,26 @@ class _Master:
     host: Host
     facts: HostFacts
     etcd: EtcdConfig
+
+    def spare_manifests(self) -> Misplacement | None:
+        current = pod_of(self.facts, _ETCD)
+        spare = [pod.path for pod in self.facts.spare_pods]
+        if current is None or not spare:
+            return None
+        outside = posixpath.dirname(self.host.paths.manifests.rstrip("/"))
+        commands = [self._set_aside(path, f"{outside}/{posixpath.basename(path)}") for path in spare]
+        summary = f"kubelet may run {join_names(spare)} instead of {current.path}"
+        if self.facts.member.live and self.facts.volume.members_on_disk and not self.facts.volume.is_unused:
+            summary += ", whose database is open"
+            remedy = "keep only the current manifest, under its usual name; etcd may restart on the same data"
+        else:
+            remedy = f"stop kubelet, and keep only {current.file}; {_THEN_CHECK}"
+            commands[:0] = self._hold()
+        usual = [pod.path for pod in self.facts.spare_pods if pod.file in ("etcd.yaml", "etcd.manifest")]
+        if usual:  # an upgrade would write that file again
+            commands.append(shell_line(("mv", "-n", current.path, usual[0])))
+        risks_data = any(pod.data != current.data for pod in self.facts.spare_pods)
+        return Misplacement(self.host.name, Cause(summary, remedy, tuple(commands)), risks_data, stops_etcd=True)
 
     def moved_manifests(self) -> Misplacement | None:
         pods = sorted(self.facts.moved_pods, key=lambda pod: pod.path)
@@ -121,7 +142,7 @@ class _Master:
         remedy = (
             "stop etcd, move the current data there, and start it again; this may pause the API, but deletes nothing"
         )
-        return Misplacement(self.host.name, Cause(summary, remedy, tuple(commands)), risks_data=True)
+        return Misplacement(self.host.name, Cause(summary, remedy, tuple(commands)), risks_data=True, stops_etcd=True)
 
     def missing_directory(self) -> Misplacement | None:
         """Create the directory for a restore, which takes a missing one for a missing disk."""
@@ -168,6 +189,6 @@ class _Master:
         directory = posixpath.dirname(self.etcd.member_path)
         return shell_line(("install", "-d", "-m", "700", "-o", user, "-g", group, directory))
 
-    def _set_aside(self, path: str) -> str:
+    def _set_aside(self, path: str, target: str = "") -> str:
         time = datetime.fromtimestamp(self.observations.now_s, UTC)
-        return shell_line(("mv", "-T", path, f"{path}.unused-{time:%Y%m%dt%H%M%S}"))
+        return shell_line(("mv", "-T", path, f"{target or path}.unused-{time:%Y%m%dt%H%M%S}"))

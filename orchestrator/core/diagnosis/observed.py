@@ -81,7 +81,10 @@ class Observations:
         return any(status.timer_active and status.outcome is JobOutcome.GOOD for status in statuses)
 
     def may_have_backups(self, host: str) -> bool:
-        return self.earlier.get(host, EarlierData()).may_have_backups
+        earlier = self.earlier.get(host)
+        if earlier is None or not earlier.places:
+            return True
+        return bool(earlier.files) or not all(earlier.places.values())
 
     def etcd_symptoms(self, host: str) -> Symptoms | None:
         return self.symptoms.get((host, ControlPlaneComponent.ETCD))

@@ -12,7 +12,6 @@ from orchestrator.core.diagnosis.services import COMPONENTS
 from orchestrator.core.diagnosis.state import ClusterState, Data, Outlook
 from orchestrator.core.hosts.bare import is_bare, stray_data_query
 from orchestrator.core.hosts.etcdctl import has_etcdctl
-from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent
 from orchestrator.core.model.call import Script
 from orchestrator.core.timeouts import ADVICE_S
@@ -22,7 +21,7 @@ ComponentQueries = dict[tuple[str, ControlPlaneComponent], Script]
 
 def host_health_queries(observations: Observations, *, tests_api: bool) -> dict[str, Script]:
     membership = observations.membership
-    is_degraded = 0 < len(membership.serving) < len(membership.keys)
+    is_degraded = 0 < len(membership.serving) < max(len(membership.keys), len(membership.hosts))
     # One member is enough for the API servers' keys. The repair of a key needs an etcdctl on the same host.
     lease_reader = max(membership.serving, key=lambda name: has_etcdctl(membership.serving[name]), default=None)
     queries = {}
@@ -75,32 +74,27 @@ def idle_member_queries(observations: Observations) -> ComponentQueries:
     return queries
 
 
-def earlier_data_queries(observations: Observations, *, is_brief: bool = False) -> dict[str, Script]:
+def earlier_data_queries(
+    observations: Observations, *, is_brief: bool = False, has_fault: bool = False
+) -> dict[str, Script]:
+    """Search every master, unless the cluster is healthy, and too old to have started empty by mistake."""
     serving = observations.membership.serving
-    is_split = bool(observations.membership.split_sides())
+    has_fault = has_fault or len(serving) < len(observations.master_hosts)
     uids = {facts.member.live.kube_system_uid for facts in serving.values() if facts.member.live}
     served_uid = uids.pop() if len(uids) == 1 else None
-
-    def is_needed(facts: HostFacts) -> bool:
-        if facts.member.config is None:
-            return False
-        if is_split:
-            return True
-        if facts.volume.is_unstarted_restore and not serving:
-            return True
-        if facts.member.live:
-            return facts.host in serving and may_be_new(facts, observations.now_s)
-        return not facts.volume.members_on_disk or not serving
-
-    def query(facts: HostFacts) -> Script:
-        # Most new clusters lack backups. Knowing that saves four calls per master.
-        lists_backups = facts.host in serving and not is_brief
-        script = earlier_data_query(facts, is_split=is_split, served_uid=served_uid, lists_backups=lists_backups)
-        is_optional = facts.volume.members_on_disk and not facts.member.live
-        return script.model_copy(update={"timeout_s": ADVICE_S // 3}) if is_brief and is_optional else script
-
-    needed = filter(is_needed, observations.masters.values())
-    return {facts.host: query(facts) for facts in needed}
+    usual = next((facts.member.config for facts in observations.membership.configured.values()), None)
+    queries = {}
+    for host, facts in observations.masters.items():
+        is_new = may_be_new(facts, observations.now_s)
+        if not (has_fault or is_new):
+            continue
+        script = earlier_data_query(
+            facts, usual, lists_all=has_fault, served_uid=served_uid, is_brief=is_brief, reads_history=is_new
+        )
+        if is_brief and facts.volume.members_on_disk and not is_new:
+            script = script.model_copy(update={"timeout_s": ADVICE_S // 3})
+        queries[host] = script
+    return queries
 
 
 def service_queries(observations: Observations, state: ClusterState) -> ComponentQueries:
@@ -131,7 +125,9 @@ def members_to_read(observations: Observations, state: ClusterState) -> list[str
 
 def may_need_backup(observations: Observations, state: ClusterState) -> bool:
     if state.split_sides or not state.has_quorum:
-        return bool(observations.masters) and not observations.snapshot
+        return bool(observations.masters)
     if state.data_agrees is False or any(misplaced.needs_backup for misplaced in state.misplacements):
         return True
-    return any(member.host in observations.earlier or member.data is Data.ABSENT for member in state.serving)
+    if state.candidates or any(member.data is Data.ABSENT for member in state.serving):
+        return True
+    return any(may_be_new(facts, observations.now_s) for facts in observations.membership.serving.values())

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from orchestrator.core.backups.catalog import BackupMetadata, StoredBackup, cluster_uid
-from orchestrator.core.backups.foreign import ForeignSnapshot, ListedFile
+from orchestrator.core.backups.foreign import ForeignSnapshot, ListedFile, Skipped, describe_skipped
 from orchestrator.core.backups.retention import has_replaced
 from orchestrator.core.checks.origin import is_data_of_master
 from orchestrator.core.checks.settings import should_restore_settings
@@ -18,7 +18,7 @@ from orchestrator.core.diagnosis.state import Answer, Data, Member, Outlook, Sou
 from orchestrator.core.hosts.new_cluster import NEW_CLUSTER_S
 from orchestrator.core.replay.forecast import began_later, snapshot_time_s
 from orchestrator.core.settings.upgrade import Versions, has_newer_manifests, has_upgrade_begun
-from orchestrator.core.text import format_utc
+from orchestrator.core.text import format_utc, join_names
 from orchestrator.etcd.snapshot import SnapshotFacts
 
 
@@ -57,8 +57,30 @@ def copy_sources(observations: Observations) -> Iterator[Source]:
         for copy in earlier.copies:
             # Data that a run replaced belongs to an abandoned history, and may be damaged.
             is_ours = None if ".kr-" in copy.directory else copy.is_ours
-            source = Source(SourceKind.COPY, f"{host}:{copy.directory}", is_ours, copy.written_s)
-            yield replace(source, is_in_volume=copy.directory in observations.facts[host].volume.members_on_disk)
+            yield Source(
+                SourceKind.COPY,
+                f"{host}:{copy.directory}",
+                is_ours if observations.facts[host].member.config else None,  # a salvage needs etcd's settings
+                copy.written_s,
+                is_in_volume=copy.directory in observations.facts[host].volume.members_on_disk,
+                created_s=copy.created_s,
+                restored_s=copy.restored_s,
+            )
+
+
+def search_notes(observations: Observations) -> Iterator[str]:
+    untrusted = []
+    unfinished = [host for host in observations.masters if host not in observations.earlier]
+    for host, earlier in observations.earlier.items():
+        untrusted += [Skipped(f"{host}:{path}", reason) for path, reason in earlier.untrusted.items()]
+        unfinished += [f"{host}:{place}" for place, is_complete in earlier.places.items() if not is_complete]
+        stranded = [f"{host}:{copy.directory}" for copy in earlier.copies if copy.is_ours]
+        if stranded and observations.facts[host].member.config is None:
+            yield f"To compare {join_names(stranded)}, copy it to /root on a master that still has etcd's settings."
+    for line in describe_skipped(untrusted):
+        yield f"Not used unless you specify it: {line}."
+    if unfinished:
+        yield f"The search was cut short, so there may be more data in {join_names(unfinished)}."
 
 
 def backup_sources(observations: Observations, members: Sequence[Member]) -> Iterator[Source]:
@@ -108,7 +130,7 @@ def named_source(observations: Observations, members: Sequence[Member]) -> Sourc
         observations.now_s if is_archived else 0
     )
     has_quorum = any(member.serves for member in members)
-    source = Source(SourceKind.BACKUP, observations.snapshot, None, 0, 0 if has_quorum else until_s)
+    source = Source(SourceKind.BACKUP, observations.snapshot, None, taken_s or 0, 0 if has_quorum else until_s)
     return _stop_before_upgrade(source, observations.snapshot_versions, observations, members)
 
 

@@ -11,6 +11,7 @@ from orchestrator.errors import NextStep
 
 Answer = bool | None
 """Yes, no, or not known."""
+_ONE_RESTORE_S = 60
 
 
 class Outlook(Enum):
@@ -30,8 +31,8 @@ class Cause:
     Attributes:
         summary: The cause, as a clause.
         remedy: Empty if the member's data must be replaced, because the way to do that depends on the other members.
-        commands: What root runs on that host to repair the cause, or to see what to repair. Each is printed on a line
-            of its own, and depends on the success of the one before.
+        commands: What root runs on that host to repair the cause, or to see what to repair. Each depends on
+            the success of the one before.
         quote: The line of the log that shows the cause.
     """
 
@@ -57,12 +58,14 @@ class Misplacement:
     Attributes:
         risks_data: Whether that start would open other data than the current.
         needs_backup: Whether the repair discards data that a running member serves.
+        stops_etcd: Whether the repair interrupts a running member.
     """
 
     host: str
     cause: Cause
     risks_data: bool = False
     needs_backup: bool = False
+    stops_etcd: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -248,6 +251,9 @@ class Source:
         seems_foreign: Whether a restore would take it for another cluster's, as after a member has started empty.
         is_in_volume: For a copy, whether it is inside its host's data volume.
         may_hold_more: Whether its WAL may have writes that ``data_summary`` lacks.
+        created_s: When the directory was created; ``restored_s`` is set too if a restore is known to have done that.
+        wal_base: For a copy whose database is damaged, the backup that its WAL continues, if it needs one.
+        is_forked: For a copy, whether the members run on a later restore, which may lack some of its writes.
     """
 
     kind: SourceKind
@@ -263,6 +269,33 @@ class Source:
     seems_foreign: bool = False
     is_in_volume: bool = False
     may_hold_more: bool = False
+    created_s: float = 0
+    restored_s: float = 0
+    wal_base: str | None = None
+    is_forked: bool = False
+
+    @property
+    def host(self) -> str:
+        return self.address.partition(":")[0]
+
+    @property
+    def has_only_wal(self) -> bool:
+        return self.kind is SourceKind.WAL or (self.kind is SourceKind.COPY and self.wal_until_s > 0)
+
+    @property
+    def is_examined(self) -> bool:
+        return self.data_summary is not None or self.has_only_wal
+
+    def writes_missing_from(self, other: Source) -> list[str] | None:
+        """Return None unless both were read."""
+        if self.data_summary and self.data_summary.versions and other.data_summary:
+            return self.data_summary.writes_missing_from(other.data_summary)
+        return None
+
+    def is_of_same_restore(self, other: Source) -> bool:
+        """Return whether one restore, or none, has created both directories."""
+        margin_s = 0 if self.host == other.host else _ONE_RESTORE_S
+        return abs(self.restored_s - other.restored_s) <= margin_s
 
     @property
     def is_of_member(self) -> bool:
@@ -327,6 +360,7 @@ class ClusterState:
         has_tried_comparison: Whether comparing the members' data was considered. Only `check` does that.
         has_working_schedule: Whether a master's timer runs, and its last backup was good.
         needs_manual_strategy: Whether too few masters can be restored for the distribution's agent to get a quorum.
+        search_notes: What the search for data has passed over, and where it was cut short.
     """
 
     members: tuple[Member, ...]
@@ -350,7 +384,9 @@ class ClusterState:
     may_hide_quorum: bool = False
     needs_manual_strategy: bool = False
     misplacements: tuple[Misplacement, ...] = ()
-    named_s: float = 0
+    now_s: float = 0
+    search_notes: tuple[str, ...] = ()
+    searched: tuple[str, ...] = ()
 
     @property
     def voters(self) -> list[Member]:
@@ -381,15 +417,6 @@ class ClusterState:
     def newest_source(self) -> Source | None:
         ours = (source for source in self.sources if source.is_ours)
         return max(ours, key=lambda source: source.newness, default=None)
-
-    @property
-    def newest_copy(self) -> Source | None:
-        """The newest intact data, if it is in a directory that no etcd uses, and not older than the named snapshot."""
-        intact = [source for source in self.candidates if source.data_summary and not source.flaw]
-        newest = max(intact, key=lambda source: (source.date_s, source.written_s), default=None)
-        if newest is None or newest.kind is not SourceKind.COPY:
-            return None
-        return newest if newest.date_s >= self.named_s else None
 
     @property
     def possible_backup(self) -> Source | None:

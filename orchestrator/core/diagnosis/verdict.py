@@ -5,7 +5,7 @@ These rules hold for every state:
 1. A cluster is healthy only if every observation confirms it, and there is no harmful defect.
 2. Replacing data needs evidence that it is damaged, that it is not part of the cluster, or that its machine is lost.
 3. The smallest remedy wins: a repair, then `join`, then a restore.
-4. The newest data of this cluster wins. The operator chooses only between usable data that differs.
+4. No data with writes of its own is passed over. The operator chooses only between usable data that differs.
 5. Every step makes progress, towards a healthy cluster or a question that only the operator can answer.
 6. Nothing starts etcd before it is known to open the cluster's data.
 """
@@ -17,6 +17,7 @@ from dataclasses import dataclass, replace
 from enum import Enum, StrEnum, auto
 
 from orchestrator.core.checks.settings import CURED_BY_SETTINGS
+from orchestrator.core.diagnosis.offers import data_passed_over, data_to_offer
 from orchestrator.core.diagnosis.state import (
     Cause,
     ClusterState,
@@ -34,8 +35,8 @@ from orchestrator.core.diagnosis.state import (
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding
 
-_SAME_TIME_S = 60
-"""Data is dated by the kubelets' leases, which lag behind its last write."""
+_STALE_S = 7 * 86400
+"""Older data is more likely a leftover than the operator's newest backup."""
 
 
 class Remedy(StrEnum):
@@ -114,6 +115,7 @@ class Verdict:
         on_request: The restore of the snapshot given with `--snapshot`, although none is advised.
         offers: The restores between which the operator must choose, each of different data.
         overrides: The checks to override for the advised `join`.
+        stale: The restore of the best data, if that is so old that the operator is first asked for a newer backup.
     """
 
     step: Remedy | Question
@@ -128,6 +130,7 @@ class Verdict:
     offers: tuple[Restore, ...] = ()
     overrides: tuple[str, ...] = ()
     follow_up: FollowUp | None = None
+    stale: Restore | None = None
 
     @property
     def can_start(self) -> bool:
@@ -180,7 +183,7 @@ def is_healthy(state: ClusterState) -> bool:
 
 
 def _reunite(state: ClusterState) -> Verdict:
-    if state.named:
+    if state.named and data_to_offer(state) == [state.named]:
         return Verdict(Question.WHICH_CLUSTER, on_request=_requested_restore(state), follow_up=FollowUp.PLAN)
     return next(_undo_loss(state), None) or _restore(state)
 
@@ -366,9 +369,11 @@ def _move_data_back(state: ClusterState) -> Iterator[Verdict]:
     member, *peers = state.members
     if peers or member.data is not Data.ABSENT:
         return
-    source = state.newest_source
-    if source and source.way_back:
-        yield Verdict(Remedy.REPAIR, (member.host,), source.way_back)
+    offered = data_to_offer(state)
+    if state.named and len(offered) > 1 and not state.named.writes_missing_from(offered[0]):
+        offered.remove(state.named)  # moving a directory does not prevent that restore
+    if len(offered) == 1 and offered[0].way_back and not _is_stale(offered[0], state):
+        yield Verdict(Remedy.REPAIR, (member.host,), offered[0].way_back)
 
 
 def _resolve_corruption(state: ClusterState) -> Iterator[Verdict]:
@@ -384,52 +389,25 @@ def _restore(state: ClusterState) -> Verdict:
     left_out = _hosts(member for member in masters if not member.can_be_restored)
     if len(left_out) == len(masters):
         return _rebuild(state, masters)
-    if state.candidates and not state.named:
-        return _choose_data(state, left_out)
-    if source := state.named or state.newest_source:
-        return Verdict(Remedy.RESTORE, left_out, restore=_restore_from(source, left_out, state))
-    return _ask_for_backup(state)
-
-
-def _choose_data(state: ClusterState, left_out: tuple[str, ...]) -> Verdict:
-    usable = [source for source in state.candidates if not source.flaw]
-    if not usable:
+    offers = tuple(_restore_from(source, left_out, state) for source in data_to_offer(state))
+    if not offers:
         return _ask_for_backup(state)
-    if favourite := _favourite(state, usable):
-        usable = [favourite, *(source for source in usable if _may_be_newer(source, favourite, state))]
-    offers: list[Restore] = []
-    for source in usable:
-        if not any(_gives_the_same(source, offer.source, state) for offer in offers):
-            names_data = bool(state.split_sides) or source.kind is SourceKind.COPY
-            offers.append(replace(_restore_from(source, left_out, state), names_data=names_data))
     may_have_better_data = any(source.flaw is Flaw.DETACHED for source in state.candidates)
-    if len(offers) == 1 and not may_have_better_data:
-        return Verdict(Remedy.RESTORE, left_out, restore=offers[0])
-    return Verdict(Question.WHICH_CLUSTER, left_out, offers=tuple(offers))
+    if len(offers) > 1 or may_have_better_data:
+        return Verdict(Question.WHICH_CLUSTER, left_out, offers=offers)
+    return _advise(offers[0], state)
 
 
-def _favourite(state: ClusterState, usable: Sequence[Source]) -> Source | None:
-    """Return the newest data. In a split brain the histories are separate, so there is no newest unless all agree."""
-    if not state.split_sides:
-        return max(usable, key=lambda source: source.newness)
-    members = [source for source in state.candidates if source.is_of_member]
-    if all(source in usable and source.has_same_objects(members[0]) for source in members):
-        return max(members, key=lambda source: source.reach_s)
-    return None
+def _advise(restore: Restore, state: ClusterState) -> Verdict:
+    if _is_stale(restore.source, state):
+        return Verdict(Question.WHERE_IS_A_BACKUP, follow_up=FollowUp.SEARCH_LAPTOP, stale=restore)
+    return Verdict(Remedy.RESTORE, restore.left_out, restore=restore)
 
 
-def _may_be_newer(source: Source, favourite: Source, state: ClusterState) -> bool:
-    # A cluster that has run since a restore has current timestamps, however old its snapshot was.
-    if state.split_sides and source.data_summary and not source.has_same_objects(favourite):
-        return True
-    # A directory that was restored a minute ago has the newest files, however old its contents are.
-    return source.reach_s > favourite.reach_s + _SAME_TIME_S
-
-
-def _gives_the_same(source: Source, other: Source, state: ClusterState) -> bool:
-    if source.is_of_member and other.is_of_member and not state.split_sides:  # one salvage reads all members
-        return True
-    return source.has_same_objects(other) and source.wal_until_s == other.wal_until_s
+def _is_stale(source: Source, state: ClusterState) -> bool:
+    if source.is_of_member or source is state.named:
+        return False
+    return 0 < source.reach_s < state.now_s - _STALE_S
 
 
 def _rebuild(state: ClusterState, masters: Sequence[Member]) -> Verdict:
@@ -440,15 +418,17 @@ def _rebuild(state: ClusterState, masters: Sequence[Member]) -> Verdict:
     source = state.named or state.newest_source
     if source is None or source.kind is not SourceKind.BACKUP:
         return _ask_for_backup(state)
-    return Verdict(Remedy.RESTORE, lost, restore=replace(_restore_from(source, lost, state), with_secrets=True))
+    return _advise(replace(_restore_from(source, lost, state), with_secrets=True), state)
 
 
-def restore_of_newest_copy(state: ClusterState, verdict: Verdict) -> Restore | None:
-    """Return the restore of the newest intact data, if the verdict passes that data over."""
-    source = state.newest_copy
-    if source is None or not (state.named or verdict.step is Question.WHAT_IS_THE_CAUSE):
-        return None
-    return replace(_restore_from(source, (), state), names_data=True)
+def other_restores(state: ClusterState, verdict: Verdict) -> list[Restore]:
+    """Return a restore for each directory with writes that the cluster would lack after this verdict."""
+    if verdict.chooses_data or state.misplacements:
+        return []
+    masters = [member for member in state.members if member.in_inventory]
+    left_out = _hosts(member for member in masters if not member.can_be_restored)
+    is_unexplained = verdict.step is Question.WHAT_IS_THE_CAUSE and not state.has_quorum
+    return [_restore_from(source, left_out, state) for source in data_passed_over(state, is_unexplained=is_unexplained)]
 
 
 def _requested_restore(state: ClusterState) -> Restore | None:
@@ -471,12 +451,14 @@ def _restore_from(source: Source, left_out: tuple[str, ...], state: ClusterState
     standing = [finding for finding in state.blockers if finding not in overridden]
     blockers = tuple(finding for finding in standing if _still_blocks(finding, source, left_out))
     is_manual = bool(left_out) and state.needs_manual_strategy
-    return Restore(source, left_out, _point(source, state), tuple(overrides), blockers, is_manual=is_manual)
+    restore = Restore(source, left_out, _point(source, state), tuple(overrides), blockers, is_manual=is_manual)
+    return replace(restore, names_data=bool(state.split_sides or state.serving) or source.kind is SourceKind.COPY)
 
 
 def _was_subfolder_read(host: str, state: ClusterState) -> bool:
-    read = [source for source in state.candidates if source.data_summary or source.flaw is Flaw.DAMAGED]
-    return any(source.is_in_volume and source.address.startswith(f"{host}:") for source in read)
+    on_host = [source for source in state.candidates if source.host == host]
+    in_volume = [source for source in on_host if source.is_in_volume]
+    return any(source.is_examined or source.flaw is Flaw.DAMAGED for source in in_volume)
 
 
 def _still_blocks(finding: Finding, source: Source, left_out: tuple[str, ...]) -> bool:

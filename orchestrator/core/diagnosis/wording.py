@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
+from orchestrator.core.diagnosis.repairs import repairs_to_run
 from orchestrator.core.diagnosis.state import (
     Cause,
     ClusterState,
@@ -15,7 +16,7 @@ from orchestrator.core.diagnosis.state import (
     Source,
     SourceKind,
 )
-from orchestrator.core.diagnosis.verdict import Question, Remedy, Verdict, has_no_agreed_data, restore_of_newest_copy
+from orchestrator.core.diagnosis.verdict import Question, Remedy, Verdict, has_no_agreed_data, other_restores
 from orchestrator.core.text import agree, format_duration, format_utc, join_names, pluralize
 
 _MAX_CAUSES = 3
@@ -45,6 +46,7 @@ def describe(state: ClusterState, verdict: Verdict) -> tuple[str, ...]:
         *_remarks(state, verdict),
         *_causes(state, verdict),
         *(f"Possible cause: {suspect.cause.summary}." for suspect in verdict.suspects),
+        *_differences(state, verdict),
         instruction(state, verdict),
         *_conditions(state, verdict),
     )
@@ -59,7 +61,7 @@ def candidate_labels(state: ClusterState) -> dict[str, str]:
         if source.kind in (SourceKind.COPY, SourceKind.BACKUP):
             labels[source.address] = f"{source.kind} {counts[source.kind]}"
         else:
-            labels[source.address] = source.address.partition(":")[0]
+            labels[source.address] = source.host
     return labels
 
 
@@ -90,6 +92,8 @@ def conclusion(state: ClusterState, verdict: Verdict) -> str:
         return f"The data is gone: {state.loss.finding.what}."
     if has_no_agreed_data(state):
         return "The members hold different data, and no majority agrees."
+    if any(offer.source.is_forked for offer in other_restores(state, verdict)):
+        return "etcd's data was replaced, and an unused directory may have writes that it lacks."
     if not state.has_quorum:
         return _conclusion_without_quorum(state, verdict)
     count = len(state.serving)
@@ -167,16 +171,65 @@ def _remarks(state: ClusterState, verdict: Verdict) -> Iterator[str]:
     needs_backup = step is Question.WHICH_NEW_MACHINE and not state.has_quorum
     other_data_matters = may_be_emptied or verdict.chooses_data or needs_backup
     others = [source for source in state.sources if not source.is_ours]
-    if others and other_data_matters:
+    has_empty_master = any(member.is_empty for member in state.members)
+    if others and (other_data_matters or has_empty_master):
         other = max(others, key=lambda source: source.newness)
         more = f" (and {len(others) - 1} more)" if len(others) > 1 else ""
         yield f"Also found, but not confirmed as this cluster's current data: {other.address}{more}."
-    if newest := restore_of_newest_copy(state, verdict):
-        date = format_utc(newest.source.date_s)
-        yield f"The newest intact data on the masters is {newest.source.address}, from {date}."
+    if other_data_matters or state.candidates or len(state.serving) < len(state.members):
+        yield from state.search_notes
+    if step is Question.WHERE_IS_A_BACKUP and state.searched:
+        yield f"Searched: ./backups on this laptop, and on the masters {_describe_places(state.searched)}."
     if may_be_emptied:
         age = format_duration(state.young_s)
         yield f"The cluster is only {age} old. If you installed it earlier, etcd has lost its data: restore a backup."
+
+
+def _describe_places(places: Sequence[str]) -> str:
+    whole = ", ".join(place for place in places if "*" not in place)
+    parents = ", ".join(place.partition("*")[0] for place in places if "*" in place)
+    return f"{whole}, and whatever is named like a backup in {parents}"
+
+
+def _differences(state: ClusterState, verdict: Verdict) -> Iterator[str]:
+    """Say of each choice how it relates to a restore, and what is lost without it."""
+    final = verdict.if_lost or verdict
+    compared = [offer.source for offer in (*final.offers, *other_restores(state, verdict))]
+    if compared and not final.offers:
+        compared += [source for source in state.candidates if source.is_of_member][:1]
+    labels = candidate_labels(state)
+    if final.source and (origin := _origin(final.source, state)):
+        yield f"{final.source.address} {origin}."
+    for source in compared:
+        clauses = [_origin(source, state), _own_writes(source, compared)]
+        if any(clauses):
+            yield f"{labels[source.address]} {', and '.join(filter(None, clauses))}."
+
+
+def _origin(source: Source, state: ClusterState) -> str | None:
+    if source.kind is SourceKind.BACKUP:
+        return f"is {format_duration(state.now_s - source.date_s)} old" if source.date_s else None
+    others = [other.restored_s for other in state.candidates if not other.is_of_same_restore(source)]
+    if others and source.restored_s < min(others):
+        return f"precedes the restore of {format_utc(min(others))}"
+    return f"was restored at {format_utc(source.restored_s)}" if source.restored_s else None
+
+
+def _own_writes(source: Source, compared: Sequence[Source]) -> str | None:
+    if source.has_only_wal:
+        return f"has a damaged database, but a WAL with the writes until {format_utc(source.wal_until_s)}"
+    answers = [source.writes_missing_from(other) for other in compared if other is not source]
+    known = [set(keys) for keys in answers if keys is not None]
+    if not known:
+        return None
+    # A restarted control plane writes to kube-system by itself.
+    keys = sorted(set.union(*known), key=lambda key: ("/kube-system/" in key, key))
+    unique = set.intersection(*known)
+    if own := [key for key in keys if key in unique]:
+        return f"alone has {pluralize(len(own), 'change')}: {join_names(own)}"
+    if all(known):
+        return f"has {pluralize(len(keys), 'change')} that some of the others lack: {join_names(keys)}"
+    return "has no changes of its own"
 
 
 def instruction(state: ClusterState, verdict: Verdict) -> str:
@@ -210,7 +263,12 @@ def _remedy(state: ClusterState, verdict: Verdict, cause: Cause) -> str:
     faults = [(service.host, service.fault.summary) for service in state.own_services if service.fault]
     alike = [host for host, summary in faults if summary == cause.summary]
     alike += [misplaced.host for misplaced in state.misplacements if misplaced.cause.summary == cause.summary]
+    repaired = list(repairs_to_run(state, verdict))
+    if len(repaired) > 1:
+        return f"{sentence} The command does this on {join_names(repaired)}."
     others = [host for host in dict.fromkeys(alike) if host not in verdict.hosts]
+    if others and state.misplacements:
+        return f"{sentence} Once it is back, check again for {join_names(others)}."
     if others and verdict.step is Remedy.REPAIR:
         return f"{sentence} Do the same on {join_names(others)}."
     return sentence
@@ -221,6 +279,8 @@ def _runs_other_cluster(member: Member) -> bool:
 
 
 def _restore(state: ClusterState, source: Source) -> str:
+    if source.kind is SourceKind.COPY and source.has_only_wal:
+        return f"Continue from {source.address}, which {_own_writes(source, ())}."
     if state.split_sides and source.kind is not SourceKind.BACKUP:
         return f"All other data is the same, older or unusable. Restore {source.address} on all masters."
     if source.kind is not SourceKind.BACKUP:
@@ -255,6 +315,10 @@ def _question(state: ClusterState, verdict: Verdict) -> str:
             return f"Set up a machine for {hosts}, and add it with `join`."
         case Question.WHICH_NEW_MACHINE:
             return "Set up new machines with the same packages, and rebuild the masters with `restore --with-secrets`."
+        case Question.WHERE_IS_A_BACKUP if verdict.stale:
+            source = verdict.stale.source
+            age = format_duration(state.now_s - source.reach_s)
+            return f"Specify a newer backup with --snapshot, if you have one: {source.address} is {age} old."
         case Question.WHERE_IS_A_BACKUP if state.possible_backup:
             date = format_utc(state.possible_backup.written_s)
             return f"If the backup of {date} is this cluster's, check it. Otherwise, specify one with --snapshot."

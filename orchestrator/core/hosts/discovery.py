@@ -8,7 +8,8 @@ from dataclasses import dataclass
 
 from orchestrator.core import timeouts
 from orchestrator.core.hosts.host_facts import HostFacts, has_started, member_key
-from orchestrator.core.hosts.network import is_address, url_host
+from orchestrator.core.hosts.kubelet import ControlPlaneComponent
+from orchestrator.core.hosts.network import is_address, is_loopback, url_host
 from orchestrator.core.hosts.queries import client_values, read_range
 from orchestrator.core.inventory.draft import DraftHost, to_valid_name
 from orchestrator.core.model.call import Script
@@ -137,8 +138,18 @@ def discover_hosts(facts: HostFacts, address: str, members: Members, nodes: Iter
     others = tuple(node for node in nodes if node.name not in master_names)
     workers = tuple(_draft_from_node(node) for node in others if not node.is_control_plane)
     api_hosts = tuple(_draft_from_node(node) for node in others if node.is_control_plane)
+    if len(members) == 1 and _is_stacked(facts):  # a manual restore of one member drops the others from etcd's list
+        masters += api_hosts
+        api_hosts = ()
     known_addresses = {host.address for host in (*masters, *workers, *api_hosts)} | facts.machine.own_addresses
     return DiscoveredHosts(masters, (*api_hosts, *_api_servers_without_node(facts, known_addresses)), workers)
+
+
+def _is_stacked(facts: HostFacts) -> bool:
+    """Return whether each API server has an etcd pod of its own, as kubeadm sets it up."""
+    components = {pod.component for pod in (*facts.pods, *facts.moved_pods)}
+    has_both = {ControlPlaneComponent.ETCD, ControlPlaneComponent.API_SERVER} <= components
+    return has_both and all(is_loopback(url_host(url)) for url in facts.api.etcd_servers)
 
 
 def _draft_master(

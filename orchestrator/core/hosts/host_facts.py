@@ -362,6 +362,7 @@ class HostFacts:
     Attributes:
         host: The host's name in the inventory.
         moved_pods: The manifests that kubelet's directory lacks, and that were found elsewhere.
+        spare_pods: The manifests of etcd in kubelet's directory besides the current one, which is first in ``pods``.
         referenced_files: The files that the units and configuration of its control plane refer to.
         needs: The files, certificates and images that its control plane needs in order to start again.
         faults: Findings that explain why a configuration could not be read or used.
@@ -389,6 +390,7 @@ class HostFacts:
     is_rebuilt: bool = False
     renewal: tuple[str, ...] = ()
     moved_pods: tuple[StaticPod, ...] = ()
+    spare_pods: tuple[StaticPod, ...] = ()
     wal_archivers: str = ""  # unparsed, because only `check` needs it: see `core.backups.wal_archive`
 
     def pod_flags(self, component: ControlPlaneComponent) -> dict[str, str]:

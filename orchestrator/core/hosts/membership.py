@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from functools import cached_property
 
 from orchestrator.core.hosts.host_facts import HostFacts, LiveMember
-from orchestrator.core.hosts.network import url_host
+from orchestrator.core.hosts.network import is_loopback, url_host
 from orchestrator.core.inventory.inventory import Host, Inventory, Role
 
 Groups = tuple[tuple[str, ...], ...]
@@ -125,6 +125,13 @@ class Membership:
         if self.view:
             return {host: url for host, key in self.keys.items() for url in self.view.members[key][:1]}
         return {name: facts.member.config.peer_url for name, facts in self.masters.items() if facts.member.config}
+
+    @property
+    def on_loopback(self) -> list[str]:
+        """The masters that serve alone at the default peer URL of `snapshot restore`, where no other can reach them."""
+        if len(self.keys) > 1 or len(self.hosts) == 1:
+            return []
+        return [name for name in self.serving if _is_unreachable_at(self.facts[name], self.peer_urls.get(name, ""))]
 
     @property
     def database_bytes(self) -> int:
@@ -259,3 +266,9 @@ def _last_run(masters: Iterable[HostFacts]) -> str:
 def _has_peer_address(facts: HostFacts, url: str) -> bool:
     name = url_host(url)
     return not facts.machine.own_addresses.isdisjoint((name, *facts.machine.resolves.get(name, ())))
+
+
+def _is_unreachable_at(facts: HostFacts, url: str) -> bool:
+    if facts.member.config is None or url in facts.member.config.peer_urls.split(","):
+        return False
+    return url_host(url) == "localhost" or is_loopback(url_host(url))

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import shlex
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from orchestrator.core.inventory.inventory import Inventory
@@ -20,6 +20,16 @@ def suggest_on_host(name: str, commands: Sequence[str], inventory: Inventory) ->
         commands = [f"sudo sh -c {quote_readably(command)}" for command in commands]
     login = suggest_external(*SshRoute.to(host, inventory).argv("-t"))
     return replace(login, commands=tuple(map(_for_ssh, commands)))
+
+
+def suggest_on_hosts(commands: Mapping[str, Sequence[str]], inventory: Inventory) -> NextStep:
+    """Return one line, with one login for each host, that stops at the first error."""
+    steps = []
+    for name, lines in commands.items():
+        grouped = (f"({line})" if "||" in line else line for line in lines)  # it would hide an earlier error
+        steps.append(suggest_on_host(name, [" && ".join(grouped)], inventory))
+    first, *others = filter(None, steps)
+    return replace(first, then=tuple(others))
 
 
 def _for_ssh(command: str) -> str:

@@ -197,7 +197,7 @@ def measure_loss(reach: Reach, wals: Sequence[WalSource]) -> SalvageLoss:
     from_utc = format_utc(reach.time_s) if reach.time_s else None
     until_utc = format_utc(until_s) if until_s else None
     if not any(source.kind is WalPlace.LIVE for source in wals) and entries == 0:
-        entries, description = None, f"only writes made elsewhere after {until_utc}"
+        entries, description = None, f"any write that only other data has, even from before {until_utc}"
     elif entries == 0:
         description = f"nothing that is in the WALs: they end with entry {end}, written {until_utc}"
     else:

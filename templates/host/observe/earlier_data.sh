@@ -1,13 +1,13 @@
 # Looks for the data that an etcd member had before: on a disk that is not mounted, in a directory that was
-# moved away, and in the member's own history. Changes nothing.
-# values: data member prefix [uid] [is_split] [revision] [cluster_ca] [own_url] search...
-# values: client_url client_address client_ca client_cert client_key peer_cert peer_key
+# moved away, in a snapshot, and in the member's own history. Changes nothing.
+# values: data member prefix seconds [etcd_uid] [uid] [lists_all] [revision] [cluster_ca] [own_url]
+# values: [client_url] [client_address] [client_ca] [client_cert] [client_key] [peer_cert] [peer_key]
+#   seconds    the time limit of the search
 #   uid        the UID of the member's kube-system namespace; a database that has it is only a copy
 #   revision   the revision from which to search the history backwards, if the member is healthy
 #   cluster_ca the file with the CA of the API server's clients
-#   is_split   not empty to list the copies of the live cluster too, which may be from before a manual restore
+#   lists_all  not empty to list the copies of the live cluster too, which may be from before a manual restore
 #   own_url    the member's peer URL, unless it is etcd's default
-#   search     a `find` command that selects the directories in which backups may be, or nothing
 {% include "host/lib/facts/facts.sh" %}
 {% include "host/lib/data/has_database_header.sh" %}
 {% include "host/lib/data/nearby_databases.sh" %}
@@ -23,45 +23,64 @@ unmounted_disks() { # Prints the configured mount points at or above MEMBER on w
     done
 }
 
-# whose DATABASE: prints `ours`, `other` or `unknown`. Kubernetes keeps its CA in ConfigMaps. A database that shows no
+# whose FILE...: prints `ours`, `other` or `unknown`. Kubernetes keeps its CA in ConfigMaps. A database that shows no
 # certificate at all is identified by its list of members.
 whose() {
     # The last whole line of a certificate is part of its signature.
     signature=$(grep -E '^[A-Za-z0-9+/]{64}$' "$cluster_ca" 2>/dev/null | tail -n 1)
-    if [ -n "$signature" ] && contains "$1" "$signature"; then
+    if [ -n "$signature" ] && any_contains "$signature" "$@"; then
         echo ours
-    elif [ -n "$signature" ] && contains "$1" '-----BEGIN CERTIFICATE-----'; then
+    elif [ -n "$signature" ] && any_contains '-----BEGIN CERTIFICATE-----' "$@"; then
         echo other
-    elif [ -n "$own_url" ] && contains "$1" "\"$own_url\""; then
+    elif [ -n "$own_url" ] && any_contains "\"$own_url\"" "$@"; then
         echo ours
     else
         echo unknown
     fi
 }
 
-# other_databases: prints the time of the last write, the owner and the directory of each unused database.
-# While the member is healthy, what a run has set aside does not count: it was replaced on purpose.
+any_contains() { grep -sqzaF -e "$@"; } # TEXT FILE...
+modified() { stat -c %Y "$@" 2>/dev/null | sort -n | tail -n 1 | grep . || echo 0; } # FILE...: the latest time
+restored_at() { modified "$1"/snap/0000000000000001-000000000000000?.snap; } # MEMBER: see is_unstarted_restore
+
+# describe_copy DIRECTORY: prints `WRITTEN CREATED RESTORED WAL_WRITTEN WAL_START DATABASE WHOSE DIRECTORY`, if it is unused.
+# While a member is healthy, what a run has set aside does not count: it was replaced on purpose.
 # A restore that has never started counts as unused even in MEMBER. Its time is 0, because its files say nothing.
-other_databases() {
-    nearby_databases "$data" |
-        while IFS= read -r database; do
-            case $database in *.kr-*) [ -z "$revision" ] || continue ;; esac
-            written_s=$(stat -c %Y "$database")
-            # shellcheck disable=SC3013 # every shell has -ef
-            if is_unstarted_restore "${database%/snap/db}"; then
-                written_s=0
-            elif [ "$database" -ef "$member/snap/db" ]; then
-                continue
-            fi
-            has_database_header "$database" || continue
-            flock -n "$database" true || continue # A second etcd uses it.
-            contains "$database" "$prefix/" || continue
-            if [ -z "$uid" ] || ! contains "$database" "$uid"; then
-                echo "$written_s $(whose "$database") ${database%/snap/db}"
-            elif [ -n "$is_split" ]; then
-                echo "$written_s same ${database%/snap/db}"
-            fi
-        done
+describe_copy() (
+    directory=$1 database=$1/snap/db
+    set -- "$directory"/wal/*.wal
+    case $directory in *.kr-*) [ -z "$uid$revision" ] || exit 0 ;; esac
+    # shellcheck disable=SC3013 # every shell has -ef
+    if is_unstarted_restore "$directory"; then
+        written_s=0 wal_s=0
+    elif [ "$directory" -ef "$member" ]; then
+        exit 0
+    else
+        written_s=$(modified "$database") wal_s=$(modified "$@")
+    fi
+    if passes_over "$directory" "$database" "$@"; then exit 0; fi
+    if [ -f "$database" ] && ! flock -n "$database" true; then exit 0; fi # A second etcd uses it.
+    any_contains "$prefix/" "$database" "$@" || exit 0
+    if [ -z "$uid" ] || ! any_contains "$uid" "$database" "$@"; then
+        owner=$(whose "$database" "$@")
+    elif [ -n "$lists_all" ]; then
+        owner=same
+    else
+        exit 0
+    fi
+    state=present wal_start=0
+    has_database_header "$database" || state=damaged
+    if [ -f "$1" ]; then wal_start=$(basename "${1##*-}" .wal); fi
+    echo "$written_s $(modified "$directory") $(restored_at "$directory") $wal_s $wal_start $state $owner $directory"
+)
+describe_found() { # Reads the output of search_data.
+    sort -u | while IFS= read -r line; do
+        case $line in
+        'member '*) describe_copy "${line#member }" ;;
+        'file '*) passes_over "/${line#*/}" "/${line#*/}" || echo "$line" ;;
+        *) echo "$line" ;;
+        esac
+    done
 }
 
 count_at() { # REVISION: prints the number of keys. Fails if the revision is compacted.
@@ -95,21 +114,11 @@ step_back() { # REVISION: makes it the `newer` one, unless it is compacted or ha
     count=$(count_at "$1") && [ "$count" -le $((2 * after + 5)) ] && newer=$1 after=$count
 }
 
-backup_files() { # SEARCH...: prints the files in those directories, and then `end` unless the time ran out.
-    status=0
-    timeout 3 "$@" ! -exec find -L {} -type f ';' -exec echo unreadable ';' || status=$?
-    if [ "$status" -le 1 ]; then echo end; fi # 1 means that a starting point is missing.
-}
-
 unmounted_disks | fact unmounted
 # etcd creates the entries of MEMBER once, when the member first starts.
 stat -c %Y "$member" 2>/dev/null | fact member_created
-other_databases | fact other_databases
+fact member_restored restored_at "$member"
+found=$(search_data "$seconds" | describe_found)
+fact found echo "$found"
+echo "$found" | grep '^/' | fact untrusted
 if [ -n "$revision" ]; then last_drop | fact key_drop; fi
-if [ $# -gt 0 ]; then
-    # On a dead disk, `find` survives its timeout. Nothing may wait for it, or for the end of its output.
-    (
-        exec 2>/dev/null
-        backup_files "$@" &
-    ) | timeout 4 head -n 200 | fact backup_files
-fi

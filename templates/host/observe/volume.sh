@@ -51,8 +51,10 @@ disk_facts() {
 }
 
 open_members() { # Prints the other directories in which an etcd runs that has this member in its list.
-    nearby_databases "$data" | while IFS= read -r database; do
-        if ! flock -n "$database" true && contains "$database" "\"$peer_url\""; then echo "${database%/snap/db}"; fi
+    search_data 8 | sed -n 's/^member //p' | sort -u | while IFS= read -r directory; do
+        database=$directory/snap/db
+        if [ ! -f "$database" ] || flock -n "$database" true || other_writer "$database" >/dev/null; then continue; fi
+        if contains "$database" "\"$peer_url\""; then echo "$directory"; fi
     done
 }
 

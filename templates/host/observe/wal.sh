@@ -33,12 +33,13 @@ is_wanted() { # SEGMENT: its second record has the member's id (etcd 3.5, server
     if [ -z "$owners" ] || ! command -v od >/dev/null; then return 0; fi
     od -A n -v -t x1 -N 256 "$1" | tr -d ' \n' | grep -qE "$owners"
 }
-untrusted_count=0
+refusals=''
 may_choose() { # PATH FILE...: reports PATH if not. etcd's own files, a run's and the operator's are not our choice.
     case $1/ in "$member"/* | "${wal:-$member}"/* | "$data".kr-* | "$data"/.kr-* | "${named:-$member}"/*) return 0 ;; esac
     refusal=$(passes_over "$@") || return 0
-    untrusted_count=$((untrusted_count + 1))
-    fact "untrusted_$untrusted_count" printf %s "$refusal"
+    refusals="$refusals$refusal
+"
+    fact untrusted printf %s "$refusals" # The last value counts.
     return 1
 }
 number=0

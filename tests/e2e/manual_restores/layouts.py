@@ -69,6 +69,8 @@ def speed_up_standins(root):
 
 def as_kubeadm(root):
     _remove_kublr(root)
+    kubelet = root / "opt/kublr/bin/kubelet"  # of two files with one pod, the real one usually runs the later
+    kubelet.write_text(kubelet.read_text().replace("! is_supervised", '[ ! -e "$manifest.bak" ] && ! is_supervised'))
     _write_unit(root, "kubelet", ["/opt/kublr/bin/kubelet"], requires="Wants=docker.service")
     for manifest in list(root.glob("etc/kubernetes/manifests/*")):
         text = manifest.read_text().replace(DATA, "/var/lib/etcd").replace("name: data", "name: etcd-data")

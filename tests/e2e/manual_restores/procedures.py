@@ -1,6 +1,8 @@
 """Four guides to a manual restore, and the states in which an operator can leave each."""
 
-from dataclasses import dataclass
+import os
+import random
+from dataclasses import dataclass, replace
 
 RESTORE = "etcdutl snapshot restore /root/backup.db --data-dir"
 AS_MEMBER = '--name "$MEMBER" --initial-cluster "$CLUSTER" --initial-advertise-peer-urls "$PEER_URL"'
@@ -52,11 +54,20 @@ class State:
     procedure: str
     steps: tuple
     scope: str
+    twists: frozenset = frozenset()
 
     @property
     def script(self):
         """Like an operator, it continues after a step that fails."""
-        return "\n".join((*(PROCEDURES[self.procedure][step] for step in self.steps), "true"))
+        commands = dict(PROCEDURES[self.procedure])
+        if "other-pod" in self.twists:
+            commands["stop"] = PARK
+        if "damaged" in self.twists:
+            commands["rename"] += f" && {DAMAGE}"
+        lines = [commands[step] for step in self.steps]
+        if "leftover" in self.twists:
+            lines.insert(0, LEFTOVER)
+        return "\n".join((*lines, "true"))
 
 
 def _states():
@@ -69,4 +80,52 @@ def _states():
                 yield f"{procedure}/{scope}/without-{step}", State(procedure, steps[:index] + steps[index + 1 :], scope)
 
 
-STATES = dict(_states())
+SECOND_ATTEMPT = (
+    f"{RESTORE} /var/lib/etcd-again && sed s/etcd-restored/etcd-again/ {MANIFESTS}/etcd.yaml >/run/edited{_SAVE}"
+)
+LEFTOVER = f"cp {MANIFESTS}/etcd.yaml {MANIFESTS}/etcd.yaml.bak"
+PARK = f"mkdir /root/parked && mv {MANIFESTS}/*.yaml* /root/parked && {_ETCD_STOPS}"
+DAMAGE = "dd if=/dev/zero of=/var/lib/etcd.old/member/snap/db bs=4096 count=64 conv=notrunc"
+RESET = (
+    f"rm {MANIFESTS}/* && {_ETCD_STOPS} && systemctl stop kubelet docker && rm -r /var/lib/etcd/* /etc/kubernetes/pki"
+)
+"""What `kubeadm reset` leaves if it cannot reach the API."""
+_BASES = dict(_states())
+_SAMPLE_SIZE = 72
+"""A state with twists takes longer, so not all of the 90 fit into the stage."""
+
+
+def _possible_twists(state):
+    is_finished = state.steps == tuple(PROCEDURES[state.procedure])
+    has_pods = state.procedure in ("kubernetes", "new-directory")
+    conditions = {
+        "again": state.procedure == "new-directory" and is_finished,
+        "damaged": state.steps[:2] == ("stop", "rename"),
+        "leftover": has_pods,
+        "other-pod": state.procedure == "kubernetes" and "stop" in state.steps and "start" not in state.steps,
+        "reset": has_pods and state.scope == "1-of-3",
+        "snapshot": True,
+    }
+    return [twist for twist, is_possible in conditions.items() if is_possible]
+
+
+def parse_state(name):
+    """Parse `PROCEDURE/SCOPE/STEP+TWIST+TWIST`."""
+    base, *twists = name.split("+")
+    return replace(_BASES[base], twists=frozenset(twists))
+
+
+def sample_states(seed):
+    """Return the names of the states to try. Each twist is in at least one."""
+    generator = random.Random(seed)
+    while True:
+        names = []
+        for base in sorted(generator.sample(list(_BASES), _SAMPLE_SIZE)):
+            twists = [twist for twist in _possible_twists(_BASES[base]) if generator.random() < 0.5]
+            names.append("+".join((base, *twists)))
+        seen = {twist for name in names for twist in parse_state(name).twists}
+        if all(seen.issuperset(_possible_twists(state)) for state in _BASES.values()):
+            return names
+
+
+STATES = os.environ.get("STATES", "").split() or sample_states(int(os.environ.get("SEED", "0")))

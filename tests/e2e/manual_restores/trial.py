@@ -13,7 +13,8 @@ from pathlib import Path
 
 from harness.kubernetes_objects import node_bytes, object_bytes
 from tests.e2e.manual_restores.layouts import LAYOUTS, speed_up_standins
-from tests.e2e.manual_restores.procedures import SCOPES, STATES
+from tests.e2e.manual_restores.operator import MAX_COMMANDS, chosen_command
+from tests.e2e.manual_restores.procedures import MANIFESTS, RESET, SCOPES, SECOND_ATTEMPT, parse_state
 from tools.demo import laptop
 from tools.demo.cluster import Cluster, hosts
 from tools.demo.etcd import MemberUnavailableError
@@ -22,7 +23,15 @@ from tools.demo.hosts import NamespaceSite, host_path
 
 BEFORE = "/registry/configmaps/default/before-the-backup"
 AFTER = "/registry/configmaps/default/after-the-backup"
-MAX_COMMANDS = 12
+BETWEEN = "/registry/configmaps/default/between-the-attempts"
+OTHER_POD = """kind: Pod
+metadata:
+  name: balancer
+spec:
+  containers:
+  - name: balancer
+"""
+CONTROL_PLANE = "node-role.kubernetes.io/control-plane"
 SETTLE_S = 6
 TLS = f"--cacert {CERTIFICATES}/ca.crt --cert {CERTIFICATES}/etcd/client.crt --key {CERTIFICATES}/etcd/client.key"
 
@@ -35,23 +44,29 @@ class Trial:
         self.cluster = Cluster(self.site)
         self.masters = self.cluster.masters
         self.changed = self.masters[:changed]
+        self.options = "--snapshot backup.db" if "snapshot" in state.twists else ""
 
     async def run(self):
         await self._boot()
         await self._back_up()
         await asyncio.gather(*map(self._follow_guide, self.changed))
+        await self._make_it_worse()
         await asyncio.sleep(SETTLE_S)
-        self._shell(f"orchestrator init root@{self.masters[0].address} --name demo -o demo.yml --snapshot backup.db")
+        self._shell(f"orchestrator init root@{self.masters[0].address} --name demo -o demo.yml {self.options}")
         result = self._check()
-        served = self._served()
-        # If most masters serve the snapshot, the operator has done what they set out to do.
-        is_restored = 2 * served.count({BEFORE}) > len(served)
+        # If all masters serve the snapshot as one cluster, the operator has done what they set out to do.
+        is_restored = all(member["serves"] for member in result["state"]["members"]) and AFTER not in self._served()[0]
+        is_restored = is_restored and BEFORE in self._served()[0] and "reset" not in self.state.twists
         empty = self._databases(b"") - self._databases(BEFORE.encode())
 
         await self._follow_advice(result)
 
         assert self._databases(b"") - self._databases(BEFORE.encode()) <= empty, "an empty cluster was started"
-        assert self._databases(AFTER.encode()), "the newest data was destroyed"
+        assert self._is_on_disk(AFTER), "the newest data was destroyed"
+        assert self._is_on_disk(BETWEEN) or "again" not in self.state.twists, "the first attempt was destroyed"
+        if "other-pod" in self.state.twists:
+            for host in self.changed:
+                await self.cluster.run(host, f"ls {MANIFESTS}/balancer.yaml")
         for keys in self._served():
             assert BEFORE in keys, "the cluster is empty"
             assert AFTER in keys or is_restored, "the newest write is lost"
@@ -74,7 +89,7 @@ class Trial:
         namespace = object_bytes("v1", "Namespace", "", "kube-system", str(uuid.uuid4()))
         member.put({"/registry/namespaces/kube-system": namespace, BEFORE: b"{}"})
         for host in self.masters:
-            node = node_bytes(host.name, True, datetime.now(UTC), address=host.address)
+            node = node_bytes(host.name, True, datetime.now(UTC), address=host.address, labels=(CONTROL_PLANE,))
             member.put({f"/registry/minions/{host.name}": node})
         await self.cluster.run(first, f"{ETCD_DIRECTORY}/etcdctl {TLS} snapshot save /root/backup.db")
         backup = host_path(self.site, first, "/root/backup.db").read_bytes()
@@ -87,28 +102,45 @@ class Trial:
         urls = {other.member: f"https://{self.site.peer_name(other)}:2380" for other in self.masters}
         cluster = ",".join(map("=".join, urls.items()))
         variables = f"PATH={ETCD_DIRECTORY}:$PATH MEMBER={host.member} CLUSTER={cluster} PEER_URL={urls[host.member]}"
+        if "other-pod" in self.state.twists:
+            host_path(self.site, host, f"{MANIFESTS}/balancer.yaml").write_text(OTHER_POD)
         await self.cluster.run(host, f"{variables}\n{self.state.script}")
 
+    async def _make_it_worse(self):
+        if "again" in self.state.twists:
+            await asyncio.sleep(SETTLE_S)
+            await self.cluster.wait_healthy(self.changed)
+            self.cluster.member(self.masters[0]).put({BETWEEN: b"{}"})
+            script = f"PATH={ETCD_DIRECTORY}:$PATH; {SECOND_ATTEMPT}"
+            await asyncio.gather(*(self.cluster.run(host, script) for host in self.changed))
+        if "reset" in self.state.twists:
+            await asyncio.gather(*(self.cluster.run(host, RESET) for host in self.masters[1:]))
+            self.masters = self.masters[:1]  # these hosts have no kubeadm with which to join again
+
     def _check(self):
-        result = json.loads(self._shell("orchestrator check -i demo.yml --json", may_fail=True))
+        result = json.loads(self._shell(f"orchestrator check -i demo.yml --json {self.options}", may_fail=True))
         print(result["diagnosis"], result["choices"], flush=True)
         return result
 
     async def _follow_advice(self, result):
         idle_checks = 0
-        for _ in range(MAX_COMMANDS):
-            command = _chosen_command(result)
-            if command:
-                others = [other for label, other in result["choices"].items() if label.startswith("also on")]
-                self._shell(" && ".join((command, *others)))
+        commands = 2
+        while commands <= MAX_COMMANDS:
+            command = chosen_command(result, "after-the-backup", "demo")
+            is_out_of_reach = "reset" in self.state.twists and (command or "").startswith("orchestrator join")
+            if command and not is_out_of_reach:
+                self._shell(command)
+                commands += 2
             elif "No restore is needed" in result["diagnosis"] and await self._is_serving():
+                print(f"{commands} commands", flush=True)
                 return
             else:  # a service may still be starting
                 idle_checks += 1
                 assert idle_checks < 4, f"no way on: {result['next']} {result['findings']}"
-            await asyncio.sleep(SETTLE_S if "start" in (command or "start") else 0)
+            restarts = command is None or "start" in command or "may restart" in result["diagnosis"]
+            await asyncio.sleep(SETTLE_S if restarts else 0)
             result = self._check()
-        raise AssertionError("the advice does not end")
+        raise AssertionError(f"the advice needs more than {MAX_COMMANDS} commands")
 
     def _shell(self, command, *, may_fail=False):
         began_s = time.monotonic()
@@ -142,6 +174,10 @@ class Trial:
         query = f"curl -sm 5 --cacert {CERTIFICATES}/ca.crt https://127.0.0.1:6443/readyz || true"
         return set(await asyncio.gather(*(self.cluster.run(host, query) for host in self.masters))) == {"ok"}
 
+    def _is_on_disk(self, key):
+        wals = self.site.folder.glob("hosts/*/var/lib/etcd*/**/*.wal")
+        return self._databases(key.encode()) or any(key.encode() in wal.read_bytes() for wal in wals)
+
     def _databases(self, text):
         """Return the inodes of the databases that have the text. A run's copy of the old data is not a new cluster."""
         files = [
@@ -159,15 +195,5 @@ class Trial:
             assert answer.split()[-1] == "0", f"the next start of {host.name} opens other data"
 
 
-def _chosen_command(result):
-    """Return the command that changes something, if any. Among offers, the operator keeps their old directory."""
-    offers = [command for label, command in result["choices"].items() if label.startswith("to keep")]
-    command = result["next"] or min(offers, key=lambda offer: "restored" in offer or "old" not in offer, default="")
-    if command.startswith(("orchestrator restore", "orchestrator join")):
-        return f"{command} --confirm demo"
-    is_change = any(word in command for word in ("mv ", "install ", "start ", "stop ", "etcdctl"))
-    return command if is_change or "Take a backup" in result["diagnosis"] else None
-
-
 if __name__ == "__main__":
-    asyncio.run(Trial(STATES[sys.argv[1]], Path(sys.argv[2])).run())
+    asyncio.run(Trial(parse_state(sys.argv[1]), Path(sys.argv[2])).run())

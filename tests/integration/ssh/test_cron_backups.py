@@ -13,15 +13,19 @@ from orchestrator.app.diagnosis.gather import find_unlisted_nodes, with_cron_bac
 from orchestrator.app.session.cluster import open_cluster
 from orchestrator.app.session.session import Session
 from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
-from orchestrator.core.backups import foreign
 from orchestrator.core.diagnosis.advice import diagnose
-from orchestrator.core.diagnosis.observations.earlier_data import EarlierData
+from orchestrator.core.diagnosis.observations.earlier_data import earlier_data_query, read_earlier_data
+from orchestrator.core.hosts.fact_blocks import parse_facts
 from tests.integration.ssh.conftest import host, inventory
 from tests.support.builders import altered, masters
-from tests.support.cron_snapshots import CA, cron_snapshot
+from tests.support.cron_snapshots import CA, confine_search, cron_snapshot
 from tests.support.observations import NOW_S, observations
 
 WIPED = altered(masters(1)["master-1"], members_on_disk=(), data_entries=())
+
+
+def old_backup(found):
+    return dict(diagnose(found).choices)["if there is nothing newer"]
 
 
 @pytest.fixture
@@ -34,7 +38,6 @@ async def cluster(sshd):
 @pytest.fixture
 def search(cluster, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr(foreign, "_BACKUP_PARENTS", (str(tmp_path / "missing"), str(tmp_path / "var")))
 
     async def run(files, facts=WIPED, **changes):
         for name, content in files.items():
@@ -42,10 +45,15 @@ def search(cluster, tmp_path, monkeypatch):
             path.parent.mkdir(parents=True, exist_ok=True)
             path.write_bytes(content)
             os.utime(path, (NOW_S - 3600, NOW_S - 3600))
-        changes.setdefault("earlier", {"master-1": EarlierData()})
+        query = earlier_data_query(WIPED)
+        script = confine_search(cluster.scripts[query.file], tmp_path)
+        output = await cluster.remotes["master-1"].query(query.command(script))
+        earlier = {"master-1": replace(read_earlier_data(parse_facts(output.text)), **changes)}
         trust = replace(facts.member.trust, files={"/ca.crt": hashlib.sha256(CA.encode()).hexdigest()})
         facts = replace(altered(facts, trust=trust), api=replace(facts.api, client_ca="/ca.crt"))
-        return await with_cron_backups(cluster, observations({"master-1": facts}, cluster.inventory, **changes), 60)
+        return await with_cron_backups(
+            cluster, observations({"master-1": facts}, cluster.inventory, earlier=earlier), 60
+        )
 
     return run
 
@@ -61,7 +69,7 @@ async def test_newest_intact_snapshot_of_this_cluster_is_offered(search, cluster
             "staging.db": cron_snapshot(4, uid="other", ca="other"),
         }
     )
-    command = choices_of(render_after()(diagnose(found).next_step).removeprefix("orchestrator "))
+    command = choices_of(render_after()(old_backup(found)).removeprefix("orchestrator "))
     assert command.command == "restore"
     session = Session.on(cluster)
     async with session.cleanup:
@@ -83,8 +91,8 @@ async def test_cluster_that_started_empty_gets_the_backup_from_before(search):
     facts = masters(1, quorum=True)["master-1"]
     live = replace(facts.member.live, kube_system_uid="new", kube_system_created_s=NOW_S - 600)
     files = {"before.db": cron_snapshot(1), "after.db": cron_snapshot(2, uid="new")}
-    found = await search(files, altered(facts, live=live), earlier={"master-1": EarlierData(created_s=NOW_S - 660)})
-    assert diagnose(found).next_step.options["snapshot"].endswith("/before.db")
+    found = await search(files, altered(facts, live=live), created_s=NOW_S - 660)
+    assert old_backup(found).options["snapshot"].endswith("/before.db")
 
 
 async def test_nothing_is_read_while_a_member_has_its_data(search):

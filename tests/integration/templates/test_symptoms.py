@@ -13,7 +13,7 @@ import pytest
 from harness import snapshots
 from harness.kubernetes_objects import object_bytes
 from orchestrator.adapters.ssh.command_text import query_argv_and_stdin
-from orchestrator.core.backups import foreign
+from orchestrator.adapters.stores.directory import find_other_writer
 from orchestrator.core.diagnosis.advice import diagnose
 from orchestrator.core.diagnosis.observations.earlier_data import earlier_data_query, read_earlier_data
 from orchestrator.core.diagnosis.observations.host_health import Peer, host_health_query, read_host_health
@@ -23,6 +23,7 @@ from orchestrator.core.hosts.kubelet import ControlPlaneComponent, StaticPod
 from orchestrator.core.hosts.parse_member import parse_live_member
 from tests.integration.templates.host import WITHOUT_APPLETS, volume_values
 from tests.support import builders
+from tests.support.cron_snapshots import confine_search, cron_snapshot
 from tests.support.observations import observations
 
 INVENTORY = builders.inventory(1)
@@ -33,7 +34,7 @@ DASH = pytest.mark.parametrize("host", ["dash"], indirect=True)
 
 def ask(host, query):
     """Run a query with the machine's own directories redirected into the host's root."""
-    text = builders.scripts()[query.file].replace("/var/lib/etcd* /var/backups /root /home /tmp /var/tmp", "")
+    text = confine_search(builders.scripts()[query.file], host.root)
     for path in ("/var/log/pods", "/etc/fstab", "/etc/systemd", "/run "):
         text = text.replace(path, f"{host.root}{path}")
     words, stdin = query_argv_and_stdin(query.command(text))
@@ -108,27 +109,42 @@ def test_moved_data_is_found_and_can_be_moved_back(host):
         assert master(host, member).member.live.kube_system_uid == "old-uid"
 
 
+def search(host, files):
+    for name, content in files.items():
+        (host.root / name).parent.mkdir(parents=True, exist_ok=True)
+        (host.root / name).write_bytes(content)
+    return read_earlier_data(ask(host, earlier_data_query(master(host), is_brief=True)))
+
+
+@pytest.mark.every_shell
+def test_snapshots_are_found_by_their_name_or_their_size(host):
+    wanted = {"root/monday": cron_snapshot(1), "data/nightly/etcd-1.db.gz": b"x", "srv/Backups/week 1/a.db": b""}
+    earlier = search(host, wanted | {"root/etcd.yaml": b"x", "root/a\n1 1 /etcd.db": b"x"})
+    assert {file.name for file in earlier.files} == {str(host.root / name) for name in wanted}
+    assert set(earlier.places.values()) == {True}
+
+
+@pytest.mark.parametrize(
+    ("path", "mode", "is_used"),
+    [("a", 0o777, False), ("a/b", 0o1777, True), ("a/b/etcd.db", 0o666, False), ("a/b/etcd.db", 0o644, True)],
+)
+def test_file_that_others_could_have_written_is_only_listed(host, path, mode, is_used):
+    search(host, {"root/a/b/etcd.db": b"x"})
+    (host.root / "root" / path).chmod(mode)
+    earlier = search(host, {})
+    assert bool(earlier.files) == is_used
+    assert ["owner" in reason for reason in earlier.untrusted.values()] == ([] if is_used else [True])
+    assert (find_other_writer(host.root / "root/a/b/etcd.db") is None) == is_used
+    listed = host.look("observe/writers.sh", folder=str(host.root / "root/a/b"), names=("etcd.db",))
+    assert ("etcd.db" not in listed.stdout) == is_used
+
+
 @WITHOUT_APPLETS
-def test_search_is_skipped_only_after_a_whole_listing(host, monkeypatch):
-    monkeypatch.setattr(foreign, "_BACKUP_PARENTS", (str(host.root / "missing"), str(host.root)))
-    query = earlier_data_query(master(host), lists_backups=True)
-    directory = host.root / "Backups/week 1"
-    directory.mkdir(parents=True)
-
-    def may_have_backups(names):
-        for name in names:
-            (directory / name).touch()
-        earlier = read_earlier_data(ask(host, query))
-        for name in names:
-            (directory / name).unlink()
-        return earlier.may_have_backups
-
-    assert not may_have_backups(["dpkg.status.0"])
-    assert may_have_backups(["dpkg.status.0", "monday.db"])
-    assert may_have_backups([f"dpkg.status.{number}" for number in range(300)])
+def test_search_says_where_it_was_cut_short(host):
     stuck = host.root / "stuck.pid"
     host.program("find", f'[ "$1" = -L ] || exit 0; trap "" TERM; echo $$ >"{stuck}"; exec sleep 120')
-    assert may_have_backups([])
+    earlier = search(host, {"srv/backup/a": b""})
+    assert [place for place, is_complete in earlier.places.items() if not is_complete] == [f"{host.root}/srv/backup"]
     os.kill(int(stuck.read_text()), signal.SIGKILL)  # raises if the query has waited for it
 
 

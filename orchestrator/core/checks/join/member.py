@@ -55,6 +55,11 @@ def check_join(membership: Membership, host: str, *, aided: bool) -> tuple[Findi
     if 2 * len(peers) <= voters:
         what = f"{len(peers)} of {pluralize(voters, 'member')} healthy without it, which is not a quorum"
         return (block(Check.QUORUM_MISSING, "", what, ""),)
+    if peers[0].host in membership.on_loopback and peers[0].member.config:
+        member_id = live.ids.get(membership.keys[peers[0].host], "ID")
+        update = etcdctl_advice(peers, "member", "update", member_id, f"--peer-urls={peers[0].member.config.peer_urls}")
+        what = "etcd lists it with a loopback peer URL, which a new member cannot reach"
+        return (block(Check.MEMBERS, peers[0].host, what, update),)
     obstacles = (*_check_admission(live, peers, aided=aided), *_check_other_members(facts, peers, aided=aided))
     if any({host, peers[0].host} <= side.serving.keys() for side in membership.sides):
         what = f"its member is healthy: it responds at revision {facts.member.revision} and has a quorum"

@@ -1,20 +1,27 @@
-"""The query for the data that an empty, damaged or new member had before, and its parser."""
+"""The one search for databases, WALs and snapshots on a master, and its parser."""
 
 from __future__ import annotations
 
 import re
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
 
 from orchestrator.core import timeouts
-from orchestrator.core.backups.foreign import backup_directory_search, may_be_cron_snapshot
+from orchestrator.core.backups.foreign import ListedFile
+from orchestrator.core.hosts.etcd_config import EtcdConfig
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.network import url_host
 from orchestrator.core.hosts.queries import client_values
+from orchestrator.core.hosts.writers import read_untrusted
 from orchestrator.core.model.call import Script
 from orchestrator.core.text import printable, to_int
 
-_COPY = re.compile(r"^([0-9]{1,12}) (same|ours|other|unknown) (/.{1,1000})$", re.MULTILINE)
+_COPY = re.compile(
+    r"^((?:[0-9]{1,12} ){4})([0-9a-f]{1,16}) (present|damaged) (same|ours|other|unknown) (/.{1,1000})$", re.MULTILINE
+)
+_FILE = re.compile(r"^file ([0-9]{1,15}) ([0-9]{1,12}) (/.{1,1000})$", re.MULTILINE)
+_SEARCH_S = 10
+_BRIEF_SEARCH_S = 3
 _IS_OURS = {"same": True, "ours": True, "other": False, "unknown": None}
 
 
@@ -26,6 +33,11 @@ class DataCopy:
     written_s: int
     is_ours: bool | None
     has_live_uid: bool = False
+    created_s: int = 0
+    restored_s: int = 0
+    wal_written_s: int = 0
+    wal_first_index: int = 0
+    is_damaged: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,7 +48,10 @@ class EarlierData:
         unmounted: A configured mount point above etcd's data on which nothing is mounted.
         created_s: When the member first started, in seconds since 1970; 0 if that is unknown.
         deleted_at: The revision that deleted nearly all keys, of which there were ``keys_before``; 0 if none is known.
-        may_have_backups: False if the usual directories were listed completely, and no file is named like a snapshot.
+        restored_s: When `snapshot restore` created the member's data; 0 if it did not, or etcd has purged the trace.
+        files: The files that may be snapshots.
+        untrusted: Why each of these paths must not be chosen.
+        places: Whether each place was searched completely.
     """
 
     unmounted: str = ""
@@ -44,7 +59,10 @@ class EarlierData:
     copies: tuple[DataCopy, ...] = ()
     deleted_at: int = 0
     keys_before: int = 0
-    may_have_backups: bool = True
+    restored_s: int = 0
+    files: tuple[ListedFile, ...] = ()
+    untrusted: Mapping[str, str] = field(default_factory=dict)
+    places: Mapping[str, bool] = field(default_factory=dict)
 
     @property
     def has_replaced_cluster(self) -> bool:
@@ -52,28 +70,39 @@ class EarlierData:
 
 
 def earlier_data_query(
-    facts: HostFacts, *, is_split: bool = False, served_uid: str | None = None, lists_backups: bool = False
+    facts: HostFacts,
+    usual: EtcdConfig | None = None,
+    *,
+    lists_all: bool = False,
+    served_uid: str | None = None,
+    is_brief: bool = False,
+    reads_history: bool = True,
 ) -> Script:
-    """``served_uid`` identifies the cluster that the other members serve."""
-    etcd = facts.member.config
+    """``served_uid`` identifies the cluster that the other members serve, and ``usual`` has their settings."""
     live = facts.member.live
-    assert etcd is not None
-    values = {**client_values(etcd), "data": etcd.data, "member": etcd.member_path, "prefix": facts.api.etcd_prefix}
+    values = {"data": "/var/lib/etcd", "member": "/var/lib/etcd/member", "prefix": facts.api.etcd_prefix}
+    if etcd := facts.member.config or usual:
+        values |= {**client_values(etcd), "data": etcd.data, "member": etcd.member_path}
+        values["own_url"] = "" if url_host(etcd.peer_url) == "localhost" else etcd.peer_url
+    if facts.member.config:
+        values["etcd_uid"] = facts.member.config.owner.partition(":")[0]
     values["cluster_ca"] = facts.api.client_ca
-    values["own_url"] = "" if url_host(etcd.peer_url) == "localhost" else etcd.peer_url
-    values["is_split"] = "yes" if is_split else ""
+    values["lists_all"] = "yes" if lists_all else ""
+    values["seconds"] = str(_BRIEF_SEARCH_S if is_brief else _SEARCH_S)
     if live and facts.member.has_quorum:
-        # The API server recreates kube-system soon after a deletion, when there are still few other keys.
-        values |= {"uid": live.kube_system_uid or "", "revision": str(live.kube_system_revision or live.revision or "")}
+        values["uid"] = live.kube_system_uid or ""
+        if reads_history:  # the API server recreates kube-system soon after a deletion, when there are few other keys
+            values["revision"] = str(live.kube_system_revision or live.revision or "")
     elif served_uid:  # a copy of that cluster's data does not show that it has replaced another
-        values |= {"uid": served_uid, "is_split": "yes"}
-    search = backup_directory_search() if lists_backups else ()
-    return Script(file="observe/earlier_data.sh", values={**values, "search": search}, timeout_s=timeouts.QUERY_S)
+        values |= {"uid": served_uid, "lists_all": "yes"}
+    return Script(file="observe/earlier_data.sh", values=values, timeout_s=timeouts.QUERY_S)
 
 
 def read_earlier_data(facts: Mapping[str, str]) -> EarlierData:
-    rows = _COPY.findall(facts.get("other_databases", "")[:20_000])
-    copies = [DataCopy(path, int(time), _IS_OURS[owner], owner == "same") for time, owner, path in rows]
+    found = facts.get("found", "")[:500_000]
+    copies = [_read_copy(*row) for row in _COPY.findall(found)]
+    files = [ListedFile(path, int(size), int(time)) for size, time, path in _FILE.findall(found)]
+    done = set(re.findall(r"^done (/.*)", found, re.MULTILINE))
     revision, before, after = (*map(to_int, facts.get("key_drop", "")[:100].split()), 0, 0, 0)[:3]
     return EarlierData(
         unmounted=printable(facts.get("unmounted", "")[:1000].strip().partition("\n")[0]),
@@ -81,10 +110,15 @@ def read_earlier_data(facts: Mapping[str, str]) -> EarlierData:
         copies=tuple(copy for copy in copies if copy.directory.isprintable()),
         deleted_at=revision if before > 10 * after else 0,
         keys_before=before,
-        may_have_backups=_may_have_backups(facts.get("backup_files", "").splitlines()),
+        restored_s=to_int(facts.get("member_restored", "")),
+        files=tuple(file for file in files if file.name.isprintable()),
+        untrusted=read_untrusted(facts),
+        places={place: place in done for place in re.findall(r"^place (/.*)", found, re.MULTILINE)},
     )
 
 
-def _may_have_backups(listing: list[str]) -> bool:
-    is_complete = listing[-1:] == ["end"] and "unreadable" not in listing
-    return not is_complete or any(map(may_be_cron_snapshot, listing))
+def _read_copy(times: str, wal_start: str, database: str, owner: str, path: str) -> DataCopy:
+    written_s, created_s, restored_s, wal_s = map(int, times.split())
+    copy = DataCopy(path, written_s, _IS_OURS[owner], owner == "same", created_s, restored_s, wal_s, int(wal_start, 16))
+    # The time of a damaged database is that of the damage.
+    return replace(copy, written_s=wal_s, is_damaged=True) if database == "damaged" else copy

@@ -203,7 +203,7 @@ class SalvageResult(Summary, Suggesting):
         """Say what a restore of the file loses. A master whose WAL was not read may have had later writes."""
         read = {candidate.host for candidate in self.candidates}
         unread = [host for host in (*left_out, *self.failed, *self.unreachable) if host not in read]
-        if len(read) > len(unread):  # a majority has every confirmed write
+        if not unread or len(read) > len(unread):  # a majority has every confirmed write
             return (self.loss.description,)
         return self.loss.description, f"any write that only {join_names(unread)} had"
 

@@ -74,7 +74,7 @@ def candidate_rows(state: ClusterState) -> Iterator[tuple[str, ...]]:
 
 def _note(entry: CandidateEntry, labels: dict[str, str]) -> str:
     if entry.flaw:
-        return f"unusable: {_FLAWS[entry.flaw]}"
+        return f"unusable: {_FLAWS[entry.flaw]}" + (f", {entry.address}" if entry.kind is SourceKind.COPY else "")
     if entry.same_as:
         return f"same as {labels[entry.same_as]}"
     return entry.address

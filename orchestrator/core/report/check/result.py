@@ -103,7 +103,18 @@ class CheckResult(Suggesting):
         """The findings that the table, the diagnosis and the error do not cover."""
         told = set(told_findings(self.diagnosis))
         untold = [finding for finding in self.findings if finding not in told]
-        return [finding for finding in untold if not self._is_needless(finding)]
+        return [self._in_one_voice(finding, can_override=False) for finding in untold if not self._is_needless(finding)]
+
+    def _in_one_voice(self, finding: Finding, *, can_override: bool) -> Finding:
+        """Drop the remedy, which is worded for a working cluster, unless the verdict refers to this finding."""
+        verdict = self.diagnosis.verdict
+        if verdict.step in (Remedy.NONE, Question.DOES_THE_REST_WORK) or not self.has_state:
+            return finding
+        if finding in verdict.blockers or any(finding == suspect.finding for suspect in verdict.suspects):
+            return finding
+        if verdict.cause and verdict.cause.remedy == finding.remedy:
+            return finding
+        return finding.model_copy(update={"remedy": "", "can_override": can_override})
 
     def _is_needless(self, finding: Finding) -> bool:
         is_blocker = finding.severity is Severity.BLOCK
@@ -120,6 +131,8 @@ class CheckResult(Suggesting):
             return any(member.is_empty and member.host == finding.host for member in self.diagnosis.state.members)
         if finding.name == Check.CONTROLLER_DOWN:  # a full etcd keeps them from renewing their leases
             return self.diagnosis.verdict.step is Remedy.FREE_SPACE
+        if finding.name == Check.SELINUX and any(member.fault for member in self.diagnosis.state.members):
+            return False
         if finding.name in _ONLY_FOR_A_RESTORE:
             return not is_restore_in_view(self.diagnosis)
         return finding.name in _IN_TABLE
@@ -143,7 +156,8 @@ class CheckResult(Suggesting):
     @property
     def footer(self) -> str:
         """Counts all blockers and the remaining findings. Hosts are reported as fine only if the cluster is healthy."""
-        counted = (*blockers(self.findings), *self.further_findings)
+        others = [finding for finding in self.further_findings if finding.severity is not Severity.BLOCK]
+        counted = (*blockers(self.findings), *others)
         return findings_footer(counted, self.hosts if self.diagnosis.verdict.step is Remedy.NONE else ())
 
     def document(self) -> CheckDocument:
@@ -151,7 +165,7 @@ class CheckResult(Suggesting):
         return CheckDocument(
             ok=not blockers(self.findings),
             hosts=tuple(self.hosts),
-            findings=tuple(self.findings),
+            findings=tuple(self._in_one_voice(each, can_override=each.can_override) for each in self.findings),
             state=state_json(diagnosis),
             diagnosis=diagnosis.text,
             next=self.render(diagnosis.next_step) if diagnosis.next_step else "",

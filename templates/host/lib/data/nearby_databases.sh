@@ -1,13 +1,59 @@
-# nearby_databases DATA: prints the databases in the places to which people move or restore etcd's data.
-# Any user can write to /tmp, so a database counts only if root or the owner of etcd's data owns it.
-nearby_databases() (
-    owner=$(stat -c %u "$1" 2>/dev/null)
-    etcd_user=$(id -u etcd 2>/dev/null) # DATA may be gone, or have been restored by root.
-    timeout 10 find "$1" "${1%/*}/" /var/lib/etcd* /var/backups /root /home /tmp /var/tmp -xdev -maxdepth 5 \
-        \( -name containerd -o -name docker -o -name kubelet \) -prune -o \
-        -type f -path '*/snap/db' \( -user 0 -o -user "${owner:-0}" -o -user "${etcd_user:-0}" \) -print 2>/dev/null |
-        sort -u | head -n 20
+{% include "host/lib/data/other_writer.sh" %}
+# search_data SECONDS: searches the places to which people move, restore or back up etcd's DATA. It prints
+# `place DIRECTORY`, `member PATH`, `file SIZE MODIFIED PATH`, and `done DIRECTORY` if it has listed all of that place.
+# Anyone may have written what it finds.
+search_data() (
+    seconds=$1
+    places='/var/backups /root /home /tmp /var/tmp /etc/kubernetes'
+    parents='/ /var/ /var/lib/ /opt/ /srv/ /mnt/ /data/ /root/'
+    # On a dead disk, even a test of a name hangs, and survives its timeout. Nothing may wait for it, or for its output.
+    (
+        exec 2>/dev/null
+        for place in "$data" "${data%/*}/" $places; do
+            search_place "$place" -H "$place" -xdev &
+        done
+        for parent in $parents; do
+            search_named_in "$parent" &
+        done
+    ) | timeout $((seconds + 1)) cat
 )
+search_named_in() { # PARENT: the rest of it may be large, or hold the volumes of pods.
+    label="$1*{backup,etcd,snapshot,.db}*"
+    echo "place $label"
+    for entry in "$1"*[Bb][Aa][Cc][Kk][Uu][Pp]* "$1"*etcd* "$1"*snapshot* "$1"*.db*; do
+        if [ -e "$entry" ]; then search_place "$entry" -L "$entry" & fi
+    done
+    echo "done $label"
+}
+search_place() { # PLACE FIND_ARGUMENT...
+    place=$1
+    shift
+    case $place in *[[:cntrl:]]*) return 0 ;; esac
+    echo "place $place"
+    {
+        if [ ! -e "$place" ] || list_files "$@"; then echo complete; fi
+    } | sort -rn | place=$place awk '
+        function emit(line) { print line; fflush() } # Other searches write to the same pipe.
+        $0 == "complete" { is_complete = 1; next }
+        { path = substr($0, length($1 $2) + 3); name = tolower(path) }
+        sub(/\/(snap\/db|wal\/[0-9a-f-]+\.wal)$/, "", path) {
+            if (!seen[path]++ && ++members <= 20) emit("member " path)
+            next
+        }
+        name ~ /\/\.|\.kr-|\/member[^\/]*\/|\.wal|\/pki\/|\.(key|pem|crt|conf|ya?ml|json|log|txt|sh)$/ { next }
+        {
+            is_hashed = $2 > 16384 && $2 % 4096 == 32 # whole pages and a sha256, under any name
+            hints = (name ~ /etcd|snap|kube|k8s/) + (name ~ /backup/) + (name ~ /\.db($|[._-])/)
+            is_packed = name ~ /(etcd|snapshot|\.db).*\.(gz|tgz|zst|xz|bz2|zip|tar|age|gpg|enc)$/ && name !~ /linux-/
+            if ((is_hashed || hints > 1 || is_packed) && ++files <= 100) emit("file " $2 " " $1 " " path)
+        }
+        END { if (is_complete && members <= 20 && files <= 100) emit("done " ENVIRON["place"]) }'
+}
+list_files() { # FIND_ARGUMENT...
+    timeout "$seconds" find "$@" -maxdepth 6 \( -name containerd -o -name containers -o -name docker -o -name kubelet \
+        -o -name snapd -o -name dpkg -o -name .cache -o -name .git -o -name '*[[:cntrl:]]*' \) -prune \
+        -o -type f -exec stat -L -c '%Y %s %n' {} +
+}
 
 contains() { grep -qzaF -e "$2" "$1"; } # FILE TEXT: -z keeps a long run of empty pages from being one line in memory.
 

@@ -16,9 +16,9 @@ other_writer() (
         if [ ! -e "$file" ] || is_only_roots "$file"; then continue; fi
         writers="0 $(id -u) ${SUDO_UID-} ${etcd_uid-} $(id -u etcd 2>/dev/null) $(stat -L -c %u "${data-}" 2>/dev/null)"
         if parts=$(untrusted_parts "$file"); then continue; fi
-        part=$(printf '%s\n' "$parts" | head -n 1)
+        first=$(printf '%s\n' "$parts" | head -n 1)
         stat -L -c 'owner %U (uid %u), mode %a' "$file" | tr -d '\n'
-        if [ "$part" != "$file" ]; then stat -c '; %n has owner %U (uid %u), mode %a' "$part"; fi
+        if [ "$first" != "$file" ]; then stat -c '; %n has owner %U (uid %u), mode %a' "$first"; fi
         exit 0
     done
     exit 1

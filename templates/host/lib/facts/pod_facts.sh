@@ -1,3 +1,4 @@
+{% include "host/lib/data/other_writer.sh" %}
 # static_pod_facts: reports the manifests in MANIFESTS, and those that an unfinished restore has moved to
 # MANIFESTS.kr-RUN. kubelet runs every file, or link to a file, whose name does not start with a dot. The first line of
 # each fact is the path.
@@ -15,11 +16,19 @@ static_pod_facts() {
         fi
     done
     fact unread_pods printf %s "$unread"
+    if [ "$(grep -slE 'data-dir|ETCD_DATA_DIR' "$manifests"/* | wc -l)" -gt 1 ]; then fact open_data open_data; fi
     for component in etcd kube-apiserver kube-controller-manager kube-scheduler; do
         if ! has_manifest "$component"; then
             moved_pod_facts
             break
         fi
+    done
+}
+open_data() { # Prints the data directories in the manifests whose database a running etcd has locked.
+    grep -shoE '/[A-Za-z0-9_./@:+-]+' "$manifests"/* | sort -u | head -n 300 | while read -r path; do
+        for database in "${path%/}"/member/snap/db "${path%/}"/*/member/snap/db; do
+            if [ -f "$database" ] && ! flock -n "$database" true; then echo "${database%/member/snap/db}"; fi
+        done
     done
 }
 has_manifest() { # COMPONENT
@@ -33,14 +42,28 @@ has_manifest() { # COMPONENT
 moved_pod_facts() (
     parent=${manifests%/*}
     [ -e "$parent/pki/ca.crt" ] || [ -e "$parent/ssl/ca.crt" ] || exit 0
-    number=0
-    {
+    found=$({
         root_files "$manifests"?* -maxdepth 1
         root_files "$parent" /root /tmp /var/tmp /opt /home/* -xdev -maxdepth 2 \( -name 'etcd*' -o -name 'kube-*' \)
-    } | grep -E '\.(yaml|yml|manifest)[^/]*$' | grep -vF -e "$manifests/" -e .kr- | head -n 30 | while IFS= read -r file; do
+    } | only_manifests)
+    along=$(for file in $found; do moved_with "$file"; done | sort -u | only_manifests)
+    fact moved_along echo "$along"
+    number=0
+    for file in $(printf '%s\n' "$found" "$along" | awk '!seen[$0]++'); do
         number=$((number + 1))
-        if grep -qE '^kind: *Pod' "$file"; then fact "moved_pod_$number" print_with_path "$file"; fi
+        if grep -qE '^kind: *Pod' "$file" && ! other_writer "$file" >/dev/null; then
+            fact "moved_pod_$number" print_with_path "$file"
+        fi
     done
+)
+only_manifests() { grep -E '\.(yaml|yml|manifest)[^/]*$' | grep -vF -e "$manifests/" -e .kr- -e .unused- | head -n 30; }
+# moved_with MANIFEST: prints the files beside a component's manifest that were moved within five minutes of it.
+# A move sets only a file's ctime, whereas a write sets its mtime too.
+moved_with() (
+    case ${1##*/} in etcd.* | kube-apiserver.* | kube-controller-manager.* | kube-scheduler.*) ;; *) exit 0 ;; esac
+    moved_s=$(stat -c %Z "$1")
+    root_files "${1%/*}" -maxdepth 1 | only_manifests | xargs -r stat -c '%Z|%z|%y|%n' |
+        awk -F '|' -v at="$moved_s" '$2 != $3 && $1 > at - 300 && $1 < at + 300 { print $4 }'
 )
 root_files() { # FIND_ARGUMENT...
     timeout 5 find "$@" -type f -user 0 ! -perm -002 ! -path '*[!A-Za-z0-9_./:+-]*' -size -100k \

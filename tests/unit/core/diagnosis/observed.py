@@ -57,7 +57,7 @@ def observe(world):
         observations,
         host_health={host: _host_health(world, host, working) for host, working in host_health(facts).items()},
         symptoms=_symptoms(world, facts),
-        earlier=dict.fromkeys(queries.earlier_data_queries(observations), _earlier_data(world)),
+        earlier={host: _earlier_data(world, host) for host in queries.earlier_data_queries(observations)},
         comparison=_comparison(world),
         backups={name: _backup(name) for name in AGES_S if name.endswith("backup") and world.has(name)},
     )
@@ -176,10 +176,11 @@ def _etcd_symptoms(kind):
     return replace(logged, has_database=True, is_headless=kind == "damaged", wal=wal)
 
 
-def _earlier_data(world):
+def _earlier_data(world, host):
     owners = {"old copy": True, "new copy": True, "unproven copy": None}
     copies = (DataCopy(f"/{name}", NOW_S - AGES_S[name], ours) for name, ours in owners.items() if world.has(name))
-    return EarlierData(created_s=NOW_S - 250, copies=tuple(copies))
+    is_new = world.has("emptied") or world.kinds[host] == "reinstalled"
+    return EarlierData(created_s=NOW_S - (250 if is_new else 90 * 86400), copies=tuple(copies))
 
 
 def _comparison(world):

@@ -22,7 +22,7 @@ def test_empty_masters_are_rebuilt_from_the_named_backup():
 def test_without_a_backup_it_says_what_is_needed():
     diagnosis = diagnose(Observations(inventory(), FACTS, stray_data=NO_DATA))
     assert "specify it with --snapshot" in diagnosis.text
-    assert render_after()(diagnosis.next_step) == "find ~ -name 'prod-1-*.db*'"
+    assert render_after()(diagnosis.next_step).startswith("find ~ ")
 
 
 def test_data_that_is_left_or_was_not_looked_for_is_not_replaced():

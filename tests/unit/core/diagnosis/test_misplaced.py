@@ -20,11 +20,30 @@ def test_manifests_return_only_after_kubelet_has_stopped():
     assert move == "mv -n /root/etcd.yaml.bak /etc/kubernetes/manifests/etcd.yaml"
 
 
-@pytest.mark.parametrize(("quorum", "labels"), [(False, ["also on master-2", "also on master-3"]), (True, [])])
-def test_only_stopped_members_are_repaired_together(quorum, labels):
-    moved = KUBEADM.read_host(kubeadm_host.host(), MOVED, 0.0).moved_pods
-    cluster = {name: altered(facts, moved_pods=moved) for name, facts in masters(3, quorum=quorum).items()}
-    assert [label for label, _ in decision(cluster).choices] == labels
+@pytest.mark.parametrize(("quorum", "further_hosts"), [(False, 2), (True, 0)])
+def test_serving_members_are_stopped_one_at_a_time(quorum, further_hosts):
+    cluster = {name: altered(facts, open_member="/old/member") for name, facts in masters(3, quorum=quorum).items()}
+    step = decision(cluster).next_step
+    assert len(step.commands) == 1
+    assert len(step.then) == further_hosts
+
+
+@pytest.mark.parametrize(("open_data", "spare"), [("/old", "etcd.yaml"), ("/new", "etcd.bak"), ("", "etcd.bak")])
+def test_current_manifest_is_the_one_whose_database_is_open(open_data, spare):
+    files = {"etcd.yaml": kubeadm_host.manifest(DATA="/new"), "etcd.bak": kubeadm_host.manifest(DATA="/old")}
+    found = kubeadm_host.read(files, open_data=open_data)
+    assert [pod.file for pod in found.spare_pods] == [spare]
+    assert etcd_of(found).data == (open_data or "/new")
+    (twice,) = blockers(found.faults)
+    assert not twice.can_override
+    assert "mv" not in twice.remedy
+
+
+def test_other_pods_return_only_if_they_were_moved_too():
+    pod = "/root/{0}.yaml\nkind: Pod\nmetadata: {{name: {0}}}\nspec: {{containers: []}}"
+    others = {"moved_pod_2": pod.format("vip"), "moved_pod_3": pod.format("test"), "moved_along": "/root/vip.yaml"}
+    found = KUBEADM.read_host(kubeadm_host.host(), MOVED | others, 0.0)
+    assert [pod.name for pod in found.moved_pods] == ["etcd", "vip"]
 
 
 @pytest.mark.parametrize("in_place", [kubeadm_host.manifest(), "{"], ids=["valid", "invalid"])

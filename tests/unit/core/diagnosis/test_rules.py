@@ -151,7 +151,7 @@ def newest_own_data_wins(world, verdict):
         own = ["backup"] if world.has("emptied") else ["backup", "fresh backup"]
         if set(world.masters) <= {"empty", "lost", "off"}:  # no CA is left to contradict the name in a backup
             own.append("another cluster's backup")
-        if world.has("damaged", "removed", "emptied"):  # only then are copies looked for
+        else:
             own += ["old copy", "new copy"]
         assert source.address.rpartition("/")[2] == min(filter(world.has, own), key=AGES_S.get)
 

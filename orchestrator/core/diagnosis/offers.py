@@ -1,0 +1,98 @@
+"""Choose which of the candidates to offer.
+
+A restore forks the history: data that has run for a minute on an old snapshot has the latest date, but not the most
+writes. So dates order only the data of one history, and the objects decide between histories.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from orchestrator.core.diagnosis.state import ClusterState, Source, SourceKind
+
+_SAME_TIME_S = 60
+"""Data is dated by the kubelets' leases, which lag behind its last write."""
+
+
+def data_to_offer(state: ClusterState) -> list[Source]:
+    """Return the data between which a restore must choose. The operator's own snapshot is always part of it."""
+    if not state.candidates:
+        source = state.named or state.newest_source
+        return [source] if source else []
+    usable = [source for source in state.candidates if not source.flaw]
+    if state.named:
+        others = [source for source in usable if _adds_to_named(source, state.named)]
+        return [*_distinct(others, state), state.named]
+    if usable and (favourite := _favourite(state, usable)):
+        usable = [favourite, *(source for source in usable if _may_have_more(source, favourite, state))]
+    return _distinct(usable, state)
+
+
+def data_passed_over(state: ClusterState, *, is_unexplained: bool) -> list[Source]:
+    """Return the copies that have, or may have, writes that the members lack."""
+    usable = [source for source in state.candidates if not source.flaw]
+    members = [source for source in usable if source.is_of_member]
+    copies = [source for source in usable if source.kind is SourceKind.COPY]
+    examined = [copy for copy in copies if copy.is_examined]
+    forked = [copy for copy in copies if copy.is_forked]
+    copies = [*forked, *examined] if is_unexplained else forked
+    for member in members:
+        copies = [copy for copy in copies if copy.writes_missing_from(member) != []]
+    return _distinct(copies, state)
+
+
+def _favourite(state: ClusterState, usable: Sequence[Source]) -> Source | None:
+    """Return the newest data. In a split brain the histories are separate, so there is no newest unless all agree."""
+    if not state.split_sides:
+        return max(usable, key=lambda source: source.newness)
+    members = [source for source in state.candidates if source.is_of_member]
+    if all(source in usable and source.has_same_objects(members[0]) for source in members):
+        return max(members, key=lambda source: source.reach_s)
+    return None
+
+
+def _adds_to_named(source: Source, named: Source) -> bool:
+    if source is named:
+        return False
+    if source.kind is not SourceKind.COPY and named.wal_until_s:  # `--at end` replays the members' WALs
+        return False
+    missing = source.writes_missing_from(named)
+    if missing is None or source.may_hold_more or source.wal_until_s:
+        return bool(missing) or source.reach_s >= named.reach_s > 0
+    return bool(missing) and (source.kind is not SourceKind.BACKUP or source.reach_s >= named.reach_s)
+
+
+def _may_have_more(source: Source, favourite: Source, state: ClusterState) -> bool:
+    if state.split_sides and source.data_summary and not source.has_same_objects(favourite):
+        return True
+    # A directory that was restored a minute ago has the newest files, however old its contents are.
+    if source.reach_s > favourite.reach_s + _SAME_TIME_S:
+        return True
+    missing = source.writes_missing_from(favourite)
+    if source.kind is SourceKind.BACKUP or not source.written_s:
+        return bool(missing) and source.date_s <= favourite.restored_s
+    if missing is None:
+        return source.is_forked or not source.is_of_same_restore(favourite) or favourite.has_only_wal
+    return bool(missing)
+
+
+def _distinct(sources: Sequence[Source], state: ClusterState) -> list[Source]:
+    kept: list[Source] = []
+    for source in sources:
+        if not any(_includes(other, source, state) for other in kept):
+            kept = [other for other in kept if not _includes(source, other, state)]
+            kept.append(source)
+    return kept
+
+
+def _includes(source: Source, other: Source, state: ClusterState) -> bool:
+    """Return whether a restore of the source makes a restore of the other data pointless."""
+    if source.is_of_member and other.is_of_member and not state.split_sides:  # one salvage reads all members
+        return True
+    if source.has_same_objects(other) and source.wal_until_s == other.wal_until_s:
+        return True
+    if other.kind is not SourceKind.COPY:  # the operator may have meant to go back
+        return False
+    if other.has_only_wal and source.kind is SourceKind.COPY:
+        return source.is_of_same_restore(other) and source.written_s >= other.written_s
+    return other.writes_missing_from(source) == []

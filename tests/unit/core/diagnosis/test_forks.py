@@ -1,0 +1,123 @@
+"""After a manual restore, a later date does not mean more data."""
+
+from dataclasses import replace
+
+import pytest
+
+from orchestrator.core.checks.join.member import check_join
+from orchestrator.core.diagnosis.advice import diagnose
+from orchestrator.core.diagnosis.data_summary import DataSummaryReader
+from orchestrator.core.diagnosis.findings import verdict_findings
+from orchestrator.core.diagnosis.observations.earlier_data import DataCopy, EarlierData
+from orchestrator.core.model.check_name import Check
+from orchestrator.core.model.finding import warn
+from orchestrator.core.report.check.result import CheckResult
+from orchestrator.etcd import wire
+from tests.support.builders import altered, masters, snapshot_facts
+from tests.support.observations import NOW_S, observations
+from tests.unit.core.diagnosis.model import World
+from tests.unit.core.diagnosis.observed import observe
+
+DAY_S = 86400
+MEMBER = "master-1:/mnt/master-pd/etcd/member"
+ORIGINAL = DataCopy("/old", NOW_S - 900, True, created_s=NOW_S - 900 * DAY_S, wal_written_s=NOW_S - 900)
+ATTEMPT = DataCopy("/first", NOW_S - 300, True, created_s=NOW_S - 800, restored_s=NOW_S - 800)
+WIPED = {name: altered(facts, members_on_disk=(), data_entries=()) for name, facts in masters().items()}
+BACKUP = observe(World(("well",), frozenset({"backup"}))).backups["backup"]
+
+
+def data(**revisions):
+    reader = DataSummaryReader("/registry")
+    for name, revision in revisions.items():
+        key = f"/registry/things/{name}".encode()
+        reader.add(key, memoryview(wire.encode((1, key), (5, b"%d" % revision))), revision)
+    return reader.result(snapshot_facts())
+
+
+def wiped(*copies, **changes):
+    earlier = dict.fromkeys(WIPED, EarlierData()) | {"master-1": EarlierData(copies=copies)}
+    return diagnose(observations(WIPED, earlier=earlier, **changes))
+
+
+def restored_and_reset(copy=ORIGINAL, restored_s=NOW_S - 800):
+    found = observe(World(("forced", "empty", "empty"), frozenset()))
+    earlier = {**found.earlier, "master-1": EarlierData(copies=(copy,), created_s=restored_s, restored_s=restored_s)}
+    return replace(found, earlier=earlier, readings={MEMBER: data(a=1), "master-1:/old": data(a=1, b=2)})
+
+
+def test_only_writes_after_the_fork_are_missing():
+    backup = data(changed=1, deleted=2, kept=3)
+    later = data(kept=3, changed=4, new=5)
+    assert later.writes_missing_from(backup) == ["things/changed", "things/new", "things/deleted (deleted)"]
+    assert backup.writes_missing_from(later) == []
+
+
+def test_attempt_without_writes_does_not_outrank_the_original():
+    diagnosis = wiped(ORIGINAL, ATTEMPT, readings={"master-1:/old": data(a=1, b=2), "master-1:/first": data(a=1)})
+    assert diagnosis.next_step.options["from_"] == "master-1:/old"
+    assert "/old precedes the restore" in diagnosis.text
+
+
+@pytest.mark.parametrize("is_read", [True, False])
+def test_diverged_copies_are_each_offered(is_read):
+    readings = {"master-1:/old": data(a=1, b=2), "master-1:/first": data(a=1, c=2)}
+    diagnosis = wiped(ORIGINAL, ATTEMPT, readings=readings if is_read else {})
+    assert diagnosis.next_step is None
+    assert {step.options["from_"] for _, step in diagnosis.choices} == set(readings)
+    assert ("alone has 1 change: things/b" in diagnosis.text) == is_read
+
+
+def test_named_snapshot_is_one_more_candidate():
+    diagnosis = wiped(ORIGINAL, snapshot="a.db", readings={"master-1:/old": data(a=1, b=2), "a.db": data(a=1)})
+    assert diagnosis.next_step is None
+    assert [step.options["snapshot"] for _, step in diagnosis.choices] == [None, "a.db"]
+
+
+def test_plan_warns_of_the_other_history_only():
+    diagnosis = wiped(ORIGINAL, ATTEMPT, snapshot="salvaged.db")
+    warning = next(verdict_findings(diagnosis, NOW_S - 310, "master-1:/first"))
+    assert warning.what.startswith("master-1:/old may have")
+
+
+def test_last_copy_is_offered_before_a_join():
+    diagnosis = diagnose(restored_and_reset())
+    assert diagnosis.next_step is None
+    assert [step.command for _, step in diagnosis.choices] == ["restore", "join"]
+
+
+def test_copy_from_a_restore_long_ago_is_only_named():
+    long_ago_s = NOW_S - 5 * DAY_S
+    diagnosis = diagnose(restored_and_reset(replace(ORIGINAL, written_s=long_ago_s), long_ago_s))
+    assert diagnosis.next_step.command == "join"
+    assert not diagnosis.choices
+    assert "master-1:/old" in diagnosis.text
+
+
+@pytest.mark.parametrize(("first_index", "source"), [(1, "master-1:/old"), (10**12, None)])
+def test_wal_of_a_damaged_copy_continues_a_backup(first_index, source):
+    step = wiped(replace(ORIGINAL, is_damaged=True, wal_first_index=first_index), backups={"a.db": BACKUP}).next_step
+    assert step.options.get("from_") == source
+    assert step.options["snapshot"] == "a.db"
+
+
+def test_old_backup_is_advised_only_after_a_question():
+    diagnosis = wiped(backups={"a.db": replace(BACKUP, taken_at_s=NOW_S - 200 * DAY_S)})
+    assert "a.db is 200 days old" in diagnosis.text
+    assert diagnosis.next_step.command == "find ~"
+    assert dict(diagnosis.choices)["if there is nothing newer"].options["snapshot"] == "a.db"
+
+
+def test_member_on_localhost_gets_its_peer_url_before_a_join():
+    found = observe(World(("forced", "empty", "empty"), frozenset()))
+    first = found.facts["master-1"]
+    live = replace(first.member.live, members={"etcd0": ("http://localhost:2380",)})
+    found = replace(found, facts={**found.facts, "master-1": altered(first, live=live)})
+    assert "member update" in diagnose(found).verdict.cause.commands[0]
+    assert "member update" in check_join(found.membership, "master-2", aided=False)[0].remedy
+
+
+def test_findings_are_shown_without_advice_of_their_own():
+    diagnosis = diagnose(observe(World(("well", "well", "unexplained"), frozenset())))
+    findings = [warn(Check.SELINUX, "master-3", "enforcing", "relabel")]
+    (shown,) = CheckResult(findings, ["master-3"], diagnosis).further_findings
+    assert not shown.remedy
