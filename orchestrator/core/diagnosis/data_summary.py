@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import hashlib
 import struct
-import sys
 import zlib
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
+from functools import cache
 
 from orchestrator.etcd import wire
 from orchestrator.etcd.live import read_value
@@ -31,6 +31,8 @@ _COMPACTION_KEY = b"compact_rev_key"
 _MANAGED_FIELDS = 17  # of ObjectMeta
 _VERSION = struct.Struct("QI8s")
 """An object's revision, a checksum of all that is stored, and a hash without its status. Tuples take more memory."""
+_interned = cache(str)
+"""All candidates share one copy of each key."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,7 +85,7 @@ class DataSummaryReader:
             value = _without_status(value)
         content = hashlib.sha256(user_key + b"\0" + value).digest()
         self._digest += int.from_bytes(content)
-        self._versions[sys.intern(path[:-1])] = _VERSION.pack(mod_revision, zlib.crc32(pair), content)
+        self._versions[_interned(path[:-1])] = _VERSION.pack(mod_revision, zlib.crc32(pair), content)
 
     def result(self, facts: SnapshotFacts) -> DataSummary:
         facts = facts.model_copy(update=self._contents.result().cluster_facts)

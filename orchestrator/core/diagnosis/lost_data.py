@@ -40,10 +40,10 @@ def find_data_loss(
 ) -> tuple[DataLoss, list[Source]] | None:
     """Return the loss, if there is one, and the sources from before it."""
     traces = {}
-    for host, facts in serving.items():
-        earlier = observations.earlier.get(host)
+    for name, facts in serving.items():
+        earlier = observations.earlier.get(name)
         if earlier and (earlier.deleted_at or may_be_new(facts, observations.now_s)):
-            traces[host] = earlier
+            traces[name] = earlier
     if not traces:
         return None
     facts = serving[next(iter(traces))]
