@@ -94,19 +94,22 @@ class AttachmentForecast:
         writes += [write for node in recordable for write in self._renewal(disk, volume, node)]
         has_source = bool(volume) or not newer  # a pod's inline volume has no PV that a record could name
         is_corrected = self._input.may_edit and has_source and not self._is_encrypted(writes)
+        recorded = stale
         if is_corrected:
             self.writes += writes
-        recorded = recordable if is_corrected else stale
+            recorded = recordable
+            stale = []
         unrecorded = [node for node in (*newer, *suspects) if node not in recorded]
         stored = self._copy.get(VOLUME, volume)
+        claim = pvc_name(stored) if stored else ""
         moved = MovedDisk(
             driver=disk.driver,
             handle=disk.handle,
             volume=volume,
-            claim=pvc_name(stored) if stored else "",
+            claim=claim,
             is_shared=self._is_shared(volume),
             recorded=tuple(recordable) if is_corrected else None,
-            stale=() if is_corrected else tuple(stale),
+            stale=tuple(stale),
             unrecorded={node: self._node_id(disk, node) for node in unrecorded},
         )
         self.moved.append(moved)

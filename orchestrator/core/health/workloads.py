@@ -197,8 +197,14 @@ def _evaluate_pod(pod: LivePod, hosts: Hosts, progress_s: float) -> tuple[PodOut
 
 
 def unstarted_namespaces(expected: Collection[WorkloadName], pods: Iterable[LivePod]) -> list[str]:
-    unstarted = [pod for pod in pods if pod.node and not any(one.started_s for one in pod.containers)]
-    return sorted({pod.workload.namespace for pod in unstarted if pod.workload and pod.workload in expected})
+    namespaces = set()
+    for pod in pods:
+        has_started = any(container.started_s for container in pod.containers)
+        if has_started or not pod.node:
+            continue
+        if pod.workload and pod.workload in expected:
+            namespaces.add(pod.workload.namespace)
+    return sorted(namespaces)
 
 
 def _evaluate_unstarted_pod(pod: LivePod, hosts: Hosts) -> tuple[PodOutlook, str]:

@@ -98,7 +98,8 @@ def runs_finished_with(run: PastRun, runs: Sequence[PastRun], *, include_earlier
     """
     starts = [run.plan.undoes]
     if run.plan.kind is PlanKind.ROLLBACK:  # it may have replaced other rollbacks of the same restore
-        starts += [other.plan.run for other in runs if other.plan.is_edited_rollback and other.plan.undoes in starts]
+        rollbacks = [other.plan for other in runs if other.plan.is_edited_rollback]
+        starts += [rollback.run for rollback in rollbacks if rollback.undoes == run.plan.undoes]
     if include_earlier_undos:
         earlier = runs[runs.index(run) + 1 :]
         undos = [other for other in earlier if other.plan.kind.reverts_a_run]

@@ -69,6 +69,15 @@ def test_if_needed_restarts_unless_kubelet_has_caught_up(pods, fault):
     assert pods.unit_changes == (["restart"] if fault else [])
 
 
+def test_if_needed_does_not_wait_for_a_kubelet_whose_node_is_missing(pods):
+    kubeconfig = pods.serve(STATIC)
+    pods.host.program("curl", f"case $* in */nodes/*) printf 404 ;; *) cat {pods.host.root}/list ;; esac")
+
+    pods.restart(patience_s=3600, if_needed="yes", kubeconfig=kubeconfig)
+
+    assert pods.unit_changes == ["restart"]
+
+
 def test_the_policy_pods_still_restarts_the_containers_after_an_early_restart(pods):
     known = pods.run(9, "web")
     pods.mark_started("api.relist", start_ticks(known) + 1)

@@ -21,9 +21,13 @@ renews_lease() ( # kubelet renews its Lease every 10 s, with this host's time.
     renewed=$(echo "$lease" | sed -n 's/.*"renewTime": *"\([^"]*\)".*/\1/p' | tr -dc 0-9 | cut -c 1-14)
     [ "${renewed:-0}" -ge "$(date -u -d "@$(($(date +%s) - 20))" +%Y%m%d%H%M%S)" ]
 )
+lacks_node() { # kubelet registers its Node only when it starts.
+    [ "$(as_kubelet "$STATE/$RUN" "/api/v1/nodes/$node" --output /dev/null --write-out '%{http_code}')" = 404 ]
+}
 await_catch_up() ( # UNTIL_S since boot: succeeds once kubelet reports, and has set up every restored pod.
     while missing=$(missing_pods); do
         if [ -z "$missing" ] && renews_lease; then exit 0; fi
+        if [ -z "$missing" ] && lacks_node; then exit 1; fi
         read_clock
         [ "$now_s" -le "$1" ] || exit 1
         sleep 2
