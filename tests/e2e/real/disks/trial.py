@@ -107,8 +107,8 @@ class Trial:
         return result
 
     def _assert_only_a_removed_node_is_reported(self, result, error):
-        """Without the live objects, a Node that has left looks like one that the restore has broken."""
-        assert {Action.LEAVE, Action.DESTROY_ETCD} <= self.history.actions, error
+        """A Node that has left is restored too, and fails the API check. The lab has no cloud to delete it."""
+        assert Action.LEAVE in self.history.actions, error
         (worker,) = self.history.workers_that(Action.LEAVE)
         (failure,) = result["api"]["failures"]
         assert failure["what"].startswith(f"node {worker} "), error
