@@ -27,15 +27,18 @@ def format_size(size_bytes: float) -> str:
 
 
 def format_duration(seconds: float) -> str:
-    """Format a duration, for example as `42s`, `1m42s`, `10m`, `1h02m` or `200 days`."""
+    """Format a duration, for example as `42s`, `1m42s`, `10m` or `1h02m`."""
     whole = max(0, round(seconds))
     if whole < 60:
         return f"{whole}s"
     if whole < 3600:
         return f"{whole // 60}m{whole % 60:02}s".removesuffix("00s")
-    if whole >= 2 * 86400:
-        return f"{whole // 86400} days"
     return f"{whole // 3600}h{whole % 3600 // 60:02}m".removesuffix("00m")
+
+
+def format_age(seconds: float) -> str:
+    """Format a duration, but as whole days from two days on."""
+    return f"{int(seconds // 86400)} days" if seconds >= 2 * 86400 else format_duration(seconds)
 
 
 def format_utc(seconds: float) -> str:

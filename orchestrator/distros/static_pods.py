@@ -188,8 +188,8 @@ def _check_duplicates(host: Host, pods: Sequence[StaticPod]) -> Iterator[Finding
         for copy in duplicates[1:]:
             what = f"kubelet may run either of two manifests of {component}: {duplicates[0].path} and {copy.path}"
             remedy = f"keep the right one; for example: mv -n {shlex.quote(copy.path)} {_quoted_parent_directory(host)}"
-            if component is ControlPlaneComponent.ETCD and copy.containers_sha256 != duplicates[0].containers_sha256:
-                remedy = "keep the one that etcd runs on, as the other may open other data; `check` looks for it"
+            if copy.data != duplicates[0].data:
+                remedy = "keep the one whose database etcd has open, because the other would open other data"
             yield block(Check.STATIC_POD_TWICE, host.name, what, remedy, can_override=copy.data == duplicates[0].data)
 
 

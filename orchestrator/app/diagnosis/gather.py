@@ -9,7 +9,13 @@ from typing import TypeVar
 
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.health import compare_members
-from orchestrator.app.sources.catalog import Schedules, find_local_backups, list_scheduled_backups, query_schedules
+from orchestrator.app.sources.catalog import (
+    Schedules,
+    find_local_backups,
+    list_scheduled_backups,
+    query_schedules,
+    trusted_backups,
+)
 from orchestrator.core.backups.catalog import BackupMetadata, StoredBackup
 from orchestrator.core.checks.cluster import check_unlisted_nodes
 from orchestrator.core.checks.preflight import check_all
@@ -194,8 +200,8 @@ async def find_backups(cluster: Cluster, known: Schedules | None = None) -> dict
     """Return the cluster's good backups on the masters and in the working directory, by their address."""
     found: dict[str, StoredBackup] = {}
     try:
-        for location, backups in (await list_scheduled_backups(cluster, known)).items():
-            found |= {str(location.child(backup.file)): backup for backup in backups}
+        scheduled = await trusted_backups(await list_scheduled_backups(cluster, known), cluster)
+        found |= {str(location): backup for location, backup in scheduled.items()}
     except OrchestratorError as error:
         cluster.reporter.note(f"cannot list the masters' backups: {error.message}")
     found |= {str(path): backup for path, backup in find_local_backups(cluster.inventory.cluster).items()}

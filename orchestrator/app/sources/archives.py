@@ -48,7 +48,7 @@ from orchestrator.core.backups.locations import (
 )
 from orchestrator.core.text import format_utc, join_names, printable
 from orchestrator.distros.encryption_file import with_equal_encryption
-from orchestrator.errors import OrchestratorError, RefusedError, UsageError, suggest_command
+from orchestrator.errors import OrchestratorError, RefusedError, UsageError, suggest_command, suggest_retry
 from orchestrator.formats import NewerFormatError
 from orchestrator.reasons import reason_for
 
@@ -124,14 +124,18 @@ def _own_archive_name(snapshot: Location) -> str:
 
 
 async def _locate(address: str, cluster: Cluster) -> Location:
-    from orchestrator.app.sources.catalog import newest_backup_at, newest_scheduled_backup
+    from orchestrator.app.sources.catalog import doubt_about_writer, newest_backup_at, newest_scheduled_backup
 
     requested = parse_snapshot(address)
     if isinstance(requested, LatestScheduled):
-        return (await newest_scheduled_backup(cluster))[0]
-    if isinstance(requested, NewestInDirectory):
-        return (await newest_backup_at(requested.location, cluster.inventory.cluster, cluster))[0]
-    return requested
+        chosen, _ = await newest_scheduled_backup(cluster)
+    elif isinstance(requested, NewestInDirectory):
+        chosen, _ = await newest_backup_at(requested.location, cluster.inventory.cluster, cluster)
+    else:
+        return requested
+    if doubt := await doubt_about_writer(chosen, cluster):
+        raise RefusedError(doubt, replace(suggest_retry(), replaced_value=(address, str(chosen))))
+    return chosen
 
 
 def _moment_of_backup(address: str, metadata: bytes, cluster: Cluster) -> SnapshotTime:

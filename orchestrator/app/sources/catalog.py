@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import asyncio
+import posixpath
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import nullcontext, suppress
 from dataclasses import replace
 from pathlib import Path
+from typing import TypeVar
 
 from orchestrator.adapters.clock import SystemClock
 from orchestrator.adapters.screen.layout import print_warning
@@ -43,13 +45,14 @@ from orchestrator.core.backups.locations import (
     Location,
     NewestInDirectory,
     ObjectStoreLocation,
+    parent_of,
 )
 from orchestrator.core.backups.schedule_status import MasterSchedule, read_schedule
 from orchestrator.core.backups.schedules import backup_directory, schedule_file_paths
 from orchestrator.core.backups.wal_archive import WalCoverage, wal_coverages
 from orchestrator.core.plans.steps import query_script
 from orchestrator.core.text import format_utc, group_reasons, join_names, printable
-from orchestrator.errors import OrchestratorError, UsageError, suggest_command, suggest_retry
+from orchestrator.errors import OrchestratorError, RefusedError, UsageError, suggest_command, suggest_retry
 from orchestrator.formats import FormatError
 from orchestrator.ports import Reporter
 
@@ -59,6 +62,7 @@ _LOCAL_BACKUP_DIRECTORIES = (Path(), Path("backups"))
 Schedules = tuple[dict[str, MasterSchedule], dict[str, str]]
 """The result of ``query_schedules``."""
 
+_Place = TypeVar("_Place", bound=Location)
 _USUAL_HOST_DIRECTORY = "/var/backups"
 """KubeKey and kubespray store their backups below this directory."""
 _HINT_S = 10
@@ -80,19 +84,28 @@ def may_choose_local(path: Path) -> bool:
     return reason is None
 
 
-async def _trusted(survey: Survey, location: Location, cluster: Cluster | None) -> Survey:
-    """Drop the files that an ordinary user could have written. A store has no owners to compare."""
-    names = [skip.name for skip in survey.unused() if skip.prospect is SnapshotLikelihood.UNDECIDED]
-    reasons: Mapping[str, str | None] = {}
-    if isinstance(location, LocalLocation):
-        reasons = {name: find_other_writer(Path(location.path, name)) for name in names}
-    elif isinstance(location, HostLocation) and cluster and names:
-        directory = MasterDirectory(master_connection(location, cluster), location.path, cluster.scripts)
-        reasons = await directory.find_untrusted(names)
-    untrusted = [Skipped(str(location.child(name)), reason) for name, reason in reasons.items() if reason]
-    _warn_skipped(cluster.reporter if cluster else None, describe_skipped(untrusted))
-    backups = tuple(backup for backup in survey.backups if not reasons.get(backup.file))
-    return Survey(backups, tuple(skip for skip in survey.skipped if not reasons.get(skip.name)), survey.files)
+async def _find_untrusted(directory: Location, names: Sequence[str], cluster: Cluster | None) -> dict[str, str]:
+    """Return the reason for each file that an ordinary user could have written. A store has no owners to compare."""
+    if isinstance(directory, HostLocation) and cluster and names:
+        files = MasterDirectory(master_connection(directory, cluster), directory.path, cluster.scripts)
+        return await files.find_untrusted(names)
+    if isinstance(directory, LocalLocation):
+        return {name: reason for name in names if (reason := find_other_writer(Path(directory.path, name)))}
+    return {}
+
+
+async def trusted_backups(
+    listings: Mapping[_Place, Sequence[StoredBackup]], cluster: Cluster | None
+) -> dict[Location, StoredBackup]:
+    """Return the good backups by their location. Warn of those that an ordinary user could have written."""
+    trusted: dict[Location, StoredBackup] = {}
+    for place, backups in listings.items():
+        good = {backup.file: backup for backup in backups if backup.good}
+        reasons = await _find_untrusted(place, list(good), cluster)
+        skipped = [Skipped(str(place.child(name)), reason) for name, reason in reasons.items()]
+        _warn_skipped(cluster.reporter if cluster else None, describe_skipped(skipped))
+        trusted |= {place.child(name): backup for name, backup in good.items() if name not in reasons}
+    return trusted
 
 
 async def list_backups_at(
@@ -121,8 +134,8 @@ async def _search(location: Location, cluster: Cluster | None, name: str) -> Sur
     """List the named cluster's backups, and search further only if none is good."""
     backups = await list_backups_at(location, cluster, name)
     if any(backup.good for backup in backups):
-        return await _trusted(Survey(backups), location, cluster)
-    return await _trusted(await survey_at(location, cluster, backups), location, cluster)
+        return Survey(backups)
+    return await survey_at(location, cluster, backups)
 
 
 async def wal_coverages_at(
@@ -182,8 +195,22 @@ async def choose_newest(
     requested: NewestInDirectory | LatestScheduled, session: Session, pick: BackupPicker
 ) -> Location:
     if isinstance(requested, NewestInDirectory):
-        return await _newest_in_directory(requested.location, session, pick)
-    return _announce_choice(session, *await newest_scheduled_backup(await session.cluster(), pick))
+        chosen = await _newest_in_directory(requested.location, session, pick)
+    else:
+        chosen = _announce_choice(session, *await newest_scheduled_backup(await session.cluster(), pick))
+    if doubt := await doubt_about_writer(chosen, session.connected):
+        if session.needs_hosts:  # the other commands only read it
+            raise RefusedError(doubt, suggest_retry(snapshot=str(chosen)))
+        session.warn(doubt)
+    return chosen
+
+
+async def doubt_about_writer(newest: Location, cluster: Cluster | None) -> str | None:
+    """Return why only the operator may choose this backup. An older one must not take its place unnoticed."""
+    name = posixpath.basename(str(newest))
+    if reason := (await _find_untrusted(parent_of(newest), [name], cluster)).get(name):
+        return f"the newest backup is {printable(str(newest))}, but {reason}; specify it only if you trust that user"
+    return None
 
 
 async def list_good_backups(
@@ -198,7 +225,7 @@ async def list_good_backups(
             cluster = await session.cluster(needs=[directory.host]) if isinstance(directory, HostLocation) else None
             name = session.inventory.cluster if session.has_inventory or cluster else ""
             listings[directory] = (await _search(directory, cluster, name)).backups_of(name)
-    good = {place.child(one.file): one for place, backups in listings.items() for one in backups if one.good}
+    good = await trusted_backups(listings, session.connected)
     names = {backup.metadata.cluster for backup in good.values() if backup.metadata}
     return good if len(names) == 1 else {}
 
@@ -225,6 +252,9 @@ async def _choice_error(
     from orchestrator.app.sources.foreign import read_foreign, read_in_order
 
     session.reporter.note(f"comparing the snapshots in {directory}")
+    untrusted = await _find_untrusted(directory, files, session.connected)
+    skipped = [*(Skipped(file, reason, SnapshotLikelihood.UNDECIDED) for file, reason in untrusted.items()), *skipped]
+    files = [file for file in files if file not in untrusted]
     read, unread = await read_in_order(files, lambda file: read_foreign(file, directory.child(file), session))
     skipped = [*unread, *skipped]
     unusable = {skip.name for skip in unread if skip.prospect is SnapshotLikelihood.UNREADABLE}
@@ -351,8 +381,7 @@ async def _list_scheduled_backups(
     ``is_expected`` says that the master has a schedule.
     """
     try:
-        backups = await list_backups_at(location, cluster, cluster.inventory.cluster)
-        return (await _trusted(Survey(backups), location, cluster)).backups
+        return await list_backups_at(location, cluster, cluster.inventory.cluster)
     except UsageError as error:
         # The error's message starts with the host's name, which completes the phrase.
         _warn_skipped(cluster.reporter, [f"the backups on {error.message}"] if is_expected else [])

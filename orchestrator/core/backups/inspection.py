@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from datetime import datetime
 from typing import Literal
 
-from orchestrator.core.text import format_duration, format_size, join_names, pluralize, printable
+from orchestrator.core.text import format_age, format_size, join_names, pluralize, printable
 from orchestrator.etcd.details import Bump, SnapshotStats
 from orchestrator.etcd.ids import predict_ids
 from orchestrator.etcd.snapshot import UNHASHED_NOTE, SnapshotFacts
@@ -202,7 +202,7 @@ def _describe_snapshot_time(contents: Contents, now_s: float) -> str:
     if not contents.newest_renewal_utc:
         return "unknown: no node leases"
     moment = datetime.fromisoformat(contents.newest_renewal_utc)
-    ago = format_duration(now_s - moment.timestamp())
+    ago = format_age(now_s - moment.timestamp())
     return f"{moment:%Y-%m-%d %H:%M:%S} UTC, {ago} ago, from the newest renewal of a node's lease"
 
 

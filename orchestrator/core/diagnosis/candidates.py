@@ -154,7 +154,7 @@ def _from_wal(source: Source, copy: DataCopy, state: ClusterState, observations:
         if copy.restored_s <= backup.written_s <= copy.wal_written_s and copy.wal_written_s and not has_gap:
             return replace(wal, wal_base=backup.address)
     is_whole = copy.wal_first_index == 0 and not copy.restored_s
-    return wal if copy.wal_written_s and is_whole else replace(source, flaw=Flaw.DAMAGED)
+    return wal if copy.wal_written_s and is_whole else replace(wal, wal_until_s=0, flaw=Flaw.DAMAGED)
 
 
 def _was_replaced_by_run(copy: Source, observations: Observations) -> bool:

@@ -59,6 +59,12 @@ class DataSummary:
         absent = other.versions.keys() - self.versions.keys()
         return keys + sorted(f"{key} (deleted)" for key in absent if _VERSION.unpack(other.versions[key])[0] <= fork)
 
+    def possible_deletions(self, other: DataSummary) -> list[str]:
+        """Return what this data may have deleted. A snapshot's last writes look like the first after its restore."""
+        absent = sorted(other.versions.keys() - self.versions.keys())
+        earlier = (key for key in absent if _VERSION.unpack(other.versions[key])[0] < self.facts.revision)
+        return [f"{key} (deleted, or never created)" for key in earlier]
+
     @property
     def date_s(self) -> float:
         """When a kubelet last reported; 0 if none has. Unlike a file's time, a copy or a restore keeps it."""

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from orchestrator.core.diagnosis.state import ClusterState, Source, SourceKind
+from orchestrator.core.diagnosis.state import ClusterState, Flaw, Source, SourceKind
 
 _SAME_TIME_S = 60
 """Data is dated by the kubelets' leases, which lag behind its last write."""
@@ -41,6 +41,18 @@ def data_passed_over(state: ClusterState, *, is_unexplained: bool) -> list[Sourc
     return _distinct(copies, state)
 
 
+def wals_without_base(state: ClusterState) -> list[Source]:
+    """Return the damaged copies whose WAL has writes that no usable data of their history has."""
+    usable = [source for source in state.candidates if not source.flaw]
+    copies = [source for source in state.candidates if source.kind is SourceKind.COPY]
+    wals = [copy for copy in copies if copy.flaw is Flaw.DAMAGED]
+    for source in usable:
+        behind = [wal for wal in wals if wal.written_s <= source.reach_s + _SAME_TIME_S]
+        covered = list(filter(source.is_of_same_restore, behind))
+        wals = [wal for wal in wals if wal not in covered]
+    return [wal for wal in wals if wal.written_s]
+
+
 def _favourite(state: ClusterState, usable: Sequence[Source]) -> Source | None:
     """Return the newest data. In a split brain the histories are separate, so there is no newest unless all agree."""
     if not state.split_sides:
@@ -57,6 +69,8 @@ def _adds_to_named(source: Source, named: Source) -> bool:
     if source.kind is not SourceKind.COPY and named.wal_until_s:  # `--at end` replays the members' WALs
         return False
     missing = source.writes_missing_from(named)
+    if missing is None and named.data_summary and source.kind is not SourceKind.BACKUP:
+        return True  # the snapshot may have no date, or be of another history
     if missing is None or source.may_hold_more or source.wal_until_s:
         return bool(missing) or source.reach_s >= named.reach_s > 0
     return bool(missing) and (source.kind is not SourceKind.BACKUP or source.reach_s >= named.reach_s)

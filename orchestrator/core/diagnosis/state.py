@@ -288,14 +288,23 @@ class Source:
 
     def writes_missing_from(self, other: Source) -> list[str] | None:
         """Return None unless both were read."""
-        if self.data_summary and self.data_summary.versions and other.data_summary:
-            return self.data_summary.writes_missing_from(other.data_summary)
-        return None
+        if not (self.data_summary and self.data_summary.versions and other.data_summary):
+            return None
+        missing = self.data_summary.writes_missing_from(other.data_summary)
+        may_precede = not self.restored_s or self.restored_s < other.restored_s
+        if may_precede and self.kind is SourceKind.COPY:
+            return missing or self.data_summary.possible_deletions(other.data_summary)
+        return missing
 
     def is_of_same_restore(self, other: Source) -> bool:
         """Return whether one restore, or none, has created both directories."""
-        margin_s = 0 if self.host == other.host else _ONE_RESTORE_S
-        return abs(self.restored_s - other.restored_s) <= margin_s
+        if self.host == other.host:
+            return (self.restored_s, self.created_s) == (other.restored_s, other.created_s)
+        is_untraced = not (self.restored_s or other.restored_s)  # etcd purges the trace of a restore within hours
+        first_s, second_s = sorted((self.created_s, other.created_s))
+        if is_untraced and 0 < first_s < second_s:
+            return self.address.partition(":")[2] == other.address.partition(":")[2]
+        return abs(self.restored_s - other.restored_s) <= _ONE_RESTORE_S
 
     @property
     def is_of_member(self) -> bool:

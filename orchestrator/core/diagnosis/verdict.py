@@ -17,7 +17,7 @@ from dataclasses import dataclass, replace
 from enum import Enum, StrEnum, auto
 
 from orchestrator.core.checks.settings import CURED_BY_SETTINGS
-from orchestrator.core.diagnosis.offers import data_passed_over, data_to_offer
+from orchestrator.core.diagnosis.offers import data_passed_over, data_to_offer, wals_without_base
 from orchestrator.core.diagnosis.state import (
     Cause,
     ClusterState,
@@ -393,7 +393,7 @@ def _restore(state: ClusterState) -> Verdict:
     if not offers:
         return _ask_for_backup(state)
     may_have_better_data = any(source.flaw is Flaw.DETACHED for source in state.candidates)
-    if len(offers) > 1 or may_have_better_data:
+    if len(offers) > 1 or may_have_better_data or wals_without_base(state):
         return Verdict(Question.WHICH_CLUSTER, left_out, offers=offers)
     return _advise(offers[0], state)
 

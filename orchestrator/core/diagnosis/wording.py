@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator, Sequence
 
+from orchestrator.core.diagnosis.offers import wals_without_base
 from orchestrator.core.diagnosis.repairs import repairs_to_run
 from orchestrator.core.diagnosis.state import (
     Cause,
@@ -17,7 +18,7 @@ from orchestrator.core.diagnosis.state import (
     SourceKind,
 )
 from orchestrator.core.diagnosis.verdict import Question, Remedy, Verdict, has_no_agreed_data, other_restores
-from orchestrator.core.text import agree, format_duration, format_utc, join_names, pluralize
+from orchestrator.core.text import agree, format_age, format_duration, format_utc, join_names, pluralize
 
 _MAX_CAUSES = 3
 """How many different causes are described. The findings have them all."""
@@ -178,6 +179,9 @@ def _remarks(state: ClusterState, verdict: Verdict) -> Iterator[str]:
         yield f"Also found, but not confirmed as this cluster's current data: {other.address}{more}."
     if other_data_matters or state.candidates or len(state.serving) < len(state.members):
         yield from state.search_notes
+    for source in wals_without_base(state):
+        date = format_utc(source.written_s)
+        yield f"{source.address} is damaged, but has a WAL until {date}: add a recent --snapshot to replay it."
     if step is Question.WHERE_IS_A_BACKUP and state.searched:
         yield f"Searched: ./backups on this laptop, and on the masters {_describe_places(state.searched)}."
     if may_be_emptied:
@@ -208,8 +212,9 @@ def _differences(state: ClusterState, verdict: Verdict) -> Iterator[str]:
 
 def _origin(source: Source, state: ClusterState) -> str | None:
     if source.kind is SourceKind.BACKUP:
-        return f"is {format_duration(state.now_s - source.date_s)} old" if source.date_s else None
+        return f"is {format_age(state.now_s - source.date_s)} old" if source.date_s else None
     others = [other.restored_s for other in state.candidates if not other.is_of_same_restore(source)]
+    others = [restored_s for restored_s in others if restored_s != source.restored_s]
     if others and source.restored_s < min(others):
         return f"precedes the restore of {format_utc(min(others))}"
     return f"was restored at {format_utc(source.restored_s)}" if source.restored_s else None
@@ -317,7 +322,7 @@ def _question(state: ClusterState, verdict: Verdict) -> str:
             return "Set up new machines with the same packages, and rebuild the masters with `restore --with-secrets`."
         case Question.WHERE_IS_A_BACKUP if verdict.stale:
             source = verdict.stale.source
-            age = format_duration(state.now_s - source.reach_s)
+            age = format_age(state.now_s - source.reach_s)
             return f"Specify a newer backup with --snapshot, if you have one: {source.address} is {age} old."
         case Question.WHERE_IS_A_BACKUP if state.possible_backup:
             date = format_utc(state.possible_backup.written_s)

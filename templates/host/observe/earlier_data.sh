@@ -1,8 +1,8 @@
 # Looks for the data that an etcd member had before: on a disk that is not mounted, in a directory that was
 # moved away, in a snapshot, and in the member's own history. Changes nothing.
-# values: data member prefix seconds [etcd_uid] [uid] [lists_all] [revision] [cluster_ca] [own_url]
+# values: data member prefix seconds owners_s [etcd_uid] [uid] [lists_all] [revision] [cluster_ca] [own_url]
 # values: [client_url] [client_address] [client_ca] [client_cert] [client_key] [peer_cert] [peer_key]
-#   seconds    the time limit of the search
+#   seconds    the time limit of the search; OWNERS_S is that for testing the owners of snapshots
 #   uid        the UID of the member's kube-system namespace; a database that has it is only a copy
 #   revision   the revision from which to search the history backwards, if the member is healthy
 #   cluster_ca the file with the CA of the API server's clients
@@ -73,11 +73,21 @@ describe_copy() (
     if [ -f "$1" ]; then wal_start=$(basename "${1##*-}" .wal); fi
     echo "$written_s $(modified "$directory") $(restored_at "$directory") $wal_s $wal_start $state $owner $directory"
 )
-describe_found() { # Reads the output of search_data.
-    sort -u | while IFS= read -r line; do
+describe_file() { # `file SIZE MODIFIED PATH`
+    found_file=/${1#*/}
+    if [ "$(date +%s)" -ge "$deadline" ]; then
+        echo "place ${found_file%/*}/." # It is never done.
+    else
+        passes_over "$found_file" "$found_file" || echo "$1"
+    fi
+}
+describe_found() { # Reads the output of search_data. The newest files come first.
+    deadline=''
+    sort -u | sort -k 3,3rn | while IFS= read -r line; do
+        deadline=${deadline:-$(($(date +%s) + owners_s))}
         case $line in
         'member '*) describe_copy "${line#member }" ;;
-        'file '*) passes_over "/${line#*/}" "/${line#*/}" || echo "$line" ;;
+        'file '*) describe_file "$line" ;;
         *) echo "$line" ;;
         esac
     done

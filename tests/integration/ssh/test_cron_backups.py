@@ -16,6 +16,7 @@ from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
 from orchestrator.core.diagnosis.advice import diagnose
 from orchestrator.core.diagnosis.observations.earlier_data import earlier_data_query, read_earlier_data
 from orchestrator.core.hosts.fact_blocks import parse_facts
+from orchestrator.errors import RefusedError
 from tests.integration.ssh.conftest import host, inventory
 from tests.support.builders import altered, masters
 from tests.support.cron_snapshots import CA, confine_search, cron_snapshot
@@ -103,3 +104,16 @@ async def test_unconfirmed_snapshot_is_only_checked(search):
     step = diagnose(await search({"a.db": cron_snapshot(1, ca="other")})).next_step
     assert step.command == "check"
     assert step.options["snapshot"].endswith("/a.db")
+
+
+@pytest.mark.parametrize("place", ["", "master-1:"])
+async def test_file_that_others_could_have_written_must_be_named(cluster, tmp_path, place):
+    file = tmp_path / "shared/etcd.db"
+    file.parent.mkdir()
+    file.write_bytes(cron_snapshot(1))
+    file.parent.chmod(0o777)
+    session = Session.on(cluster)
+    async with session.cleanup:
+        with pytest.raises(RefusedError, match="mode 777") as raised:
+            await load_snapshot(SnapshotRequest.parse(f"{place}{file.parent}/", None), session)
+        await load_snapshot(SnapshotRequest.parse(raised.value.next_step.options["snapshot"], None), session)

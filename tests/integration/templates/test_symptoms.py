@@ -109,19 +109,27 @@ def test_moved_data_is_found_and_can_be_moved_back(host):
         assert master(host, member).member.live.kube_system_uid == "old-uid"
 
 
-def search(host, files):
+def search(host, files, **options):
     for name, content in files.items():
         (host.root / name).parent.mkdir(parents=True, exist_ok=True)
         (host.root / name).write_bytes(content)
-    return read_earlier_data(ask(host, earlier_data_query(master(host), is_brief=True)))
+    return read_earlier_data(ask(host, earlier_data_query(master(host), **options)))
 
 
 @pytest.mark.every_shell
 def test_snapshots_are_found_by_their_name_or_their_size(host):
     wanted = {"root/monday": cron_snapshot(1), "data/nightly/etcd-1.db.gz": b"x", "srv/Backups/week 1/a.db": b""}
+    wanted |= {"srv/backup/member1/etcd.db": b"x", "srv/backup/docker/etcd.db": b"x"}
     earlier = search(host, wanted | {"root/etcd.yaml": b"x", "root/a\n1 1 /etcd.db": b"x"})
     assert {file.name for file in earlier.files} == {str(host.root / name) for name in wanted}
     assert set(earlier.places.values()) == {True}
+
+
+def test_other_backups_do_not_crowd_out_a_snapshot(host):
+    dumps = {f"backup/k8s/{number}": b"x" for number in range(101)}
+    earlier = search(host, {"backup/etcd.db": cron_snapshot(1)} | dumps)
+    assert str(host.root / "backup/etcd.db") in [file.name for file in earlier.files]
+    assert not earlier.places[str(host.root / "backup")]
 
 
 @pytest.mark.parametrize(
@@ -142,8 +150,8 @@ def test_file_that_others_could_have_written_is_only_listed(host, path, mode, is
 @WITHOUT_APPLETS
 def test_search_says_where_it_was_cut_short(host):
     stuck = host.root / "stuck.pid"
-    host.program("find", f'[ "$1" = -L ] || exit 0; trap "" TERM; echo $$ >"{stuck}"; exec sleep 120')
-    earlier = search(host, {"srv/backup/a": b""})
+    host.program("find", f'[ "$1$4" = -L6 ] || exit 0; trap "" TERM; echo $$ >"{stuck}"; exec sleep 120')
+    earlier = search(host, {"srv/backup/a": b""}, is_brief=True)
     assert [place for place, is_complete in earlier.places.items() if not is_complete] == [f"{host.root}/srv/backup"]
     os.kill(int(stuck.read_text()), signal.SIGKILL)  # raises if the query has waited for it
 

@@ -11,7 +11,7 @@ from orchestrator.core.diagnosis.evidence.changes import find_host_changes
 from orchestrator.core.diagnosis.evidence.differences import find_differences
 from orchestrator.core.diagnosis.evidence.traces import Lead, Rank, Traces
 from orchestrator.core.diagnosis.state import Indication
-from orchestrator.core.text import format_duration, join_names, printable
+from orchestrator.core.text import format_age, join_names, printable
 
 _MAX_LEADS = 4
 _MAX_OF_ONE_RANK = 3
@@ -93,7 +93,7 @@ def _word(group: list[Lead]) -> Indication:
 def _when(lead: Lead) -> str:
     if math.isinf(lead.age_s):
         return ""
-    age = format_duration(lead.age_s)
+    age = format_age(lead.age_s)
     if not lead.is_difference:
         return f" {age} ago"
     if lead.path in lead.what:

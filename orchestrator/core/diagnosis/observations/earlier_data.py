@@ -21,7 +21,7 @@ _COPY = re.compile(
 )
 _FILE = re.compile(r"^file ([0-9]{1,15}) ([0-9]{1,12}) (/.{1,1000})$", re.MULTILINE)
 _SEARCH_S = 10
-_BRIEF_SEARCH_S = 3
+_BRIEF_SEARCH_S = 2
 _IS_OURS = {"same": True, "ours": True, "other": False, "unknown": None}
 
 
@@ -89,6 +89,7 @@ def earlier_data_query(
     values["cluster_ca"] = facts.api.client_ca
     values["lists_all"] = "yes" if lists_all else ""
     values["seconds"] = str(_BRIEF_SEARCH_S if is_brief else _SEARCH_S)
+    values["owners_s"] = "0" if is_brief else str(_SEARCH_S)
     if live and facts.member.has_quorum:
         values["uid"] = live.kube_system_uid or ""
         if reads_history:  # the API server recreates kube-system soon after a deletion, when there are few other keys

@@ -103,18 +103,18 @@ class CheckResult(Suggesting):
         """The findings that the table, the diagnosis and the error do not cover."""
         told = set(told_findings(self.diagnosis))
         untold = [finding for finding in self.findings if finding not in told]
-        return [self._in_one_voice(finding, can_override=False) for finding in untold if not self._is_needless(finding)]
+        return [self._in_one_voice(finding) for finding in untold if not self._is_needless(finding)]
 
-    def _in_one_voice(self, finding: Finding, *, can_override: bool) -> Finding:
+    def _in_one_voice(self, finding: Finding) -> Finding:
         """Drop the remedy, which is worded for a working cluster, unless the verdict refers to this finding."""
         verdict = self.diagnosis.verdict
         if verdict.step in (Remedy.NONE, Question.DOES_THE_REST_WORK) or not self.has_state:
             return finding
         if finding in verdict.blockers or any(finding == suspect.finding for suspect in verdict.suspects):
             return finding
-        if verdict.cause and verdict.cause.remedy == finding.remedy:
+        if finding.name == Check.SELINUX:  # it may be the unknown cause
             return finding
-        return finding.model_copy(update={"remedy": "", "can_override": can_override})
+        return finding.model_copy(update={"remedy": "", "can_override": False})
 
     def _is_needless(self, finding: Finding) -> bool:
         is_blocker = finding.severity is Severity.BLOCK
@@ -165,7 +165,7 @@ class CheckResult(Suggesting):
         return CheckDocument(
             ok=not blockers(self.findings),
             hosts=tuple(self.hosts),
-            findings=tuple(self._in_one_voice(each, can_override=each.can_override) for each in self.findings),
+            findings=tuple(self.findings),
             state=state_json(diagnosis),
             diagnosis=diagnosis.text,
             next=self.render(diagnosis.next_step) if diagnosis.next_step else "",

@@ -16,7 +16,7 @@ from orchestrator.core.model.cost import (
     ResourceCost,
 )
 from orchestrator.core.report.plan.losses import EPHEMERAL, durable_resources, summarize_losses
-from orchestrator.core.text import format_duration, pluralize, printable
+from orchestrator.core.text import format_age, pluralize, printable
 
 CHANGE_MARKS = {ChangeKind.CREATED: "+", ChangeKind.CHANGED: "~", ChangeKind.DELETED: "-"}
 """The character that precedes an object in a list, by the way in which it has changed since the snapshot."""
@@ -44,7 +44,7 @@ def cost_lines(cost: Cost) -> tuple[tuple[str, str], ...]:
         compared = f"nothing: {cost.reason}"
     lines = [("compared", compared)]
     if cost.lost_s is not None:
-        lines.append(("time lost", format_duration(cost.lost_s)))
+        lines.append(("time lost", format_age(cost.lost_s)))
     if ephemeral_count := summarize_losses(cost).ephemeral:
         counted = pluralize(ephemeral_count, "change")
         lines.append(("not counted", f"{counted} to events and leases: Kubernetes recreates them"))

@@ -32,6 +32,7 @@ from orchestrator.core.runs.choices import restore_choices
 from orchestrator.core.runs.phases import point_of_no_return
 from orchestrator.core.runs.timeline import to_unix_time
 from orchestrator.core.text import (
+    format_age,
     format_duration,
     format_size,
     join_names,
@@ -175,7 +176,7 @@ def _describe_age(plan: Plan) -> str:
         return "unknown: the snapshot has no Lease to take the time from"
     taken_utc = f"{plan.cost.snapshot_clock_utc[:19]}Z"
     age_s = to_unix_time(plan.made_at_utc) - to_unix_time(taken_utc)
-    age = f"{format_duration(age_s)} when planned" if age_s >= 0 else "ahead of this laptop's clock"
+    age = f"{format_age(age_s)} when planned" if age_s >= 0 else "ahead of this laptop's clock"
     return f"{age}; taken at about {taken_utc}"
 
 

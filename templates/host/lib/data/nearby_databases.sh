@@ -21,7 +21,8 @@ search_named_in() { # PARENT: the rest of it may be large, or hold the volumes o
     label="$1*{backup,etcd,snapshot,.db}*"
     echo "place $label"
     for entry in "$1"*[Bb][Aa][Cc][Kk][Uu][Pp]* "$1"*etcd* "$1"*snapshot* "$1"*.db*; do
-        if [ -e "$entry" ]; then search_place "$entry" -L "$entry" & fi
+        case $entry in *'*') continue ;; esac # The pattern has matched nothing.
+        search_place "$entry" -L "$entry" &
     done
     echo "done $label"
 }
@@ -32,7 +33,7 @@ search_place() { # PLACE FIND_ARGUMENT...
     echo "place $place"
     {
         if [ ! -e "$place" ] || list_files "$@"; then echo complete; fi
-    } | sort -rn | place=$place awk '
+    } | sort -rn | uniq | place=$place awk '
         function emit(line) { print line; fflush() } # Other searches write to the same pipe.
         $0 == "complete" { is_complete = 1; next }
         { path = substr($0, length($1 $2) + 3); name = tolower(path) }
@@ -40,18 +41,28 @@ search_place() { # PLACE FIND_ARGUMENT...
             if (!seen[path]++ && ++members <= 20) emit("member " path)
             next
         }
-        name ~ /\/\.|\.kr-|\/member[^\/]*\/|\.wal|\/pki\/|\.(key|pem|crt|conf|ya?ml|json|log|txt|sh)$/ { next }
+        name ~ /\/\.|\.kr-|\/member[^\/]*\/(snap|wal)\/|\.wal|\/pki\/|\.(key|pem|crt|conf|ya?ml|json|log|txt|sh)$/ { next }
         {
             is_hashed = $2 > 16384 && $2 % 4096 == 32 # whole pages and a sha256, under any name
             hints = (name ~ /etcd|snap|kube|k8s/) + (name ~ /backup/) + (name ~ /\.db($|[._-])/)
             is_packed = name ~ /(etcd|snapshot|\.db).*\.(gz|tgz|zst|xz|bz2|zip|tar|age|gpg|enc)$/ && name !~ /linux-/
-            if ((is_hashed || hints > 1 || is_packed) && ++files <= 100) emit("file " $2 " " $1 " " path)
+            if (!(is_hashed || is_packed || hints > 1)) next
+            # Other backups in the same directory must not crowd out the snapshots.
+            if (++files[is_hashed, is_packed] > 100) is_cut = 1
+            else emit("file " $2 " " $1 " " path)
         }
-        END { if (is_complete && members <= 20 && files <= 100) emit("done " ENVIRON["place"]) }'
+        END { if (is_complete && members <= 20 && !is_cut) emit("done " ENVIRON["place"]) }'
 }
-list_files() { # FIND_ARGUMENT...
-    timeout "$seconds" find "$@" -maxdepth 6 \( -name containerd -o -name containers -o -name docker -o -name kubelet \
-        -o -name snapd -o -name dpkg -o -name .cache -o -name .git -o -name '*[[:cntrl:]]*' \) -prune \
+# list_files FIND_ARGUMENT...: a `find` that is stopped loses what it has seen, so the top levels get their own.
+list_files() {
+    stat_files 1 "$@" -maxdepth 2
+    stat_files $((seconds - 1)) "$@" -maxdepth 6
+}
+stat_files() { # SECONDS FIND_ARGUMENT...
+    limit_s=$1
+    shift
+    timeout "$limit_s" find "$@" \( -name '*[[:cntrl:]]*' -o -name .cache -o -name .git -o ! -ipath '*backup*' \
+        \( -name containerd -o -name containers -o -name docker -o -name kubelet -o -name snapd -o -name dpkg \) \) -prune \
         -o -type f -exec stat -L -c '%Y %s %n' {} +
 }
 

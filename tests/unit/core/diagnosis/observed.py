@@ -180,7 +180,9 @@ def _earlier_data(world, host):
     owners = {"old copy": True, "new copy": True, "unproven copy": None}
     copies = (DataCopy(f"/{name}", NOW_S - AGES_S[name], ours) for name, ours in owners.items() if world.has(name))
     is_new = world.has("emptied") or world.kinds[host] == "reinstalled"
-    return EarlierData(created_s=NOW_S - (250 if is_new else 90 * 86400), copies=tuple(copies))
+    installed_s = NOW_S - 90 * 86400
+    copies = tuple(replace(copy, created_s=installed_s) for copy in copies)
+    return EarlierData(created_s=NOW_S - 250 if is_new else installed_s, copies=copies)
 
 
 def _comparison(world):

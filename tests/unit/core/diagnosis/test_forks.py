@@ -67,10 +67,12 @@ def test_diverged_copies_are_each_offered(is_read):
     assert ("alone has 1 change: things/b" in diagnosis.text) == is_read
 
 
-def test_named_snapshot_is_one_more_candidate():
-    diagnosis = wiped(ORIGINAL, snapshot="a.db", readings={"master-1:/old": data(a=1, b=2), "a.db": data(a=1)})
+@pytest.mark.parametrize(("is_damaged", "base"), [(False, None), (True, "a.db")])
+def test_named_snapshot_is_one_more_candidate(is_damaged, base):
+    copy = replace(ORIGINAL, is_damaged=is_damaged)
+    diagnosis = wiped(copy, snapshot="a.db", readings={"master-1:/old": data(a=1, b=2), "a.db": data(a=1)})
     assert diagnosis.next_step is None
-    assert [step.options["snapshot"] for _, step in diagnosis.choices] == [None, "a.db"]
+    assert [step.options["snapshot"] for _, step in diagnosis.choices] == [base, "a.db"]
 
 
 def test_plan_warns_of_the_other_history_only():
@@ -93,11 +95,27 @@ def test_copy_from_a_restore_long_ago_is_only_named():
     assert "master-1:/old" in diagnosis.text
 
 
-@pytest.mark.parametrize(("first_index", "source"), [(1, "master-1:/old"), (10**12, None)])
-def test_wal_of_a_damaged_copy_continues_a_backup(first_index, source):
-    step = wiped(replace(ORIGINAL, is_damaged=True, wal_first_index=first_index), backups={"a.db": BACKUP}).next_step
-    assert step.options.get("from_") == source
+def test_wal_of_a_damaged_copy_continues_a_backup():
+    step = wiped(replace(ORIGINAL, is_damaged=True, wal_first_index=1), backups={"a.db": BACKUP}).next_step
+    assert step.options["from_"] == "master-1:/old"
     assert step.options["snapshot"] == "a.db"
+
+
+def test_wal_that_needs_a_later_backup_is_reported():
+    diagnosis = wiped(replace(ORIGINAL, is_damaged=True, wal_first_index=10**12), backups={"a.db": BACKUP})
+    assert "master-1:/old is damaged, but has a WAL" in diagnosis.text
+    assert diagnosis.next_step is None
+
+
+@pytest.mark.parametrize("is_damaged", [True, False])
+def test_unread_original_is_offered_after_the_trace_of_the_restore_is_purged(is_damaged):
+    copies = (replace(ORIGINAL, is_damaged=is_damaged), replace(ATTEMPT, restored_s=0))
+    assert len(wiped(*copies, readings={"master-1:/first": data(a=1)}).choices) == 2
+
+
+def test_original_may_have_deleted_the_last_write_of_the_snapshot():
+    diagnosis = wiped(ORIGINAL, ATTEMPT, readings={"master-1:/old": data(a=1), "master-1:/first": data(a=1, x=2)})
+    assert len(diagnosis.choices) == 2
 
 
 def test_old_backup_is_advised_only_after_a_question():
@@ -118,6 +136,7 @@ def test_member_on_localhost_gets_its_peer_url_before_a_join():
 
 def test_findings_are_shown_without_advice_of_their_own():
     diagnosis = diagnose(observe(World(("well", "well", "unexplained"), frozenset())))
-    findings = [warn(Check.SELINUX, "master-3", "enforcing", "relabel")]
-    (shown,) = CheckResult(findings, ["master-3"], diagnosis).further_findings
-    assert not shown.remedy
+    findings = [warn(name, "master-3", "what", "remedy") for name in (Check.DATA_VOLUME, Check.SELINUX)]
+    result = CheckResult(findings, ["master-3"], diagnosis)
+    assert [finding.remedy for finding in result.further_findings] == ["", "remedy"]
+    assert list(result.document().findings) == findings

@@ -20,7 +20,7 @@ from orchestrator.core.inventory.draft import DraftHost
 from orchestrator.core.model.outcome import Failure, Output
 from orchestrator.etcd.members import ResponseError
 from orchestrator.kubernetes.nodes import Node
-from tests.support.builders import altered, masters, snapshot_facts
+from tests.support.builders import PODS, altered, masters, snapshot_facts
 from tests.unit.distros.recordings import recorded
 
 FACTS = masters(quorum=True)["master-1"]
@@ -91,3 +91,10 @@ def test_voters_whose_names_etcd_has_not_stored_are_masters(version, learners, f
     members = recorded_members(snapshot, [member.id for member in nameless[3 - learners :]])
     assert discover_hosts(FACTS, "203.0.113.7", members, MASTERS).masters == discover(*MASTERS).masters[:found]
     assert len(unstarted_member_notes(members)) == 3 - found
+
+
+def test_stacked_master_that_was_restored_alone_keeps_its_fellow_masters() -> None:
+    assert FACTS.member.live is not None
+    live = replace(FACTS.member.live, members={"etcd0": ("http://localhost:2380",)})
+    hosts = discover(*MASTERS, facts=altered(FACTS, live=live, pods=PODS))
+    assert [host.name for host in hosts.masters] == ["cp-1", "cp-2", "cp-3"]
