@@ -13,11 +13,11 @@ STATIC = {"metadata": {"uid": UID.format(7), "annotations": {"kubernetes.io/conf
 HTTP_HOOK = {"io.kubernetes.container.preStopHandler": '{"httpGet":{"port":80}}'}
 
 
-def serve(pods, lease_age=timedelta()):
+def serve(pods, lease_age=timedelta(), node=None):
     kubeconfig = pods.serve(RESTORED, FINISHED, STATIC)
     lease = json.dumps({"spec": {"renewTime": (datetime.now(UTC) - lease_age).isoformat()}})
     cases = f"*/readyz) echo 200 ;; */leases/*) echo '{lease}' ;; *) cat {pods.host.root}/list ;;"
-    pods.host.program("curl", f"case $* in {cases} esac")
+    pods.host.program("curl", f"case $* in */nodes/*) echo '{json.dumps(node)}' ;; {cases} esac")
     return kubeconfig
 
 
@@ -76,6 +76,18 @@ def test_if_needed_does_not_wait_for_a_kubelet_whose_node_is_missing(pods):
     pods.restart(patience_s=3600, if_needed="yes", kubeconfig=kubeconfig)
 
     assert pods.unit_changes == ["restart"]
+
+
+@pytest.mark.parametrize(("status", "changes"), [("volumesAttached", ["restart"]), ("images", [])])
+def test_if_needed_restarts_a_kubelet_whose_released_pod_may_wait_for_a_disk(pods, status, changes):
+    pods.rewrite("await_running 12", "await_running -1")
+    kubeconfig = serve(pods, node={status: []})
+    pods.directory(9).mkdir(parents=True)
+    (pods.host.root / "var/lib/kubelet/plugins/kubernetes.io/csi").mkdir(parents=True)
+
+    pods.restart(patience_s=0, if_needed="yes", kubeconfig=kubeconfig, parked=UID.format(9), chosen=UID.format(1))
+
+    assert pods.unit_changes == changes
 
 
 def test_the_policy_pods_still_restarts_the_containers_after_an_early_restart(pods):

@@ -24,6 +24,7 @@ renews_lease() ( # kubelet renews its Lease every 10 s, with this host's time.
 lacks_node() { # kubelet registers its Node only when it starts.
     [ "$(as_kubelet "$STATE/$RUN" "/api/v1/nodes/$node" --output /dev/null --write-out '%{http_code}')" = 404 ]
 }
+has_attached_disks() { as_kubelet "$STATE/$RUN" "/api/v1/nodes/$node" | grep -q '"volumesAttached"'; }
 await_catch_up() ( # UNTIL_S since boot: succeeds once kubelet reports, and has set up every restored pod.
     while missing=$(missing_pods); do
         if [ -z "$missing" ] && renews_lease; then exit 0; fi
