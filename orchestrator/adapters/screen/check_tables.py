@@ -68,7 +68,7 @@ def print_diagnosis(console: Console, diagnosis: Diagnosis, render: Render) -> N
 
 
 def _print_step(console: Console, step: NextStep, render: Render, label: str) -> None:
-    """Print the `ssh` calls as one command, which the shell continues after each `&&`."""
+    """Print the `ssh` calls as one command, which stops at the first error."""
     if not step.commands:
         print_next_command(console, render(step), label)
         return
@@ -76,8 +76,9 @@ def _print_step(console: Console, step: NextStep, render: Render, label: str) ->
     for number, (part, command) in enumerate(calls, 1):
         words = [*map(quote_readably, part.arguments), *_words(command)]
         if number < len(calls):
-            words[-1] += " &&"
-        text = Text(_fold(label + part.command, words, console.width))
+            text = Text(_fold(label + part.command, [*words, "&&"], console.width) + _CONTINUATION)
+        else:
+            text = Text(_fold(label + part.command, words, console.width))
         text.stylize("bold", 0, len(label))
         console.print(text, soft_wrap=True)
         label = " " * len(label)

@@ -28,7 +28,7 @@ from orchestrator.core.backups.catalog import (
     metadata_path_for,
 )
 from orchestrator.core.backups.foreign import ListedFile
-from orchestrator.core.hosts.writers import describe_writer
+from orchestrator.core.backups.writers import describe_writer
 from orchestrator.core.text import to_int
 from orchestrator.errors import UsageError
 from orchestrator.ports import Progress

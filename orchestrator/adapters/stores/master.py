@@ -19,8 +19,7 @@ from orchestrator.core.backups.catalog import (
     metadata_path_for,
 )
 from orchestrator.core.backups.foreign import ListedFile
-from orchestrator.core.hosts.fact_blocks import parse_facts
-from orchestrator.core.hosts.writers import read_untrusted
+from orchestrator.core.backups.writers import read_untrusted
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.outcome import Command, Output
 from orchestrator.core.text import to_int
@@ -74,7 +73,7 @@ class MasterDirectory:
     async def find_untrusted(self, names: Sequence[str]) -> dict[str, str]:
         script = Script(file="observe/writers.sh", values={"folder": self._path, "names": tuple(names)})
         unprintable = {name: "its name is not printable" for name in names if not name.isprintable()}
-        return read_untrusted(parse_facts((await self._query(script)).text)) | unprintable
+        return read_untrusted((await self._query(script)).text) | unprintable
 
     async def _query(self, script: Script) -> Output:
         return await self._run(script.command(self._scripts[script.file]))

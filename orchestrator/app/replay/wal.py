@@ -18,9 +18,9 @@ from orchestrator.app.session.session import Session
 from orchestrator.app.session.sudo_log import warn_of_sudo_log
 from orchestrator.core import timeouts
 from orchestrator.core.backups.locations import HostLocation, parse_location
+from orchestrator.core.backups.writers import read_untrusted
 from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.hosts.writers import read_untrusted
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.outcome import Output
 from orchestrator.core.replay.reading import EntryConsumer, IsEnough, WalSequence
@@ -179,5 +179,6 @@ async def _list_host(cluster: Cluster, host: str, script: Script) -> tuple[list[
 
 
 def warn_of_untrusted(cluster: Cluster, host: str, listing: str) -> None:
-    for path, reason in read_untrusted(parse_facts(listing)).items():
+    facts = parse_facts(listing)
+    for path, reason in read_untrusted(facts.get("untrusted", "")).items():
         Session.on(cluster).warn(f"skipped {host}:{printable(path)}: {reason}")

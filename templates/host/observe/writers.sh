@@ -1,8 +1,6 @@
 # Reports which of these files an ordinary user could have written. Changes nothing.
 # values: folder names...
-{% include "host/lib/facts/facts.sh" %}
 {% include "host/lib/data/other_writer.sh" %}
 cd "$folder" || exit 1
-begin_fact untrusted
 for name; do passes_over "$name" "${PWD%/}/$name"; done
-end_fact
+exit 0

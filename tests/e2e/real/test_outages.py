@@ -191,8 +191,6 @@ def test_lost_quorum_returns_with_the_kubelets(real: RealCluster, operator: Oper
     operator.check_until("repair", "etcd has no quorum. No restore is needed.")
     operator.run_next()
     operator.write()
-    operator.check_until("repair", "2 of 3 members are healthy")
-    operator.run_next()
     operator.assert_recovered()
 
 

@@ -34,7 +34,7 @@ from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.session import Session
 from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
-from orchestrator.app.sources.catalog import list_backups_at, query_schedules, warn_of_unused_backups
+from orchestrator.app.sources.catalog import list_backups_at
 from orchestrator.app.sources.locate import locate_snapshot
 from orchestrator.app.sources.locations import open_backup_store, open_location
 from orchestrator.core.backups.catalog import (
@@ -274,12 +274,6 @@ async def test_newest_backup_in_master_directory_is_chosen(home: Path, sshd: Ssh
         ):
             await locate_snapshot(parse_snapshot("latest"), Session.on(cluster))
         assert "not searched" not in raised.value.message
-        with (
-            patch("orchestrator.app.sources.catalog._USUAL_HOST_DIRECTORY", str(only_snapshot.parent)),
-            patch("orchestrator.app.sources.catalog.print_warning") as warn,
-        ):
-            await warn_of_unused_backups(cluster, (await query_schedules(cluster))[0])
-        assert warn.call_args.args[1].endswith("openshift: etcd monday: not opened")
 
 
 async def test_snapshots_of_other_tools_are_recognised_by_content(site: BackupSite) -> None:

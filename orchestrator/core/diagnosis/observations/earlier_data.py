@@ -8,11 +8,11 @@ from dataclasses import dataclass, field, replace
 
 from orchestrator.core import timeouts
 from orchestrator.core.backups.foreign import ListedFile
+from orchestrator.core.backups.writers import read_untrusted
 from orchestrator.core.hosts.etcd_config import EtcdConfig
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.network import url_host
 from orchestrator.core.hosts.queries import client_values
-from orchestrator.core.hosts.writers import read_untrusted
 from orchestrator.core.model.call import Script
 from orchestrator.core.text import printable, to_int
 
@@ -113,7 +113,7 @@ def read_earlier_data(facts: Mapping[str, str]) -> EarlierData:
         keys_before=before,
         restored_s=to_int(facts.get("member_restored", "")),
         files=tuple(file for file in files if file.name.isprintable()),
-        untrusted=read_untrusted(facts),
+        untrusted=read_untrusted(facts.get("untrusted", "")),
         places={place: place in done for place in re.findall(r"^place (/.*)", found, re.MULTILINE)},
     )
 

@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-
 from orchestrator.core.text import printable
 
 
-def read_untrusted(facts: Mapping[str, str]) -> dict[str, str]:
+def read_untrusted(text: str) -> dict[str, str]:
     """Return the reason for each path that `lib/data/other_writer.sh` has reported."""
-    rows = (line.rpartition("\t") for line in facts.get("untrusted", "").split("\n", 10_000))
+    rows = (line.rpartition("\t") for line in text.split("\n", 10_000))
     return {path: describe_writer(writer) for path, _, writer in rows if path}
 
 
