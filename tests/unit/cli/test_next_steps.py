@@ -84,7 +84,7 @@ def test_abort_suggests_the_plan_with_every_choice_of_its_restore():
 def test_rollback_of_a_rebuild_suggests_the_rebuild_and_no_restart():
     rebuild = Rebuild(archive="a.tar.age", taken_at_utc="")
     restore = builders.plan().model_copy(update={"snapshot_path": "a.db", "rebuild": rebuild})
-    undo = {"kind": PlanKind.ROLLBACK, "undoes": restore.run, "identity_path": "/key"}
+    undo = {"kind": PlanKind.ROLLBACK, "snapshot": None, "undoes": restore.run, "identity_path": "/key"}
     rollback = with_choices_of(restore, builders.plan().model_copy(update=undo))
     rollback = rollback.model_copy(update={"overrides": ("old-quorum",)})
     step = next_command(rollback, RunResult(old_pods={"worker-1": ("shop/web",)}))

@@ -160,7 +160,7 @@ def test_every_api_server_is_queried_for_snapshot_resources() -> None:
 
 
 def test_rollback_counts_nothing_and_worker_restart_queries_nothing() -> None:
-    run_plan = plan().model_copy(update={"kind": PlanKind.ROLLBACK})
+    run_plan = plan().model_copy(update={"kind": PlanKind.ROLLBACK, "snapshot": None})
     assert {query.values["resources"] for query in api_server_queries(run_plan).values()} == {()}
     assert api_server_queries(plan().model_copy(update={"kind": PlanKind.WORKERS})) == {}
 
