@@ -90,7 +90,8 @@ async def _find_untrusted(directory: Location, names: Sequence[str], cluster: Cl
         files = MasterDirectory(master_connection(directory, cluster), directory.path, cluster.scripts)
         return await files.find_untrusted(names)
     if isinstance(directory, LocalLocation):
-        return {name: reason for name in names if (reason := find_other_writer(Path(directory.path, name)))}
+        reasons = {name: find_other_writer(Path(directory.path, name)) for name in names}
+        return {name: reason for name, reason in reasons.items() if reason}
     return {}
 
 

@@ -70,7 +70,7 @@ def find_data_loss(
     backups = _backups_before(observations, sources, live)
     # Without a UID, a plain copy of the live data looks like earlier data.
     has_started_empty = is_new_member and (bool(live.kube_system_uid) or live.revision < _EARLY_REVISION)
-    has_traces = any(earlier.has_replaced_cluster for earlier in observations.earlier.values())
+    has_traces = any(earlier.has_replaced_cluster(born_s) for earlier in observations.earlier.values())
     copies = _our_sources(sources, SourceKind.COPY) if has_started_empty and has_traces else []
     follows_backups = backups and all(backup.written_s < started_s for backup in backups)
     if copies or follows_backups:

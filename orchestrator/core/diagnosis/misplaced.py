@@ -166,7 +166,8 @@ class _Master:
         if not may_be_new(self.facts, self.observations.now_s):
             return True
         earlier = self.observations.earlier.get(self.host.name)
-        may_have_started_empty = earlier is None or earlier.has_replaced_cluster or self.etcd.wrong_mount
+        born_s = self.facts.member.live.kube_system_created_s if self.facts.member.live else 0
+        may_have_started_empty = earlier is None or earlier.has_replaced_cluster(born_s) or self.etcd.wrong_mount
         return not may_have_started_empty
 
     @property

@@ -230,7 +230,8 @@ def _own_writes(source: Source, compared: Sequence[Source]) -> str | None:
     # A restarted control plane writes to kube-system by itself.
     keys = sorted(set.union(*known), key=lambda key: ("/kube-system/" in key, key))
     unique = set.intersection(*known)
-    if own := [key for key in keys if key in unique]:
+    own = [key for key in keys if key in unique]
+    if own:
         return f"alone has {pluralize(len(own), 'change')}: {join_names(own)}"
     if all(known):
         return f"has {pluralize(len(keys), 'change')} that some of the others lack: {join_names(keys)}"

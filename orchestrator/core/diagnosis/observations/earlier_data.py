@@ -64,9 +64,10 @@ class EarlierData:
     untrusted: Mapping[str, str] = field(default_factory=dict)
     places: Mapping[str, bool] = field(default_factory=dict)
 
-    @property
-    def has_replaced_cluster(self) -> bool:
-        return any(not copy.has_live_uid for copy in self.copies)
+    def has_replaced_cluster(self, born_s: float) -> bool:
+        """Count a damaged copy only if it ends before the live cluster began: the damage may have erased its UID."""
+        others = [copy for copy in self.copies if not copy.has_live_uid]
+        return not all(copy.is_damaged and 0 < born_s < copy.written_s for copy in others)
 
 
 def earlier_data_query(

@@ -140,3 +140,11 @@ def test_findings_are_shown_without_advice_of_their_own():
     result = CheckResult(findings, ["master-3"], diagnosis)
     assert [finding.remedy for finding in result.further_findings] == ["", "remedy"]
     assert list(result.document().findings) == findings
+
+
+@pytest.mark.parametrize(("age_s", "is_lost"), [(900, True), (100, False)])
+def test_damaged_copy_shows_an_empty_start_only_if_it_is_older_than_the_cluster(age_s, is_lost):
+    found = observe(World(("well",), frozenset({"emptied"})))
+    copy = replace(ORIGINAL, is_damaged=True, written_s=NOW_S - age_s)
+    earlier = {"master-1": EarlierData(created_s=NOW_S - 50, copies=(copy,))}
+    assert bool(diagnose(replace(found, earlier=earlier)).state.loss) == is_lost
