@@ -213,8 +213,8 @@ def _differences(state: ClusterState, verdict: Verdict) -> Iterator[str]:
 def _origin(source: Source, state: ClusterState) -> str | None:
     if source.kind is SourceKind.BACKUP:
         return f"is {format_age(state.now_s - source.date_s)} old" if source.date_s else None
-    others = [other.restored_s for other in state.candidates if not other.is_of_same_restore(source)]
-    others = [restored_s for restored_s in others if restored_s != source.restored_s]
+    directories = [other for other in state.candidates if other.kind is not SourceKind.BACKUP]
+    others = {other.restored_s for other in directories if not other.is_of_same_restore(source)} - {source.restored_s}
     if others and source.restored_s < min(others):
         return f"precedes the restore of {format_utc(min(others))}"
     return f"was restored at {format_utc(source.restored_s)}" if source.restored_s else None

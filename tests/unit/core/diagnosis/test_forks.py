@@ -148,3 +148,8 @@ def test_damaged_copy_shows_an_empty_start_only_if_it_is_older_than_the_cluster(
     copy = replace(ORIGINAL, is_damaged=True, written_s=NOW_S - age_s)
     earlier = {"master-1": EarlierData(created_s=NOW_S - 50, copies=(copy,))}
     assert bool(diagnose(replace(found, earlier=earlier)).state.loss) == is_lost
+
+
+def test_original_that_was_once_restored_itself_precedes_the_attempt():
+    diagnosis = wiped(replace(ORIGINAL, restored_s=ORIGINAL.created_s), ATTEMPT, backups={"a.db": BACKUP})
+    assert "copy 2 precedes the restore" in diagnosis.text
