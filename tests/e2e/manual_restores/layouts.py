@@ -9,6 +9,7 @@ import yaml
 from tools.demo.host_files import CERTIFICATES, DATA, ETCD_DIRECTORY, PYTHON_STANDINS
 from tools.demo.hosts import BIN_DIRECTORY, INTERPRETER
 
+CONTROL_PLANE = "node-role.kubernetes.io/control-plane"
 UNITS = "etc/systemd/system"
 BUSCTL = """#!/bin/sh
 # Stand-in for busctl(1): prints the properties that were saved beside a unit.
@@ -71,6 +72,8 @@ def as_kubeadm(root):
     _remove_kublr(root)
     kubelet = root / "opt/kublr/bin/kubelet"  # of two files with one pod, the real one usually runs the later
     kubelet.write_text(kubelet.read_text().replace("! is_supervised", '[ ! -e "$manifest.bak" ] && ! is_supervised'))
+    server = root / "var/lib/docker/images/kube-apiserver_standin/apiserver.py"  # a heartbeat must keep the label
+    server.write_text(server.read_text().replace("address=address)", f"address=address, labels=({CONTROL_PLANE!r},))"))
     _write_unit(root, "kubelet", ["/opt/kublr/bin/kubelet"], requires="Wants=docker.service")
     for manifest in list(root.glob("etc/kubernetes/manifests/*")):
         text = manifest.read_text().replace(DATA, "/var/lib/etcd").replace("name: data", "name: etcd-data")

@@ -12,7 +12,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 from harness.kubernetes_objects import node_bytes, object_bytes
-from tests.e2e.manual_restores.layouts import LAYOUTS, speed_up_standins
+from tests.e2e.manual_restores.layouts import CONTROL_PLANE, LAYOUTS, speed_up_standins
 from tests.e2e.manual_restores.operator import MAX_COMMANDS, chosen_command
 from tests.e2e.manual_restores.procedures import MANIFESTS, RESET, SCOPES, SECOND_ATTEMPT, parse_state
 from tools.demo import laptop
@@ -31,7 +31,6 @@ spec:
   containers:
   - name: balancer
 """
-CONTROL_PLANE = "node-role.kubernetes.io/control-plane"
 SETTLE_S = 6
 TLS = f"--cacert {CERTIFICATES}/ca.crt --cert {CERTIFICATES}/etcd/client.crt --key {CERTIFICATES}/etcd/client.key"
 

@@ -1,7 +1,8 @@
-"""Unfinished manual restores under real kubelets. `tests/e2e/manual_restores` has all the states."""
+"""Manual restores under real kubelets, without an inventory. `tests/e2e/manual_restores` has more states."""
 
 import json
 import shlex
+import shutil
 import time
 from uuid import uuid4
 
@@ -9,48 +10,131 @@ import pytest
 
 from harness.commands import each, run
 from harness.real.hosts import log_progress
-from tests.e2e.manual_restores.procedures import PROCEDURES
+from harness.real.kubeadm import point_endpoint
+from tests.e2e.manual_restores.operator import MAX_COMMANDS, chosen_command
+from tests.e2e.manual_restores.procedures import LEFTOVER, MANIFESTS, PARK, RESTORE
 
 MAX_CHECKS = 25
+MASTERS = ("master-1", "master-2", "master-3")
 RENAME = "cd /var/lib/etcd && mv member member.old"  # the data directory itself is a mount point here
-SCRIPTS = {
-    "the restore command failed": f"{PROCEDURES['kubernetes']['stop']} && {RENAME}",
-    "restored under the running etcd": f"systemctl stop kubelet && {RENAME} && mv /root/restored/member .",
-}
+RESTORE_IN_PLACE = f"{RENAME} && /root/{RESTORE} /root/restored && mv /root/restored/member ."
+UNPARK = f"mv /root/parked/* {MANIFESTS} && rmdir /root/parked"
+GUIDE = f"{PARK} && {RESTORE_IN_PLACE} && {UNPARK}"
 
 
-def follow_repairs(real, laptop):
-    for _ in range(MAX_CHECKS):
-        report = json.loads(laptop.run("check", "-i", real.inventory, "--json").out)
-        log_progress(f"{report['diagnosis']} next: {report['next']}")
-        verdict = report["state"]["verdict"]
-        if verdict == "none":
-            return
-        if verdict in ("join", "restore"):
-            laptop.json(*shlex.split(report["next"])[1:], "--confirm", real.machines.name)
-        elif verdict == "repair" and report["next"].startswith("ssh"):
-            run(["sh", "-c", report["next"]], within_s=180)
-        time.sleep(5)
-    pytest.fail("the advice does not end")
+def point_at(directory):
+    edit = f"sed -E 's# path: /var/lib/etcd.*# path: {directory}#' {MANIFESTS}/etcd.yaml"
+    return f"{edit} >/run/edited && cat /run/edited >{MANIFESTS}/etcd.yaml"
 
 
-@pytest.mark.parametrize("script", SCRIPTS.values(), ids=SCRIPTS)
-def test_printed_commands_keep_the_write_after_the_backup(real, laptop, tmp_path, script):
-    masters = [host.name for host in real.hosts.masters]
-    backup, restored = tmp_path / "backup.db", str(tmp_path / "restored")
-    real.save_snapshot(backup)
-    run([str(real.folder / "bin" / "etcdutl"), "snapshot", "restore", str(backup), "--data-dir", restored])
-    name = f"after-{uuid4()}"
-    real.kubectl("create", "configmap", name)
-    each(masters, lambda host: run(["docker", "cp", restored, f"{real.machines.container(host)}:/root"]))
-    each(masters, lambda host: real.machines.shell(host, script))
+def restore_into(directory):
+    return f"/root/{RESTORE} {directory} && {point_at(directory)}"
 
-    follow_repairs(real, laptop)
 
-    real.wait_healthy()
-    for host in masters:
-        assert f"default/{name}" in real.objects("configmaps", host)
-        assert not real.machines.succeeds(host, ["flock", "-n", "/var/lib/etcd/member/snap/db", "true"])
-        real.machines.shell(
-            host, "rm -rf /root/restored /var/lib/etcd/*.old /var/lib/etcd/*.unused-* /etc/kubernetes/*.off"
-        )
+def until_open(directory):
+    return f"while flock -n {directory}/member/snap/db true; do sleep 1; done"
+
+
+class Outage:
+    def __init__(self, real, laptop):
+        self.real = real
+        self.laptop = laptop
+        self.wanted = f"after-{uuid4()}"
+        self.commands = []
+
+    def back_up(self):
+        backup = self.laptop.home / "backup.db"
+        self.real.save_snapshot(backup)
+        for host in MASTERS:
+            for file in (backup, self.real.folder / "bin/etcdutl"):
+                run(["docker", "cp", "-L", str(file), f"{self.real.machines.container(host)}:/root"])
+
+    def on(self, hosts, script):
+        each(hosts, lambda host: self.real.machines.shell(host, script))
+
+    def recover(self, *options):
+        real = self.real
+        login = (f"ops@{real.machines.addresses['master-1']}", "--key", real.folder / "id_ed25519")
+        self.laptop.json("init", *login, "--name", real.machines.name, "-o", "found.yml", *options)
+        for _ in range(MAX_CHECKS):
+            report = json.loads(self.laptop.run("check", "-i", "found.yml", "--json", *options).out)
+            log_progress(f"{report['diagnosis']} {report['choices']} next: {report['next']}")
+            if report["healthy"]:
+                break
+            assert report["next"] or report["choices"]
+            if command := chosen_command(report, self.wanted, real.machines.name):
+                self._run(command)
+            time.sleep(20)
+        assert report["healthy"]
+        assert 2 + 2 * len(self.commands) <= MAX_COMMANDS, self.commands
+        real.wait_healthy()
+        assert len(real.etcdctl("member", "list")["members"]) == len(MASTERS)
+        for host in MASTERS:
+            assert f"default/{self.wanted}" in real.objects("configmaps", host)
+
+    def _run(self, command):
+        self.commands.append(command)
+        if command.startswith("orchestrator"):
+            self.laptop.json(*shlex.split(command)[1:])
+        else:  # ssh ignores HOME
+            ssh = f'ssh() {{ command ssh -o UserKnownHostsFile={self.real.folder}/known_hosts "$@"; }}'
+            run(["sh", "-c", f"{ssh}; {command}"], within_s=180)
+
+
+@pytest.fixture
+def outage(real, laptop):
+    outage = Outage(real, laptop)
+    (laptop.home / ".ssh").mkdir(parents=True)
+    shutil.copy(real.folder / "known_hosts", laptop.home / ".ssh")
+    outage.back_up()
+    real.kubectl("create", "configmap", outage.wanted)
+    yield outage
+    outage.on(MASTERS, "! flock -n /var/lib/etcd/member/snap/db true")
+    outage.on(MASTERS, "cd /root && rm -rf restored parked backup.db /var/lib/etcd/member.* /var/lib/etcd-*")
+
+
+def test_restored_under_the_running_etcd(outage):
+    outage.on(MASTERS, f"systemctl stop kubelet && {RESTORE_IN_PLACE}")
+    outage.recover()
+
+
+def test_renamed_directory_has_a_damaged_database(outage):
+    outage.on(MASTERS, f"{PARK} && {RENAME} && dd if=/dev/zero of=member.old/snap/db bs=4096 count=64 conv=notrunc")
+    outage.recover("--snapshot", "backup.db")
+
+
+def test_single_node_guide_on_all_masters(outage):
+    outage.on(MASTERS, f"{GUIDE} && {until_open('/var/lib/etcd')} && sleep 20")
+    outage.recover("--snapshot", "backup.db")
+
+
+def test_kubelet_runs_the_copy_of_the_manifest(outage):
+    outage.on(MASTERS, f"systemctl stop kubelet && {LEFTOVER} && {restore_into('/var/lib/etcd-first')}")
+    outage.on(MASTERS, "systemctl start kubelet && sleep 30")
+    outage.recover()
+    assert all(command.startswith("ssh") for command in outage.commands)
+
+
+def test_restored_twice(outage):
+    for directory in ("/var/lib/etcd-first", "/var/lib/etcd-second"):
+        outage.on(MASTERS, f"{restore_into(directory)} && {until_open(directory)} && sleep 20")
+    outage.recover()
+    outage.on(MASTERS, f"{PARK} && {RENAME} && mv /var/lib/etcd-second/member .")
+    outage.on(MASTERS, f"sed -i s/etcd-second/etcd/ /root/parked/etcd.yaml && {UNPARK}")
+    outage.real.wait_healthy()
+
+
+@pytest.mark.parametrize("keeps_old_data", [True, False], ids=["last-copy", "localhost"])
+def test_one_master_is_restored_and_the_others_are_reset(outage, keeps_old_data):
+    if not keeps_old_data:
+        outage.back_up()
+    outage.on(MASTERS[:1], f"{GUIDE} && {until_open('/var/lib/etcd')}")
+    outage.on(MASTERS[1:], "kubeadm reset --force --skip-phases remove-etcd-member && rm -rf /var/lib/etcd/member")
+    for host in MASTERS[1:]:
+        point_endpoint(outage.real.machines, host, "master-1")  # as a load balancer would
+    if not keeps_old_data:
+        outage.on(MASTERS[:1], "rm -r /var/lib/etcd/member.old")
+    outage.recover()
+    for host in MASTERS[1:]:
+        point_endpoint(outage.real.machines, host, host)
+    assert ("--salvage" if keeps_old_data else "member update") in outage.commands[0]
