@@ -22,6 +22,7 @@ FUNCTION_TEMPLATES = ("host/lib/run/forget.sh", "host/lib/run/is_trusted.sh", "h
 """The templates of the shell functions that start steps and lock out older attempts, in load order."""
 _INCLUDE = re.compile(r'{% include "([^"]+)" %}')
 """The only template syntax that the scripts use. Jinja would need as long as an SSH login to compile the scripts."""
+_COMMENT_LINE = re.compile(r"(?m)^# (?!shellcheck ).*\n")
 
 
 class Scripts(Mapping[str, str]):
@@ -52,7 +53,10 @@ class Scripts(Mapping[str, str]):
         return any(line in sums.splitlines() for path, sums in self._templates.items() if path.startswith(RELEASED_DIR))
 
     def _render(self, name: str) -> str:
-        return _INCLUDE.sub(lambda match: self._render(match[1]), self._templates[name])
+        text = self._templates[name]
+        if name.endswith("_facts.sh"):  # Every command sends these to every host, where they are never stored.
+            text = _COMMENT_LINE.sub("", text)
+        return _INCLUDE.sub(lambda match: self._render(match[1]), text)
 
     def __iter__(self) -> Iterator[str]:
         return iter(self._names)
