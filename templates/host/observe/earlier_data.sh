@@ -81,9 +81,12 @@ describe_file() { # `file SIZE MODIFIED PATH`
         passes_over "$found_file" "$found_file" || echo "$1"
     fi
 }
-describe_found() { # Reads the output of search_data. The newest files come first.
+likeliest_first() { # Sorts by whether a file has the size of a snapshot, and then the newest first.
+    sort -u | awk '{ print ($2 % 4096 == 32), $0 }' | sort -k 1,1rn -k 4,4rn | cut -d ' ' -f 2-
+}
+describe_found() { # Reads the output of search_data.
     deadline=''
-    sort -u | sort -k 3,3rn | while IFS= read -r line; do
+    likeliest_first | while IFS= read -r line; do
         deadline=${deadline:-$(($(date +%s) + owners_s))}
         case $line in
         'member '*) describe_copy "${line#member }" ;;

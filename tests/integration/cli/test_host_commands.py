@@ -57,6 +57,6 @@ def test_printed_lines_and_json_do_what_root_would(run, tmp_path, user, width):
 
     _, *printed = re.split(r"(?m)^(?:next|then): ", screen.getvalue())
     expected = list(map(run, commands))
-    assert list(map(run, printed)) == expected
+    assert list(map(run, printed)) == ["".join(expected)]
     assert run(render_after()(step)) == "".join(expected)
     assert "'\"'\"'" not in screen.getvalue()

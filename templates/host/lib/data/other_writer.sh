@@ -14,7 +14,8 @@ other_writer() (
     }
     for file; do
         if [ ! -e "$file" ] || is_only_roots "$file"; then continue; fi
-        writers="0 $(id -u) ${SUDO_UID-} ${etcd_uid-} $(id -u etcd 2>/dev/null) $(stat -L -c %u "${data-}" 2>/dev/null)"
+        owners=$(stat -L -c %u /proc/self "${data-}" 2>/dev/null | tr '\n' ' ')
+        writers="0 $owners ${SUDO_UID-} ${etcd_uid-} $(id -u etcd 2>/dev/null)"
         if parts=$(untrusted_parts "$file"); then continue; fi
         first=$(printf '%s\n' "$parts" | head -n 1)
         stat -L -c 'owner %U (uid %u), mode %a' "$file" | tr -d '\n'
