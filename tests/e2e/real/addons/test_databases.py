@@ -129,7 +129,7 @@ def test_a_failover_survives_the_loss_of_etcd(user, clients, databases):
     assert start_times(steady) == steady_since
 
 
-def test_a_switchover_is_kept_without_a_second_failover(user, clients, databases):
+def test_a_switchover_is_kept_by_a_restore_and_by_its_rollback(user, clients, databases):
     *changing, steady = databases
     options = user.back_up()
     each(changing, lambda database: database.switchover())
@@ -145,10 +145,14 @@ def test_a_switchover_is_kept_without_a_second_failover(user, clients, databases
     assert list(map(start_times, undisturbed)) == running_since
     assert_no_loss(clients, databases)
 
-    changing[0].switchover()
-    rollback = user.laptop.json("rollback", "-i", user.real.inventory, "--dry-run")
-    leaders = rollback["plan"]["applications"]["leaders"]
-    assert [leader["name"] for leader in leaders if leader["state"] != "unchanged"] == ["apps/pg3"]
+    each(changing, lambda database: database.switchover())
+    expected = primaries(databases)
+
+    result = user.laptop.json("rollback", "-i", user.real.inventory, *user.confirmation)
+
+    assert result["healthy"], result["applications"]
+    assert primaries(databases) == expected
+    assert_no_loss(clients, databases)
 
 
 def test_a_failover_after_the_plan_is_kept_although_the_new_primarys_pod_is_recreated(user, clients, databases):
