@@ -151,7 +151,8 @@ class DiskLocator:
             return None  # Kubernetes had already forgotten this mount
         # The device of an unreadable record is empty, and confirms nothing.
         is_confirmed = self._is_current and bool(evidence.live and evidence.live.device)
-        is_unchanged = (has_stayed or is_confirmed) and _agree(evidence.stored, evidence.live or evidence.stored)
+        records_agree = _agree(evidence.stored, evidence.live or evidence.stored)
+        is_unchanged = (has_stayed or is_confirmed) and records_agree
         return DiskLocation(True, max(use.since_s for use in mounts), is_unchanged, node)
 
     def _by_records(self, node: str, evidence: DiskEvidence) -> DiskLocation | None:

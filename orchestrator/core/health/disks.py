@@ -39,7 +39,8 @@ def still_open(
         if moved.stale:
             remaining.append(moved)
         elif nodes and (moved.is_shared or moved.volume not in attached):
-            waiting = tuple(one.name for one in attachments if one.volume == moved.volume and not one.is_attached)
+            records = [record for record in attachments if record.volume == moved.volume]
+            waiting = tuple(record.name for record in records if not record.is_attached)
             remaining.append(moved.model_copy(update={"unrecorded": nodes, "waiting": waiting}))
     return remaining
 
@@ -49,7 +50,8 @@ def _with_found_records(disks: Iterable[MovedDisk], attachments: Sequence[LiveAt
         if not moved.is_suspected:
             yield moved
         elif any(attachment.driver == moved.driver for attachment in attachments):  # others need no attachment
-            stale = tuple(one.node for one in attachments if one.volume == moved.volume and one.is_attached)
+            records = [record for record in attachments if record.volume == moved.volume]
+            stale = tuple(record.node for record in records if record.is_attached)
             unrecorded = {node: "" for node in moved.unrecorded if node not in stale}
             yield moved.model_copy(update={"stale": stale, "unrecorded": unrecorded, "is_suspected": False})
 
