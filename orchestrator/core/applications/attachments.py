@@ -17,7 +17,7 @@ from orchestrator.core.applications.disk_locations import DiskLocator, csi_disk
 from orchestrator.core.applications.failures import ForecastFailures
 from orchestrator.core.applications.forecast_input import ForecastInput
 from orchestrator.core.applications.pod_groups import PodGroups
-from orchestrator.core.applications.volumes import VOLUME, pvc_name
+from orchestrator.core.applications.volumes import VOLUME, is_shared_volume, pvc_name
 from orchestrator.core.applications.writes import edits_encrypted_value, new_values
 from orchestrator.core.model.applications import Effect, EffectKind, MovedDisk, ProtectiveWrite, WriteKind
 from orchestrator.core.model.parking import Parking
@@ -77,7 +77,7 @@ class AttachmentForecast:
             return
         if not (recorded or self._needs_attachment(disk)):
             return
-        is_shared = self._is_shared(volume)
+        is_shared = is_shared_volume(self._copy, volume)
         if not is_shared:
             locations = locations[-1:]
         stale = recorded - {location.node for location in locations if location.is_unchanged}
@@ -107,7 +107,7 @@ class AttachmentForecast:
             handle=disk.handle,
             volume=volume,
             claim=claim,
-            is_shared=self._is_shared(volume),
+            is_shared=is_shared_volume(self._copy, volume),
             recorded=tuple(recordable) if is_corrected else None,
             stale=tuple(stale),
             unrecorded={node: self._node_id(disk, node) for node in unrecorded},
@@ -169,10 +169,6 @@ class AttachmentForecast:
     def _needs_attachment(self, disk: CsiDisk) -> bool:
         driver = self._copy.get("CSIDriver", disk.driver)
         return bool(driver.spec.attachRequired) if driver else disk.driver not in self._copy.names("CSIDriver")
-
-    def _is_shared(self, name: str | None) -> bool:
-        volume = self._copy.get(VOLUME, name or "", "VolumeAccess")
-        return volume is not None and not {"ReadWriteMany", "ReadOnlyMany"}.isdisjoint(volume.spec.accessModes)
 
     def _orphan_effect(self, disk: CsiDisk, node: str, locator: DiskLocator) -> Effect:
         uids = {use.pod for use in locator.evidence[disk][node].uses}

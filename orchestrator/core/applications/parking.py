@@ -24,6 +24,7 @@ from functools import partial
 from orchestrator.core.applications.earlier_restore import recreated_deployments, unbound_running_pods
 from orchestrator.core.applications.forecast_input import ForecastInput, Harm
 from orchestrator.core.applications.pod_groups import PodGroup, PodGroups, Workload
+from orchestrator.core.applications.volumes import is_shared_volume
 from orchestrator.core.hosts.pods import HostPod, belongs_to_any
 from orchestrator.core.model.applications import EffectKind
 from orchestrator.core.model.parking import ParkedPod, Parking, ReplacementPod
@@ -284,10 +285,15 @@ class _Chooser:
         replacements = self._reachable(workload, self._find_replacements(name, pod, workload, volumes))
         has_stopped = name in group.gone or name in self._groups.idle
         is_replaced = has_stopped or any(replacement.name == name for replacement in replacements)
-        suspects = self._suspected_workers(pod, replacements) if is_replaced or is_parked(pod) else []
+        is_absent = is_replaced or is_parked(pod)
+        if is_absent:
+            suspects = self._suspected_workers(pod, replacements)
+        else:
+            suspects = []
+            replacements = [newer for newer in replacements if not self._may_run_beside(newer, workload, volumes)]
         if not (replacements or suspects or is_parked(pod)):
             return
-        if (is_replaced or is_parked(pod)) and self._can_park(name, pod, workload):
+        if is_absent and self._can_park(name, pod, workload):
             self._park(name, pod, replacements, suspects, volumes)
             return
         self._stop(replacements, suspects)
@@ -389,6 +395,16 @@ class _Chooser:
         if not has_identity(pod):  # any newer pod of its controller may have taken its place
             replacements.update(self._newer.by_workload.get(workload, ()))
         return replacements
+
+    def _may_run_beside(self, newer: _NewerPod, workload: Workload, volumes: frozenset[str]) -> bool:
+        """Return whether the newer pod belongs to another application, which only shares a `ReadWriteMany` volume.
+
+        Stopping it would hold its kubelet, and so keep every moved pod of that host down for the whole outage.
+        A workload that the snapshot lacks may be the same application under a new name.
+        """
+        if newer.workload == workload or self._snapshot.get(*newer.workload) is None:
+            return False
+        return all(is_shared_volume(self._snapshot, volume) for volume in volumes & newer.volumes)
 
     def _reachable(self, workload: Workload, replacements: Iterable[_NewerPod]) -> list[_NewerPod]:
         """Return the replacements whose termination the run can observe, and record the others."""

@@ -205,6 +205,12 @@ def _is_leaving(store: OutlineStore, kind: str, name: str, uid: str = "") -> boo
     return bool(uid) and name not in store.names(kind)
 
 
+def is_shared_volume(store: OutlineStore, name: str | None) -> bool:
+    """Return whether several Nodes may mount the PV at once."""
+    volume = store.get(VOLUME, name or "", "VolumeAccess")
+    return volume is not None and not {"ReadWriteMany", "ReadOnlyMany"}.isdisjoint(volume.spec.accessModes)
+
+
 def pvc_name(volume: Outline) -> str:
     reference = volume.spec.claimRef
     return f"{reference.namespace}/{reference.name}" if reference.name else ""

@@ -104,6 +104,25 @@ def test_a_pod_that_may_run_on_an_unreachable_host_is_not_parked():
     assert chosen.stopping == {"host-2": (newer.uid,)}
 
 
+@pytest.mark.parametrize(
+    ("mode", "name", "is_stopped"),
+    [
+        ("ReadWriteMany", "other", False),
+        ("ReadOnlyMany", "other", False),
+        ("ReadWriteOnce", "other", True),
+        ("ReadWriteMany", "app", True),
+        ("ReadWriteMany", "renamed", True),
+    ],
+)
+def test_a_pod_on_an_unreachable_host_does_not_stop_an_application_that_may_share_its_volume(mode, name, is_stopped):
+    disk = with_fields(volume("disk", "data"), "spec", accessModes=[mode])
+    snapshot = [*deployment("app", volumes=CLAIMED), workload("Deployment", "other", replicas=0), disk]
+
+    chosen = parking(snapshot, {"w2": [running(f"{name}-cccccc-ccccc", volumes=("disk",))]})
+
+    assert bool(chosen.stopping) == is_stopped
+
+
 def test_a_successor_between_two_crashes_is_a_replacement_pod():
     (parked,) = parking(DB, {"w1": [], "w2": [HostPod("new", "shop", "db-0")]}).pods
 
