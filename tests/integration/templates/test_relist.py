@@ -90,6 +90,20 @@ def test_if_needed_restarts_a_kubelet_whose_released_pod_may_wait_for_a_disk(pod
     assert pods.unit_changes == changes
 
 
+def test_a_pod_that_is_released_late_gets_the_whole_time_for_its_disk(pods):
+    clock = pods.host.root / "clock"
+    clock.write_text("0")
+    release = f'[ "$now_s" != 8 ] || mkdir -p {pods.directory(9)}'
+    pods.rewrite("IFS=. read -r now_s _ </proc/uptime", f"now_s=$(cat {clock})")
+    pods.rewrite("exit 1\n        sleep 1", f"exit 1; {release}; echo $((now_s + 2)) >{clock}")
+    kubeconfig = serve(pods, node={"volumesAttached": []})
+    (pods.host.root / "var/lib/kubelet/plugins/kubernetes.io/csi").mkdir(parents=True)
+
+    pods.restart(patience_s=0, if_needed="yes", kubeconfig=kubeconfig, parked=UID.format(9), chosen=UID.format(1))
+
+    assert int(clock.read_text()) > 10 + 12
+
+
 def test_the_policy_pods_still_restarts_the_containers_after_an_early_restart(pods):
     known = pods.run(9, "web")
     pods.mark_started("api.relist", start_ticks(known) + 1)

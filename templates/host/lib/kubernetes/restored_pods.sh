@@ -35,15 +35,28 @@ await_catch_up() ( # UNTIL_S since boot: succeeds once kubelet reports, and has 
     done
     exit 1
 )
-await_running() ( # SECONDS POD_UID...
-    read_clock
-    until_s=$((now_s + $1))
+# await_running SECONDS POD_UID...: fails once kubelet has neither set up nor started one of the pods for that long. A parked
+# pod may be released at any moment, and gets the whole time from then. The total is at most twice that time.
+await_running() (
+    allowed_s=$1
     shift
-    for pod; do
-        until running_pods | grep -qxF "$pod"; do
-            read_clock
-            [ "$now_s" -le "$until_s" ] || exit 1
-            sleep 1
+    most=0
+    read_clock
+    first_until_s=$((now_s + allowed_s))
+    until_s=$first_until_s
+    while :; do
+        started=$(printf '%s\n' "$@" | only_pods "$(running_pods)" | wc -l)
+        [ "$started" -lt $# ] || exit 0
+        progress=$started
+        for pod; do
+            if [ -d "$pod_directory/$pod" ]; then progress=$((progress + 1)); fi
         done
+        read_clock
+        if [ "$progress" -gt "$most" ] && [ "$now_s" -le "$first_until_s" ]; then
+            most=$progress
+            until_s=$((now_s + allowed_s))
+        fi
+        [ "$now_s" -le "$until_s" ] || exit 1
+        sleep 1
     done
 )
