@@ -58,7 +58,7 @@ def command_lines_in(page: Path) -> list[str]:
 
 def parse(line: str) -> None:
     """Parse a command line without running it. Raise Typer's error if the line is invalid."""
-    words = shlex.split(line, comments=True)[1:]
+    words = shlex.split(line)[1:]
     command: Any = commands.PROGRAM
     while words and words[0] in getattr(command, "commands", {}):
         command = command.commands[words.pop(0)]
@@ -75,6 +75,35 @@ def test_every_command_line_parses(page: Path) -> None:
         except Exception as error:  # Typer's usage errors share no public base class
             message = error.format_message() if hasattr(error, "format_message") else error
             raise AssertionError(f"{line}: {message}") from error
+
+
+def zsh_hazards(line: str) -> list[str]:
+    """Return what a Mac's default interactive zsh would not pass on as it is written.
+
+    There, `#` starts no comment, a glob without a match is an error, and `=word` is a program's path. `!` expands the
+    history, even between double quotes.
+    """
+    quoted = r"""\\.|'[^']*'|"(?:\\.|[^"\\])*\""""
+    hazards = re.findall(r"(?<!\S)#|(?<!\$)[*?]|\[\S|![^\s=(]|(?<!\S)=\S", re.sub(quoted, "_", line))
+    for text in re.findall(quoted, line):
+        if text.startswith('"'):
+            hazards += re.findall(r"(?<!\\)![^\s=(]", text)
+    return hazards
+
+
+@pytest.mark.parametrize("page", ALL_PAGES, ids=name_of)
+def test_every_command_can_be_pasted_into_zsh(page: Path) -> None:
+    """The help's examples are covered through the generated reference."""
+    text = read(page)
+    lines = list(markdown.command_lines(text))
+    lines += [code for code in markdown.inline_codes(text) if re.match(r"(orchestrator|make|pipx?|kubectl) ", code)]
+    assert [line for line in lines if zsh_hazards(line)] == []
+
+
+@pytest.mark.parametrize("words", ["# comment", ".[age]", "*.db", "/readyz?verbose", "!tier", '"!tier"', "=word"])
+def test_zsh_hazard_is_found_unless_single_quoted(words: str) -> None:
+    assert zsh_hazards(f"echo {words}")
+    assert not zsh_hazards(f"echo '{words}'")
 
 
 def test_fleet_job_has_valid_command() -> None:

@@ -48,13 +48,13 @@ def without_blocks(text: str) -> str:
 
 
 def command_lines(text: str) -> Iterator[str]:
-    """Yield the lines of `sh` blocks and of indented blocks, without comments."""
+    """Yield the lines of `sh` blocks and of indented blocks."""
     for block in blocks(text):
         if block.language == "sh":
-            yield from (line.partition(" #")[0].strip() for line in block.lines)
+            yield from (line.strip() for line in block.lines)
     for match in _INDENTED.finditer(without_blocks(text)):
         if not re.match(r"[-*] |\d+\. ", match[1]):
-            yield match[1].partition(" #")[0].strip()
+            yield match[1].strip()
 
 
 def inline_codes(text: str) -> list[str]:

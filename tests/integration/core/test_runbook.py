@@ -132,9 +132,7 @@ def test_every_step_and_check_on_the_page_has_a_file(name: str, tmp_path: Path) 
     assert steps
     for host_names, kind, names in commands:
         for host in host_names.split(", "):
-            assert [
-                name for name in names.partition("#")[0].split() if not (directories[host] / f"{kind}s" / name).exists()
-            ] == []
+            assert [name for name in names.split() if not (directories[host] / f"{kind}s" / name).exists()] == []
     planned = {(step.host, step.name) for phase in plan.phases for step in phase.steps if step.act.kind != "reboot"}
     assert planned <= steps
 

@@ -226,7 +226,7 @@ def _step_block(phase: Phase, host: str, steps: Sequence[Step]) -> CommandBlock:
     if phase.order is Order.ROLLING and steps[0].requires:  # the API may fail between two hosts
         guard = f"./check before.{phase.name} && "
     if isinstance(steps[-1].act, Reboot):
-        return CommandBlock((host,), (f"{guard}./step {steps[-1].name} # reboots the host",), instruction=instruction)
+        return CommandBlock((host,), (f"{guard}./step {steps[-1].name}",), instruction=instruction)
     names, last = " ".join(step.name for step in steps), steps[-1].name
     if phase.order is Order.ROLLING and needs_check(steps[-1]):
         return CommandBlock((host,), (f"{guard}./step {names} && ./check {last}",), f"{last}: yes", instruction)
