@@ -260,7 +260,7 @@ class Policies(_Model):
     pods: PodPolicy = Field(default_factory=PodPolicy, description="How to stop pods, and wait for them.")
     late_master: LateMaster = Field(
         LateMaster.WAIT,
-        description="What a manual restore does if a master is unreachable during the outage: wait for it, or "
+        description="What the manual strategy does if a master is unreachable during the outage: wait for it, or "
         "continue if the others form a quorum. `resume` restores that master later.",
     )
     notify: Argv | None = Field(

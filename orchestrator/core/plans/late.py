@@ -42,7 +42,7 @@ def mark_quorum_phases(
     has_bump: bool,
     swaps_manifests: bool = False,
 ) -> tuple[Phase, ...]:
-    """Return the phases of a manual restore, with ``by_quorum`` set on those that may run without a late master.
+    """Return the phases of the manual strategy, with ``by_quorum`` set on those that may run without a late master.
 
     The phases from stop to commit allow a late master only if all of these conditions are met:
 
