@@ -210,8 +210,8 @@ class PodPolicy(_Model):
     park: Boolean = Field(
         True,
         description="Whether a restored pod is parked (kept Pending) until its replacement pod has terminated. "
-        "This edits a copy of the snapshot. If false, "
-        "replacement pods stop during the outage. The revision bump is not affected.",
+        "If false, replacement pods stop during the outage. False also turns off the protection of PVs, disk "
+        "attachments and database primaries, unless you pass `--protect`. The revision bump is not affected.",
     )
     stop_for_volumes: Boolean = Field(
         False, description="Whether every pod with a persistent volume stops before the volumes are restored."
