@@ -43,7 +43,7 @@ def init(
     ] = None,
     snapshot: Annotated[
         str | None,
-        typer.Option("--snapshot", metavar=options.LOCATION, help="Backup to read the hosts from, if etcd is down."),
+        typer.Option("--snapshot", metavar=options.LOCATION, help="Backup to read hosts from, if etcd's data is lost."),
     ] = None,
     identity: options.Identity = None,
     host_timeout: options.HostTimeout = "",

@@ -34,7 +34,7 @@ WithSecrets = Annotated[
     typer.Option(
         "--with-secrets",
         help="Also rebuild masters that have lost their certificates, keys and manifests, "
-        "from the archive saved with the backup.",
+        "from the backup's secrets archive or, on kubeadm, a copy of `pki` near any snapshot, such as a cron job's.",
     ),
 ]
 WithSettings = Annotated[
