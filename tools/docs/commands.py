@@ -13,6 +13,9 @@ from orchestrator.cli.option_groups import group_options
 
 PROGRAM = cli.load_all_commands()
 
+SHARED_FLAGS = ("--host-timeout", "--json", "--verbose", "--quiet")
+"""Options that the page describes once, except where a command gives them another meaning."""
+
 HEAD = """\
 # Commands
 
@@ -63,7 +66,16 @@ def page() -> str:
     """Render the page as Markdown."""
     index = "".join(f"- [`{name}`](#{name.replace(' ', '-')})\n" for name in sorted(all_commands()))
     sections = "".join(_section(name, command) for name, command in sorted(all_commands().items()))
-    return f"{HEAD}\n{index}\n{sections}{_program_section()}"
+    return f"{HEAD}\n{index}\n{_shared_section()}{sections}{_program_section()}"
+
+
+def _shared_rows() -> list[str]:
+    options = options_of(all_commands()["restore"])
+    return [_option_row(option) for option in options if set(option.opts) & set(SHARED_FLAGS)]
+
+
+def _shared_section() -> str:
+    return "\n".join(("## Shared options", "", "| option | meaning |", "| --- | --- |", *_shared_rows(), "", ""))
 
 
 def _section(name: str, command: Any) -> str:
@@ -72,12 +84,21 @@ def _section(name: str, command: Any) -> str:
     lines += [f"    {_one_line(example)}", ""] if example else []
     lines += ["| option | meaning |", "| --- | --- |"]
     lines += [_row(f"`{argument_name(argument)}`", argument) for argument in arguments_of(command)]
+    shared = [option for option in options_of(command) if _option_row(option) in _shared_rows()]
     groups = group_options(command.name, options_of(command))
     for heading, options in groups.items():
-        if len(groups) > 1:
+        rows = [_option_row(option) for option in options if option not in shared]
+        if rows and len(groups) > 1:
             lines.append(f"| **{heading}** | |")
-        lines += [_row(_flags(option), option) for option in options]
+        lines += rows
+    if shared:
+        names = ", ".join("/".join(f"`{flag}`" for flag in option.opts) for option in shared)
+        lines.append(f"| [Shared options](#shared-options) | {names} |")
     return "\n".join((*lines, "", ""))
+
+
+def _option_row(option: TyperOption) -> str:
+    return _row(_flags(option), option)
 
 
 def _row(usage: str, param: Any) -> str:
