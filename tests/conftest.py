@@ -15,6 +15,8 @@ pytest.register_assert_rewrite("tests.e2e.lab.scene")
 # A shell starts background processes with SIGINT ignored, and every process that a test starts would inherit that. If
 # `make test` itself runs in the background, a test that sends SIGINT would then wait forever.
 signal.signal(signal.SIGINT, signal.default_int_handler)
+if signal.getsignal(signal.SIGHUP) == signal.SIG_IGN:  # the same under nohup; a handler is not inherited
+    signal.signal(signal.SIGHUP, lambda *_: None)
 
 os.umask(0o022)  # tests compare the modes of files
 os.environ["PATH"] = programs.search_path()

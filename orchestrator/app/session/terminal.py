@@ -21,6 +21,11 @@ _SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 _IGNORE_TYPING_S = 15
 
 
+def _heeded_signals() -> list[signal.Signals]:
+    """Omit the signals that are ignored, as under nohup."""
+    return [number for number in _SIGNALS if signal.getsignal(number) != signal.SIG_IGN]
+
+
 class stop_on_signals:  # noqa: N801 - used as a statement
     """A context manager that turns signals into requests to stop.
 
@@ -32,19 +37,19 @@ class stop_on_signals:  # noqa: N801 - used as a statement
     def __init__(self, stop: StopState) -> None:
         self._stop = stop
         self._task = asyncio.current_task()
-        self._previous_handlers = {number: signal.getsignal(number) for number in (signal.SIGTERM, signal.SIGHUP)}
+        self._previous_handlers = {number: signal.getsignal(number) for number in _heeded_signals()}
 
     def __enter__(self) -> None:
         loop = asyncio.get_running_loop()
-        for number in _SIGNALS:
+        for number in self._previous_handlers:
             loop.add_signal_handler(number, self._handle, number)
 
     def __exit__(self, *_: object) -> None:
         loop = asyncio.get_running_loop()
-        for number in _SIGNALS:
-            loop.remove_signal_handler(number)
-        for number, handler in self._previous_handlers.items():  # the command may continue after disconnecting
-            signal.signal(number, handler)
+        for number, handler in self._previous_handlers.items():
+            loop.remove_signal_handler(number)  # SIGINT gets Python's default
+            if number != signal.SIGINT:  # the command may continue after disconnecting
+                signal.signal(number, handler)
 
     def _handle(self, number: int) -> None:
         record_signal(number, during_a_run=self._stop.is_plan_running)
@@ -68,9 +73,7 @@ def interruptible() -> Iterator[None]:
         record_signal(number)
         raise KeyboardInterrupt
 
-    # A signal that is ignored, as under nohup, stays ignored.
-    numbers = [number for number in _SIGNALS if signal.getsignal(number) != signal.SIG_IGN]
-    previous = {number: signal.signal(number, interrupt) for number in numbers}
+    previous = {number: signal.signal(number, interrupt) for number in _heeded_signals()}
     try:
         yield
     finally:

@@ -34,3 +34,22 @@ def test_interrupt_suggests_resume_only_during_run(
     with pytest.raises(SystemExit, match="130"):
         run_command(work, None, Session(Path("prod.yml")))
     assert f"next: orchestrator {command}" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("number", [signal.SIGHUP, signal.SIGINT, signal.SIGTERM])
+def test_an_ignored_signal_does_not_stop_a_run(monkeypatch, number):
+    monkeypatch.setattr(CommandContext, "latest", context_of("check"))
+
+    async def work(_, session):
+        state = StopState(is_plan_running=True)
+        with terminal.stop_on_signals(state):
+            signal.raise_signal(number)
+            await asyncio.sleep(0.01)
+        return state
+
+    previous = signal.signal(number, signal.SIG_IGN)
+    try:
+        assert not run_command(work, None, Session(Path("prod.yml"))).requested
+        assert signal.getsignal(number) == signal.SIG_IGN
+    finally:
+        signal.signal(number, previous)
