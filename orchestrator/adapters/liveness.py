@@ -41,7 +41,7 @@ class State(Enum):
 class LoginStage(IntEnum):
     NONE = auto()
     DIALING = auto()
-    QUEUED = auto()  # for DNS, a slot or the bastion
+    QUEUED = auto()  # for DNS, a slot, the ssh-agent or the bastion
     ACCEPTED = auto()
     GREETED = auto()
     REFUSED = auto()  # while the old connection is open
@@ -242,7 +242,9 @@ class LivenessMonitor:
         stage = peer.transport.login_stage()
         if stage <= LoginStage.DIALING and peer.blamed_s >= self.patience_s - self.min_ping_s / 2:
             return State.UNREACHABLE
-        if stage in (LoginStage.NONE, LoginStage.REFUSED) and peer.silent_s >= self.link_lost_s:
+        # The retries of the hosts behind a bastion can keep its login dialing at all times.
+        is_without_progress = stage in (LoginStage.NONE, LoginStage.DIALING, LoginStage.REFUSED)
+        if is_without_progress and peer.silent_s >= self.link_lost_s:
             return State.LOST
         return State.RECONNECTING
 

@@ -17,7 +17,7 @@ from orchestrator.app.session.passwords import LoginPrompts
 from orchestrator.core.inventory.declared import Policies
 from orchestrator.core.inventory.inventory import Host, Inventory, Role
 from orchestrator.core.model.outcome import Command
-from orchestrator.core.timeouts import SILENT_S
+from orchestrator.core.timeouts import LINK_LOST_S, RECONNECT_S, SILENT_S
 from orchestrator.ports import HostReadError
 from tests.sim.clock import FOREVER_S, run_in_virtual_time
 from tests.sim.ssh_network import STREAM_CHUNKS, Network, Server, now_s
@@ -25,6 +25,7 @@ from tests.sim.ssh_network import STREAM_CHUNKS, Network, Server, now_s
 STAGES = ("lookup", "tcp", "greeting", "authentication", "session", "sudo", "command", "stream")
 LONGEST_S = 25
 DEAD_WITHIN_S = 40
+GIVES_UP_WITHIN_S = LINK_LOST_S + 2 * RECONNECT_S  # a call waits after the verdict, and then for the running login
 BUSY = ("master-1", "master-2", "worker-1")
 ROLES = {"gate": Role.BASTION, "master-1": Role.MASTER, "master-2": Role.MASTER}
 ROLES |= {"worker-1": Role.WORKER, "idle": Role.WORKER}
@@ -38,6 +39,8 @@ class Scenario:
     That begins ``at_s`` after the logins have ended, or have begun if ``is_early``.
     ``old`` says whether its connections then `survive`, `vanish` or are `reset`. In a `stall`, only they are down,
     as when TCP still backs off on a link that has returned.
+    With ``rejects``, new connections are refused during the gap.
+    The ssh-agent is locked for ``agent_s`` at the start, and again from the fault until that long after the gap.
     """
 
     has_bastion: bool = False
@@ -51,10 +54,15 @@ class Scenario:
     can_log_in: bool = True
     asks_code: str | None = None
     typing_s: float = 5
+    rejects: bool = False
+    agent_s: float = 0
 
     @property
     def dead(self):
         return self.faulty if self.gap_s == FOREVER_S else None
+
+    def cuts_off(self, host):
+        return self.dead in (host, "gate")
 
 
 def generate(seed):
@@ -79,7 +87,7 @@ def generate(seed):
     if is_early and old == "vanish":  # a first login waits for one greeting, so that a frozen host costs only 30 s
         for delays in delays_s.values():
             delays.pop("greeting", None)
-    can_die = faulty in BUSY and old != "stall" and not is_early
+    can_die = faulty in servers and old != "stall" and not is_early
     if can_die and choose.random() < 0.2:
         gap_s = FOREVER_S
     return Scenario(
@@ -94,6 +102,8 @@ def generate(seed):
         can_log_in=old in ("vanish", "reset") or is_early or choose.random() < 0.5,
         asks_code=choose.choice((None, servers[0])),
         typing_s=seconds(),
+        rejects=not is_early and choose.random() < 0.4,
+        agent_s=choose.choice((0, 0, seconds(), 2 * seconds())),
     )
 
 
@@ -141,6 +151,7 @@ class Trial:
             share_logins(LoginPrompts(QuietReporter())),
             ConnectionPool(self.inventory, _templates(), None, note=self.notes.append) as pool,
         ):
+            self.network.agent_locked_until_s = self.scenario.agent_s
             are_connected = asyncio.Event()
             fault = asyncio.create_task(self._break_link(are_connected))
             remotes = await self._connect(pool)
@@ -176,6 +187,9 @@ class Trial:
             return
         self.fault_s = now_s()
         cable = self.network.laptop if scenario.faulty == "laptop" else self.servers[scenario.faulty].cable
+        cable.rejects = scenario.rejects
+        if scenario.agent_s and not (scenario.dead or scenario.is_early):
+            self.network.agent_locked_until_s = now_s() + scenario.gap_s + scenario.agent_s
         if scenario.old != "stall":
             cable.down_until_s = now_s() + scenario.gap_s + 0.001
         for name, server in self.servers.items():
@@ -198,7 +212,7 @@ class Trial:
         began_s = now_s()
         output = await remote.query(Command(("a-command",)))
         self.slowest_call_s = max(self.slowest_call_s, now_s() - began_s)
-        if output.text != "done" and remote.name != self.scenario.dead:
+        if output.text != "done" and not self.scenario.cuts_off(remote.name):
             self.violations.append(f"call failed: {output.detail}")
 
     async def _download(self, pool, name):
@@ -207,7 +221,7 @@ class Trial:
             async with downloaded(cluster, name, database_query("/member")) as path:
                 lines = path.read_text().split()
         except HostReadError as error:
-            if name != self.scenario.dead:
+            if not self.scenario.cuts_off(name):
                 self.violations.append(f"stream failed: {error}")
         else:
             assert lines == lines[:1] * STREAM_CHUNKS
@@ -221,9 +235,17 @@ class Trial:
 
     def _check_verdicts(self):
         dead = self.scenario.dead
+        if dead == "gate":
+            if self.slowest_call_s > GIVES_UP_WITHIN_S + self._slow_stages_s:
+                self.violations.append(f"a call waited {self.slowest_call_s:.0f} s for a dead bastion")
+            return
         self.violations += [f"{name}: called unreachable" for name in self.blamed_at_s if name != dead]
         if dead and self.blamed_at_s.get(dead, FOREVER_S) - self.fault_s > self._dead_within_s:
             self.violations.append(f"{dead}: not found dead in time")
+
+    @property
+    def _slow_stages_s(self):
+        return max(sum(server.delays_s.values()) for server in self.servers.values())
 
     @property
     def _dead_within_s(self):

@@ -5,6 +5,7 @@ As in OpenSSH, one process serves a connection. It blocks while PAM opens the se
 """
 
 import asyncio
+import errno
 import itertools
 import re
 from contextlib import ExitStack, contextmanager
@@ -27,9 +28,13 @@ def now_s():
 
 @dataclass
 class Cable:
-    """One segment of a path. Data waits while it is down. Connections from an older ``epoch`` carry nothing."""
+    """One segment of a path. Data waits while it is down. Connections from an older ``epoch`` carry nothing.
+
+    If it ``rejects``, new connections fail at once while it is down.
+    """
 
     down_until_s: float = 0
+    rejects: bool = False
     epoch: int = 0
 
 
@@ -60,11 +65,14 @@ class Network:
     def __init__(self, servers_by_address):
         self.servers = servers_by_address
         self.laptop = Cable()
+        self.agent_locked_until_s = 0
 
     @contextmanager
     def installed(self):
         stand_ins = {
             "asyncssh.connect": self._connect,
+            "asyncssh.SSHAgentClient": lambda _: SimpleNamespace(get_keys=self._agent_keys, close=lambda: None),
+            "orchestrator.adapters.ssh.route._agent_socket": lambda _: "/agent",
             "orchestrator.adapters.ssh.identities._read_key_files": lambda _: ([], []),
             "orchestrator.adapters.ssh.dns.time": SimpleNamespace(monotonic=now_s),
             "orchestrator.adapters.ssh.dns.threading": SimpleNamespace(Thread=self._lookup_thread),
@@ -75,6 +83,10 @@ class Network:
             for target, stand_in in stand_ins.items():
                 patches.enter_context(patch(target, stand_in))
             yield
+
+    async def _agent_keys(self):
+        await asyncio.sleep(max(0, self.agent_locked_until_s - now_s()))
+        return []
 
     def _lookup_thread(self, target, args, **_):
         delay_s = self.servers[target.__self__._settings.hostname].delays_s.get("lookup", 0)
@@ -110,6 +122,9 @@ class Connection:
         server.connections.append(self)
 
     async def handshake(self):
+        if any(cable.rejects and cable.down_until_s > now_s() for cable, _ in self._epochs):
+            await asyncio.sleep(2 * ONE_WAY_S)
+            raise ConnectionRefusedError(errno.ECONNREFUSED, "Connect call failed")
         for retransmission in itertools.count():  # RFC 6298
             if all(cable.down_until_s <= now_s() for cable, _ in self._epochs):
                 break

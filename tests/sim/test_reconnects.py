@@ -2,6 +2,7 @@
 
 import pytest
 
+from tests.sim.clock import FOREVER_S
 from tests.sim.reconnects import BUSY, Scenario, generate, run
 
 KNOWN = {
@@ -10,6 +11,10 @@ KNOWN = {
     "slow DNS on the bastion": Scenario(has_bastion=True, named=("worker-1",), delays_s={"worker-1": {"lookup": 5}}),
     "expired certificate": Scenario(faulty="master-1", gap_s=8.5, old="stall", can_log_in=False),
     "drop in a stream": Scenario(faulty="master-1", gap_s=8.5, old="stall"),
+    "locked ssh-agent": Scenario(has_bastion=True, agent_s=60),
+    "bastion refuses for good, and hosts retry out of step": Scenario(
+        True, BUSY[:2], faulty="gate", at_s=0.38, gap_s=FOREVER_S, old="reset", rejects=True, agent_s=25
+    ),
     "idle worker": Scenario(faulty="laptop", old="vanish"),
 }
 
@@ -17,6 +22,12 @@ KNOWN = {
 @pytest.mark.parametrize("name", KNOWN)
 def test_known_situation(name):
     assert run(KNOWN[name]).violations == []
+
+
+def test_an_agent_that_is_never_unlocked_is_blamed_instead_of_the_hosts():
+    trial = run(Scenario(agent_s=FOREVER_S / 2))
+    assert len(trial.violations) == 4
+    assert all("ssh-agent" in violation for violation in trial.violations)
 
 
 def test_prompt_is_withdrawn_when_the_old_connection_recovers():

@@ -21,6 +21,7 @@ from orchestrator.adapters.ssh.control_master import ControlMaster
 from orchestrator.adapters.ssh.dialogue import LoginDialogue
 from orchestrator.adapters.ssh.dns import NameLookup, is_dns_name
 from orchestrator.adapters.ssh.errors import NoGreetingError, SshError, is_worth_retrying
+from orchestrator.adapters.ssh.identities import offered_keys
 from orchestrator.adapters.ssh.known_hosts import fingerprint
 from orchestrator.adapters.ssh.login import Opened, describe_network_error, log_in
 from orchestrator.adapters.ssh.ping import call_on_bytes, ping
@@ -31,6 +32,7 @@ from orchestrator.adapters.user_file import FileTooLargeError
 from orchestrator.core.model.outcome import Failure
 from orchestrator.core.timeouts import (
     ACTION_POLL_S,
+    APPROVAL_S,
     BRIEFLY_SILENT_S,
     CONNECT_S,
     DNS_S,
@@ -297,13 +299,22 @@ class Connection:
                 if proxy:
                     proxy.stop()
 
+    @property
+    def _blocks_bastion(self) -> bool:
+        """Whether each try stalls the other hosts while the bastion resolves this host's name."""
+        return self._via is not None and self._via.is_open() and is_dns_name(self.endpoint.settings.hostname)
+
     async def _try_to_connect(self) -> SshError | None:
-        self._next_login_s = _now_s() + min(self._timeouts.ping_s, PING_S)
+        began_s = _now_s()
+        self._next_login_s = began_s + min(self._timeouts.ping_s, PING_S)
         try:
             connection, proxy = await self._connect()
         except SshError as error:
             self.error = error
             self._refusals += not is_worth_retrying(error)
+            if self._blocks_bastion and not isinstance(error, NoGreetingError):
+                pause_s = min(_now_s() - began_s, self._timeouts.connect_timeout_s)
+                self._next_login_s = max(self._next_login_s, _now_s() + pause_s)
             return error
         self.abort()
         self._connection = connection
@@ -333,8 +344,14 @@ class Connection:
             tunnel = await self._lookup.resolve() if self._lookup else bastion
         except OSError as error:
             raise SshError(Failure.UNREACHABLE, f"{self.endpoint.label}: {describe_network_error(error)}") from error
-        async with self._login_turn():
-            return await self._race(partial(self._start_try, tunnel, session_command))
+        async with self._login_turn(), contextlib.AsyncExitStack() as stack:
+            # A password manager's agent waits to be unlocked. No try has begun, so that time is not the host's.
+            self._scope.agent_requests += 1
+            try:
+                keys = await stack.enter_async_context(offered_keys(self.endpoint, self._timeouts.factor * APPROVAL_S))
+            finally:
+                self._scope.agent_requests -= 1
+            return await self._race(partial(self._start_try, keys, tunnel, session_command))
 
     async def _race(self, start_try: Callable[[], None]) -> Opened:
         """Add tries until one is greeted: a silent try may be slow, or on a network that the laptop has left."""
@@ -366,12 +383,13 @@ class Connection:
         self._key_sufficed = not leader.state.was_asked
         return opened
 
-    def _start_try(self, tunnel: object, session_command: str | None) -> None:
+    def _start_try(self, keys: list[asyncssh.SSHKeyPair], tunnel: object, session_command: str | None) -> None:
         try:
             check = LoginDialogue(self.endpoint, self._scope, self._timeouts.stage_s, key_sufficed=self._key_sufficed)
         except FileTooLargeError as error:
             reason = f"cannot read the known hosts in {error.filename}: {error.strerror}"
             raise SshError(Failure.LOGIN, f"{self.endpoint.label}: {reason}") from error
+        check.keys = keys
         check.on_greeting = partial(self._drop_tries, winner=check)  # so that only one asks for a signature
         keepalive_s = self._timeouts.factor * HEARTBEAT_S
         login = log_in(check, tunnel, session_command, keepalive_s=keepalive_s, must_answer=bool(self.login))

@@ -41,6 +41,7 @@ class LoginDialogue(HostKeyCheck):
         super().__init__(endpoint)
         self.state = LoginState(endpoint.settings.user, key_sufficed)
         self.stage = LoginStage.DIALING
+        self.keys: Sequence[asyncssh.SSHKeyPair] = ()
         self.on_greeting: Callable[[], None] = lambda: None
         self._scope = scope
         self._password_trial = contextlib.AsyncExitStack()

@@ -16,7 +16,7 @@ from orchestrator.adapters.ssh.algorithms import describe_mismatch
 from orchestrator.adapters.ssh.arguments import connect_arguments
 from orchestrator.adapters.ssh.dialogue import LoginDialogue
 from orchestrator.adapters.ssh.errors import NoGreetingError, SshError
-from orchestrator.adapters.ssh.identities import offered_keys, read_key_file
+from orchestrator.adapters.ssh.identities import read_key_file
 from orchestrator.adapters.ssh.known_hosts import HostKeyCheck, is_revoked
 from orchestrator.adapters.ssh.ping import ping
 from orchestrator.adapters.ssh.proxy import ProxyProcess
@@ -82,7 +82,6 @@ async def _authenticate(
         if proxy:
             sock = await proxy.connect()
             stack.push(lambda failed, *_: sock.close() if failed else None)
-        keys = await stack.enter_async_context(offered_keys(check.endpoint))
         return await asyncssh.connect(
             settings.hostname,
             settings.port,
@@ -94,7 +93,7 @@ async def _authenticate(
             tunnel=tunnel,
             sock=sock,
             proxy_command=None,
-            client_keys=keys or None,
+            client_keys=list(check.keys) or None,
             client_certs=[],
             agent_path=None,
             agent_identities=None,

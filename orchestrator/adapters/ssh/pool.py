@@ -123,7 +123,11 @@ class ConnectionPool:
             return True
         if name in self._remotes:
             return self._remotes[name].is_starting_shell
-        return self._sudo_locks[name].locked() or self._scope.monitor.is_link_lost
+        return self._sudo_locks[name].locked() or self._scope.monitor.is_link_lost or self.waits_for_agent
+
+    @property
+    def waits_for_agent(self) -> bool:
+        return self._scope.agent_requests > 0
 
     @property
     def unanswered(self) -> list[str]:
