@@ -348,7 +348,7 @@ class Clock(WallClock, Protocol):
     """A wall clock that can also measure durations and sleep."""
 
     def monotonic(self) -> float:
-        """Return the seconds since an arbitrary starting point, on a clock that never jumps."""
+        """Return seconds for timeouts, on a clock that never jumps, and that stops while the laptop sleeps."""
 
     async def sleep(self, seconds: float) -> None:
         """Sleep, letting other tasks run."""

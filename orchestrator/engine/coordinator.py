@@ -305,7 +305,7 @@ class Coordinator:
                 text = one_per_line(f"phase {phase.name}: the result of earlier phases has changed", reasons)
                 error = HaltedError(text, suggest_resume(self.plan.run))
                 raise error if verdict.unreachable else with_fallback(error, self.plan, phase.name)
-        started_at_s = self.clock.monotonic()
+        started_at_s = self.clock.time()
         if phase.order is Order.ROLLING:
             await self._run_rolling(phase)
         else:
@@ -432,7 +432,7 @@ class Coordinator:
             )
             is_stuck = barrier_is_stuck(self.plan, phase, verdict, self._fence.records)
             raise with_fallback(error, self.plan, phase.name) if is_stuck else error
-        self._recorder.barrier_passed(phase, verdict, now)
+        self._recorder.barrier_passed(phase, verdict)
 
     def _log(self, kind: str, **fields: object) -> None:
         """Write an event to the journal. If that fails, request a stop so that no new step starts."""

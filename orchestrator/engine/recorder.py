@@ -43,18 +43,18 @@ class ResultRecorder:
         Paused time is excluded from the outage. The coordinator calls this after the steps, before the phase's barrier.
         """
         if waits_for_operator(phase):
-            self._result.paused_s += self._clock.monotonic() - started_at_s
+            self._result.paused_s += self._clock.time() - started_at_s
 
-    def barrier_passed(self, phase: Phase, verdict: ProbeVerdict, at_s: float) -> None:
+    def barrier_passed(self, phase: Phase, verdict: ProbeVerdict) -> None:
         """Record when etcd went down or became healthy. The barrier is the check at the end of a phase.
 
         etcd counts as down after the barrier of STOP, and as up after that of START, which also supplies the hashes.
         """
         if phase.name is PhaseName.STOP:
-            self._result.etcd_down_at_s = at_s
+            self._result.etcd_down_at_s = self._clock.time()
         if phase.name is PhaseName.START:
             self._result.verified_hash = verdict.verified_hash
-            self._result.etcd_up_at_s = at_s
+            self._result.etcd_up_at_s = self._clock.time()
 
     def phase_ended(self, phase: Phase) -> None:
         """Record the end of the outage, if this phase can end it and no earlier attempt has.
@@ -62,7 +62,7 @@ class ResultRecorder:
         The start phase sets the time once etcd is verified. The API phase overwrites it once the API servers are ready.
         """
         if phase.name in (PhaseName.START, PhaseName.API) and not self._was_up:
-            self._result.up_at_s = self._clock.monotonic()
+            self._result.up_at_s = self._clock.time()
 
     def workers_ended(self, restarted: Collection[str], failed: Sequence[StepResult]) -> None:
         """Record the failed workers. A restart lifts a hold, so a worker that is Ready again counts as released."""
@@ -74,4 +74,4 @@ class ResultRecorder:
     def controllers_lead(self) -> None:
         """Record the end of the full outage, unless the controllers may have led since an earlier attempt."""
         if not self._was_up:
-            self._result.leading_at_s = self._clock.monotonic()
+            self._result.leading_at_s = self._clock.time()

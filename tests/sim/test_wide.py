@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from tests.sim.clock import VirtualClock
 from tests.sim.wide import restore_wide
 
 DEAD = [f"worker-{number}" for number in range(10, 2000, 40)]
@@ -43,3 +44,15 @@ def test_workers_that_hang_together_cost_one_short_limit() -> None:
 
     assert wide.unknown == hanging.keys()
     assert wide.planned_s < 25
+
+
+def test_the_outage_includes_the_time_in_which_the_laptop_sleeps(monkeypatch) -> None:
+    awake = restore_wide(2, 20).result
+    wall_time = VirtualClock.time
+
+    def with_sleep(clock):
+        return wall_time(clock) + (73 if wall_time(clock) > awake.etcd_down_at_s else 0)
+
+    monkeypatch.setattr(VirtualClock, "time", with_sleep)
+
+    assert round(restore_wide(2, 20).result.outage_s - awake.outage_s) == 73

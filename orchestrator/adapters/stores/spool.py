@@ -28,13 +28,20 @@ _CLEANUP_SCRIPT = 'read -r _ || command -p rm -rf -- "$1"'
 """Deletes the directory `$1` when the shell's standard input closes, which happens even if this process is killed."""
 
 
-def create_private_file(path: Path) -> BinaryIO:
+def create_private_file(path: Path, *, in_place: bool = False) -> BinaryIO:
     """Create and open a file that only its owner can read.
 
-    An existing file is deleted first, because it could be a symbolic link or belong to another user.
+    An existing file is deleted first, because it could be a symbolic link or belong to another user. ``in_place`` is
+    for a path that the operator has named, which may be a pipe, a link or a mount point.
     """
-    path.unlink(missing_ok=True)
-    return os.fdopen(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb")
+    if not in_place:
+        path.unlink(missing_ok=True)
+    if_existing = os.O_TRUNC if in_place else os.O_EXCL
+    descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | if_existing, 0o600)
+    if in_place and path.is_file():
+        with contextlib.suppress(OSError):  # another user's file, or a file system without modes
+            os.fchmod(descriptor, 0o600)
+    return os.fdopen(descriptor, "wb")
 
 
 class Spool:

@@ -6,7 +6,7 @@ from pathlib import Path
 
 from orchestrator.adapters.stores.spool import Spool, cannot_write_error
 from orchestrator.adapters.templates import read_templates
-from orchestrator.app.restore.saved_plan import write_private
+from orchestrator.app.restore.saved_plan import save_output
 from orchestrator.app.runs.push_sources import PushSources
 from orchestrator.app.session.session import Session
 from orchestrator.core.model.plan import Plan
@@ -19,7 +19,7 @@ async def write_runbook(plan: Plan, snapshot: Path, path: Path, identity: Path |
     """``snapshot`` is the local file that the masters get. Raises OrchestratorError."""
     is_in_place = str(snapshot.absolute()) == plan.snapshot_address  # noqa: ASYNC240
     pushes = pushes_to_save(plan, is_snapshot_in_place=is_in_place)
-    write_private(path, runbook_markdown(plan, read_templates(), path.name, pushes), "runbook")
+    save_output(path, runbook_markdown(plan, read_templates(), path.name, pushes), "runbook")
     if not pushes:
         return
     directory = path.with_name(copies_directory(path.name))

@@ -6,6 +6,7 @@ from pathlib import Path
 
 from orchestrator.adapters.config.text_file import as_plain_utf8
 from orchestrator.adapters.listing import suggest_listing
+from orchestrator.adapters.stores.spool import create_private_file
 from orchestrator.adapters.user_file import read_file
 from orchestrator.core.model.plan import Plan, parse_plan, read_back_fault
 from orchestrator.core.runs.choices import restore_choices
@@ -26,13 +27,13 @@ def write_plan(plan: Plan, path: Path) -> None:
     """Save a plan to a file that only its owner can read. Raises UsageError."""
     if fault := read_back_fault(plan, MAX_SAVED_PLAN_BYTES):
         raise UsageError(f"the plan was not saved, because `apply` could not read it: it would be {printable(fault)}")
-    write_private(path, plan.saved_text.decode() + "\n", "plan")
+    save_output(path, plan.saved_text.decode() + "\n", "plan")
 
 
-def write_private(path: Path, text: str, description: str) -> None:
+def save_output(path: Path, text: str, description: str) -> None:
     try:
-        path.touch(mode=0o600)
-        path.write_text(text, encoding="utf-8")
+        with create_private_file(path, in_place=True) as file:
+            file.write(text.encode())
     except OSError as error:
         raise UsageError(f"cannot write the {description} to {path}: {error.strerror}") from error
 

@@ -21,6 +21,7 @@ from orchestrator.adapters.clock import SystemClock
 from orchestrator.adapters.push_source import BytesSource
 from orchestrator.adapters.runs.journal import JOURNAL_FORMAT, FileJournal, read_journal
 from orchestrator.adapters.runs.local_command import run_local_command
+from orchestrator.adapters.stores.spool import create_private_file
 from orchestrator.app.runs.disks import RunDisks
 from orchestrator.app.runs.evidence import collect_evidence
 from orchestrator.app.runs.extension import RunExtension
@@ -178,7 +179,7 @@ async def _with_applications(
     error = completed.error
     if error is None and options.require_healthy:
         error = unhealthy_error(health, first_release_step(completed.plan.leaders))
-    return replace(completed, health=health, error=error, total_s=cluster.clock.monotonic() - cluster.started_s)
+    return replace(completed, health=health, error=error, total_s=cluster.clock.time() - cluster.started_s)
 
 
 async def _run_attempt(
@@ -227,22 +228,21 @@ async def _run_attempt(
     )
     events = merge_events(read_journal(journal.directory), attempt.past)
     _count_earlier_outage(coordinator, events)
-    began_s = cluster.clock.time() - (cluster.clock.monotonic() - cluster.started_s)
-    coordinator.result.earlier_s = seconds_before(attempt_name, began_s, events)
+    coordinator.result.earlier_s = seconds_before(attempt_name, cluster.started_s, events)
     was_up = coordinator.result.up_at_s is not None
     detaching = asyncio.ensure_future(disks.detach_meanwhile(coordinator.result))
     try:
         error = await _execute(cluster, coordinator, journal, extension)
         await disks.add_later_moves(attempt_name, cluster.late)  # a resumed run may begin after the start phase
         if coordinator.may_have_restarted_workers and not was_up:
-            await _recount_outage(cluster, coordinator, journal, began_s)
+            await _recount_outage(cluster, coordinator, journal)
         if workers.replanned:  # it has the Node names that the workers have reported
             plan = plan.model_copy(update={"inventory": workers.replanned.inventory}).with_stored_bytes(plan.text)
         completed = CompletedRun(plan, coordinator.result, 0.0, served=check.result, error=error)
         if not coordinator.result.are_restarts_withheld:
             completed = await _with_evidence(cluster, completed)
         _record_api_failures(journal, completed.served)
-        return replace(completed, total_s=cluster.clock.monotonic() - cluster.started_s)
+        return replace(completed, total_s=cluster.clock.time() - cluster.started_s)
     finally:
         detaching.cancel()
         if transfers:
@@ -254,20 +254,19 @@ async def _run_attempt(
 def _count_earlier_outage(coordinator: Coordinator, events: Sequence[Event]) -> None:
     """Count the outage from the first stopped service, even if an earlier attempt stopped that service."""
     if earlier := find_outage(coordinator.plan, events):
-        clock_offset_s = coordinator.clock.time() - coordinator.clock.monotonic()
         result = coordinator.result
-        result.stopped_at_s = earlier.began_s - clock_offset_s
+        result.stopped_at_s = earlier.began_s
         result.paused_s = earlier.paused_s
-        result.up_at_s = None if earlier.ended_s is None else earlier.ended_s - clock_offset_s
+        result.up_at_s = earlier.ended_s
 
 
-async def _recount_outage(cluster: Cluster, coordinator: Coordinator, journal: FileJournal, began_s: float) -> None:
+async def _recount_outage(cluster: Cluster, coordinator: Coordinator, journal: FileJournal) -> None:
     """Move the outage's end to before this attempt, if a worker's markers show that another laptop had ended it."""
     with contextlib.suppress(OrchestratorError):
         state = await lookup_run(cluster, coordinator.plan.run)
         events = merge_events(read_journal(journal.directory), state.events if state else ())
         outage = find_outage(coordinator.plan, events)
-        if outage and outage.ended_s and outage.ended_s < began_s:
+        if outage and outage.ended_s and outage.ended_s < cluster.started_s:
             _count_earlier_outage(coordinator, events)
             coordinator.result.leading_at_s = None
 
@@ -285,9 +284,11 @@ def _start_journal(cluster: Cluster, plan: Plan, attempt: str) -> FileJournal:
     """Open the journal and save the plan next to it. Raises OrchestratorError if the laptop cannot write them."""
     try:
         journal = open_journal(plan.inventory.cluster, plan.run, cluster.clock)
-        _write_private(journal.directory / "plan.json", plan.saved_text)
+        with create_private_file(journal.directory / "plan.json") as file:
+            file.write(plan.saved_text)
         if plan.may_be_packed and isinstance(plan.inventory.policies.volumes, VolumesHook):
-            _write_private(journal.directory / WHOLE_PLAN_FILE, plan.whole_text)
+            with create_private_file(journal.directory / WHOLE_PLAN_FILE) as file:
+                file.write(plan.whole_text)
         release = {"format": JOURNAL_FORMAT, "tool_version": __version__, "tool_build": build_id()}
         hashes = {"plan_sha256": plan.sha256, "stored_sha256": plan.stored_sha256}
         journal.write("attempt", attempt=attempt, laptop=laptop_name(), **hashes, **release)
@@ -297,12 +298,6 @@ def _start_journal(cluster: Cluster, plan: Plan, attempt: str) -> FileJournal:
             "free some space, or set XDG_STATE_HOME to a directory with free space"
         ) from error
     return journal
-
-
-def _write_private(path: Path, content: bytes) -> None:
-    path.touch(mode=0o600)
-    path.chmod(0o600)  # the file may already exist from an earlier attempt
-    path.write_bytes(content)
 
 
 async def _execute(

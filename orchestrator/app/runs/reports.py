@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-import os
 from pathlib import Path
 
 from orchestrator.adapters.build import release_label
 from orchestrator.adapters.clock import SystemClock
 from orchestrator.adapters.runs.journal import read_journal
-from orchestrator.adapters.stores.spool import cannot_write_error
+from orchestrator.adapters.stores.spool import cannot_write_error, create_private_file
 from orchestrator.adapters.templates import read_templates
 from orchestrator.adapters.user_file import MAX_GENERATED_BYTES, read_file
 from orchestrator.app.runs.history import RunState, newest_run, require_run
@@ -102,8 +101,7 @@ def _write_files(directory: Path, texts: dict[str, str]) -> Path:
     """Write each file atomically, with access only for its owner. Return the path of the HTML page."""
     for name, text in texts.items():
         part = directory / f".{name}.part"
-        part.unlink(missing_ok=True)
-        with open(os.open(part, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "w", encoding="utf-8") as file:  # noqa: PTH123
-            file.write(text)
+        with create_private_file(part) as file:
+            file.write(text.encode())
         part.replace(directory / name)
     return directory / "report.html"

@@ -50,7 +50,7 @@ class Cluster:
         log_in: Opens connections to further hosts, given whether the command needs them.
         presumed_lost: The excluded masters for which the checks did not wait. A run does, before its first change.
             Unlike the connections, this is not shared with a copy, which may exclude other masters.
-        started_s: When the command started, on the monotonic clock.
+        started_s: When the command started, as a Unix time.
         archived_keys: The encryption configurations in the archive that this command has opened.
         was_unlocked: Whether the latest call of ``observe`` showed all control plane hosts to be free: no run had
             locked any of them or was keeping their services stopped.
@@ -244,8 +244,10 @@ class Cluster:
         raise_if_unreachable({name: failure for name, failure in self.connections.failures.items() if name in masters})
 
 
-def _note_unanswered(reporter: Reporter, hosts: Sequence[str]) -> None:
-    if hosts and not is_asking():
+def _note_unanswered(reporter: Reporter, hosts: Sequence[str], waits_for_agent: bool) -> None:
+    if waits_for_agent:
+        reporter.note("waiting for the ssh-agent, which may need to be unlocked")
+    elif hosts and not is_asking():
         reporter.note(f"no response yet from {join_names(hosts)}")
 
 
@@ -273,7 +275,7 @@ async def open_cluster(
 
     timeouts = Timeouts.scaled_by(parse_host_timeout(host_timeout or os.environ.get(HOST_TIMEOUT_ENV, "")) / QUERY_S)
     # The process has not waited for anything yet, so its CPU time approximates its age.
-    started_s = time.monotonic() - time.process_time()
+    started_s = time.time() - time.process_time()
     late_outputs = {inventory.master(name).name: _LATE_HOST_OUTPUT for name in late}
     distro = DISTROS.get(inventory.distribution)
     if distro is None:
@@ -311,7 +313,7 @@ async def open_cluster(
             )
             reporter.note(f"connecting to {pluralize(len(names), 'host')}")
             notice = asyncio.get_running_loop().call_later(
-                BRIEFLY_SILENT_S, lambda: _note_unanswered(reporter, pool.unanswered)
+                BRIEFLY_SILENT_S, lambda: _note_unanswered(reporter, pool.unanswered, pool.waits_for_agent)
             )
             try:
                 await cluster.connect(names, are_needed=False)

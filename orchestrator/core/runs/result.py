@@ -88,7 +88,9 @@ class StillParked:
 
 @dataclass(slots=True)
 class RunResult:
-    """The result of a finished run. Points in time (`_at_s`) are seconds on this process's monotonic clock.
+    """The result of a finished run.
+
+    Points in time (`_at_s`) are Unix times, because the monotonic clock stops while the laptop sleeps.
 
     Attributes:
         proof: The hashes that show that the etcd members have the expected data, if the run verified them.

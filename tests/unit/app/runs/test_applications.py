@@ -98,6 +98,9 @@ class World:
             PLAN.inventory, KUBLR, builders.scripts(), connections({"master-1": self}), self, QuietReporter()
         )
 
+    def time(self):
+        return self.monotonic()
+
     def monotonic(self):
         return self.now_s
 

@@ -84,3 +84,4 @@ def test_salvage_result_lists_unreachable_masters() -> None:
     result = SalvageResult("a.db", facts, (), {}, unreachable, "master-1", loss)
     assert "may have newer writes: login refused" in dict(result.lines())["master-3"]
     assert result.document().silent == unreachable
+    assert replace(result, unreachable={}).losses([]) == (loss.description,)

@@ -128,3 +128,14 @@ def test_plan_that_could_not_be_read_back_is_found():
     assert "too large" in read_back_fault(plan, 1000)
     invalid = plan.inventory.model_copy(update={"cluster": "no name"})
     assert "damaged" in read_back_fault(plan.model_copy(update={"inventory": invalid}))
+
+
+def test_saving_follows_the_operators_link_and_makes_an_existing_file_private(tmp_path):
+    file = tmp_path / "restore.plan"
+    file.write_text("longer than a plan" * 100_000)
+    (tmp_path / "link").symlink_to(file)
+
+    write_plan(builders.plan(), tmp_path / "link")
+
+    assert file.stat().st_mode & 0o777 == 0o600
+    assert read_plan(file).sha256 == builders.plan().sha256
