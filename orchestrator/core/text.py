@@ -137,6 +137,8 @@ def to_int(text: str, default: object = 0) -> object:
 
 def printable(text: str) -> str:
     """Return untrusted text as a single line without terminal control characters."""
+    if isinstance(text, ShellLine):
+        return ShellLine(one_line(text))
     if " " not in text and text.isprintable():
         return text
     return strip_controls(" ".join(text.split()))
@@ -152,6 +154,12 @@ def strip_controls(text: str) -> str:
     if text.isprintable():
         return text
     return "".join(character if character.isprintable() or character == "\n" else "?" for character in text)
+
+
+class ShellLine(str):
+    """A command for the operator to paste. The screen never wraps it, or changes its spaces."""
+
+    __slots__ = ()
 
 
 def shell_line(argv: Sequence[str]) -> str:

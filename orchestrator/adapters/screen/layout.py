@@ -21,7 +21,7 @@ from orchestrator.adapters.screen.wrapping import (
     wrap_lines,
 )
 from orchestrator.core.report.output import Lines, Summary
-from orchestrator.core.text import one_line, printable
+from orchestrator.core.text import ShellLine, one_line, printable
 
 MAX_COLUMN_WIDTH = 24
 """On a terminal, no column except the last is wider than this many characters."""
@@ -58,7 +58,7 @@ def print_pairs(console: Console, lines: Lines, style_by_label: Mapping[str, str
         prefix = label.ljust(width + 2)
         if label == "next":
             print_next_command(console, value)
-        elif value.startswith(("orchestrator ", "kubectl ", "ssh ", "echo ")):
+        elif isinstance(value, ShellLine):
             print_whole(console, value, prefix, "dim")
         else:
             print_text(console, printable(value), prefix, "dim", (style_by_label or {}).get(label, ""))
@@ -149,7 +149,7 @@ def print_columns(
 
 def _cell(content: str | Text) -> Text:
     if isinstance(content, str):
-        return Text(one_line(content))
+        return Text(one_line(content), no_wrap=isinstance(content, ShellLine))
     return Text(one_line(content.plain), content.style, justify=content.justify)
 
 
@@ -160,7 +160,7 @@ def _print_row(console: Console, row: Sequence[Text], widths: Sequence[int], ind
     path that is too long for its column, that cell goes below the others.
     """
     starts = list(accumulate((width + GAP for width in widths[:-1]), initial=indent))
-    cells = [wrap_lines(cell.plain, max(width, 1)) for cell, width in zip(row, widths, strict=True)]
+    cells = [_wrap_cell(cell, width) for cell, width in zip(row, widths, strict=True)]
     goes_below = bool(cells[-1]) and widths[-1] < len(cells[-1][0]) <= console.width
     if goes_below:
         cells[-1] = []
@@ -178,4 +178,9 @@ def _print_row(console: Console, row: Sequence[Text], widths: Sequence[int], ind
             line.append(fragment, style=cell.style)
         console.print(line, soft_wrap=True)
     if goes_below:
-        print_text(console, row[-1].plain, " " * (indent + GAP), style=str(row[-1].style))
+        print_cell = print_whole if row[-1].no_wrap else print_text
+        print_cell(console, row[-1].plain, " " * (indent + GAP), style=str(row[-1].style))
+
+
+def _wrap_cell(cell: Text, width: int) -> list[str]:
+    return [cell.plain] if cell.no_wrap else wrap_lines(cell.plain, max(width, 1))

@@ -34,7 +34,7 @@ from orchestrator.core.report.objects.undo import (
     reverted_fields,
 )
 from orchestrator.core.report.output import Lines, Suggesting, Summary
-from orchestrator.core.text import pluralize, truncate_list
+from orchestrator.core.text import ShellLine, pluralize, truncate_list
 from orchestrator.errors import Change, NextStep, OrchestratorError, suggest_command
 from orchestrator.frozen import Document, Frozen
 from orchestrator.kubernetes.registry import ObjectKey
@@ -322,7 +322,7 @@ class RecoveryResult(Summary, Suggesting):
         for subject, _ in further_recoveries(self.plan):
             if subject in follow_ups:
                 yield "then", f"recover {subject}:"
-                yield "", self.render(follow_ups[subject])
+                yield "", ShellLine(self.render(follow_ups[subject]))
             else:
                 yield "then", f"to recover {subject}, {NAME_A_SOURCE}"
 
@@ -353,8 +353,8 @@ class RecoveryResult(Summary, Suggesting):
         if isinstance(step, str):
             return step
         if step.command != "kubectl":
-            return self.render(step)
-        return self.kubectl.line(*step.arguments, output_file=str(step.options.get("output_file", "")))
+            return ShellLine(self.render(step))
+        return ShellLine(self.kubectl.line(*step.arguments, output_file=str(step.options.get("output_file", ""))))
 
     def _pvc_lines(self) -> Iterator[tuple[str, str]]:
         for steps in self.pvc_steps:

@@ -14,7 +14,7 @@ from orchestrator.core.inventory.ssh_command import SshRoute
 from orchestrator.core.objects.recovery import RecoveryItem, RecoveryPlan
 from orchestrator.core.objects.resource_names import kubectl_name, kubectl_resource
 from orchestrator.core.report.changes.action_lines import contrast_values
-from orchestrator.core.text import pluralize, shell_line, truncate_list
+from orchestrator.core.text import ShellLine, pluralize, shell_line, truncate_list
 from orchestrator.errors import (
     HaltedError,
     NextStep,
@@ -137,13 +137,13 @@ class UndoReport:
         if commands := self._delete_commands():
             count = pluralize(len(self.created) - len(kept), "object")
             yield "not deleted", f"to delete {count} that the action created in {cluster}:"
-            yield from (("", command) for command in commands)
+            yield from (("", ShellLine(command)) for command in commands)
 
     def further_lines(self, render: Render) -> Iterator[tuple[str, str]]:
         for further in self._further_undos(render):
             names = ", ".join(truncate_list(further.objects))
             yield "not reverted", f"{names}: {further.why}:"
-            yield "", further.undo
+            yield "", ShellLine(further.undo)
 
     def _scope_lines(self, render: Render) -> Iterator[tuple[str, str]]:
         if self.undo.unclassified:
@@ -155,7 +155,7 @@ class UndoReport:
             yield "" if number else "not undone", f"{pluralize(left.writes, 'write')} {why}{names}"
         for neighbour in self.undo.neighbours:
             yield "related", f"revisions {neighbour.revisions} also wrote {neighbour.subject}; to undo both:"
-            yield "", render(_suggest_undo(neighbour.joint))
+            yield "", ShellLine(render(_suggest_undo(neighbour.joint)))
             if neighbour.created:
                 yield "", f"that range includes the creation of {_names(neighbour.created)}"
                 yield "", "those objects will not be reverted or recovered, but the undo may suggest deleting them"

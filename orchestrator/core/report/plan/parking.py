@@ -11,7 +11,7 @@ from orchestrator.core.report.documents import ParkedPodEntry
 from orchestrator.core.report.output import Lines
 from orchestrator.core.runs.parked_pods import left_parked, planned_pods
 from orchestrator.core.runs.result import StillParked
-from orchestrator.core.text import MAX_LISTED, agree, join_names, printable, shell_line
+from orchestrator.core.text import MAX_LISTED, ShellLine, agree, join_names, printable, shell_line
 from orchestrator.kubernetes.parked_pods import SCHEDULER
 
 
@@ -38,7 +38,7 @@ def released_lines(plan: Plan, parked: Sequence[StillParked]) -> Lines:
     reason = f"a released pod keeps the scheduler name {SCHEDULER}, so a copy that Velero restores would stay Pending"
     return (
         ("released", f"{join_names(names)}: {advice}; {reason}"),
-        ("", f"kubectl get pods -A --field-selector spec.schedulerName={SCHEDULER}"),
+        ("", ShellLine(f"kubectl get pods -A --field-selector spec.schedulerName={SCHEDULER}")),
     )
 
 
@@ -65,7 +65,10 @@ def still_parked_lines(parked: Sequence[StillParked]) -> Lines:
     """List the first few pods with their release commands, and the rest by name. `--json` has every command."""
     lines = []
     for entry in parked[:MAX_LISTED]:
-        lines += [("parked", printable(f"pod {entry.pod.name}: {entry.reason}")), ("", release_command(entry.pod))]
+        lines += [
+            ("parked", printable(f"pod {entry.pod.name}: {entry.reason}")),
+            ("", ShellLine(release_command(entry.pod))),
+        ]
     if rest := parked[MAX_LISTED:]:
         names = ", ".join(entry.pod.name for entry in rest)
         lines.append(("parked", printable(f"{names}; `status --json` has the command for each")))

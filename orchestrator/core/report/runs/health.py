@@ -7,7 +7,16 @@ from collections.abc import Mapping
 
 from orchestrator.core.health.result import ApplicationHealth, FailingWebhook, MissingWorkload
 from orchestrator.core.report.output import Lines
-from orchestrator.core.text import MAX_LISTED, agree, format_duration, join_names, pluralize, shell_line, truncate_list
+from orchestrator.core.text import (
+    MAX_LISTED,
+    ShellLine,
+    agree,
+    format_duration,
+    join_names,
+    pluralize,
+    shell_line,
+    truncate_list,
+)
 from orchestrator.errors import NextStep, UnverifiedError, suggest_external
 
 NOT_READY_LABEL = "not ready"
@@ -72,7 +81,7 @@ def health_lines(health: ApplicationHealth, effects: Mapping[str, str] | None = 
         lines.append(
             (WEBHOOK_LABEL, f"{describe_webhook(webhook)}. Fix the webhook, or allow these writes without it:")
         )
-        lines.append(("", shell_line(("kubectl", "patch", webhook.configuration, "-p", change))))
+        lines.append(("", ShellLine(shell_line(("kubectl", "patch", webhook.configuration, "-p", change)))))
     return tuple(lines)
 
 

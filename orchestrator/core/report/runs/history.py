@@ -20,7 +20,7 @@ from orchestrator.core.runs.down import DownComponents
 from orchestrator.core.runs.past import PastRun, RunHistory
 from orchestrator.core.runs.result import StillParked
 from orchestrator.core.runs.timeline import to_unix_time
-from orchestrator.core.text import format_duration
+from orchestrator.core.text import ShellLine, format_duration
 from orchestrator.errors import Render, suggest_command
 from orchestrator.frozen import Document, Frozen
 
@@ -63,7 +63,7 @@ def kept_data_lines(run: PastRun, render: Render) -> tuple[tuple[str, str], ...]
     """
     if not run.commands:
         return ()
-    commands = ((command, render(suggest_command(command, run.plan.run))) for command in run.commands)
+    commands = ((command, ShellLine(render(suggest_command(command, run.plan.run)))) for command in run.commands)
     snapshot = (
         (("snapshot", f"of run {run.plan.undoes}, on the masters"),) if run.plan.kind is PlanKind.ROLLBACK else ()
     )

@@ -43,6 +43,7 @@ from orchestrator.core.runs.result import RunResult
 from orchestrator.core.runs.unresumable import KEEP_RUNNING
 from orchestrator.core.text import (
     MAX_LISTED,
+    ShellLine,
     format_duration,
     group_reasons,
     join_names,
@@ -108,7 +109,7 @@ class CompletedRun(Summary, Suggesting):
             return self.summary_lines()
         command = self.render(next_command(self.plan, self.result, self.served, self.health))
         command = command or self.render(suggest_command("check"))  # a snapshot from a pipe cannot be read again
-        return (*self.summary_lines(), ("next", printable(command)))
+        return (*self.summary_lines(), ("next", command))
 
     def _etcd_lines(self) -> Lines:
         """Return ids and hashes only with `-v`. Excluded masters and alarms are always shown."""
@@ -238,7 +239,7 @@ def _held_back_lines(plan: Plan, health: ApplicationHealth | None) -> Lines:
     limit = MAX_LISTED + len(list(leader_commands(plan.leaders)))
     limit += 2 * len(health.disks if health else ())
     for sentence, command in releases[:limit]:
-        lines += [("held back", sentence), ("", command)]
+        lines += [("held back", sentence), ("", ShellLine(command))]
     if len(releases) > limit:
         lines.append(("held back", f"and {len(releases) - limit:,} more, which the report lists"))
     return tuple(lines)

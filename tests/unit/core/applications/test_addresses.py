@@ -2,10 +2,15 @@ from dataclasses import replace
 
 import pytest
 
+from harness.next_steps import render_after
+from orchestrator.adapters.screen.result_tables import print_result
 from orchestrator.core.applications.forecast import forecast_applications
 from orchestrator.core.applications.writes import new_values
 from orchestrator.core.report.plan.recreation import recreation_advice
+from orchestrator.core.report.runs.result import CompletedRun
+from tests.support import builders
 from tests.unit.core.applications.objects import forecast_input, running, stored, workload
+from tests.unit.core.report.sample_run import good_result
 
 OLD, NEW = "10.88.1.7", "10.88.1.9"
 
@@ -54,6 +59,16 @@ def test_address_that_calico_forgets_needs_a_new_pod():
     assert "until you recreate db-0" in applications.ready[0].doubt
     ((_, command),) = recreation_advice(applications)
     assert command.startswith("for pod in db-0; do until kubectl -n shop get statefulset/db ")
+
+
+def test_the_result_prints_the_loop_on_one_line_at_every_width(printed):
+    applications, _ = restore("db-0", (NEW,), changed_resources=["ipamblocks.crd.projectcalico.org"])
+    ((_, command),) = recreation_advice(applications)
+    plan = builders.plan().model_copy(update={"applications": applications})
+    run = CompletedRun(plan, good_result(), 60, render=render_after())
+
+    for width in range(40, 200, 9):
+        assert command in printed(print_result, run, width=width)
 
 
 def test_pod_on_a_worker_that_the_run_reboots_needs_no_command():
