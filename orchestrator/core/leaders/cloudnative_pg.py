@@ -91,7 +91,7 @@ class CloudNativePG(PostgresSystem):
 
     def compare_advice(self, leader: Leader) -> tuple[str, str]:
         rule = "Choose the highest timeline; on that timeline, the primary, or else the highest location"
-        return rule, _in_each_instance(leader, _POSITION_SCRIPT)
+        return rule, _in_each_instance(leader, _POSITION_SCRIPT, on_failure="true")  # an instance may be lost
 
     def promote_command(self, leader: Leader, instance: str) -> str:
         status = canonical_text({"status": {"currentPrimary": instance, "targetPrimary": instance}})
@@ -100,8 +100,7 @@ class CloudNativePG(PostgresSystem):
         # A replica that started before the primary could be elected in its place.
         commands = (
             _on_cluster(leader, "patch", "--subresource=status", "--type=merge", "-p", status),
-            # An instance checks its role only when its container starts. A deleted pod would not be recreated.
-            _in_each_instance(leader, "kill 1"),
+            _restart_command(leader),
             _on_cluster(leader, "annotate", "--overwrite", f"{FENCE_ANNOTATION}={others}"),
             shell_line(wait),
             _on_cluster(leader, "annotate", f"{FENCE_ANNOTATION}-", f"{_OUR_FENCE}-"),
@@ -114,11 +113,24 @@ def reset_delay_command(leader: Leader) -> str:
     return _on_cluster(leader, "patch", "--type=merge", "-p", patch)
 
 
-def _in_each_instance(leader: Leader, script: str) -> str:
-    """Return a loop that also succeeds if an instance is lost."""
+def _restart_command(leader: Leader) -> str:
+    """Restart every instance, and fail if one may still be running: it could return as a second primary.
+
+    An instance checks its role only when its container starts. A deleted pod would not be recreated.
+    """
+    kubectl = shell_line(("kubectl", "-n", leader.namespace))
+    state = """'jsonpath={.status.containerStatuses[?(@.name=="postgres")].state.running}'"""
+    is_stopped = f'running=$({kubectl} get pod "$pod" --ignore-not-found -o {state}) && [ -z "$running" ]'
+    advice = f"The database is still fenced: repeat this. If the Node is powered off, first run: {kubectl} delete pod"
+    stop = f'{{ {shell_line(("echo", advice))} "$pod" --force; exit 1; }}'
+    loop = _in_each_instance(leader, "kill 1", on_failure=f"{{ {is_stopped}; }} || {stop}")
+    return f"({loop})"
+
+
+def _in_each_instance(leader: Leader, script: str, *, on_failure: str) -> str:
     kubectl = shell_line(("kubectl", "-n", leader.namespace, "exec", "-c", "postgres"))
     command = shell_line(("sh", "-c", script))
-    return f'for pod in {shell_line(leader.instances)}; do {kubectl} "$pod" -- {command} || true; done'
+    return f'for pod in {shell_line(leader.instances)}; do {kubectl} "$pod" -- {command} || {on_failure}; done'
 
 
 def _on_cluster(leader: Leader, verb: str, *arguments: str) -> str:
