@@ -149,9 +149,9 @@ def _describe_replicas(
     if not group.gone:
         return EffectKind.ALL_REPLICAS_STOP, "will stop, because it has no pods in the snapshot"
     if stopping == 1:
-        return EffectKind.ALL_REPLICAS_STOP, "will have its only pod replaced; expect a short outage"
+        return EffectKind.ALL_REPLICAS_STOP, "will have its only pod replaced; it is down until that is ready"
     pods = "both pods" if stopping == 2 else f"all {stopping} pods"
-    return EffectKind.ALL_REPLICAS_STOP, f"will have {pods} replaced at once; expect a short outage"
+    return EffectKind.ALL_REPLICAS_STOP, f"will have {pods} replaced at once; it is down until one is ready"
 
 
 def _volume_sources(pod: Outline | None, group: PodGroup) -> set[str]:

@@ -205,8 +205,14 @@ def model_faults(
         elif kind == "missing":
             purpose = _schema_at(schema, path).get("description", "")
             yield document.fault(path, f"missing: {purpose}" if purpose else "missing", at_key=True)
+        elif detail["input"] is None and not at_key and _is_required(schema, path):
+            yield document.fault(path, "is empty; set a value")
         else:
             yield document.fault(path, _describe_value_error(detail, _schema_at(schema, path)), at_key=at_key)
+
+
+def _is_required(schema: Mapping[str, Any], path: Path) -> bool:
+    return not path or path[-1] in _schema_at(schema, path[:-1]).get("required", ())
 
 
 def _describe_unknown_key(path: Path, schema: Mapping[str, Any], synonyms: Mapping[str, str]) -> str:

@@ -138,7 +138,7 @@ STRINGS = (
     Case(
         "empty value",
         "cluster:",
-        ("2:9 cluster: is empty; set a value or delete the line",),
+        ("2:9 cluster: is empty; set a value",),
         2,
     ),
     Case("space in a name", "cluster: prod 1", (f"2:10 cluster: 'prod 1' {_NAME}",), 2),
@@ -421,7 +421,7 @@ CROSS_REFERENCES = (
 )
 
 DOCUMENTS = (
-    Case("null", "~\n", ("1:1 is empty; set a value or delete the line",)),
+    Case("null", "~\n", ("1:1 is empty; set a value",)),
     Case("a list", "- a\n", ("1:1 expected a mapping (key: value lines)",)),
     Case(
         "two documents",
