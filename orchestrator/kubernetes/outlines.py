@@ -68,6 +68,7 @@ VIEWS = {
     "PodImages": "Pod",
     "PodMetadata": "Pod",
     "PodReport": "Pod",
+    "PodGates": "Pod",
     "PodResources": "Pod",
     "PodUses": "Pod",
     "StatefulSetUses": "StatefulSet",
@@ -201,6 +202,10 @@ _MESSAGES = {
     "Resources": "1 limits []QuantityEntry, 2 requests []QuantityEntry",
     "QuantityEntry": "1 key string, 2 value Quantity",
     "Quantity": "1 string string",
+    "PodGates": "2 spec GatedSpec, 3 status GatedStatus",
+    "GatedSpec": "28 readinessGates []ReadinessGate",
+    "ReadinessGate": "1 conditionType string",
+    "GatedStatus": "2 conditions []JobCondition",  # a pod's conditions have the same fields
     "PodReport": "3 status KubeletReport",
     "KubeletReport": "2 conditions bytes, 3 message bytes, 4 reason bytes, 5 hostIP bytes, 6 podIP bytes, "
     "7 startTime bytes, 8 containerStatuses bytes, 10 initContainerStatuses bytes, 12 podIPs bytes, "

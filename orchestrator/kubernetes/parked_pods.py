@@ -6,13 +6,40 @@ scheduler it names (kubernetes/kubernetes, pkg/registry/core/pod/storage/storage
 
 from __future__ import annotations
 
-from orchestrator.kubernetes.outlines import Outline, patch_object, read_outline, without_kubelet_report
+from contextlib import suppress
+
+from orchestrator.kubernetes.fields import ObjectError
+from orchestrator.kubernetes.outlines import (
+    Outline,
+    Patch,
+    as_document,
+    patch_object,
+    read_outline,
+    without_kubelet_report,
+)
 
 SCHEDULER = "orchestrator-parked"
 
 
 def parked_pod(value: bytes, node: str) -> bytes:
     """Return the stored pod, parked. It records ``node``, in case a backup of the parked pod is restored later."""
+    parked = parked_pod_without_gates(value, node)
+    if conditions := _gate_conditions(value):
+        return patch_object("PodGates", parked, {"status": {"conditions": conditions}})
+    return parked
+
+
+def _gate_conditions(value: bytes) -> list[Patch]:
+    """Return the conditions of the readiness gates. kubelet never writes them, and their controller maybe only once."""
+    with suppress(ObjectError, ValueError, OverflowError, OSError):  # a damaged text or time must not prevent parking
+        pod = read_outline("PodGates", value, checks_text=True)
+        gates = {gate.conditionType for gate in pod.spec.readinessGates}
+        return [as_document(condition) for condition in pod.status.conditions if condition.type in gates]
+    return []
+
+
+def parked_pod_without_gates(value: bytes, node: str) -> bytes:
+    """Return the bytes that a plan of formats 10 to 13 expects."""
     spec = {"nodeName": None, "schedulerName": SCHEDULER}
     status = {"phase": "Pending", "nominatedNodeName": node or None}
     return patch_object("Pod", without_kubelet_report(value), {"spec": spec, "status": status})

@@ -82,6 +82,7 @@ class ParkingChoice:
     def parking(self) -> Parking:
         return Parking(
             keeps_status=True,
+            keeps_gates=True,
             pods=tuple(sorted(self.pods, key=lambda pod: pod.name)),
             grace_s=self.grace_s,
             stopping={host: tuple(sorted(uids)) for host, uids in sorted(self.stopping.items())},

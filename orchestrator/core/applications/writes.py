@@ -10,7 +10,7 @@ from orchestrator.frozen import canonical_text
 from orchestrator.kubernetes.fields import ENCRYPTED_PREFIX
 from orchestrator.kubernetes.outline_store import OutlineStore
 from orchestrator.kubernetes.outlines import VIEWS, Outline, Patch, as_document, patch_object, read_outline
-from orchestrator.kubernetes.parked_pods import parked_pod, parked_pod_without_status
+from orchestrator.kubernetes.parked_pods import parked_pod, parked_pod_without_gates, parked_pod_without_status
 
 WRITTEN_KINDS = {
     WriteKind.RETAIN_VOLUME: "PersistentVolume",
@@ -21,6 +21,7 @@ WRITTEN_KINDS = {
     WriteKind.KEEP_NODE: "Node",
     WriteKind.PARK_POD: "Pod",
     WriteKind.PARK_WITH_STATUS: "Pod",
+    WriteKind.PARK_WITH_GATES: "Pod",
     WriteKind.FINISH_JOB: "Job",
     WriteKind.KEEP_INDEXES: "Job",
     WriteKind.REMOVE_JOB: "Job",
@@ -93,6 +94,8 @@ def _edit(write: ProtectiveWrite, value: bytes) -> bytes:
     if write.kind is WriteKind.PARK_POD:
         return parked_pod_without_status(value, write.argument)
     if write.kind is WriteKind.PARK_WITH_STATUS:
+        return parked_pod_without_gates(value, write.argument)
+    if write.kind is WriteKind.PARK_WITH_GATES:
         return parked_pod(value, write.argument)
     if write.kind is WriteKind.FINISH_JOB:  # a finished Job has no active pods, and none that wait to be counted
         value = patch_object(kind, value, {"status": None})

@@ -210,6 +210,7 @@ class WriteKind(StrEnum):
     CORRECT_ADDRESS = "correct-address"
     PARK_WITH_STATUS = "park-with-status"
     RENEW_ATTACHMENT = "renew-attachment"
+    PARK_WITH_GATES = "park-with-gates"
 
 
 class ProtectiveWrite(Frozen):

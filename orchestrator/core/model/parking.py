@@ -58,6 +58,7 @@ class Parking(Frozen):
         service_nodes: For a rollback: the Nodes that ran the newer pods of each Service.
         addresses: The writes that give pods and their endpoints the addresses that the hosts report.
         keeps_status: Whether a parked pod keeps the fields of its status that kubelet does not own.
+        keeps_gates: Whether it also keeps the conditions of its readiness gates.
         attachments: The number of live VolumeAttachments, if disks could still move after the plan.
         disk_nodes: The Nodes from which the run must detach a disk. They restart first, which registers their driver.
     """
@@ -78,11 +79,14 @@ class Parking(Frozen):
     service_nodes: dict[str, tuple[str, ...]] = Field(default_factory=dict)
     addresses: tuple[ProtectiveWrite, ...] = ()
     keeps_status: bool = False
+    keeps_gates: bool = False
     attachments: int | None = None
     disk_nodes: tuple[str, ...] = ()
 
     @property
     def writes(self) -> tuple[ProtectiveWrite, ...]:
         kind = WriteKind.PARK_WITH_STATUS if self.keeps_status else WriteKind.PARK_POD
+        if self.keeps_gates:
+            kind = WriteKind.PARK_WITH_GATES
         parked = [ProtectiveWrite(kind=kind, name=pod.name, argument=pod.node) for pod in self.pods]
         return (*parked, *self.unready, *self.addresses)

@@ -55,7 +55,7 @@ from orchestrator.frozen import Frozen, canonical_json, canonical_text
 from orchestrator.kubernetes.volumes import Volume
 from orchestrator.parse_limit import estimate_model_memory, longest_text_within
 
-PLAN_FORMAT = 13
+PLAN_FORMAT = 14
 """The format number of the plans that this release writes.
 
 Format 2 adds the host role `skipped` and the steps `commit.disarm`, `api.wait` and `api.controllers`.
@@ -75,6 +75,7 @@ repeat the copy of the snapshot.
 Format 11 adds the effect `resize-reverted`, and an effect's ``pods``.
 Format 12 adds the applications' moved disks, with the write `renew-attachment` and the effect `disk-orphaned`.
 Format 13 lets a rollback have a ``snapshot``. An older release would take it for one that leaves no quorum.
+Format 14 adds ``keeps_gates`` in ``parking``. An older release could not repeat the copy of the snapshot.
 """
 _FIRST_PACKED_FORMAT = 7
 _FIRST_EXPANDED_FORMAT = 9
