@@ -46,5 +46,5 @@ if [ "$1" = differs ]; then
 elif [ -n "${PYTHON:-}" ]; then
     create_with_one_of "$PYTHON"
 elif ! is_new_enough "$directory/bin/python" || [ ! -e "$directory/bin/pip" ]; then
-    create_with_one_of python3 python3.14 python3.13 python3.12 python3.11 python
+    create_with_one_of python3 python3.15 python3.14 python3.13 python3.12 python3.11 python
 fi

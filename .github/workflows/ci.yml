@@ -23,7 +23,7 @@ jobs:
     timeout-minutes: 20
     strategy:
       matrix:
-        python: ["3.11", "3.14"] # the oldest and the newest that are supported
+        python: ["3.11", "3.15"] # the oldest and the newest that are supported
     steps:
       - uses: actions/checkout@v5
         with:
@@ -42,8 +42,8 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.14"
-      - run: make unit PYTHON=python3.14
+          python-version: "3.15"
+      - run: make unit PYTHON=python3.15
 
   e2e:
     runs-on: ubuntu-24.04
