@@ -15,6 +15,7 @@ from orchestrator.etcd.live import read_value
 from orchestrator.etcd.snapshot import SnapshotFacts
 from orchestrator.kubernetes.contents import ContentsReader
 from orchestrator.kubernetes.fields import METADATA, PROTOBUF_PREFIX, SPEC, ObjectError, open_envelope
+from orchestrator.kubernetes.mirror_pods import MIRROR_ANNOTATION
 
 _SELF_RENEWING = (
     "events/",
@@ -87,6 +88,8 @@ class DataSummaryReader:
         if user_key == _COMPACTION_KEY or path.startswith(_SELF_RENEWING):
             return
         value = read_value(pair)
+        if path.startswith("pods/kube-system/") and MIRROR_ANNOTATION.encode() in value:
+            return  # kubelet recreates it after each edit of a manifest, so it is no reason to keep a copy
         if path.startswith(_WITH_STATUS):
             value = _without_status(value)
         content = hashlib.sha256(user_key + b"\0" + value).digest()

@@ -52,6 +52,14 @@ def test_only_writes_after_the_fork_are_missing():
     assert backup.writes_missing_from(later) == []
 
 
+@pytest.mark.parametrize(("value", "count"), [(b"kubernetes.io/config.mirror", 0), (b"another pod", 1)])
+def test_a_mirror_pod_is_not_a_write_to_keep(value, count):
+    reader = DataSummaryReader("/registry")
+    key = b"/registry/pods/kube-system/etcd-master-1"
+    reader.add(key, memoryview(wire.encode((1, key), (5, value))), 2)
+    assert len(reader.result(snapshot_facts()).writes_missing_from(data())) == count
+
+
 def test_attempt_without_writes_does_not_outrank_the_original():
     diagnosis = wiped(ORIGINAL, ATTEMPT, readings={"master-1:/old": data(a=1, b=2), "master-1:/first": data(a=1)})
     assert diagnosis.next_step.options["from_"] == "master-1:/old"
