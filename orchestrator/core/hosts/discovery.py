@@ -133,6 +133,7 @@ def discover_hosts(facts: HostFacts, address: str, members: Members, nodes: Iter
     ]
     if not members:
         drafts = [DraftHost(to_valid_name(facts.machine.hostname or address), address)]
+    drafts = _place_local_member(facts, address, drafts, nodes)
     masters = tuple(sorted(drafts, key=lambda host: host.name))
     master_names = {host.name for host in masters}
     others = tuple(node for node in nodes if node.name not in master_names)
@@ -143,6 +144,23 @@ def discover_hosts(facts: HostFacts, address: str, members: Members, nodes: Iter
         api_hosts = ()
     known_addresses = {host.address for host in (*masters, *workers, *api_hosts)} | facts.machine.own_addresses
     return DiscoveredHosts(masters, (*api_hosts, *_api_servers_without_node(facts, known_addresses)), workers)
+
+
+def _place_local_member(
+    facts: HostFacts, address: str, drafts: list[DraftHost], nodes: tuple[Node, ...]
+) -> list[DraftHost]:
+    """Give a member at `localhost` the only control plane Node that has no other member.
+
+    A manual restore leaves that peer URL, and etcd 3.5 may keep it in snapshots even after `member update`.
+    """
+    local_addresses = {"localhost", "127.0.0.1", "::1"} - {address}
+    placed = {draft.name: draft for draft in drafts if draft.address not in local_addresses}
+    free = [node for node in nodes if node.is_control_plane and node.name not in placed]
+    if len(free) != 1 or len(placed) != len(drafts) - 1:
+        return drafts
+    (node,) = free
+    is_own = node.name == facts.machine.hostname or node.address in facts.machine.own_addresses
+    return [*placed.values(), DraftHost(node.name, address) if is_own else _draft_from_node(node)]
 
 
 def _is_stacked(facts: HostFacts) -> bool:

@@ -98,3 +98,14 @@ def test_stacked_master_that_was_restored_alone_keeps_its_fellow_masters() -> No
     live = replace(FACTS.member.live, members={"etcd0": ("http://localhost:2380",)})
     hosts = discover(*MASTERS, facts=altered(FACTS, live=live, pods=PODS))
     assert [host.name for host in hosts.masters] == ["cp-1", "cp-2", "cp-3"]
+
+
+@pytest.mark.parametrize(("count", "restored"), [(1, 1), (3, 1), (3, 2)])
+def test_a_member_that_was_restored_at_localhost_is_on_the_remaining_master(count, restored):
+    members = {f"etcd{number - 1}": (f"https://10.20.0.1{number}:2380",) for number in range(1, count + 1)}
+    del members[f"etcd{restored - 1}"]
+    members["default"] = ("http://localhost:2380",)
+
+    hosts = discover_hosts(FACTS, "203.0.113.7", members, MASTERS[:count])
+
+    assert hosts.masters == discover(*MASTERS).masters[:count]
