@@ -40,8 +40,9 @@ class State(Enum):
 
 class LoginStage(IntEnum):
     NONE = auto()
+    AGENT = auto()  # the ssh-agent has not listed its keys
     DIALING = auto()
-    QUEUED = auto()  # for DNS, a slot, the ssh-agent or the bastion
+    QUEUED = auto()  # for DNS, a slot or the bastion
     ACCEPTED = auto()
     GREETED = auto()
     REFUSED = auto()  # while the old connection is open
@@ -215,7 +216,7 @@ class LivenessMonitor:
     def _is_to_blame(self, peer: WatchedPeer) -> bool:
         if peer.state is not State.RECONNECTING or peer.waits_for_bastion:
             return False
-        return peer.transport.login_stage() is not LoginStage.QUEUED and self._link_works(peer)
+        return peer.transport.login_stage() not in (LoginStage.AGENT, LoginStage.QUEUED) and self._link_works(peer)
 
     def _link_works(self, peer: WatchedPeer) -> bool:
         if self._now_s - self._host_heard_s < self.ping_s:

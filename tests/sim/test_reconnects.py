@@ -1,9 +1,12 @@
 """Every call completes, only dead hosts are unreachable, and a fault costs each host at most two logins."""
 
+import asyncio
+
 import pytest
 
 from tests.sim.clock import FOREVER_S
 from tests.sim.reconnects import BUSY, Scenario, generate, run
+from tests.sim.ssh_network import Network, now_s
 
 KNOWN = {
     "slow PAM session": Scenario(delays_s={"master-1": {"session": 6}}),
@@ -22,6 +25,28 @@ KNOWN = {
 @pytest.mark.parametrize("name", KNOWN)
 def test_known_situation(name):
     assert run(KNOWN[name]).violations == []
+
+
+def test_a_reconnection_asks_the_agent_again_if_a_request_is_lost(monkeypatch):
+    lost = []
+
+    async def agent_keys(_):
+        if now_s() > 3 and not lost:
+            lost.append(now_s())
+            await asyncio.Event().wait()
+        return []
+
+    monkeypatch.setattr(Network, "_agent_keys", agent_keys)
+    trial = run(Scenario(faulty="master-1", old="reset"))
+    assert lost
+    assert trial.violations == []
+    assert trial.slowest_call_s < 15
+
+
+@pytest.mark.parametrize(("agent_s", "faulty"), [(20, None), (3, "master-1")])
+def test_an_agent_that_is_always_slow_does_not_change_which_hosts_are_unreachable(monkeypatch, agent_s, faulty):
+    monkeypatch.setattr(Network, "_agent_keys", lambda _: asyncio.sleep(agent_s, []))
+    assert run(Scenario(faulty=faulty, gap_s=FOREVER_S, old="reset", rejects=True)).violations == []
 
 
 def test_an_agent_that_is_never_unlocked_is_blamed_instead_of_the_hosts():

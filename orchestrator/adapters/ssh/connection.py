@@ -16,12 +16,11 @@ from typing import cast
 import asyncssh
 from tenacity import AsyncRetrying, retry_if_exception, stop_after_attempt, stop_after_delay, wait_random_exponential
 
-from orchestrator.adapters.liveness import TICK_S, LoginStage, WatchedPeer
+from orchestrator.adapters.liveness import TICK_S, LoginStage, State, WatchedPeer
 from orchestrator.adapters.ssh.control_master import ControlMaster
 from orchestrator.adapters.ssh.dialogue import LoginDialogue
 from orchestrator.adapters.ssh.dns import NameLookup, is_dns_name
 from orchestrator.adapters.ssh.errors import NoGreetingError, SshError, is_worth_retrying
-from orchestrator.adapters.ssh.identities import offered_keys
 from orchestrator.adapters.ssh.known_hosts import fingerprint
 from orchestrator.adapters.ssh.login import Opened, describe_network_error, log_in
 from orchestrator.adapters.ssh.ping import call_on_bytes, ping
@@ -32,7 +31,6 @@ from orchestrator.adapters.user_file import FileTooLargeError
 from orchestrator.core.model.outcome import Failure
 from orchestrator.core.timeouts import (
     ACTION_POLL_S,
-    APPROVAL_S,
     BRIEFLY_SILENT_S,
     CONNECT_S,
     DNS_S,
@@ -162,10 +160,14 @@ class Connection:
     def silent_hop(self) -> Connection | None:
         """This connection, or that of a bastion on its way, if it has been tried and has never shown a sign of life."""
         stage = max((self._best_stage, *(check.stage for check in self._tries)))
-        if stage is LoginStage.NONE:
+        if stage <= LoginStage.AGENT:
             return self._via.silent_hop if self._via else None
         sign_of_life = LoginStage.GREETED if self._is_proxied else LoginStage.ACCEPTED  # a proxy accepts at once
         return self if stage < sign_of_life else None
+
+    @property
+    def waits_for_agent(self) -> bool:
+        return self.login_stage() is LoginStage.AGENT or bool(self._via and self._via.waits_for_agent)
 
     async def wait_for_first_turn(self) -> None:
         """Return at once, unless the first login is waiting for a slot. Thousands may wait, so they must not poll."""
@@ -241,7 +243,9 @@ class Connection:
 
     def login_stage(self) -> LoginStage:
         if self._opening and not self._opening.done():
-            return max((check.stage for check in self._tries), default=LoginStage.QUEUED)
+            stage = max((check.stage for check in self._tries), default=LoginStage.QUEUED)
+            # A slow agent does not excuse a host whose previous login has failed.
+            return max(stage, LoginStage.DIALING) if self.error else stage
         # One more try allows for a locked agent, or a missed touch of a token.
         is_retry_due = self._refusals == 1 and _now_s() > self._next_login_s + self._timeouts.connect_timeout_s / 2
         if self.is_open() and self._refusals and not is_retry_due:
@@ -299,22 +303,13 @@ class Connection:
                 if proxy:
                     proxy.stop()
 
-    @property
-    def _blocks_bastion(self) -> bool:
-        """Whether each try stalls the other hosts while the bastion resolves this host's name."""
-        return self._via is not None and self._via.is_open() and is_dns_name(self.endpoint.settings.hostname)
-
     async def _try_to_connect(self) -> SshError | None:
-        began_s = _now_s()
-        self._next_login_s = began_s + min(self._timeouts.ping_s, PING_S)
+        self._next_login_s = _now_s() + min(self._timeouts.ping_s, PING_S)
         try:
             connection, proxy = await self._connect()
         except SshError as error:
             self.error = error
             self._refusals += not is_worth_retrying(error)
-            if self._blocks_bastion and not isinstance(error, NoGreetingError):
-                pause_s = min(_now_s() - began_s, self._timeouts.connect_timeout_s)
-                self._next_login_s = max(self._next_login_s, _now_s() + pause_s)
             return error
         self.abort()
         self._connection = connection
@@ -344,14 +339,8 @@ class Connection:
             tunnel = await self._lookup.resolve() if self._lookup else bastion
         except OSError as error:
             raise SshError(Failure.UNREACHABLE, f"{self.endpoint.label}: {describe_network_error(error)}") from error
-        async with self._login_turn(), contextlib.AsyncExitStack() as stack:
-            # A password manager's agent waits to be unlocked. No try has begun, so that time is not the host's.
-            self._scope.agent_requests += 1
-            try:
-                keys = await stack.enter_async_context(offered_keys(self.endpoint, self._timeouts.factor * APPROVAL_S))
-            finally:
-                self._scope.agent_requests -= 1
-            return await self._race(partial(self._start_try, keys, tunnel, session_command))
+        async with self._login_turn():
+            return await self._race(partial(self._start_try, tunnel, session_command))
 
     async def _race(self, start_try: Callable[[], None]) -> Opened:
         """Add tries until one is greeted: a silent try may be slow, or on a network that the laptop has left."""
@@ -360,8 +349,16 @@ class Connection:
         # The last try begins just before the first times out.
         interval_s = max(0.9 * self._timeouts.connect_timeout_s, self.endpoint.settings.connect_timeout)
         waited_s = 0.0
+        blocked_s = 0.0
+        at_agent: set[LoginDialogue] = set()
         try:
             while not tries[leader := max(tries, key=lambda check: check.stage)].done():
+                if leader.stage is LoginStage.AGENT:
+                    at_agent = set(tries)
+                elif leader in at_agent:  # the agent has answered, so the race for the host begins only here
+                    at_agent.clear()
+                    self._drop_tries(winner=leader)
+                    waited_s = 0.0
                 is_due = interval_s * len(tries) <= waited_s < self._timeouts.stage_s
                 if is_due and leader.stage is not LoginStage.GREETED:
                     start_try()
@@ -369,6 +366,8 @@ class Connection:
                 await asyncio.wait((tries[leader],), timeout=TICK_S)
                 counted_s = 0 if self.peer.waits_for_bastion else TICK_S  # a busy laptop does not count either
                 waited_s += counted_s
+                if self.peer.via and self.peer.via.state is State.BLOCKED:
+                    blocked_s = min(blocked_s + TICK_S, self._timeouts.connect_timeout_s)
                 for check in tries:
                     check.postpone(_now_s() - began_s - counted_s)
             self._best_stage = max(self._best_stage, leader.stage)
@@ -377,25 +376,28 @@ class Connection:
             opened = tries.pop(leader).result()
         except SshError as error:
             self._refusal = error.detail if error.is_final else ""
+            # Without a pause, the look-ups of a dead host's name would keep the bastion from serving the other hosts.
+            self._next_login_s = max(self._next_login_s, _now_s() + blocked_s)
             raise
         finally:
             self._drop_tries()
         self._key_sufficed = not leader.state.was_asked
         return opened
 
-    def _start_try(self, keys: list[asyncssh.SSHKeyPair], tunnel: object, session_command: str | None) -> None:
+    def _start_try(self, tunnel: object, session_command: str | None) -> None:
         try:
             check = LoginDialogue(self.endpoint, self._scope, self._timeouts.stage_s, key_sufficed=self._key_sufficed)
         except FileTooLargeError as error:
             reason = f"cannot read the known hosts in {error.filename}: {error.strerror}"
             raise SshError(Failure.LOGIN, f"{self.endpoint.label}: {reason}") from error
-        check.keys = keys
         check.on_greeting = partial(self._drop_tries, winner=check)  # so that only one asks for a signature
         keepalive_s = self._timeouts.factor * HEARTBEAT_S
         login = log_in(check, tunnel, session_command, keepalive_s=keepalive_s, must_answer=bool(self.login))
         self._tries[check] = asyncio.create_task(login)
 
     def _drop_tries(self, winner: LoginDialogue | None = None) -> None:
+        if winner and winner not in self._tries:  # another try was greeted at the same moment
+            return
         for check in self._tries.keys() - {winner}:
             task = self._tries.pop(check)
             task.add_done_callback(_discard)

@@ -41,7 +41,6 @@ class LoginDialogue(HostKeyCheck):
         super().__init__(endpoint)
         self.state = LoginState(endpoint.settings.user, key_sufficed)
         self.stage = LoginStage.DIALING
-        self.keys: Sequence[asyncssh.SSHKeyPair] = ()
         self.on_greeting: Callable[[], None] = lambda: None
         self._scope = scope
         self._password_trial = contextlib.AsyncExitStack()
@@ -69,6 +68,15 @@ class LoginDialogue(HostKeyCheck):
             except (asyncssh.Error, OSError) as error:
                 self._raise_verdict(error)
                 raise
+
+    @contextlib.contextmanager
+    def asking_agent(self) -> Iterator[None]:
+        """Do not count this time as dialing: a password manager's ssh-agent waits until it is unlocked."""
+        self.stage = LoginStage.AGENT
+        self._allow(self._approval_s)
+        yield
+        self.stage = LoginStage.DIALING
+        self._allow(self._stage_s)
 
     def postpone(self, seconds: float) -> None:
         if self._deadline and (when_s := self._deadline.when()):

@@ -20,11 +20,8 @@ import asyncssh
 from asyncssh import SSHCertificate, SSHKey, SSHKeyPair
 
 from orchestrator.adapters.config.text_file import as_plain_utf8
-from orchestrator.adapters.ssh.errors import SshError
 from orchestrator.adapters.ssh.route import Endpoint
 from orchestrator.adapters.user_file import read_file
-from orchestrator.core.model.outcome import Failure
-from orchestrator.reasons import reason_for
 
 log = logging.getLogger(__name__)
 
@@ -43,25 +40,18 @@ class _Identity:
 
 
 @contextlib.asynccontextmanager
-async def offered_keys(endpoint: Endpoint, agent_timeout_s: float) -> AsyncIterator[list[SSHKeyPair]]:
+async def offered_keys(endpoint: Endpoint) -> AsyncIterator[list[SSHKeyPair]]:
     """Yield the keys to offer. The connection to the ssh-agent stays open meanwhile, so that the agent can sign.
 
-    Raises SshError if the key file that the inventory names cannot be read, or if the agent stays locked.
+    Raises OSError if the key file that the inventory names cannot be read.
     """
-    try:
-        identities, certificates = _read_key_files(endpoint)
-    except OSError as error:
-        reason = f"cannot read a key or its configuration: {reason_for(error, str(error))}"
-        raise SshError(Failure.LOGIN, f"{endpoint.label}: {reason}") from error
+    identities, certificates = _read_key_files(endpoint)
     agent = asyncssh.SSHAgentClient(endpoint.agent) if endpoint.agent else None
     try:
         agent_keys: Sequence[SSHKeyPair] = ()
         if agent:
             try:
-                agent_keys = await asyncio.wait_for(agent.get_keys(), agent_timeout_s)
-            except TimeoutError as error:
-                reason = f"the ssh-agent at {endpoint.agent} does not respond: unlock it, or set `IdentityAgent none`"
-                raise SshError(Failure.LOGIN, f"{endpoint.label}: {reason}") from error
+                agent_keys = await agent.get_keys()
             except (ValueError, OSError) as error:
                 log.info("the ssh-agent at %s does not respond: %s", endpoint.agent, error)
         yield _order_offers(endpoint, identities, certificates, agent_keys)

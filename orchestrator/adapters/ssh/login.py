@@ -16,7 +16,7 @@ from orchestrator.adapters.ssh.algorithms import describe_mismatch
 from orchestrator.adapters.ssh.arguments import connect_arguments
 from orchestrator.adapters.ssh.dialogue import LoginDialogue
 from orchestrator.adapters.ssh.errors import NoGreetingError, SshError
-from orchestrator.adapters.ssh.identities import read_key_file
+from orchestrator.adapters.ssh.identities import offered_keys, read_key_file
 from orchestrator.adapters.ssh.known_hosts import HostKeyCheck, is_revoked
 from orchestrator.adapters.ssh.ping import ping
 from orchestrator.adapters.ssh.proxy import ProxyProcess
@@ -53,6 +53,10 @@ async def log_in(
                 on_failure.close()
                 check.certificate_fault = fault
                 return await log_in(check, tunnel, session_command, keepalive_s=keepalive_s, must_answer=must_answer)
+            if isinstance(error, TimeoutError) and check.stage is LoginStage.AGENT:
+                failure = Failure.UNREACHABLE if must_answer else Failure.LOGIN  # a reconnection keeps trying
+                reason = f"the ssh-agent at {endpoint.agent} does not respond: unlock it, or set `IdentityAgent none`"
+                raise SshError(failure, f"{endpoint.label}: {reason}") from error
             failure, reason = _classify_login_error(error, check)
             if failure is Failure.LOGIN:
                 reason += _key_problem_hint(endpoint)
@@ -82,6 +86,8 @@ async def _authenticate(
         if proxy:
             sock = await proxy.connect()
             stack.push(lambda failed, *_: sock.close() if failed else None)
+        with check.asking_agent():
+            keys = await stack.enter_async_context(offered_keys(check.endpoint))
         return await asyncssh.connect(
             settings.hostname,
             settings.port,
@@ -93,7 +99,7 @@ async def _authenticate(
             tunnel=tunnel,
             sock=sock,
             proxy_command=None,
-            client_keys=list(check.keys) or None,
+            client_keys=keys or None,
             client_certs=[],
             agent_path=None,
             agent_identities=None,

@@ -123,11 +123,11 @@ class ConnectionPool:
             return True
         if name in self._remotes:
             return self._remotes[name].is_starting_shell
-        return self._sudo_locks[name].locked() or self._scope.monitor.is_link_lost or self.waits_for_agent
+        return self._sudo_locks[name].locked() or self._scope.monitor.is_link_lost
 
     @property
     def waits_for_agent(self) -> bool:
-        return self._scope.agent_requests > 0
+        return any(connection.waits_for_agent for connection in self._connections_by_host.values())
 
     @property
     def unanswered(self) -> list[str]:
@@ -250,7 +250,7 @@ class PendingLogin:
     @property
     def is_held_up(self) -> bool:
         is_authenticating = self._connection.login_stage() is LoginStage.GREETED and self._connection.error is None
-        return is_authenticating or self._connection.peer.waits_for_bastion
+        return is_authenticating or self._connection.peer.waits_for_bastion or self._connection.waits_for_agent
 
     def is_overdue(self, *, is_needed: bool) -> bool:
         silent = self._connection.silent_hop

@@ -64,7 +64,6 @@ class LoginScope:
     uplink: UplinkGate = field(default_factory=UplinkGate)
     slots: LoginSlots = field(default_factory=lambda: LoginSlots(MAX_CONCURRENT_LOGINS, FIRST_GREETING_S))
     proxy_slots: LoginSlots = field(default_factory=lambda: LoginSlots(MAX_PROXIED_LOGINS, MAX_LOGIN_SLOT_S))
-    agent_requests: int = 0
     _gates: dict[Endpoint | None, PasswordGate] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
