@@ -99,7 +99,9 @@ class KublrEtcd:
 
 def _unsafe_agent_finding(host: Host, unsafe_paths: tuple[str, ...]) -> Finding:
     what = f"users other than root can change {host.paths.kublr}, so it will not be run as root"
-    remedy = f"if it is still the vendor's binary, run there as root: `{restrict_to_root_command(unsafe_paths)}`"
+    remedy = (
+        f"check that it is still the vendor's binary, then run there as root: {restrict_to_root_command(unsafe_paths)}"
+    )
     return block(Check.AGENT_PROGRAM, host.name, what, remedy)
 
 

@@ -17,6 +17,7 @@ GAP = 2
 _UNBREAKABLE = re.compile(
     r"""
       `[^`]+`
+    | (?:(?<=,\ run:\ )|(?<=run\ there:\ )|(?<=as\ root:\ )) [^`;]+    # any command that a remedy announces
     | (?:^|(?<=[:>;]\ )|(?<=see\ )) (?:\w+=\S+\ )?    # a command, up to the end of its clause or sentence
       (?:orchestrator|kubectl|etcdctl|systemctl|journalctl|crictl|kubeadm\ certs|ssh(?:-key\w+)?|mv|echo|pipx?)
       \ (?:(?!(?<=\w\.)\ [A-Z])[^;])+

@@ -51,7 +51,8 @@ from orchestrator.errors import (
 def execute_task(task_json: str, render: Render = render_nothing) -> str:
     """Run a task that is given as JSON, and return its result as JSON. A failure is also returned as a result."""
     task = ClusterTask.model_validate_json(task_json)
-    started_s, name = time.monotonic(), Path(task.inventory).name
+    started_s = time.time()
+    name = Path(task.inventory).name
     try:
         inventory = load_inventory(Path(task.inventory))
         name = inventory.cluster
@@ -65,7 +66,7 @@ def execute_task(task_json: str, render: Render = render_nothing) -> str:
         verdict=verdict_for_exit_code(exit_code) if exit_code else outcome.verdict,
         what=outcome.summary,
         age_s=None if outcome.taken_at_s is None else max(0, int(time.time() - outcome.taken_at_s)),
-        took_s=round(time.monotonic() - started_s, 3),
+        took_s=round(time.time() - started_s, 3),
         exit_code=exit_code,
         next=_next_command(outcome, task, render),
     ).model_dump_json()

@@ -90,7 +90,7 @@ def check_host_usable(host: Host, facts: HostFacts) -> Iterator[Finding]:
             Check.STATE_FOLDER,
             host.name,
             f"users other than root can write to {host.paths.state}, whose contents run as root",
-            f"change `paths.state`, or run there as root: `{restrict_to_root_command(writable_paths)}`",
+            f"set another directory in `paths.state`, or run there as root: {restrict_to_root_command(writable_paths)}",
         )
     if facts.machine.is_state_in_memory:
         yield block(

@@ -205,13 +205,16 @@ def model_faults(
         elif kind == "missing":
             purpose = _schema_at(schema, path).get("description", "")
             yield document.fault(path, f"missing: {purpose}" if purpose else "missing", at_key=True)
-        elif detail["input"] is None and not at_key and _is_required(schema, path):
+        elif detail["input"] is None and not at_key and _is_required(document, schema, path):
             yield document.fault(path, "is empty; set a value")
         else:
             yield document.fault(path, _describe_value_error(detail, _schema_at(schema, path)), at_key=at_key)
 
 
-def _is_required(schema: Mapping[str, Any], path: Path) -> bool:
+def _is_required(document: MarkedDocument, schema: Mapping[str, Any], path: Path) -> bool:
+    is_only_item = path[-1:] == (0,) and (*path[:-1], 1) not in document.values
+    if is_only_item:  # without it, the list's key would be empty
+        return True
     return not path or path[-1] in _schema_at(schema, path[:-1]).get("required", ())
 
 

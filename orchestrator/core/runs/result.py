@@ -154,14 +154,14 @@ class RunResult:
         """
         if self.stopped_at_s is None or self.up_at_s is None:
             return None
-        return self.up_at_s - self.stopped_at_s - self.paused_s
+        return max(0.0, self.up_at_s - self.stopped_at_s - self.paused_s)
 
     @property
     def full_outage_s(self) -> float | None:
         """Like ``outage_s``, but until both controllers lead. It is None if this attempt did not see that happen."""
         if self.stopped_at_s is None or self.leading_at_s is None:
             return None
-        return self.leading_at_s - self.stopped_at_s - self.paused_s
+        return max(0.0, self.leading_at_s - self.stopped_at_s - self.paused_s)
 
     @property
     def etcd_outage_s(self) -> float | None:
@@ -171,4 +171,4 @@ class RunResult:
         """
         if self.etcd_down_at_s is None or self.etcd_up_at_s is None:
             return None
-        return self.etcd_up_at_s - self.etcd_down_at_s - self.paused_s
+        return max(0.0, self.etcd_up_at_s - self.etcd_down_at_s - self.paused_s)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from orchestrator.core.model.restored_state import RestoredState
-from orchestrator.core.text import pluralize, printable
+from orchestrator.core.text import one_line, pluralize, printable
 from orchestrator.core.verification.evidence import Evidence, ResourceEvidence, StaleKind
 from orchestrator.etcd.keyspace import NEVER_COMPACTED
 
@@ -99,4 +99,4 @@ def stale_lines(evidence: Evidence, kind: StaleKind) -> Iterator[str]:
     if stale_objects:
         yield _STALE_HEADINGS[kind]
     for stale in stale_objects:
-        yield f"  {f'on {stale.host}: ' if stale.host else ''}{printable(stale.command)}"
+        yield f"  {f'on {stale.host}: ' if stale.host else ''}{one_line(stale.command)}"

@@ -22,6 +22,7 @@ from orchestrator.adapters.screen.layout import (
     print_whole,
 )
 from orchestrator.adapters.screen.reporters import UNWRAPPED_WIDTH
+from orchestrator.core.text import ShellLine
 from orchestrator.errors import RefusedError
 
 
@@ -131,3 +132,11 @@ def test_name_cannot_forge_a_line(layout, printed):
         for line in lines(name, 40):
             assert line.isprintable()
             assert not line.lstrip().startswith("next:")
+
+
+@pytest.mark.parametrize("width", [40, 60, 80])
+def test_a_command_stays_whole_whatever_its_first_word_is(printed, width):
+    command = "sed -i 's/a  b/c/' /etc/kubernetes/kubelet.conf && systemctl restart kubelet && mkdir -p /var/log/audit"
+    assert command in printed(print_pairs, (("label", ShellLine(command)),), width=width)
+    assert command in printed(print_labelled, (("label", ShellLine(command)),), width=width)
+    assert command in printed(print_text, f"on master-1, run: {command}", width=width)
