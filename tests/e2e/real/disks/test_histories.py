@@ -1,6 +1,9 @@
 """After a restore or rollback, every application writes to its own disk. SEEDS="7 8" chooses other histories."""
 
+import json
 import os
+import shlex
+import shutil
 
 import pytest
 
@@ -56,6 +59,23 @@ def test_a_seeded_history(lab, laptop, seed):
         trial.roll_back()
     assert not slow_apps
     assert not lab.contested_disks()
+
+
+def test_without_an_inventory_the_advised_restore_returns_every_disk(lab, laptop):
+    real = lab.real
+    trial = Trial(lab, laptop, History(ONE_EACH, (SWAP, Step(Action.DESTROY_ETCD))))
+    *_, backup = trial.play()
+    (laptop.home / ".ssh").mkdir(exist_ok=True)
+    shutil.copy(real.folder / "known_hosts", laptop.home / ".ssh")
+    login = (f"ops@{real.machines.addresses['master-1']}", "--key", real.folder / "id_ed25519")
+
+    laptop.json("init", *login, "--name", real.machines.name, "-o", "found.yml", "--snapshot", backup)
+    checked = json.loads(laptop.run("check", "-i", "found.yml", "--snapshot", backup, "--json").out)
+    assert checked["next"].startswith("orchestrator restore"), checked["diagnosis"]
+    result = trial.run(*shlex.split(checked["next"])[1:])
+
+    assert result["healthy"], result["applications"]
+    trial.assert_restored()
 
 
 def test_disks_move_between_plan_and_apply(lab, laptop):
