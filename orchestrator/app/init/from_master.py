@@ -22,6 +22,7 @@ from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
 from orchestrator.core.hosts.bare import stray_data_query
 from orchestrator.core.hosts.discovery import (
     Members,
+    awaits_first_quorum,
     discover_hosts,
     known_members,
     members_with_stored,
@@ -234,8 +235,10 @@ async def _query_topology(cluster: Cluster, facts: HostFacts) -> tuple[SnapshotT
     """Query etcd, or else read its database. If both fail, also return a hint for ``ClusterDiscovery.unknown``."""
     members = known_members(facts)
     if config := facts.member.config:
+        problem = f"etcd on {facts.host} has no quorum"
         try:
-            return SnapshotTopology(members, await read_live_nodes(cluster, facts)), ()
+            if not awaits_first_quorum(facts):
+                return SnapshotTopology(members, await read_live_nodes(cluster, facts)), ()
         except ResponseError as error:
             problem = f"cannot read the Nodes from etcd on {facts.host} ({error})"
         directories = [path for path in facts.volume.members_on_disk if path == config.member_path]

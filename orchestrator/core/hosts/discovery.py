@@ -74,11 +74,21 @@ def known_members(facts: HostFacts) -> Members:
 
     If the master's own member does not respond, they come from its configuration, which may lack newer members.
     """
-    if facts.member.live:
-        return facts.member.live.members
-    if facts.member.config is None:
-        return {}
-    return {name: (url,) for name, url in facts.member.config.initial_cluster.items()}
+    configured = facts.member.config.initial_cluster if facts.member.config else {}
+    live = facts.member.live
+    if live is None:
+        return {name: (url,) for name, url in configured.items()}
+    # After a manual restore, etcd lists a member without its name until that member has reached a quorum.
+    names = {url: name for name, url in configured.items() if name not in live.members}
+    if awaits_first_quorum(facts):
+        names = {url: to_valid_name(url_host(url)) for url in live.members} | names
+    return {names.get(key, key): urls for key, urls in live.members.items()}
+
+
+def awaits_first_quorum(facts: HostFacts) -> bool:
+    """Return whether etcd runs, but has never had a quorum. It then accepts clients, and does not respond to them."""
+    live = facts.member.live
+    return live is not None and not any(has_started(key, urls) for key, urls in live.members.items())
 
 
 def members_with_stored(facts: HostFacts, stored: Members) -> Members:

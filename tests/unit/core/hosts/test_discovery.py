@@ -109,3 +109,14 @@ def test_a_member_that_was_restored_at_localhost_is_on_the_remaining_master(coun
     hosts = discover_hosts(FACTS, "203.0.113.7", members, MASTERS[:count])
 
     assert hosts.masters == discover(*MASTERS).masters[:count]
+
+
+@pytest.mark.parametrize(("named", "is_configured"), [((), True), ((), False), (("etcd0", "etcd1"), True)])
+def test_restored_members_that_have_not_reached_a_quorum_are_masters(named, is_configured):
+    members = {name if name in named else urls[0]: urls for name, urls in FACTS.member.live.members.items()}
+    config = FACTS.member.config
+    if not is_configured:
+        config = replace(config, initial_cluster={})
+    facts = altered(FACTS, live=replace(FACTS.member.live, members=members), config=config)
+
+    assert discover(*MASTERS, facts=facts) == discover(*MASTERS)
