@@ -42,6 +42,4 @@ containerd_pids() ( # NAME[|NAME...]
         done
     done
 )
-runtime_is_up() { # DAEMON CLIENT SOCKET
-    [ -S "$3" ] && grep -qsx "$1" /proc/[0-9]*/comm && command -v "$2" >/dev/null
-}
+{% include "host/lib/services/runtime_is_up.sh" %}

@@ -1,4 +1,4 @@
-{% include "host/lib/services/containers.sh" %}
+{% include "host/lib/services/runtime_is_up.sh" %}
 ask_runtime() { # RUNTIME ARGUMENT...: runs the runtime's client, for `runtime_timeout_s` at most.
     case $1 in
     docker) shift && timeout "${runtime_timeout_s:-5}" docker "$@" ;;
