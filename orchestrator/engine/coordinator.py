@@ -159,6 +159,7 @@ class Coordinator:
             self.plan,
             self._runner,
             self._pod_steps.run_optional,
+            self._parked.is_parked,
             self._late_masters,
             self.clock,
             self.reporter,

@@ -140,6 +140,9 @@ class ParkedPods:
                 f"warning: these pods will stay parked (Pending) until the run is resumed: {join_names(names)}"
             )
 
+    def is_parked(self, uid: str) -> bool:
+        return uid in self._parked
+
     def cancel(self) -> None:
         if self._task:
             self._task.cancel()

@@ -13,7 +13,7 @@ from orchestrator.core.inventory.declared import Restart
 from orchestrator.core.model.plan import Phase, Plan, Query, Step
 from orchestrator.core.model.step_name import RELIST_STEPS, StepName
 from orchestrator.core.runs.parked_pods import planned_queries
-from orchestrator.core.runs.pod_steps import relist_queues
+from orchestrator.core.runs.pod_steps import relist_queues, triggering_pods
 from orchestrator.core.verification.api_queries import API_READY_SCRIPT
 from orchestrator.engine.late_masters import LateMasters
 from orchestrator.engine.steps import StepRunner
@@ -28,11 +28,13 @@ class Relists:
     plan: Plan
     runner: StepRunner
     run_step: Callable[[Step, Phase], Awaitable[str | None]]
+    is_parked: Callable[[str], bool]
     late_masters: LateMasters
     clock: Clock
     reporter: Reporter
     stop: StopState
     _restarts: asyncio.Task[None] | None = None
+    _on_release: asyncio.Task[None] | None = None
     _dns: asyncio.Task[None] | None = None
     _is_dns_due: asyncio.Event = field(default_factory=asyncio.Event)
     _has_api: asyncio.Event = field(default_factory=asyncio.Event)
@@ -43,22 +45,23 @@ class Relists:
         if steps:
             self._dns = asyncio.ensure_future(self._stop_dns(steps, phase))
             self._restarts = asyncio.ensure_future(self._restart_all(steps, phase))
+            self._on_release = asyncio.ensure_future(self._restart_on_release(steps, phase))
             self._restarts.add_done_callback(lambda _: self._is_dns_due.set())
 
     async def finish(self) -> None:
         self._has_api.set()
-        if self._restarts and self._dns:
-            await asyncio.gather(self._restarts, self._dns)
+        await asyncio.gather(*filter(None, (self._restarts, self._on_release, self._dns)))
 
     async def after_failure(self) -> None:
         """Restart no more workers, but do not leave a master's kubelet paused."""
-        if self._restarts and self._dns:
+        if self._restarts and self._on_release and self._dns:
+            self._on_release.cancel()
             self._restarts.cancel()
             await asyncio.wait((self._dns,), timeout=timeouts.PAUSED_KUBELET_S)
 
     def cancel(self) -> None:
         """Stop waiting. An action that has started finishes on its own, and a guard starts a paused kubelet."""
-        for task in filter(None, (self._restarts, self._dns)):
+        for task in filter(None, (self._restarts, self._on_release, self._dns)):
             task.cancel()
 
     @property
@@ -76,7 +79,22 @@ class Relists:
             await self._has_api.wait()
             for poll in polls:
                 poll.cancel()
-        await asyncio.gather(*(self._restart(queue, phase) for queue in relist_queues(steps)))
+        at_once = [step for step in steps if not triggering_pods(step)]
+        await asyncio.gather(*(self._restart(queue, phase) for queue in relist_queues(at_once)))
+
+    async def _restart_on_release(self, steps: Sequence[Step], phase: Phase) -> None:
+        await self._has_api.wait()
+        waiting = [step for batch in self._batches(steps) for step in batch if triggering_pods(step)]
+        deadline_s = self.clock.monotonic() + timeouts.RELIST_S / 2  # by then, most kubelets have relisted
+        while waiting and self._may_restart and self.clock.monotonic() < deadline_s:
+            due = [step for step in waiting if not all(map(self.is_parked, triggering_pods(step)))]
+            if not due:
+                await self.clock.sleep(timeouts.PARKED_POLL_S / 4)
+                continue
+            batch = next(self._batches(due))
+            if any(await asyncio.gather(*(self.run_step(step, phase) for step in batch))):
+                return  # the workers phase decides how many may fail
+            waiting = [step for step in waiting if step not in batch]
 
     async def _poll(self, query: Query) -> None:
         while (await self.runner.prober.run_query(query)).exit_code != 0:

@@ -128,7 +128,8 @@ async def plan_forecast(
     pods = PodListing(forecast.workloads.pods, effects.known_by_node, volumes, effects.sidecars)
     if effects.parking and not request.is_for_runbook:
         parking = complete_parking(effects.parking, cluster.inventory, facts_by_host, pods)
-        pods = replace(pods, parking=parking, services=effects.services)
+        disk_hosts = {host for host, uses in forecast.workloads.disks.items() if uses}
+        pods = replace(pods, parking=parking, services=effects.services, disk_hosts=disk_hosts)
     writes = (*effects.writes, *(pods.parking.writes if pods.parking else ()))
     sent, bump = await _prepare_file(session, checked, writes, effects.live, forecast.bump_by)
     findings = (*findings, *check_other_machines(cluster.inventory, sent.contents, checked.prepared.move))

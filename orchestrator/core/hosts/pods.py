@@ -68,6 +68,7 @@ class PodListing:
         sidecars: The sidecars, joined with commas, by the `NAMESPACE/NAME` with which their pods' names start.
         parking: Which pods are parked, and on which workers pods stop. None means that they stop on every worker.
         services: The Services whose pods change, or None if that is unknown.
+        disk_hosts: The hosts that have CSI volumes.
     """
 
     by_host: Mapping[str, Sequence[HostPod]] = field(default_factory=dict)
@@ -76,6 +77,7 @@ class PodListing:
     sidecars: Mapping[str, str] = field(default_factory=dict)
     parking: Parking | None = None
     services: Sequence[ChangedService] | None = None
+    disk_hosts: Collection[str] = ()
 
     def newer_pods(self, host: Host) -> list[HostPod]:
         """Return the running pods that the snapshot does not bind to this host."""

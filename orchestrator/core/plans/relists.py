@@ -9,6 +9,7 @@ fails, the workers phase reaches the same state.
 from __future__ import annotations
 
 import math
+from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
@@ -44,7 +45,7 @@ class RelistPlanner:
 
     def _amend(self, phase: Phase) -> Phase:
         paused = [master for master in self.inventory.hosts_to_stop if self._keeps_dns(master, phase)]
-        early = tuple(self._early_steps(paused))
+        early = (*self._early_steps(paused), *self._steps_on_release())
         if not early or phase.barrier is None:
             return phase
         steps = phase.steps
@@ -81,6 +82,31 @@ class RelistPlanner:
             yield from self._proxy_steps(self.inventory.hosts_to_stop)
         yield from steps[count:]
 
+    def _steps_on_release(self) -> Iterator[Step]:
+        """Yield the steps for the workers that exchange disks, and so have stateful newer pods of their own.
+
+        Their kubelets may relist a minute apart. The slower one restarts only once a released pod waits for it.
+        """
+        listing = self.pod_listing
+        assert listing.parking is not None
+        workers = {worker.node: worker for worker in self.inventory.workers if self._can_restart_on_release(worker)}
+        arriving = defaultdict(list)
+        for pod in listing.parking.pods:
+            if pod.node not in workers:
+                continue
+            origins = {replacement.host for replacement in pod.rivals}
+            is_moved = bool(origins) and workers[pod.node].name not in origins
+            if is_moved and origins <= listing.by_host.keys():
+                arriving[pod.node].append(pod.uid)
+        title = "if a released pod waits for kubelet to relist: terminate the newer pods, and restart kubelet"
+        for node, uids in arriving.items():
+            values = {**self._relist_values(workers[node]), "on_release": " ".join(uids)}
+            yield pod_step(StepName.API_RELIST, workers[node].name, title, values, self._limit_s)
+
+    def _can_restart_on_release(self, worker: Host) -> bool:
+        has_disks = worker.name in self.pod_listing.disk_hosts
+        return has_disks and worker.node not in self._workers and self._stops_promptly(worker)
+
     def _covering_nodes(self, services: Sequence[ChangedService]) -> list[str]:
         """Return a small set of workers that together give each Service an endpoint.
 
@@ -105,23 +131,29 @@ class RelistPlanner:
 
     def _can_restart(self, worker: Host) -> bool:
         """Predict what the host will decide from the pods that it runs by then."""
-        if worker.name not in self.pod_listing.by_host or self._hints.chosen.get(worker.name):
+        if self._hints.chosen.get(worker.name) or not self._stops_promptly(worker):
+            return False
+        return not any(pod.is_stateful for pod in self.pod_listing.newer_pods(worker))
+
+    def _stops_promptly(self, worker: Host) -> bool:
+        if worker.name not in self.pod_listing.by_host:
             return False
         if not kubelet_login(worker, self.facts_by_host)["kubeconfig"]:
             return False
-        return not any(
-            pod.is_stateful or pod.grace_s > STATELESS_LIMIT_S for pod in self.pod_listing.newer_pods(worker)
-        )
+        return all(pod.grace_s <= STATELESS_LIMIT_S for pod in self.pod_listing.newer_pods(worker))
 
-    def _relist_step(self, worker: Host) -> Step:
-        policy = self.inventory.policies.pods
-        values = {
+    def _relist_values(self, worker: Host) -> dict[str, str]:
+        return {
             "drop_ins": DROP_INS,
             "kubelet_units": " ".join(kubelet_units(self.distro, worker)),
             "parked": " ".join(self._hints.parked_by_node.get(worker.node, ())),
             **kubelet_login(worker, self.facts_by_host),
             **self._hints.for_stop(worker),
         }
+
+    def _relist_step(self, worker: Host) -> Step:
+        policy = self.inventory.policies.pods
+        values = self._relist_values(worker)
         title = "unless kubelet has relisted: terminate the newer pods, and restart kubelet"
         step = pod_step(StepName.API_RELIST, worker.name, title, values, policy.grace_limit_s)
         restored = f"{worker.paths.state}/{self.run}/restored"

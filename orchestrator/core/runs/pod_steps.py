@@ -40,6 +40,12 @@ def relist_queues(steps: Sequence[Step]) -> tuple[list[Step], list[Step]]:
     return for_services, for_parked
 
 
+def triggering_pods(step: Step) -> list[str]:
+    """Return the UIDs of the parked pods whose first release makes this step due. Most steps wait for none."""
+    assert isinstance(step.act, Script)
+    return str(step.act.values.get("on_release", "")).split()
+
+
 def with_chosen_pods(step: Step, uids: Sequence[str]) -> Step:
     """Return the step that also stops these pods."""
     if not uids:

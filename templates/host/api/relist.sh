@@ -1,7 +1,8 @@
 # Restarts kubelet, so that it starts the restored pods without waiting for its own relist. The newer pods stop first.
 # Does nothing if kubelet has relisted already, or if only kubelet can terminate a newer pod properly.
-# values: limit_s drop_ins kubelet_units node kubeconfig [parked] [chosen] [host_volumes] [sidecars]
-#   parked   the UIDs of the parked pods that will be bound to this host
+# values: limit_s drop_ins kubelet_units node kubeconfig [parked] [on_release] [chosen] [host_volumes] [sidecars]
+#   parked       the UIDs of the parked pods that will be bound to this host
+#   on_release   those from other hosts. If one is down while it waits for this kubelet, stateful pods may stop too.
 {% include "host/lib/kubernetes/newer_pods.sh" %}
 {% include "host/lib/kubernetes/reaches_api.sh" %}
 {% include "host/lib/kubernetes/restored_pods.sh" %}
@@ -9,8 +10,12 @@
 {% include "host/lib/kubernetes/unready_pods.sh" %}
 can_stop_promptly() ( # POD_UIDS
     [ -n "$1" ] || exit 0
-    [ -z "$(echo "$1" | only_pods "$(printf '%s\n' $chosen)")" ] || exit 1
-    describe_pods $1 | awk -v limit="$limit_s" '$2 == "yes" || $5 != "-" || $4 > 30 || $4 > limit { exit 1 }' || exit 1
+    described=$(describe_pods $1)
+    if [ -z "$on_release" ]; then
+        [ -z "$(echo "$1" | only_pods "$(printf '%s\n' $chosen)")" ] || exit 1
+        echo "$described" | awk '$2 == "yes" || $5 != "-" { exit 1 }' || exit 1
+    fi
+    echo "$described" | awk -v limit="$limit_s" '$4 > 30 || $4 > limit { exit 1 }' || exit 1
     [ -z "$(containers_of_pods | only_pods "$1" | plugin_pods)" ] || exit 1
     find_runtimes
     [ -n "$runtimes" ] || exit 1
@@ -24,11 +29,15 @@ await_api_access "$STATE/$RUN" >/dev/null || exit 0
 missing=$(missing_pods) || exit 0
 find_pod_directory
 [ -n "$missing$parked" ] || exit 0
+if [ -n "$on_release" ]; then
+    [ -n "$(echo "$missing" | only_pods "$(printf '%s\n' $on_release)")" ] || exit 0
+    sleep 1 # A kubelet that has relisted sets the pod up within this time.
+fi
+stopping=$(newer_among "$(running_pods)") || exit 0
+can_stop_promptly "$stopping" || exit 0
 for pod in $parked; do
     if [ -d "$pod_directory/$pod" ]; then exit 0; fi # kubelet is starting it, and must not be interrupted.
 done
-stopping=$(newer_among "$(running_pods)") || exit 0
-can_stop_promptly "$stopping" || exit 0
 
 echo "$missing" >"$STATE/$RUN/restored" # the pods that workers/are_pods_ready.sh waits for
 record_unready_pods

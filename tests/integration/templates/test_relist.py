@@ -48,6 +48,19 @@ def test_a_pod_that_needs_kubelet_prevents_the_early_restart(pods, name, setting
     assert pods.unit_changes == []
 
 
+@pytest.mark.parametrize("state", ["waiting", "set up", "parked"])
+def test_a_stateful_pod_stops_early_only_while_a_released_pod_waits_for_kubelet(pods, state):
+    pods.run(1, "db-0", until_signal("exit 0"))
+    arriving = UID.format(5 if state == "parked" else 9)
+    if state == "set up":
+        pods.directory(9).mkdir(parents=True)
+
+    relist(pods, parked=arriving, on_release=arriving, chosen=UID.format(1))
+
+    assert pods.alive == [state != "waiting"]
+    assert pods.unit_changes == (["stop", "start"] if state == "waiting" else [])
+
+
 @pytest.mark.parametrize(("parked", "changes"), [("", []), (UID.format(5), ["stop", "start"])])
 def test_without_a_missing_pod_kubelet_restarts_early_only_for_a_parked_one(pods, parked, changes):
     pods.directory(9).mkdir(parents=True)

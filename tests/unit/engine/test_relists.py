@@ -22,10 +22,10 @@ STEPS = (
 )
 
 
-def start_times(unready=None, late=(), api_s=5, fails_at_s=None):
+def start_times(unready=None, late=(), api_s=5, fails_at_s=None, steps=STEPS, released_s=0):
     plan = builders.plan()
     api = plan.phase(PhaseName.API)
-    phase = api.model_copy(update={"pod_steps": STEPS, "queries": api.barrier.looks})
+    phase = api.model_copy(update={"pod_steps": steps, "queries": api.barrier.looks})
     plan = plan.model_copy(update={"phases": (phase,)})
     started = {}
 
@@ -40,10 +40,15 @@ def start_times(unready=None, late=(), api_s=5, fails_at_s=None):
         async def run_query(_):
             return Output(0 if now_s() - began_s >= api_s else 1)
 
+        def is_parked(_):
+            return now_s() - began_s < released_s
+
         prober = SimpleNamespace(run_query=run_query)
         runner = SimpleNamespace(prober=prober, await_pods=lambda _: asyncio.sleep(3, unready))
         clock = SimpleNamespace(monotonic=now_s, sleep=asyncio.sleep)
-        relists = Relists(plan, runner, run_step, SimpleNamespace(hosts=late), clock, QuietReporter(), StopState())
+        relists = Relists(
+            plan, runner, run_step, is_parked, SimpleNamespace(hosts=late), clock, QuietReporter(), StopState()
+        )
         relists.before(phase)
         await asyncio.sleep(fails_at_s or api_s)
         await (relists.after_failure() if fails_at_s else relists.finish())
@@ -70,3 +75,10 @@ def test_a_masters_kubelet_does_not_stay_paused():
     assert start_times(late=("master-3",)) == {"api.dns/master-1": 0}
     assert start_times(fails_at_s=2) == {"api.dns/master-1": 2}
     assert start_times(api_s=300)["api.dns/master-1"] == PAUSED_KUBELET_S
+
+
+def test_workers_that_exchange_disks_restart_in_batches_and_only_after_a_release():
+    steps = tuple(pod_step(StepName.API_RELIST, f"worker-{n}", "", {"on_release": "uid"}, 0) for n in (1, 2))
+    assert start_times(steps=steps, released_s=20) == {"api.relist/worker-1": 20, "api.relist/worker-2": 21}
+    assert start_times(steps=steps, released_s=1000) == {}
+    assert start_times(steps=steps, late=("master-3",)) == {}

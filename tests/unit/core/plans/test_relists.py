@@ -1,10 +1,12 @@
 from dataclasses import replace
 
+import pytest
+
 from orchestrator.core.hosts.etcd_tools import RestoreTool, ToolLocation
 from orchestrator.core.hosts.pods import HostPod, PodListing
 from orchestrator.core.inventory.declared import Restart
 from orchestrator.core.model.applications import ChangedService
-from orchestrator.core.model.parking import ParkedPod, Parking
+from orchestrator.core.model.parking import ParkedPod, Parking, ReplacementPod
 from orchestrator.core.model.step_name import StepName
 from orchestrator.core.plans.master import build_masters
 from orchestrator.core.plans.relists import RelistPlanner
@@ -22,10 +24,12 @@ WORKER_FACTS = dict.fromkeys(("worker-1", "worker-2"), replace(HOST, kubelet=KUB
 PROXIES = ["api.proxy/worker-1", "api.proxy/worker-2"]
 
 
-def early_steps(*services, pods=(), parked=(), restart=Restart.IF_NEEDED):
+def early_steps(*services, pods=(), parked=(), restart=Restart.IF_NEEDED, disk_hosts=()):
     """``pods`` are the newer pods of worker-1."""
     plan = builders.plan(builders.inventory(restart=restart))
-    pod_listing = PodListing({"worker-1": pods, "worker-2": ()}, {}, parking=Parking(pods=parked), services=services)
+    pod_listing = PodListing(
+        {"worker-1": pods, "worker-2": ()}, {}, parking=Parking(pods=parked), services=services, disk_hosts=disk_hosts
+    )
     phases = RelistPlanner(plan.inventory, WORKER_FACTS, KUBLR, plan.run, pod_listing).add_to(plan.phases)
     steps = [step for phase in phases for step in phase.pod_steps]
     return [step.id for step in steps if step.name in (StepName.API_RELIST, StepName.API_PROXY)]
@@ -68,3 +72,19 @@ def test_a_masters_dns_pod_serves_until_the_kube_proxies_have_relisted():
 
 def test_a_parked_pods_worker_does_not_wait_for_its_batch():
     assert early_steps(parked=(ParkedPod(name="shop/db-0", uid="older", node="worker-2"),)) == ["api.relist/worker-2"]
+
+
+@pytest.mark.parametrize(
+    ("origin", "grace_s", "disk_hosts", "expected"),
+    [
+        pytest.param("worker-2", 30, ["worker-1"], ["api.relist/worker-1"], id="moved"),
+        pytest.param("worker-2", 31, ["worker-1"], [], id="slow to stop"),
+        pytest.param("worker-2", 30, [], [], id="no disks"),
+        pytest.param("worker-1", 30, ["worker-1"], [], id="same host"),
+        pytest.param("worker-3", 30, ["worker-1"], [], id="unreachable"),
+    ],
+)
+def test_a_worker_with_a_newer_database_restarts_early_only_for_an_arriving_disk(origin, grace_s, disk_hosts, expected):
+    arriving = ParkedPod(name="shop/mail-0", uid="older", node="worker-1", rivals=(ReplacementPod(host=origin),))
+    pods = (replace(DATABASE, grace_s=grace_s),)
+    assert early_steps(pods=pods, parked=(arriving,), disk_hosts=disk_hosts) == expected
