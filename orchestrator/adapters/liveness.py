@@ -243,9 +243,11 @@ class LivenessMonitor:
         stage = peer.transport.login_stage()
         if stage <= LoginStage.DIALING and peer.blamed_s >= self.patience_s - self.min_ping_s / 2:
             return State.UNREACHABLE
+        if peer.silent_s < self.link_lost_s:
+            return State.RECONNECTING
         # The retries of the hosts behind a bastion can keep its login dialing at all times.
-        is_without_progress = stage in (LoginStage.NONE, LoginStage.DIALING, LoginStage.REFUSED)
-        if is_without_progress and peer.silent_s >= self.link_lost_s:
+        is_redialed = stage is LoginStage.DIALING and any(other.via is peer for other in self._watched)
+        if is_redialed or stage in (LoginStage.NONE, LoginStage.REFUSED):
             return State.LOST
         return State.RECONNECTING
 
