@@ -92,7 +92,7 @@ class Relists:
                 await self.clock.sleep(timeouts.PARKED_POLL_S / 4)
                 continue
             batch = next(self._batches(due))
-            if any(await asyncio.gather(*(self.run_step(step, phase) for step in batch))):
+            if any(await asyncio.gather(*(self._restart_kubelet(step, phase) for step in batch))):
                 return  # the workers phase decides how many may fail
             waiting = [step for step in waiting if step not in batch]
 

@@ -27,6 +27,7 @@ from orchestrator.core.model.script_header import ScriptValues
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.pod_hints import PodHints
 from orchestrator.core.plans.pods import DROP_INS, STATELESS_LIMIT_S, kubelet_login, kubelet_units, pod_step
+from orchestrator.core.plans.services import managed_units
 from orchestrator.core.plans.workers import pods_ready_query
 
 
@@ -89,14 +90,18 @@ class RelistPlanner:
         """
         listing = self.pod_listing
         assert listing.parking is not None
+        if listing.parking.disk_nodes:  # their disks wait for the workers phase, which these steps delay
+            return
+        prompt_hosts = {host.name for host in self.inventory.workers if self._stops_promptly(host)}
+        prompt_hosts.update(host.name for host in self.inventory.hosts_to_stop)
         workers = {worker.node: worker for worker in self.inventory.workers if self._can_restart_on_release(worker)}
         arriving = defaultdict(list)
         for pod in listing.parking.pods:
             if pod.node not in workers:
                 continue
             origins = {replacement.host for replacement in pod.rivals}
-            is_moved = bool(origins) and workers[pod.node].name not in origins
-            if is_moved and origins <= listing.by_host.keys():
+            has_moved_volume = any(replacement.mounts for replacement in pod.rivals)
+            if has_moved_volume and origins <= prompt_hosts:
                 arriving[pod.node].append(pod.uid)
         title = "if a released pod waits for kubelet to relist: terminate the newer pods, and restart kubelet"
         for node, uids in arriving.items():
@@ -104,6 +109,11 @@ class RelistPlanner:
             yield pod_step(StepName.API_RELIST, workers[node].name, title, values, self._limit_s)
 
     def _can_restart_on_release(self, worker: Host) -> bool:
+        restart = self.inventory.policies.workers.restart
+        has_only_kubelet = managed_units(self.distro, worker) == kubelet_units(self.distro, worker)
+        is_only_restart = restart is Restart.IF_NEEDED or (restart is Restart.SERVICES and has_only_kubelet)
+        if not is_only_restart:  # a second would interrupt the released pod
+            return False
         has_disks = worker.name in self.pod_listing.disk_hosts
         return has_disks and worker.node not in self._workers and self._stops_promptly(worker)
 

@@ -4,6 +4,7 @@
 #   parked       the UIDs of the parked pods that will be bound to this host
 #   on_release   those from other hosts. If one is down while it waits for this kubelet, stateful pods may stop too.
 {% include "host/lib/kubernetes/newer_pods.sh" %}
+{% include "host/lib/kubernetes/gone_pods.sh" %}
 {% include "host/lib/kubernetes/reaches_api.sh" %}
 {% include "host/lib/kubernetes/restored_pods.sh" %}
 {% include "host/lib/kubernetes/stop_proxy.sh" %}
@@ -23,30 +24,60 @@ can_stop_promptly() ( # POD_UIDS
         case $(pre_stop_hook "$id") in '{"httpGet":'*) exit 1 ;; esac
     done
 )
+has_set_up_parked_pod() {
+    for pod in $parked; do
+        if [ -d "$pod_directory/$pod" ]; then return 0; fi
+    done
+    return 1
+}
+# A new kubelet finds its volumes only through the pods' mounts. That reconstruction is stable since Kubernetes 1.30.
+could_forget_volume() (
+    if as_kubelet "$STATE/$RUN" "/api/v1/nodes/$node" | grep -qE '"kubeletVersion": *"v1\.[12][0-9]\.'; then exit 0; fi
+    mounts=$(mount_points)
+    for word in $(echo "$mounts" | sed -n 's#.*/\([^/]*\)/globalmount$#\1#p'); do
+        if is_staged "$word"; then exit 0; fi
+    done
+    exit 1
+)
+await_parked_pod() { # If kubelet does not work after its restart, the next worker must keep its own.
+    read_clock
+    until_s=$((now_s + 30))
+    until has_set_up_parked_pod; do
+        read_clock
+        [ "$now_s" -le "$until_s" ] || return 1
+        sleep 0.2
+    done
+}
 
 if [ -e "$kubelet_hold" ] || [ -e "$STATE/$RUN/kubelet.stopped" ]; then exit 0; fi
 await_api_access "$STATE/$RUN" >/dev/null || exit 0
 missing=$(missing_pods) || exit 0
 find_pod_directory
 [ -n "$missing$parked" ] || exit 0
+if has_set_up_parked_pod; then exit 0; fi # kubelet is starting it, and must not be interrupted.
 if [ -n "$on_release" ]; then
     [ -n "$(echo "$missing" | only_pods "$(printf '%s\n' $on_release)")" ] || exit 0
-    sleep 1 # A kubelet that has relisted sets the pod up within this time.
+    if could_forget_volume; then exit 0; fi
 fi
 stopping=$(newer_among "$(running_pods)") || exit 0
 can_stop_promptly "$stopping" || exit 0
-for pod in $parked; do
-    if [ -d "$pod_directory/$pod" ]; then exit 0; fi # kubelet is starting it, and must not be interrupted.
-done
 
 echo "$missing" >"$STATE/$RUN/restored" # the pods that workers/are_pods_ready.sh waits for
 record_unready_pods
+if has_set_up_parked_pod; then exit 0; fi # It may have relisted meanwhile.
 trap release_kubelet EXIT # Neither a failure nor the step's timeout may leave kubelet down.
 trap 'exit 1' TERM
 hold_kubelet $kubelet_units || exit 1
+if [ -n "$on_release" ]; then # A stateful pod is down from its stop until kubelet is back, so it stops last.
+    stop_pods_on_ready_node "$(stateless_pods $stopping)"
+fi
 stop_pods_on_ready_node "$stopping"
 # An API server that stops removes itself from the Service `kubernetes`. With such rules, a restored CoreDNS could
 # not reach the API, and so would not become ready.
 if [ -n "$missing" ] && ! proxy_routes_to_api; then stop_proxy; fi
 release_kubelet || exit 1
+if [ -n "$on_release" ] && ! await_parked_pod; then
+    echo "kubelet has not set up the released pod since its restart" >&2
+    exit 1
+fi
 echo api.relist >"$STATE/$RUN/kubelet.fresh" # saves the worker a second restart

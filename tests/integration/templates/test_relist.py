@@ -21,8 +21,9 @@ def serve(pods, lease_age=timedelta(), node=None):
     return kubeconfig
 
 
-def relist(pods, **values):
-    pods.act("api/relist.sh", kubelet_units=KUBELET, node="worker-1", kubeconfig=serve(pods), limit_s=600, **values)
+def relist(pods, node=None, **values):
+    kubeconfig = serve(pods, node=node)
+    pods.act("api/relist.sh", kubelet_units=KUBELET, node="worker-1", kubeconfig=kubeconfig, limit_s=600, **values)
 
 
 def test_newer_pods_stop_gracefully_and_kubelet_restarts_once(pods):
@@ -48,14 +49,17 @@ def test_a_pod_that_needs_kubelet_prevents_the_early_restart(pods, name, setting
     assert pods.unit_changes == []
 
 
-@pytest.mark.parametrize("state", ["waiting", "set up", "parked"])
+@pytest.mark.parametrize("state", ["waiting", "set up", "parked", "old kubelet", "unstaging"])
 def test_a_stateful_pod_stops_early_only_while_a_released_pod_waits_for_kubelet(pods, state):
-    pods.run(1, "db-0", until_signal("exit 0"))
+    pods.run(1, "db-0", until_signal(f"mkdir -p {pods.directory(9)}; exit 0"))  # as the next kubelet would
+    node = {"kubeletVersion": "v1.29.1" if state == "old kubelet" else "v1.30.0"}
+    if state == "unstaging":
+        pods.rewrite("mounts=$(mount_points)", "mounts=/var/lib/kubelet/plugins/kubernetes.io/csi/d/abc/globalmount")
     arriving = UID.format(5 if state == "parked" else 9)
     if state == "set up":
         pods.directory(9).mkdir(parents=True)
 
-    relist(pods, parked=arriving, on_release=arriving, chosen=UID.format(1))
+    relist(pods, node, parked=arriving, on_release=arriving, chosen=UID.format(1))
 
     assert pods.alive == [state != "waiting"]
     assert pods.unit_changes == (["stop", "start"] if state == "waiting" else [])

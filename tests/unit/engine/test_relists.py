@@ -79,6 +79,7 @@ def test_a_masters_kubelet_does_not_stay_paused():
 
 def test_workers_that_exchange_disks_restart_in_batches_and_only_after_a_release():
     steps = tuple(pod_step(StepName.API_RELIST, f"worker-{n}", "", {"on_release": "uid"}, 0) for n in (1, 2))
-    assert start_times(steps=steps, released_s=20) == {"api.relist/worker-1": 20, "api.relist/worker-2": 21}
+    assert start_times(steps=steps, released_s=20) == {"api.relist/worker-1": 20, "api.relist/worker-2": 24}
+    assert start_times(steps=steps, unready="kubelet exits") == {"api.relist/worker-1": 5}
     assert start_times(steps=steps, released_s=1000) == {}
     assert start_times(steps=steps, late=("master-3",)) == {}

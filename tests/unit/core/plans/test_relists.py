@@ -85,6 +85,8 @@ def test_a_parked_pods_worker_does_not_wait_for_its_batch():
     ],
 )
 def test_a_worker_with_a_newer_database_restarts_early_only_for_an_arriving_disk(origin, grace_s, disk_hosts, expected):
-    arriving = ParkedPod(name="shop/mail-0", uid="older", node="worker-1", rivals=(ReplacementPod(host=origin),))
+    replacement = ReplacementPod(host=origin, mounts=() if origin == "worker-1" else ("disk",))
+    arriving = ParkedPod(name="shop/mail-0", uid="older", node="worker-1", rivals=(replacement,))
     pods = (replace(DATABASE, grace_s=grace_s),)
     assert early_steps(pods=pods, parked=(arriving,), disk_hosts=disk_hosts) == expected
+    assert early_steps(pods=pods, parked=(arriving,), disk_hosts=disk_hosts, restart=Restart.REBOOT) == []
