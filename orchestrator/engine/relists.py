@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
-from itertools import groupby
+from itertools import chain, groupby
 
 from orchestrator.core import timeouts
 from orchestrator.core.inventory.declared import Restart
@@ -84,7 +84,7 @@ class Relists:
 
     async def _restart_on_release(self, steps: Sequence[Step], phase: Phase) -> None:
         await self._has_api.wait()
-        waiting = [step for batch in self._batches(steps) for step in batch if triggering_pods(step)]
+        waiting = list(filter(triggering_pods, chain.from_iterable(self._batches(steps))))
         deadline_s = self.clock.monotonic() + timeouts.RELIST_S / 2  # by then, most kubelets have relisted
         while waiting and self._may_restart and self.clock.monotonic() < deadline_s:
             due = [step for step in waiting if not all(map(self.is_parked, triggering_pods(step)))]
