@@ -287,10 +287,10 @@ class _Chooser:
         has_stopped = name in group.gone or name in self._groups.idle
         is_replaced = has_stopped or any(replacement.name == name for replacement in replacements)
         is_absent = is_replaced or is_parked(pod)
-        if is_absent:
-            suspects = self._suspected_workers(pod, replacements)
-        else:
-            suspects = []
+        suspects = self._suspected_workers(pod, replacements) if is_absent else []
+        # Without a successor, an absent pod may have been stopped to leave its volume to another application.
+        has_successor = any(newer.workload == workload for newer in replacements)
+        if has_successor or not is_absent:
             replacements = [newer for newer in replacements if not self._may_run_beside(newer, workload, volumes)]
         if not (replacements or suspects or is_parked(pod)):
             return
@@ -400,7 +400,7 @@ class _Chooser:
     def _may_run_beside(self, newer: _NewerPod, workload: Workload, volumes: frozenset[str]) -> bool:
         """Return whether the newer pod belongs to another application, which only shares a `ReadWriteMany` volume.
 
-        Stopping it would hold its kubelet, and so keep every moved pod of that host down for the whole outage.
+        Waiting for it could take a minute, and stopping it would keep every moved pod of its host down for the outage.
         A workload that the snapshot lacks may be the same application under a new name.
         """
         if newer.workload == workload or self._snapshot.get(*newer.workload) is None:

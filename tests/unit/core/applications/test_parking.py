@@ -123,6 +123,17 @@ def test_a_pod_on_an_unreachable_host_does_not_stop_an_application_that_may_shar
     assert bool(chosen.stopping) == is_stopped
 
 
+@pytest.mark.parametrize("names", [("app", "other"), ("other",)])
+def test_a_pod_waits_for_another_user_of_its_shared_volume_only_if_it_has_no_successor(names):
+    disk = with_fields(volume("disk", "data"), "spec", accessModes=["ReadWriteMany"])
+    snapshot = [*deployment("app", volumes=CLAIMED), workload("Deployment", "other", replicas=0), disk]
+    newer = [running(f"{name}-cccccc-ccccc", volumes=("disk",)) for name in names]
+
+    (parked,) = parking(snapshot, {"w1": [], "w2": newer}).pods
+
+    assert [replacement.uid for replacement in parked.rivals] == [newer[0].uid]
+
+
 def test_a_successor_between_two_crashes_is_a_replacement_pod():
     (parked,) = parking(DB, {"w1": [], "w2": [HostPod("new", "shop", "db-0")]}).pods
 
