@@ -79,7 +79,9 @@ async def cluster(link: Link, directory: Path, workers: int, ping_s: float = 600
     try:
         async with ConnectionPool(inventory(*hosts), TEXTS, None, timeouts=timeouts) as pool:
             master = (await pool.open(["master-1"])).remotes["master-1"]
-            await asyncio.gather(*(master.query(Command(("true",))) for _ in range(6)))  # its shells have started
+            await asyncio.gather(*(master.query(Command(("true",))) for _ in range(6)))
+            # One shell may serve all those calls. The others' bytes would count as a worker's.
+            await asyncio.gather(*master._shell.pool._starting)
             yield pool
     finally:
         proxy.close()
