@@ -21,7 +21,7 @@ _SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 _IGNORE_TYPING_S = 15
 
 
-def _heeded_signals() -> list[signal.Signals]:
+def _signals_not_ignored() -> list[signal.Signals]:
     """Omit the signals that are ignored, as under nohup."""
     return [number for number in _SIGNALS if signal.getsignal(number) != signal.SIG_IGN]
 
@@ -37,7 +37,9 @@ class stop_on_signals:  # noqa: N801 - used as a statement
     def __init__(self, stop: StopState) -> None:
         self._stop = stop
         self._task = asyncio.current_task()
-        self._previous_handlers = {number: signal.getsignal(number) for number in _heeded_signals()}
+        # A script's `&` ignores SIGINT without being asked to, and that script may still stop its run with `kill -INT`.
+        numbers = {signal.SIGINT, *_signals_not_ignored()}
+        self._previous_handlers = {number: signal.getsignal(number) for number in numbers}
 
     def __enter__(self) -> None:
         loop = asyncio.get_running_loop()
@@ -73,7 +75,7 @@ def interruptible() -> Iterator[None]:
         record_signal(number)
         raise KeyboardInterrupt
 
-    previous = {number: signal.signal(number, interrupt) for number in _heeded_signals()}
+    previous = {number: signal.signal(number, interrupt) for number in _signals_not_ignored()}
     try:
         yield
     finally:

@@ -36,7 +36,7 @@ def test_interrupt_suggests_resume_only_during_run(
     assert f"next: orchestrator {command}" in capsys.readouterr().err
 
 
-@pytest.mark.parametrize("number", [signal.SIGHUP, signal.SIGINT, signal.SIGTERM])
+@pytest.mark.parametrize("number", [signal.SIGHUP, signal.SIGTERM])
 def test_an_ignored_signal_does_not_stop_a_run(monkeypatch, number):
     monkeypatch.setattr(CommandContext, "latest", context_of("check"))
 
@@ -53,3 +53,16 @@ def test_an_ignored_signal_does_not_stop_a_run(monkeypatch, number):
         assert signal.getsignal(number) == signal.SIG_IGN
     finally:
         signal.signal(number, previous)
+
+
+async def test_a_script_can_stop_its_background_run_with_sigint(monkeypatch):
+    monkeypatch.setattr(terminal, "record_signal", lambda *_, **__: None)
+    state = StopState(is_plan_running=True)
+    previous = signal.signal(signal.SIGINT, signal.SIG_IGN)
+    try:
+        with terminal.stop_on_signals(state):
+            signal.raise_signal(signal.SIGINT)
+            await asyncio.sleep(0.01)
+    finally:
+        signal.signal(signal.SIGINT, previous)
+    assert state.requested
