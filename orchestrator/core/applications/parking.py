@@ -291,7 +291,9 @@ class _Chooser:
         # Without a successor, an absent pod may have been stopped to leave its volume to another application.
         has_successor = any(newer.workload == workload for newer in replacements)
         if has_successor or not is_absent:
-            replacements = [newer for newer in replacements if not self._may_run_beside(newer, workload, volumes)]
+            other_names = [newer for newer in replacements if newer.name != name]
+            harmless = {newer for newer in other_names if self._may_run_beside(newer, workload, volumes)}
+            replacements = [newer for newer in replacements if newer not in harmless]
         if not (replacements or suspects or is_parked(pod)):
             return
         if is_absent and self._can_park(name, pod, workload):

@@ -134,6 +134,16 @@ def test_a_pod_waits_for_another_user_of_its_shared_volume_only_if_it_has_no_suc
     assert [replacement.uid for replacement in parked.rivals] == [newer[0].uid]
 
 
+def test_a_pod_of_the_same_name_is_awaited_even_if_another_workload_owns_it():
+    other = workload("StatefulSet", "other", replicas=0)
+    adopted = with_fields(pod("db-0", "StatefulSet other"), "metadata", uid="adopted")
+    live = [other, with_fields(adopted, "spec", nodeName="w2")]
+
+    (parked,) = parking([*DB, other], {"w1": [HostPod("new", "shop", "db-0")]}, live, may_be_restored=True).pods
+
+    assert {replacement.uid for replacement in parked.rivals} == {"adopted", "new"}
+
+
 def test_a_successor_between_two_crashes_is_a_replacement_pod():
     (parked,) = parking(DB, {"w1": [], "w2": [HostPod("new", "shop", "db-0")]}).pods
 
