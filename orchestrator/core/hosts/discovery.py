@@ -164,13 +164,18 @@ def _place_local_member(
     A manual restore leaves that peer URL, and etcd 3.5 may keep it in snapshots even after `member update`.
     """
     local_addresses = {"localhost", "127.0.0.1", "::1"} - {address}
-    placed = {draft.name: draft for draft in drafts if draft.address not in local_addresses}
-    free = [node for node in nodes if node.is_control_plane and node.name not in placed]
-    if len(free) != 1 or len(placed) != len(drafts) - 1:
+    others = [draft for draft in drafts if draft.address not in local_addresses]
+    has_one_local_member = len(others) == len(drafts) - 1
+    if not has_one_local_member:
         return drafts
-    (node,) = free
+    names = {draft.name for draft in others}
+    control_plane = [node for node in nodes if node.is_control_plane]
+    without_member = [node for node in control_plane if node.name not in names]
+    if len(without_member) != 1:
+        return drafts
+    (node,) = without_member
     is_own = node.name == facts.machine.hostname or node.address in facts.machine.own_addresses
-    return [*placed.values(), DraftHost(node.name, address) if is_own else _draft_from_node(node)]
+    return [*others, DraftHost(node.name, address) if is_own else _draft_from_node(node)]
 
 
 def _is_stacked(facts: HostFacts) -> bool:
