@@ -32,14 +32,15 @@ has_set_up_parked_pod() {
 }
 # A new kubelet finds its volumes only through the pods' mounts. That reconstruction is stable since Kubernetes 1.30.
 could_forget_volume() (
-    if as_kubelet "$STATE/$RUN" "/api/v1/nodes/$node" | grep -qE '"kubeletVersion": *"v1\.[12][0-9]\.'; then exit 0; fi
+    minor=$(as_kubelet "$STATE/$RUN" "/api/v1/nodes/$node" | sed -n 's/.*"kubeletVersion": *"v1\.\([0-9]*\).*/\1/p')
+    [ "${minor:-0}" -ge 30 ] || exit 0 # An unknown version counts as old.
     mounts=$(mount_points)
     for word in $(echo "$mounts" | sed -n 's#.*/\([^/]*\)/globalmount$#\1#p'); do
         if is_staged "$word"; then exit 0; fi
     done
     exit 1
 )
-await_parked_pod() { # If kubelet does not work after its restart, the next worker must keep its own.
+await_parked_pod() { # If kubelet does not work after its restart, the run restarts no further worker early.
     read_clock
     until_s=$((now_s + 30))
     until has_set_up_parked_pod; do

@@ -49,10 +49,12 @@ def test_a_pod_that_needs_kubelet_prevents_the_early_restart(pods, name, setting
     assert pods.unit_changes == []
 
 
-@pytest.mark.parametrize("state", ["waiting", "set up", "parked", "old kubelet", "unstaging"])
+@pytest.mark.parametrize("state", ["waiting", "set up", "parked", "old kubelet", "unknown kubelet", "unstaging"])
 def test_a_stateful_pod_stops_early_only_while_a_released_pod_waits_for_kubelet(pods, state):
     pods.run(1, "db-0", until_signal(f"mkdir -p {pods.directory(9)}; exit 0"))  # as the next kubelet would
     node = {"kubeletVersion": "v1.29.1" if state == "old kubelet" else "v1.30.0"}
+    if state == "unknown kubelet":
+        node = None
     if state == "unstaging":
         pods.rewrite("mounts=$(mount_points)", "mounts=/var/lib/kubelet/plugins/kubernetes.io/csi/d/abc/globalmount")
     arriving = UID.format(5 if state == "parked" else 9)
