@@ -6,10 +6,10 @@ The task and the result are JSON, so that any process or machine can run the tas
 from __future__ import annotations
 
 import asyncio
-import time
 from dataclasses import replace
 from pathlib import Path
 
+from orchestrator.adapters.clock import SystemClock
 from orchestrator.adapters.config.inventory_file import load_inventory
 from orchestrator.adapters.stores.codec import make_codec_options
 from orchestrator.app.backups.take import BackupRequest, take_backup
@@ -51,7 +51,8 @@ from orchestrator.errors import (
 def execute_task(task_json: str, render: Render = render_nothing) -> str:
     """Run a task that is given as JSON, and return its result as JSON. A failure is also returned as a result."""
     task = ClusterTask.model_validate_json(task_json)
-    started_s = time.time()
+    clock = SystemClock()
+    started_s = clock.time()
     name = Path(task.inventory).name
     try:
         inventory = load_inventory(Path(task.inventory))
@@ -65,8 +66,8 @@ def execute_task(task_json: str, render: Render = render_nothing) -> str:
         inventory=task.inventory,
         verdict=verdict_for_exit_code(exit_code) if exit_code else outcome.verdict,
         what=outcome.summary,
-        age_s=None if outcome.taken_at_s is None else max(0, int(time.time() - outcome.taken_at_s)),
-        took_s=round(time.time() - started_s, 3),
+        age_s=None if outcome.taken_at_s is None else max(0, int(clock.time() - outcome.taken_at_s)),
+        took_s=round(clock.time() - started_s, 3),
         exit_code=exit_code,
         next=_next_command(outcome, task, render),
     ).model_dump_json()
@@ -162,7 +163,8 @@ async def _back_up(task: ClusterTask, session: Session) -> ClusterOutcome:
         warning += "; sudo's log on the master keeps a copy, with every Secret [sudo-log]"
     if names := sorted({finding.name for finding in backup.restore_blockers}):
         warning += f"; a restore would be blocked by {', '.join(names)}"
-    return ClusterOutcome(f"{backup.path}, {format_size(backup.metadata.file.size_bytes)}{warning}", time.time())
+    summary = f"{backup.path}, {format_size(backup.metadata.file.size_bytes)}{warning}"
+    return ClusterOutcome(summary, SystemClock().time())
 
 
 async def _status(task: ClusterTask, session: Session) -> ClusterOutcome:
