@@ -20,6 +20,7 @@ from orchestrator.adapters.uplink import Priority, UplinkGate
 from orchestrator.core.timeouts import LINK_LOST_S, PING_S, RECONNECT_S
 
 TICK_S = 0.25
+AGENT_NOTE = "waiting for the ssh-agent, which may need to be unlocked"
 _PING_BYTES = 300
 _WITNESSES = 3
 """How many other hosts are pinged to find out whether the route works."""
@@ -97,6 +98,7 @@ class LivenessMonitor:
     _now_s: float = 0.0
     _round_trip_s: float = 0.0
     _host_heard_s: float = 0.0
+    _agent_wait_s: float = 0.0
 
     @property
     def ping_s(self) -> float:
@@ -180,6 +182,7 @@ class LivenessMonitor:
             for peer in watched:
                 self._advance(peer, tick_s)
             self._check_link()
+            self._check_agent(tick_s)
             for peer in watched:
                 is_down = peer.state is State.RECONNECTING or peer.state.has_failed
                 if is_down and peer.transport.login_stage() is LoginStage.NONE:
@@ -275,6 +278,15 @@ class LivenessMonitor:
             self.note("this laptop is connected again")
             for host in self._hosts():  # an idle connection that stays silent is replaced sooner when it is needed
                 self._ping(host)
+
+    def _check_agent(self, tick_s: float) -> None:
+        """Say when reconnections wait for the agent. They have not dialed, so nothing is known about their hosts."""
+        if not any(peer.transport.login_stage() is LoginStage.AGENT for peer in self._watched):
+            self._agent_wait_s = 0.0
+            return
+        if self._agent_wait_s < self.min_ping_s <= self._agent_wait_s + tick_s:
+            self.note(AGENT_NOTE)
+        self._agent_wait_s += tick_s
 
     def _on_lost_link(self, peer: WatchedPeer) -> None:
         if not self.is_link_lost:

@@ -55,6 +55,12 @@ def test_an_agent_that_is_never_unlocked_is_blamed_instead_of_the_hosts():
     assert all("ssh-agent" in violation for violation in trial.violations)
 
 
+def test_the_operator_is_told_once_that_a_reconnection_waits_for_the_agent():
+    trial = run(Scenario(faulty="master-1", old="reset", agent_s=40))
+    assert trial.violations == []
+    assert trial.notes == ["waiting for the ssh-agent, which may need to be unlocked"]
+
+
 def test_prompt_is_withdrawn_when_the_old_connection_recovers():
     trial = run(Scenario(has_bastion=True, asks_code="gate", typing_s=6, faulty="gate", gap_s=8.5, old="stall"))
     assert trial.prompts == {"shown": 2, "answered": 1}

@@ -10,6 +10,7 @@ from contextlib import AbstractContextManager, asynccontextmanager, contextmanag
 from dataclasses import dataclass, field, replace
 
 from orchestrator.adapters.clock import SystemClock
+from orchestrator.adapters.liveness import AGENT_NOTE
 from orchestrator.adapters.templates import read_templates
 from orchestrator.app.session.sudo import SudoPasswords
 from orchestrator.app.session.terminal import is_asking, stop_on_signals
@@ -246,7 +247,7 @@ class Cluster:
 
 def _note_unanswered(reporter: Reporter, hosts: Sequence[str], waits_for_agent: bool) -> None:
     if waits_for_agent:
-        reporter.note("waiting for the ssh-agent, which may need to be unlocked")
+        reporter.note(AGENT_NOTE)
     elif hosts and not is_asking():
         reporter.note(f"no response yet from {join_names(hosts)}")
 
