@@ -22,6 +22,7 @@ class ResultRecorder:
         self._result = result
         self._clock = clock
         self._was_up = False
+        self._earlier_sleep_s = self._total_sleep_s()
 
     def attempt_started(self) -> None:
         """Remember whether an earlier attempt has ended the outage.
@@ -61,8 +62,10 @@ class ResultRecorder:
 
         The start phase sets the time once etcd is verified. The API phase overwrites it once the API servers are ready.
         """
+        if self._result.stopped_at_s is None:
+            self._earlier_sleep_s = self._total_sleep_s()
         if phase.name in (PhaseName.START, PhaseName.API) and not self._was_up:
-            self._result.up_at_s = self._clock.time()
+            self._result.up_at_s = self._end_outage()
 
     def workers_ended(self, restarted: Collection[str], failed: Sequence[StepResult]) -> None:
         """Record the failed workers. A restart lifts a hold, so a worker that is Ready again counts as released."""
@@ -74,4 +77,13 @@ class ResultRecorder:
     def controllers_lead(self) -> None:
         """Record the end of the full outage, unless the controllers may have led since an earlier attempt."""
         if not self._was_up:
-            self._result.leading_at_s = self._clock.time()
+            self._result.leading_at_s = self._end_outage()
+
+    def _end_outage(self) -> float:
+        """Record how long the laptop has slept during the outage, and return the current time."""
+        self._result.slept_s = self._total_sleep_s() - self._earlier_sleep_s
+        return self._clock.time()
+
+    def _total_sleep_s(self) -> float:
+        """Return the laptop's time asleep since an arbitrary starting point."""
+        return self._clock.time() - self._clock.monotonic()

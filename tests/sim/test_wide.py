@@ -55,4 +55,7 @@ def test_the_outage_includes_the_time_in_which_the_laptop_sleeps(monkeypatch) ->
 
     monkeypatch.setattr(VirtualClock, "time", with_sleep)
 
-    assert round(restore_wide(2, 20).result.outage_s - awake.outage_s) == 73
+    result = restore_wide(2, 20).result
+    assert round(result.outage_s - awake.outage_s) == 73
+    assert round(result.slept_s) == 73
+    assert round(awake.slept_s) == 0

@@ -109,6 +109,7 @@ class RunResult:
         etcd_down_at_s: When the run began to stop etcd.
         etcd_up_at_s: When every member was running again and verified.
         paused_s: The time spent restoring persistent volumes. This pause does not count as outage.
+        slept_s: The time that the laptop slept during the outage, which may have ended before it woke.
         dwell_s: The time spent watching the stopped services to make sure that they stay down.
         earlier_s: The time from the start of the first attempt to the start of this one.
     """
@@ -130,6 +131,7 @@ class RunResult:
     etcd_down_at_s: float | None = None
     etcd_up_at_s: float | None = None
     paused_s: float = 0.0
+    slept_s: float = 0.0
     dwell_s: float = 0.0
     earlier_s: float = 0.0
 

@@ -442,7 +442,11 @@ def _describe_outage(plan: Plan, result: RunResult) -> str:
         has_controllers = not value_names.isdisjoint(("controller_pods", "controller_units"))
         span = "until the API servers were ready"
         span += " and the controllers were running" if has_controllers else ""
-    text = f"control plane outage of {format_duration(outage_s)}, {span}"
+    duration = format_duration(outage_s)
+    if round(result.slept_s):
+        duration = f"at most {duration}"
+        details.append(f"this laptop slept for {format_duration(result.slept_s)}")
+    text = f"control plane outage of {duration}, {span}"
     return f"{text} ({', '.join(details)})" if details else text
 
 

@@ -37,6 +37,13 @@ def test_outage_ends_when_the_controllers_lead_and_the_older_key_keeps_its_meani
     assert round(completed.document().outage_s) == 58
 
 
+def test_outage_is_an_upper_bound_if_the_laptop_slept(printed: Printed) -> None:
+    completed = CompletedRun(builders.plan(), good_result(slept_s=40.0), 251.0, render=render_after())
+    text = printed(print_result, completed, width=200)
+    assert "control plane outage of at most 58s" in text
+    assert "this laptop slept for 40s" in text
+
+
 def test_result_has_at_most_seven_lines(printed: Printed) -> None:
     """Uses the longest case: leftover hosts file entries, a pause and failed workers."""
     plan = builders.plan(views=builders.masters(resolving=False))
