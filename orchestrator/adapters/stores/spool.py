@@ -38,7 +38,8 @@ def create_private_file(path: Path, *, in_place: bool = False) -> BinaryIO:
         path.unlink(missing_ok=True)
     if_existing = os.O_TRUNC if in_place else os.O_EXCL
     descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | if_existing, 0o600)
-    if in_place and path.is_file():
+    is_redirection = path.match("/dev/std*") or path.match("/dev/fd/*")  # the shell has opened it, perhaps on a log
+    if in_place and path.is_file() and not is_redirection:
         with contextlib.suppress(OSError):  # another user's file, or a file system without modes
             os.fchmod(descriptor, 0o600)
     return os.fdopen(descriptor, "wb")

@@ -7,6 +7,7 @@ import hashlib
 import json
 import lzma
 import tracemalloc
+from pathlib import Path
 
 import pytest
 
@@ -139,3 +140,13 @@ def test_saving_follows_the_operators_link_and_makes_an_existing_file_private(tm
 
     assert file.stat().st_mode & 0o777 == 0o600
     assert read_plan(file).sha256 == builders.plan().sha256
+
+
+def test_saving_to_a_redirection_keeps_the_mode_of_its_file(tmp_path):
+    log = tmp_path / "job.log"
+    with log.open("w") as file:
+        log.chmod(0o644)
+        write_plan(builders.plan(), Path(f"/dev/fd/{file.fileno()}"))
+
+    assert log.stat().st_mode & 0o777 == 0o644
+    assert read_plan(log).sha256 == builders.plan().sha256
