@@ -16,6 +16,8 @@ from orchestrator.kubernetes.attachments import CsiDisk
 from tests.integration.templates.host import OTHER_RUN, RUN
 from tests.integration.templates.pods import KUBELET, MIXED, STATIC_UID, SYSTEMD, UID, Pods, start_ticks, until_signal
 
+SLOW_TO_STOP = until_signal("sleep 3.5; exit 0")
+
 
 def names(pods: Pods) -> list[str]:
     return [name for name, _ in read_ages(pods.host.look("observe/pods.sh", state=pods.host.state).stdout).containers]
@@ -348,31 +350,34 @@ def test_plugin_stops_after_the_other_pods_with_all_its_containers(pods: Pods) -
     assert log.read_text().split() == ["app", "driver"]
 
 
-@pytest.mark.parametrize(
-    ("file", "codes"),
-    [
-        ("api/kubelet.sh", [-9, 0, 0, 0]),
-        ("api/workloads.sh", [-9, 0, 0, 0]),
-        ("workers/restart.sh", [-9, 0, 0, 0]),
-        ("workers/reboot.sh", [0, 0, 0, 0]),
-    ],
-)
-def test_only_stateless_pods_are_hurried(pods: Pods, file: str, codes: list[int]) -> None:
+def run_newer_pods(pods: Pods, stateless_command: str) -> None:
+    """Run one stateless pod and three others. The hurry is shortened to 1 s, and those three need longer to stop."""
     pods.rewrite("now_s + 30", "now_s + 1")
-    for number, name in enumerate(("web", "db-0", "files", "recreated"), start=1):
-        pods.run(number, name, until_signal("sleep 3.5; exit 0"))
+    pods.run(1, "web", stateless_command)
+    for number, name in enumerate(("db-0", "files", "recreated"), start=2):
+        pods.run(number, name, SLOW_TO_STOP)
     add_volume(pods, 3, "nfs/files")
     (pods.host.folder / "newer").write_text("".join(f"{UID.format(number)}\n" for number in range(1, 5)))
     (pods.host.state / "kubelet.hold").write_text(f"{KUBELET}\n")  # all that 0.6.0 leaves of a hold
+
+
+@pytest.mark.parametrize("file", ["api/kubelet.sh", "api/workloads.sh", "workers/restart.sh"])
+def test_only_stateless_pods_are_hurried(pods: Pods, file: str) -> None:
+    run_newer_pods(pods, until_signal(":"))  # if it exited by itself, it would race with the SIGKILL
     if file == "workers/restart.sh":
-        pods.restart(chosen=UID.format(4))
-    elif file == "workers/reboot.sh":
-        pods.act(file, kubelet_units=KUBELET)
+        log = pods.restart(chosen=UID.format(4))
     elif file == "api/workloads.sh":
-        pods.host.act(file, limit_s=20, chosen=UID.format(4))
+        log = pods.host.act(file, limit_s=20, chosen=UID.format(4)).stdout
     else:
-        pods.act(file, chosen=UID.format(4))
-    assert [process.wait(10) for process in pods.started] == codes
+        log = pods.act(file, chosen=UID.format(4))
+    assert [process.wait(10) for process in pods.started] == [-9, 0, 0, 0]
+    assert "did not exit within 1 s: SIGKILL" in log
+
+
+def test_no_pod_is_hurried_before_a_reboot(pods: Pods) -> None:
+    run_newer_pods(pods, SLOW_TO_STOP)
+    pods.act("workers/reboot.sh", kubelet_units=KUBELET)
+    assert [process.wait(10) for process in pods.started] == [0, 0, 0, 0]
 
 
 def test_chosen_pod_stops_although_the_host_sees_no_reason(pods: Pods) -> None:
