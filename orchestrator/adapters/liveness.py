@@ -73,6 +73,7 @@ class WatchedPeer:
     confirmed_s: float = 0.0  # when the latest ping was sent whose reply was not overdue
     silent_s: float = 0.0
     blamed_s: float = 0.0  # the time spent reconnecting while the route worked
+    agent_wait_s: float = 0.0
     lookups: int = 0
 
     @property
@@ -98,7 +99,7 @@ class LivenessMonitor:
     _now_s: float = 0.0
     _round_trip_s: float = 0.0
     _host_heard_s: float = 0.0
-    _agent_wait_s: float = 0.0
+    _has_noted_agent: bool = False
 
     @property
     def ping_s(self) -> float:
@@ -181,8 +182,8 @@ class LivenessMonitor:
             watched = self._watched = self._needed()
             for peer in watched:
                 self._advance(peer, tick_s)
+                self._check_agent(peer, tick_s)
             self._check_link()
-            self._check_agent(tick_s)
             for peer in watched:
                 is_down = peer.state is State.RECONNECTING or peer.state.has_failed
                 if is_down and peer.transport.login_stage() is LoginStage.NONE:
@@ -279,14 +280,15 @@ class LivenessMonitor:
             for host in self._hosts():  # an idle connection that stays silent is replaced sooner when it is needed
                 self._ping(host)
 
-    def _check_agent(self, tick_s: float) -> None:
-        """Say when reconnections wait for the agent. They have not dialed, so nothing is known about their hosts."""
-        if not any(peer.transport.login_stage() is LoginStage.AGENT for peer in self._watched):
-            self._agent_wait_s = 0.0
+    def _check_agent(self, peer: WatchedPeer, tick_s: float) -> None:
+        """Say that a reconnection waits for the agent. It has not dialed yet, so nothing is known about the host."""
+        if peer.state is not State.RECONNECTING or peer.transport.login_stage() is not LoginStage.AGENT:
+            peer.agent_wait_s = 0.0
             return
-        if self._agent_wait_s < self.min_ping_s <= self._agent_wait_s + tick_s:
+        peer.agent_wait_s += tick_s
+        if peer.agent_wait_s >= self.min_ping_s and not self._has_noted_agent:
+            self._has_noted_agent = True
             self.note(AGENT_NOTE)
-        self._agent_wait_s += tick_s
 
     def _on_lost_link(self, peer: WatchedPeer) -> None:
         if not self.is_link_lost:
