@@ -9,7 +9,7 @@ import subprocess
 import sys
 import time
 from base64 import b64decode
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -19,7 +19,7 @@ from harness.lab.hosts import Host
 from harness.real.cluster import RealCluster
 from harness.real.hosts import REPOSITORY, TIMEOUT_S
 from harness.real.outage import CONTROL_PLANE, Summary, read
-from harness.real.probe import Processes
+from harness.real.probe import ObservedProcess, Processes
 
 AGREES_WITHIN_S = 300.0
 """How long an informer may take to converge on a busy machine. client-go's longest backoff is 30 s, and up to twice
@@ -65,21 +65,29 @@ def _hosts_by_init_pid(real: RealCluster) -> dict[int, Host]:
     return {int(run([*inspect, real.machines.container(host.name)])): host for host in real.hosts.control}
 
 
-def outlived(real: RealCluster) -> list[str]:
+def first_starts(real: RealCluster) -> dict[str, int]:
+    """Return when the layout's ``starts_with`` process has started, by host, in clock ticks."""
+    return {process.host: int(process.start) for process in _processes(real, (real.layout.starts_with,))}
+
+
+def outlived(real: RealCluster, killed_starts: Mapping[str, int] | None = None) -> list[str]:
     """Return the control plane processes that survived from before the restore.
 
     These are older than the layout's ``starts_with`` process on their host or, if the host has none, on every host.
+    ``killed_starts`` has the ``first_starts`` of the hosts on which a test has killed that process since the restore.
     """
-    first = real.layout.starts_with
-    roots = {pid: host.name for pid, host in _hosts_by_init_pid(real).items()}
-    processes = Processes(roots, (first, *CONTROL_PLANE)).look()
-    starts = {process.host: int(process.start) for process in processes if process.program == first}
+    starts = first_starts(real) | dict(killed_starts or {})
     earliest = min(starts.values(), default=0)
     return [
         f"{process.program} {process.pid} on {process.host}"
-        for process in sorted(processes)
-        if process.program in CONTROL_PLANE and int(process.start) < starts.get(process.host, earliest)
+        for process in _processes(real, CONTROL_PLANE)
+        if int(process.start) < starts.get(process.host, earliest)
     ]
+
+
+def _processes(real: RealCluster, programs: tuple[str, ...]) -> list[ObservedProcess]:
+    roots = {pid: host.name for pid, host in _hosts_by_init_pid(real).items()}
+    return sorted(Processes(roots, programs).look())
 
 
 @dataclass(slots=True)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 from base64 import b64encode
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
 from pathlib import Path
@@ -221,10 +221,11 @@ class Scene:
                 newer.add(pod["spec"]["nodeName"])
         return sorted({host.name for host in self.real.hosts.nodes} - newer)
 
-    def assert_restored(self, *changed: str) -> None:
+    def assert_restored(self, *changed: str, killed_starts: Mapping[str, int] | None = None) -> None:
         """Assert that every API server and member has the backup's data, and that the backup's pods are running.
 
-        ``changed`` names the ConfigMaps that the cluster itself has rewritten since the restore.
+        ``changed`` names the ConfigMaps that the cluster itself has rewritten since the restore. ``outlived`` explains
+        ``killed_starts``.
         """
         names = {b64encode(f"{PREFIX}{name}".encode()).decode() for name in changed}
         for host in self.real.hosts.servers:
@@ -235,7 +236,8 @@ class Scene:
         self.wait_pods("kept", 2)
         self.real.wait(lambda: not self._pods("later"), "end of the pods made after the backup")
         self.real.wait_healthy()
-        assert outlived(self.real) == []
+        survivors = outlived(self.real, killed_starts)
+        assert not survivors, f"from before the restore: {survivors}"
 
     def differences_from_backup(self, host: str) -> list[str]:
         """Wait for the host's API server to show the backup's objects, and return the differences left on timeout."""

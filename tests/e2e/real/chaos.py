@@ -14,6 +14,7 @@ import signal
 import sys
 import tempfile
 import time
+import traceback
 from collections import deque
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -60,7 +61,7 @@ class ChaosRun:
             if outcome != "restored":
                 self.scene.assert_as_before()
                 return outcome
-            self.scene.assert_restored()
+            self.scene.assert_restored(killed_starts=faults.killed_starts)
             assert unsettled(informer) == []
         assert {
             host.name: diff
@@ -130,9 +131,10 @@ def run_scenario(scenario: ChaosScenario, scene: Scene, seed: int) -> bool:
     chaos_run = ChaosRun(scene, scenario, folder)
     try:
         end = chaos_run.run()
-    except (AssertionError, LabError) as error:
+    except (AssertionError, LabError):
         end = FAILED
-        print(f"chaos {scenario.number} did not end well, see {folder}: {error}", file=sys.stderr, flush=True)
+        traceback.print_exc()  # without pytest, a plain assertion has no message
+        print(f"chaos {scenario.number} did not end well, see {folder}", file=sys.stderr, flush=True)
     happened = "; ".join(map(str, chaos_run.happened)) or "none: it was over before"
     outcome = f"{end} after {time.monotonic() - started_s:.0f} s"
     details = f"commands: {', '.join(chaos_run.codes)}; faults: {happened}"

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from harness.commands import run
 from harness.real.cluster import RealCluster
 from harness.real.hosts import log_progress
+from harness.real.observers import first_starts
 
 STATE = "/var/lib/orchestrator"
 LAPTOP, REBOOT, FREEZE, CUT, FULL = "kill of the laptop", "reboot", "freeze", "cut network", "full disk"
@@ -19,6 +20,7 @@ KILLS = {
 }
 """The faults that kill a process, each with the process name in /proc/PID/comm."""
 LASTING = (REBOOT, FREEZE, CUT, FULL)
+_AFTER_COMMIT = ("start", "api", "workers")
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,6 +44,7 @@ class Faults:
     """Injects faults, and ends the lasting ones on a timer."""
 
     real: RealCluster
+    killed_starts: dict[str, int] = field(default_factory=dict)
     _lasting: list[threading.Timer] = field(default_factory=list)
 
     def prepare(self, faults: tuple[Fault, ...]) -> None:
@@ -61,6 +64,7 @@ class Faults:
         elif fault.kind == FULL:
             self._shell(fault.host, f"dd if=/dev/zero of={STATE}/filler bs=1M 2>/dev/null; true")
         else:  # pkill fails if the run has already stopped that process
+            self._remember_start(fault)
             self._shell(fault.host, f"pkill -9 -x {KILLS[fault.kind]}; true")
         if fault.lasts_s:
             self._lasting.append(threading.Timer(fault.lasts_s, self._end, (fault,)))
@@ -77,6 +81,13 @@ class Faults:
         for fault in faults:
             if fault.kind == FULL:
                 self._shell(fault.host, f"umount -l {STATE}")
+
+    def _remember_start(self, fault: Fault) -> None:
+        """Keep the start time by which `outlived` tells the restored control plane from the old one."""
+        if fault.phase not in _AFTER_COMMIT or KILLS[fault.kind] != self.real.layout.starts_with:
+            return
+        if start := first_starts(self.real).get(fault.host):
+            self.killed_starts[fault.host] = start
 
     def _end(self, fault: Fault) -> None:
         log_progress(f"end of fault: {fault}")
