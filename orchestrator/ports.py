@@ -347,6 +347,9 @@ class WallClock(Protocol):
 class Clock(WallClock, Protocol):
     """A wall clock that can also measure durations and sleep."""
 
+    def steady_time(self) -> float:
+        """Return a Unix time for reported durations. It includes the laptop's sleep, and NTP does not set it back."""
+
     def monotonic(self) -> float:
         """Return seconds for timeouts, on a clock that never jumps, and that stops while the laptop sleeps."""
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import math
 import time
 from datetime import UTC, datetime
 
@@ -11,19 +10,21 @@ from datetime import UTC, datetime
 class SystemClock:
     """The real clock, which implements ``ports.Clock``."""
 
-    _offset_s = -math.inf
-    """The furthest that the wall clock has been ahead of the monotonic clock, in this process."""
+    def __init__(self) -> None:
+        self._offset_s = time.time() - time.monotonic()
 
     def now_utc(self) -> str:
         """Return the current UTC time in ISO 8601, for example `2025-01-31T12:00:00Z`."""
-        return datetime.fromtimestamp(self.time(), UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
+        return datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
 
     def time(self) -> float:
-        """Follow the wall clock forward, as after a sleep. If NTP sets it back, continue as if it had not."""
+        return time.time()
+
+    def steady_time(self) -> float:
         wall_s = time.time()
         monotonic_s = time.monotonic()
-        SystemClock._offset_s = max(SystemClock._offset_s, wall_s - monotonic_s)
-        return monotonic_s + SystemClock._offset_s
+        self._offset_s = max(self._offset_s, wall_s - monotonic_s)
+        return monotonic_s + self._offset_s
 
     def monotonic(self) -> float:
         return time.monotonic()

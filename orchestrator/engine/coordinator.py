@@ -306,7 +306,7 @@ class Coordinator:
                 text = one_per_line(f"phase {phase.name}: the result of earlier phases has changed", reasons)
                 error = HaltedError(text, suggest_resume(self.plan.run))
                 raise error if verdict.unreachable else with_fallback(error, self.plan, phase.name)
-        started_at_s = self.clock.time()
+        started_at_s = self.clock.steady_time()
         if phase.order is Order.ROLLING:
             await self._run_rolling(phase)
         else:

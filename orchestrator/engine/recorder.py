@@ -22,7 +22,7 @@ class ResultRecorder:
         self._result = result
         self._clock = clock
         self._was_up = False
-        self._earlier_sleep_s = self._total_sleep_s()
+        self._earlier_sleep_s = 0.0
 
     def attempt_started(self) -> None:
         """Remember whether an earlier attempt has ended the outage.
@@ -30,6 +30,7 @@ class ResultRecorder:
         If so, this attempt restores only late masters while the others serve, and must not move the outage's end.
         """
         self._was_up = self._result.up_at_s is not None
+        self._earlier_sleep_s = self._total_sleep_s()
 
     def discard_etcd_stop_time(self) -> None:
         """Clear etcd's stop time, so that no downtime is reported instead of one that is too short.
@@ -44,7 +45,7 @@ class ResultRecorder:
         Paused time is excluded from the outage. The coordinator calls this after the steps, before the phase's barrier.
         """
         if waits_for_operator(phase):
-            self._result.paused_s += self._clock.time() - started_at_s
+            self._result.paused_s += self._clock.steady_time() - started_at_s
 
     def barrier_passed(self, phase: Phase, verdict: ProbeVerdict) -> None:
         """Record when etcd went down or became healthy. The barrier is the check at the end of a phase.
@@ -52,10 +53,10 @@ class ResultRecorder:
         etcd counts as down after the barrier of STOP, and as up after that of START, which also supplies the hashes.
         """
         if phase.name is PhaseName.STOP:
-            self._result.etcd_down_at_s = self._clock.time()
+            self._result.etcd_down_at_s = self._clock.steady_time()
         if phase.name is PhaseName.START:
             self._result.verified_hash = verdict.verified_hash
-            self._result.etcd_up_at_s = self._clock.time()
+            self._result.etcd_up_at_s = self._clock.steady_time()
 
     def phase_ended(self, phase: Phase) -> None:
         """Record the end of the outage, if this phase can end it and no earlier attempt has.
@@ -82,8 +83,8 @@ class ResultRecorder:
     def _end_outage(self) -> float:
         """Record how long the laptop has slept during the outage, and return the current time."""
         self._result.slept_s = self._total_sleep_s() - self._earlier_sleep_s
-        return self._clock.time()
+        return self._clock.steady_time()
 
     def _total_sleep_s(self) -> float:
         """Return the laptop's time asleep since an arbitrary starting point."""
-        return self._clock.time() - self._clock.monotonic()
+        return self._clock.steady_time() - self._clock.monotonic()

@@ -137,7 +137,7 @@ class StepRunner:
         for step in steps[1:]:
             self.log("step-queued", step=step.id, attempt=self.actions.attempt)
         if self.result.stopped_at_s is None and any(map(starts_outage, steps)):
-            self.result.stopped_at_s = self.clock.time()
+            self.result.stopped_at_s = self.clock.steady_time()
 
     def _start(self, step: Step) -> None:
         self.log("step-started", step=step.id, attempt=self.actions.attempt)

@@ -86,6 +86,9 @@ class VirtualClock:
     def time(self) -> float:
         return EPOCH.timestamp() + self.monotonic()
 
+    def steady_time(self) -> float:
+        return self.time()
+
     def monotonic(self) -> float:
         return asyncio.get_running_loop().time()
 

@@ -61,6 +61,9 @@ class ManualClock:
     def time(self) -> float:
         return self.now_s
 
+    def steady_time(self) -> float:
+        return self.time()
+
     def monotonic(self) -> float:
         return self.now_s
 

@@ -40,7 +40,7 @@ class LiveReporter:
         self._clock = clock
         self._verbose = verbose
         self._board = ProgressBoard(clock, phases)
-        self._started_at_s = clock.time()
+        self._started_at_s = clock.steady_time()
         self._live: Live | None = None
         self._open_questions = 0
 
@@ -134,7 +134,7 @@ class LiveReporter:
         return Group(self._heading(now_s), table, *summary)
 
     def _heading(self, now_s: float) -> Text:
-        total = format_duration(self._clock.time() - self._started_at_s)
+        total = format_duration(self._clock.steady_time() - self._started_at_s)
         if not self._board.phase_name:
             return Text(f"{total} since the start", style="dim")
         heading = Text(no_wrap=True, overflow="ellipsis")

@@ -52,7 +52,7 @@ def execute_task(task_json: str, render: Render = render_nothing) -> str:
     """Run a task that is given as JSON, and return its result as JSON. A failure is also returned as a result."""
     task = ClusterTask.model_validate_json(task_json)
     clock = SystemClock()
-    started_s = clock.time()
+    started_s = clock.steady_time()
     name = Path(task.inventory).name
     try:
         inventory = load_inventory(Path(task.inventory))
@@ -67,7 +67,7 @@ def execute_task(task_json: str, render: Render = render_nothing) -> str:
         verdict=verdict_for_exit_code(exit_code) if exit_code else outcome.verdict,
         what=outcome.summary,
         age_s=None if outcome.taken_at_s is None else max(0, int(clock.time() - outcome.taken_at_s)),
-        took_s=round(clock.time() - started_s, 3),
+        took_s=round(clock.steady_time() - started_s, 3),
         exit_code=exit_code,
         next=_next_command(outcome, task, render),
     ).model_dump_json()

@@ -101,7 +101,7 @@ class _Wait:
         self.served = served
         self.api = RestoredApi(cluster, run.plan, [server.host for server in served.fully_queried])
         self.began_s = self.clock.monotonic()
-        self.restored_s = run.result.up_at_s or self.clock.time()
+        self.restored_s = run.result.up_at_s or self.clock.steady_time()
         self.total = 0
         self.dead_disk_nodes: set[str] = set()
         self.pages_of_pods = 0
@@ -179,7 +179,7 @@ class _Wait:
             pods = await self.api.read_all("/api/v1/pods", read_pod)
             self.pages_of_pods = len(pods) // PAGE_SIZE
         now_s = self.api.now_s
-        restored_s = now_s - (self.clock.time() - self.restored_s)
+        restored_s = now_s - (self.clock.steady_time() - self.restored_s)
         hosts = Hosts(dict(self.containers), frozenset(self.served.silent_nodes), restored_s, now_s)
         await self._query_hosts(unconfirmed_nodes({*expected, *delayed}, pods, hosts))
         warnings = await self._read_warnings(unstarted_namespaces(expected, pods), restored_s)

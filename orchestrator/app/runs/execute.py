@@ -179,7 +179,7 @@ async def _with_applications(
     error = completed.error
     if error is None and options.require_healthy:
         error = unhealthy_error(health, first_release_step(completed.plan.leaders))
-    return replace(completed, health=health, error=error, total_s=cluster.clock.time() - cluster.started_s)
+    return replace(completed, health=health, error=error, total_s=cluster.clock.steady_time() - cluster.started_s)
 
 
 async def _run_attempt(
@@ -242,7 +242,7 @@ async def _run_attempt(
         if not coordinator.result.are_restarts_withheld:
             completed = await _with_evidence(cluster, completed)
         _record_api_failures(journal, completed.served)
-        return replace(completed, total_s=cluster.clock.time() - cluster.started_s)
+        return replace(completed, total_s=cluster.clock.steady_time() - cluster.started_s)
     finally:
         detaching.cancel()
         if transfers:

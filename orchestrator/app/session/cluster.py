@@ -276,7 +276,7 @@ async def open_cluster(
 
     timeouts = Timeouts.scaled_by(parse_host_timeout(host_timeout or os.environ.get(HOST_TIMEOUT_ENV, "")) / QUERY_S)
     # The process has not waited for anything yet, so its CPU time approximates its age.
-    started_s = SystemClock().time() - time.process_time()
+    started_s = time.time() - time.process_time()
     late_outputs = {inventory.master(name).name: _LATE_HOST_OUTPUT for name in late}
     distro = DISTROS.get(inventory.distribution)
     if distro is None:

@@ -45,7 +45,7 @@ async def continue_run(session: Session, cluster: Cluster, run: str | None, atte
     state = loaded.state
     if ended_before_replacement(plan, state):
         cluster.reporter.note(f"run {plan.run} is complete: there is nothing to resume")
-        total_s = cluster.clock.time() - cluster.started_s
+        total_s = cluster.clock.steady_time() - cluster.started_s
         error = unhealthy_error(None) if attempt.options.require_healthy else None
         return CompletedRun(loaded.plan, RunResult(), total_s, error=error)
     # A master could have forged a plan that this laptop has never executed. And the current inventory may have more

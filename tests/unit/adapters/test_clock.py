@@ -1,6 +1,5 @@
 """The laptop's wall clock can jump: forward after a sleep, and in either direction when NTP corrects it."""
 
-import math
 from types import SimpleNamespace
 
 import pytest
@@ -14,10 +13,11 @@ def test_a_duration_includes_sleep_and_is_never_shortened(monkeypatch, jump_s, e
         clocks = SimpleNamespace(time=lambda: wall_s, monotonic=lambda: monotonic_s)
         monkeypatch.setattr("orchestrator.adapters.clock.time", clocks)
 
-    monkeypatch.setattr(SystemClock, "_offset_s", -math.inf)
     set_clocks(1_900_000_000, 100)
-    began_s = SystemClock().time()
+    clock = SystemClock()
+    began_s = clock.steady_time()
     set_clocks(1_900_000_005 + jump_s, 105)
 
     assert began_s == 1_900_000_000
-    assert SystemClock().time() - began_s == elapsed_s
+    assert clock.steady_time() - began_s == elapsed_s
+    assert clock.time() == 1_900_000_005 + jump_s, "dates and the hosts' clock skew follow the correction"

@@ -56,6 +56,9 @@ from orchestrator.core.verification.evidence import Evidence
 from orchestrator.core.verification.old_pods import RESTART_OLD_PODS
 from orchestrator.errors import NextStep, OrchestratorError, suggest_command, suggest_external
 
+_SHORTEST_SLEEP_S = 5
+"""A shorter jump of the laptop's clock is a correction by NTP."""
+
 
 @dataclass(frozen=True)
 class CompletedRun(Summary, Suggesting):
@@ -443,7 +446,7 @@ def _describe_outage(plan: Plan, result: RunResult) -> str:
         span = "until the API servers were ready"
         span += " and the controllers were running" if has_controllers else ""
     duration = format_duration(outage_s)
-    if round(result.slept_s):
+    if result.slept_s >= _SHORTEST_SLEEP_S:
         duration = f"at most {duration}"
         details.append(f"this laptop slept for {format_duration(result.slept_s)}")
     text = f"control plane outage of {duration}, {span}"

@@ -98,7 +98,7 @@ class World:
             PLAN.inventory, KUBLR, builders.scripts(), connections({"master-1": self}), self, QuietReporter()
         )
 
-    def time(self):
+    def steady_time(self):
         return self.monotonic()
 
     def monotonic(self):
