@@ -11,7 +11,7 @@ class SystemClock:
     """The real clock, which implements ``ports.Clock``."""
 
     def __init__(self) -> None:
-        self._offset_s = time.time() - time.monotonic()
+        self._offset_s = time.time() - time.monotonic()  # grows when the laptop sleeps, and never shrinks
 
     def now_utc(self) -> str:
         """Return the current UTC time in ISO 8601, for example `2025-01-31T12:00:00Z`."""

@@ -57,7 +57,7 @@ from orchestrator.core.verification.old_pods import RESTART_OLD_PODS
 from orchestrator.errors import NextStep, OrchestratorError, suggest_command, suggest_external
 
 _SHORTEST_SLEEP_S = 5
-"""A shorter jump of the laptop's clock is a correction by NTP."""
+"""Sleep looks like a forward jump of the clock. Shorter jumps are not reported, because NTP makes them routinely."""
 
 
 @dataclass(frozen=True)
@@ -448,7 +448,7 @@ def _describe_outage(plan: Plan, result: RunResult) -> str:
     duration = format_duration(outage_s)
     if result.slept_s >= _SHORTEST_SLEEP_S:
         duration = f"at most {duration}"
-        details.append(f"this laptop slept for {format_duration(result.slept_s)}")
+        details.append(f"this laptop slept, or its clock jumped, for {format_duration(result.slept_s)}")
     text = f"control plane outage of {duration}, {span}"
     return f"{text} ({', '.join(details)})" if details else text
 

@@ -39,9 +39,9 @@ def test_outage_ends_when_the_controllers_lead_and_the_older_key_keeps_its_meani
 
 def test_outage_is_an_upper_bound_if_the_laptop_slept(printed: Printed) -> None:
     completed = CompletedRun(builders.plan(), good_result(slept_s=40.0), 251.0, render=render_after())
-    text = printed(print_result, completed, width=200)
+    text = printed(print_result, completed, width=300)
     assert "control plane outage of at most 58s" in text
-    assert "this laptop slept for 40s" in text
+    assert "this laptop slept, or its clock jumped, for 40s" in text
 
 
 def test_result_has_at_most_seven_lines(printed: Printed) -> None:
