@@ -66,14 +66,17 @@ class VirtualLoop(asyncio.SelectorEventLoop):
 
 
 def run_in_virtual_time(coroutine: Coroutine[Any, Any, T]) -> T:
-    """Run the coroutine in virtual time, then cancel any remaining tasks."""
+    """Run the coroutine in virtual time, then cancel any remaining tasks. Fail if a task has died unnoticed."""
     results: list[T] = []
+    unnoticed: list[dict[str, Any]] = []
 
     async def main() -> None:
         results.append(await coroutine)
 
     with asyncio.Runner(loop_factory=VirtualLoop) as runner:
+        runner.get_loop().set_exception_handler(lambda _, context: unnoticed.append(context))
         runner.run(main())  # wrapped, because Runner's signal handler setup takes a repr of the result
+    assert not unnoticed
     return results[0]
 
 
