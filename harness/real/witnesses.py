@@ -15,6 +15,8 @@ from harness.real.applications.logs import now_s
 from harness.real.cluster import RealCluster
 
 SAMPLE_S = 0.2
+KUBELET_RETRY_S = 15.0
+"""kubelet retries a failed pod after 10 s, plus a jitter of up to 50 %."""
 MountSamples = list[tuple[float, set[str]]]
 """When the mount tables were read, and which hosts had the volume."""
 
@@ -54,6 +56,22 @@ def command_times(real: RealCluster, host: str) -> list[float]:
 def kubelet_stop_times(real: RealCluster, host: str) -> list[float]:
     either_unit = ("UNIT=kubelet.service", "UNIT=kublr-kubelet.service")
     return [at_s for at_s, _ in _journal(real, host, *either_unit, "JOB_TYPE=stop")]
+
+
+def authorizer_wait_s(real: RealCluster, host: str, pod_uid: str, since_s: float) -> float:
+    """Return how long a pod waited because kubelet saw it before the Node authorizer did.
+
+    That race can delay any pod with a PVC. Only one retry counts, because a lasting denial has another cause.
+    """
+    denied_s = None
+    for at_s, message in _journal(real, host, "SYSLOG_IDENTIFIER=kubelet"):
+        if at_s < since_s or pod_uid not in message:
+            continue
+        if "Error syncing pod" in message and "no relationship found" in message:
+            denied_s = denied_s or at_s
+        elif denied_s and "VerifyControllerAttachedVolume started" in message and "kubernetes.io/csi/" in message:
+            return min(at_s - denied_s, KUBELET_RETRY_S)
+    return 0.0
 
 
 def _journal(real: RealCluster, host: str, *matches: str) -> Iterator[tuple[float, str]]:

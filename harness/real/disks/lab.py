@@ -16,6 +16,7 @@ from harness.real.disks.applications import DISK_OF, DISKS, NAMESPACE, Manifest,
 from harness.real.disks.cloud import Attachment, Cloud, Write
 from harness.real.disks.install import DRIVERS, WORKERS
 from harness.real.hosts import log_progress
+from harness.real.witnesses import authorizer_wait_s
 
 SETTLES_WITHIN_S = 90.0
 """Well below the six minutes after which Kubernetes detaches a disk by force."""
@@ -28,7 +29,7 @@ class DiskLab:
 
     Attributes:
         workers: The workers that have not left the cluster.
-        move_downtimes_s: How long each application was down when Kubernetes last moved it.
+        move_downtimes_s: How long each application was down when Kubernetes last moved it. See `move_downtime_s`.
     """
 
     real: RealCluster
@@ -76,7 +77,7 @@ class DiskLab:
             self._schedule({app for app in targets if targets[app] == worker}, worker)
         self.wait_settled(running | targets.keys())
         for app in running & targets.keys():
-            self.move_downtimes_s[app] = self.downtime_s(app, since_s)
+            self.move_downtimes_s[app] = self.move_downtime_s(app, since_s)
 
     def _schedule(self, apps: set[str], worker: str) -> None:
         others = self.workers - {worker}
@@ -142,6 +143,12 @@ class DiskLab:
         """Return the longest time without a write by the application to its own disk."""
         times = [write.at_s for write in self._own_writes(app, since_s)]
         return max(later - earlier for earlier, later in pairwise([since_s, *times, now_s()]))
+
+    def move_downtime_s(self, app: str, since_s: float) -> float:
+        """Return the downtime without the wait for the Node authorizer, which only some moves have, by chance."""
+        pod = self.pods()[app]
+        wait_s = authorizer_wait_s(self.real, pod["spec"]["nodeName"], pod["metadata"]["uid"], since_s)
+        return self.downtime_s(app, since_s) - wait_s
 
     def _own_writes(self, app: str, since_s: float) -> list[Write]:
         writes = [write for write in self.cloud.writes(DISK_OF[app].handle) if write.app == app]

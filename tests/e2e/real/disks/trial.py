@@ -164,7 +164,7 @@ class Trial:
         too_slow = []
         for app in sorted(self.lab.move_downtimes_s.keys() & self.history.undisturbed_apps()):
             usual_s = self.lab.move_downtimes_s[app]
-            actual_s = self.lab.downtime_s(app, self.started_s)
+            actual_s = self.lab.move_downtime_s(app, self.started_s)
             print(f"{app} was down for {actual_s:.1f} s, and for {usual_s:.1f} s when Kubernetes moved it")
             if actual_s > usual_s + EXTRA_DOWNTIME_S:
                 too_slow.append(app)
