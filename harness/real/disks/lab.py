@@ -73,11 +73,14 @@ class DiskLab:
         """Move or start each application on its target worker. As in a drain, the StatefulSets' templates stay."""
         since_s = now_s()
         running = self.pods().keys()
+        attached = {(disk, host) for disk, host, _ in self.cloud.attachments()}
         for worker in sorted(set(targets.values())):
             self._schedule({app for app in targets if targets[app] == worker}, worker)
         self.wait_settled(running | targets.keys())
         for app in running & targets.keys():
-            self.move_downtimes_s[app] = self.move_downtime_s(app, since_s)
+            # A move to a worker that shares the disk already is no measure for one that has to attach it.
+            if (DISK_OF[app].handle, targets[app]) not in attached:
+                self.move_downtimes_s[app] = self.move_downtime_s(app, since_s)
 
     def _schedule(self, apps: set[str], worker: str) -> None:
         others = self.workers - {worker}
