@@ -155,7 +155,8 @@ run_in_unit() { # UNIT COMMAND... systemd before 236 has no --collect, and keeps
     shift
     # A unit would get systemd's PATH. With ours, an action finds the programs that the queries found.
     set -- --quiet --property=KillMode=process "--setenv=PATH=$PATH" "--unit=$unit" "$@"
-    systemd-run --collect "$@" 2>/dev/null || systemd-run "$@"
+    # With SIGPIPE ignored, as in a unit, a pipeline that ends in `grep -q` or `head` would log I/O errors.
+    systemd-run --collect --property=IgnoreSIGPIPE=no "$@" 2>/dev/null || systemd-run "$@"
 }
 
 wait_for_action() { # Sets `outcome` for the action in `dir`. Waits for `tenths_left` tenths of a second at most.

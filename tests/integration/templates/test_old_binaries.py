@@ -26,7 +26,7 @@ def test_unit_starts_once_on_old_and_new_systemd(host: FakeHost, version: int) -
     result = subprocess.run([*host.shell, "-c", text], capture_output=True, text=True, env=environment, check=True)
     path = environment["PATH"]
     common = f"--quiet --property=KillMode=process --setenv=PATH={path} --unit=orchestrator-x sh /act a b\n"
-    assert result.stdout == (common if version == 219 else f"--collect {common}")
+    assert result.stdout == (common if version == 219 else f"--collect --property=IgnoreSIGPIPE=no {common}")
 
 
 NEWER_OPTIONS = {
