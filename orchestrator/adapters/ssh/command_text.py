@@ -95,10 +95,11 @@ def action_script(command: Command) -> str:
 
     If the command is a script, the result is the script's text, preceded by code that sets its variables and arguments.
     Otherwise the command is an executable, such as an operator's hook, and the result runs it with `exec`. The
-    executable gets the usual umask of 022, because other users may need to read the files that it creates.
+    executable gets the usual umask of 022, because other users may need to read the files that it creates. It
+    ignores SIGPIPE, like a systemd service, so that a hook with `pipefail` does not fail on a `grep -q`.
     """
     if command.script:
         return (
             f"{COMMAND_FIXES}{shell_assignments(command.values)}set -- {shlex.join(command.argv[1:])}\n{command.script}"
         )
-    return f"umask 022\nexec {shlex.join(command.argv)}"
+    return f"umask 022\ntrap '' PIPE\nexec {shlex.join(command.argv)}"

@@ -147,6 +147,12 @@ async def test_action_has_default_umask(remote: Remote) -> None:
     assert outcome.log == "0022\n"
 
 
+async def test_hook_survives_a_broken_pipe(remote: Remote) -> None:
+    await remote.settle("run", FIRST, 5)
+    outcome = await remote.run_action("volumes.hook", FIRST, Command(("sh", "-c", "kill -s PIPE $$; echo alive")))
+    assert outcome.log == "alive\n"
+
+
 async def test_action_argv_arrives_unchanged(remote: Remote) -> None:
     await remote.settle("run", FIRST, 5)
     program = await remote.run_action("stop.argv", FIRST, Command(("printf", "%s|", *SPECIAL_WORDS)))
