@@ -229,6 +229,14 @@ class Patroni(Database):
         lock = f"endpoints/{self.name}" if self.use_endpoints else f"configmap/{self.name}-leader"
         return get(self.real, lock)["metadata"].get("annotations", {}).get("leader")
 
+    def is_healthy(self) -> bool:
+        """Patroni records a synchronous standby later than PostgreSQL, and until then refuses a switchover."""
+        if not super().is_healthy():
+            return False
+        kind = "endpoints" if self.use_endpoints else "configmap"
+        record = get(self.real, f"{kind}/{self.name}-sync")["metadata"].get("annotations", {})
+        return [record.get("sync_standby")] == self.synchronous_standbys()
+
     def patronictl(self, pod: str, *arguments: str) -> str:
         return self._exec(pod, "patronictl", "--config-file=/etc/patroni/patroni.yml", *arguments)
 
