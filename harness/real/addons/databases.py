@@ -94,9 +94,8 @@ class Database(ABC):
         return int(wal_file[:8], 16)
 
     def synchronous_standbys(self) -> list[str]:
-        return sorted(
-            self.sql("SELECT application_name FROM pg_stat_replication WHERE sync_state IN ('sync', 'quorum')")
-        )
+        query = "SELECT application_name FROM pg_stat_replication WHERE sync_state IN ('sync', 'quorum')"
+        return sorted(self.sql(query, database="postgres"))
 
     def is_healthy(self) -> bool:
         """Return whether all pods are ready and all standbys stream from the primary as configured."""
