@@ -14,7 +14,7 @@ from harness.real.applications.logs import now_s
 from harness.real.cluster import RealCluster
 from harness.real.disks.applications import DISK_OF, DISKS, NAMESPACE, Manifest, manifests
 from harness.real.disks.cloud import Attachment, Cloud, Write
-from harness.real.disks.install import DRIVERS, WORKERS
+from harness.real.disks.install import DRIVERS, UNATTACHED, WORKERS
 from harness.real.hosts import log_progress
 from harness.real.witnesses import authorizer_wait_s
 
@@ -29,12 +29,14 @@ class DiskLab:
 
     Attributes:
         workers: The workers that have not left the cluster.
-        move_downtimes_s: How long each application was down when Kubernetes last moved it. See `move_downtime_s`.
+        move_downtimes_s: How long each application was down when Kubernetes last moved it.
+        attach_downtimes_s: The downtimes of all moves that attached a disk.
     """
 
     real: RealCluster
     workers: set[str] = field(default_factory=lambda: set(WORKERS))
     move_downtimes_s: dict[str, float] = field(default_factory=dict)
+    attach_downtimes_s: list[float] = field(default_factory=list)
 
     @property
     def cloud(self) -> Cloud:
@@ -78,9 +80,19 @@ class DiskLab:
             self._schedule({app for app in targets if targets[app] == worker}, worker)
         self.wait_settled(running | targets.keys())
         for app in running & targets.keys():
-            # A move to a worker that shares the disk already is no measure for one that has to attach it.
-            if (DISK_OF[app].handle, targets[app]) not in attached:
-                self.move_downtimes_s[app] = self.move_downtime_s(app, since_s)
+            disk = DISK_OF[app]
+            self.move_downtimes_s[app] = self.downtime_without_retry_s(app, since_s)
+            if disk.driver != UNATTACHED and (disk.handle, targets[app]) not in attached:
+                self.attach_downtimes_s.append(self.move_downtimes_s[app])
+
+    def usual_downtime_s(self, app: str) -> float:
+        """Return how long Kubernetes takes to move the application.
+
+        Its own last move is too short a measure if the target worker had its shared disk attached already.
+        """
+        if DISK_OF[app].driver == UNATTACHED:
+            return self.move_downtimes_s[app]
+        return max(self.move_downtimes_s[app], min(self.attach_downtimes_s, default=0.0))
 
     def _schedule(self, apps: set[str], worker: str) -> None:
         others = self.workers - {worker}
@@ -147,8 +159,10 @@ class DiskLab:
         times = [write.at_s for write in self._own_writes(app, since_s)]
         return max(later - earlier for earlier, later in pairwise([since_s, *times, now_s()]))
 
-    def move_downtime_s(self, app: str, since_s: float) -> float:
-        """Return the downtime without the wait for the Node authorizer, which only some moves have, by chance."""
+    def downtime_without_retry_s(self, app: str, since_s: float) -> float:
+        """Return the downtime without kubelet's retry after a race with the Node authorizer, which occurs by chance."""
+        if DISK_OF[app].driver != UNATTACHED:  # the retry overlaps the attach, so its share is unknown
+            return self.downtime_s(app, since_s)
         pod = self.pods()[app]
         wait_s = authorizer_wait_s(self.real, pod["spec"]["nodeName"], pod["metadata"]["uid"], since_s)
         return self.downtime_s(app, since_s) - wait_s

@@ -162,12 +162,9 @@ class Trial:
     def slow_apps(self):
         """Return the applications that the last run kept down for much longer than Kubernetes' own move."""
         too_slow = []
-        for app in sorted(self.history.undisturbed_apps()):
-            if app not in self.lab.move_downtimes_s:
-                print(f"{app} has no move to compare with")
-                continue
-            usual_s = self.lab.move_downtimes_s[app]
-            actual_s = self.lab.move_downtime_s(app, self.started_s)
+        for app in sorted(self.lab.move_downtimes_s.keys() & self.history.undisturbed_apps()):
+            usual_s = self.lab.usual_downtime_s(app)
+            actual_s = self.lab.downtime_without_retry_s(app, self.started_s)
             print(f"{app} was down for {actual_s:.1f} s, and for {usual_s:.1f} s when Kubernetes moved it")
             if actual_s > usual_s + EXTRA_DOWNTIME_S:
                 too_slow.append(app)
