@@ -10,7 +10,7 @@ import shlex
 from collections.abc import Sequence
 
 from orchestrator.core.model.outcome import Command
-from orchestrator.core.model.script_header import COMMAND_FIXES, COMPLETE_PATH, shell_assignments
+from orchestrator.core.model.script_header import COMMAND_FIXES, COMPLETE_PATH, exec_script, shell_assignments
 from orchestrator.core.runs.markers import QUERY_SEPARATOR
 
 STDIN_SHELL_ARGV = ("sh", "-s")
@@ -94,12 +94,10 @@ def action_script(command: Command) -> str:
     """Return the script that act.sh runs for an action.
 
     If the command is a script, the result is the script's text, preceded by code that sets its variables and arguments.
-    Otherwise the command is an executable, such as an operator's hook, and the result runs it with `exec`. The
-    executable gets the usual umask of 022, because other users may need to read the files that it creates. It
-    ignores SIGPIPE, like a systemd service, so that a hook with `pipefail` does not fail on a `grep -q`.
+    Otherwise the command is an executable, such as an operator's hook, and the result runs it with `exec`.
     """
     if command.script:
         return (
             f"{COMMAND_FIXES}{shell_assignments(command.values)}set -- {shlex.join(command.argv[1:])}\n{command.script}"
         )
-    return f"umask 022\ntrap '' PIPE\nexec {shlex.join(command.argv)}"
+    return exec_script(command.argv)

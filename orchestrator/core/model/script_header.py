@@ -1,4 +1,4 @@
-"""The named values that a host script takes, from their declaration to the shell lines that assign them.
+"""The named values that a host script takes, and the shell lines that start a script or an executable.
 
 A script declares its values in its opening comment, for example `# values: folder [owner] units...`. Here `folder` is
 required, `owner` is optional, and `units` is a list, which the script reads as `"$@"`. A script has at most one list.
@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 import shlex
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from functools import cache
 
@@ -94,3 +94,12 @@ def shell_assignments(values: Mapping[str, str]) -> str:
         if not _NAME.fullmatch(name):
             raise ValueError(f"{name!r} cannot name a value")
     return "".join(f"{name}={shlex.quote(value)}\n" for name, value in sorted(values.items()))
+
+
+def exec_script(argv: Sequence[str]) -> str:
+    """Return a script that runs an executable, such as an operator's hook, as systemd would run a service.
+
+    The umask is 022, because other users may need to read its files. SIGPIPE is ignored, because it would kill a
+    shell that writes to `grep -q`, and so fail a hook with `pipefail`.
+    """
+    return f"umask 022\ntrap '' PIPE\nexec {shlex.join(argv)}"

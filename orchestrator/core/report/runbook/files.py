@@ -18,7 +18,7 @@ from collections.abc import Iterator, Mapping
 from orchestrator.core.model.call import Exec, Script
 from orchestrator.core.model.hooks import Hook, LocalHook
 from orchestrator.core.model.plan import Evaluator, Pause, Phase, Plan, Probe, Push, Query, Reboot, Step
-from orchestrator.core.model.script_header import COMMAND_FIXES, COMPLETE_PATH, shell_assignments
+from orchestrator.core.model.script_header import COMMAND_FIXES, COMPLETE_PATH, exec_script, shell_assignments
 from orchestrator.core.scripts import FUNCTION_TEMPLATES
 
 RUNBOOK_DIRECTORY = "by-hand"
@@ -183,4 +183,4 @@ def _call_text(plan: Plan, call: Exec | Script | Hook, expected: str = "") -> st
     if isinstance(call, Script):
         set_arguments = shlex.join(("set", "--", *command.argv[1:]))
         return f"{call.file}{expected}\n{shell_assignments(command.values)}{set_arguments}\n"
-    return f"-{expected}\numask 022\nexec {shlex.join(command.argv)}\n"
+    return f"-{expected}\n{exec_script(command.argv)}\n"
