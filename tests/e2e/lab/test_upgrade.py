@@ -58,6 +58,7 @@ def assert_resumed(scene, run):
         ("fafd7955", ("-v",)),
         ("896b4909", ("-v",)),
         ("15e2f2c7", ("-v",)),
+        ("6644ab60", ("-v",)),
     ],
 )
 def test_run_of_a_numbered_release_is_resumed_and_finished(scene, commit, options):
