@@ -6,12 +6,15 @@ Source: kubernetes/kubernetes pkg/volume/csi (getAttachmentName), and kubernetes
 from __future__ import annotations
 
 import re
+from collections.abc import Collection
 from hashlib import sha256
 from typing import Any, NamedTuple
 
 ATTACHMENT = "VolumeAttachment"
 NODE_ID = "csi.alpha.kubernetes.io/node-id"
 """With this annotation, the attacher can detach a disk from a Node that has no CSINode."""
+LONGHORN = "driver.longhorn.io"
+"""It keeps its own attachments in etcd, so a snapshot agrees with itself, and an edited record would not."""
 _PLUGIN = "kubernetes.io/csi/"
 
 
@@ -35,9 +38,16 @@ class CsiDisk(NamedTuple):
 
 def new_attachment(disk: CsiDisk, volume: str, node: str, node_id: str) -> dict[str, Any]:
     """Return a VolumeAttachment whose status the attacher will get from the storage. Its deletion detaches the disk."""
-    finalizer = "external-attacher/" + re.sub("[^a-zA-Z0-9-]", "-", disk.driver)
-    metadata: dict[str, Any] = {"name": disk.attachment_name(node), "finalizers": [finalizer]}
+    metadata: dict[str, Any] = {"name": disk.attachment_name(node), "finalizers": [_finalizer(disk.driver)]}
     if node_id:
         metadata["annotations"] = {NODE_ID: node_id}
     spec = {"attacher": disk.driver, "nodeName": node, "source": {"persistentVolumeName": volume}}
     return {"apiVersion": "storage.k8s.io/v1", "kind": ATTACHMENT, "metadata": metadata, "spec": spec}
+
+
+def has_attacher_finalizer(driver: str, finalizers: Collection[str]) -> bool:
+    return _finalizer(driver) in finalizers
+
+
+def _finalizer(driver: str) -> str:
+    return "external-attacher/" + re.sub("[^a-zA-Z0-9-]", "-", driver)

@@ -122,6 +122,7 @@ async def _gather_forecast_input(
         disks_by_node=disks_by_node,
         snapshot_s=to_unix_time(taken_utc) if taken_utc else 0,
         workers=worker_nodes,
+        masters=[host.node for host in (*cluster.inventory.hosts_to_stop, *cluster.inventory.left_out)],
         hosts_by_node=hosts_by_node,
         may_edit=checked.prepared.may_edit(cluster),
         listed_nodes=[*inventory_nodes, *replaced_masters],

@@ -10,10 +10,11 @@ Source: kubernetes/kubernetes pkg/controller/volume/attachdetach (populateActual
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from functools import cached_property
+from functools import cache, cached_property, partial
 from hashlib import sha256
 
 from orchestrator.core.applications.disk_locations import DiskLocator, csi_disk
+from orchestrator.core.applications.drivers import attaches_by_record
 from orchestrator.core.applications.failures import ForecastFailures
 from orchestrator.core.applications.forecast_input import ForecastInput
 from orchestrator.core.applications.pod_groups import PodGroups
@@ -25,7 +26,7 @@ from orchestrator.core.text import format_utc, join_names
 from orchestrator.frozen import canonical_text
 from orchestrator.kubernetes.attachments import ATTACHMENT, NODE_ID, CsiDisk, new_attachment
 from orchestrator.kubernetes.fields import ENCRYPTED_PREFIX
-from orchestrator.kubernetes.outlines import as_mapping
+from orchestrator.kubernetes.outlines import as_mapping, is_terminating
 
 
 class AttachmentForecast:
@@ -44,6 +45,8 @@ class AttachmentForecast:
         self.moved: list[MovedDisk] = []
         self.effects: list[Effect] = []
         self.silent_nodes: set[str] = set()
+        stores = list(filter(None, (forecast_input.snapshot, forecast_input.live)))
+        self._attaches = cache(partial(attaches_by_record, stores=stores))
 
     def examine(self, groups: PodGroups, failures: ForecastFailures) -> None:
         with failures.examining("VolumeAttachments"):
@@ -75,21 +78,25 @@ class AttachmentForecast:
         if volume is None and not recorded:
             self.effects += [self._orphan_effect(disk, location.node, locator) for location in locations[-1:]]
             return
-        if not (recorded or self._needs_attachment(disk)):
-            return
         is_shared = is_shared_volume(self._copy, volume)
         if not is_shared:
             locations = locations[-1:]
         stale = recorded - {location.node for location in locations if location.is_unchanged}
         newer = [location.node for location in locations if not location.is_unchanged]
+        if self._attaches(disk.driver) is False:
+            stale = set()
+            newer = []
+        elif self._is_terminating(volume) and not self._input.is_replaced(VOLUME, volume or ""):
+            # The attacher refuses such a PV, so its disk has not been attached anew, and a renewal would fail for good.
+            stale -= {node for node in newer if locator.evidence[disk][node].uses}
+            newer = [node for node in newer if node not in recorded]
         is_missing = not (locations or is_shared or self._input.has_current_objects)
-        suspects = sorted(locator.silent_nodes) if is_missing else []
         self.silent_nodes |= (recorded - stale) & locator.silent_nodes
         if stale or newer:
-            self._correct(disk, volume or "", sorted(stale), newer, suspects)
+            self._correct(disk, volume or "", sorted(stale), newer, locator.suspects() if is_missing else [])
 
     def _correct(self, disk: CsiDisk, volume: str, stale: list[str], newer: list[str], suspects: list[str]) -> None:
-        recordable = list(filter(self._is_recordable, newer))
+        recordable = [] if self._is_terminating(volume) else list(filter(self._is_recordable, newer))
         writes = [write for node in stale if node not in recordable for write in self._removal(disk, volume, node)]
         writes += [write for node in recordable for write in self._renewal(disk, volume, node)]
         has_source = bool(volume) or not newer  # a pod's inline volume has no PV that a record could name
@@ -100,6 +107,12 @@ class AttachmentForecast:
             recorded = recordable
             stale = []
         unrecorded = [node for node in (*newer, *suspects) if node not in recorded]
+        if unrecorded and self._attaches(disk.driver) is None:  # a detach needs the finalizer
+            subject = f"whether PV {volume} must be detached from {join_names(unrecorded)}"
+            self._input.failures.lines.append(f"unknown: {subject}, because no object shows how its driver attaches")
+            unrecorded = []
+        if not (writes or unrecorded):
+            return
         stored = self._copy.get(VOLUME, volume)
         claim = pvc_name(stored) if stored else ""
         moved = MovedDisk(
@@ -136,6 +149,8 @@ class AttachmentForecast:
         attachment = new_attachment(disk, volume, node, self._node_id(disk, node))
         uid = sha256(f"{name} {created}".encode()).hexdigest()[:32]
         attachment["metadata"] |= {"uid": uid, "creationTimestamp": created}
+        if self._attaches(disk.driver) is None:  # an attacher that needs the finalizer adds it
+            del attachment["metadata"]["finalizers"]
         yield ProtectiveWrite(kind=WriteKind.MARK_ATTACHED, name=node, argument=disk.status_name)
         yield ProtectiveWrite(kind=WriteKind.RENEW_ATTACHMENT, name=name, argument=canonical_text(attachment))
 
@@ -166,14 +181,15 @@ class AttachmentForecast:
     def _volume_by_disk(self) -> dict[CsiDisk | None, str]:
         return {csi_disk(self._copy, name): name for name in self._copy.names(VOLUME)}
 
-    def _needs_attachment(self, disk: CsiDisk) -> bool:
-        driver = self._copy.get("CSIDriver", disk.driver)
-        return bool(driver.spec.attachRequired) if driver else disk.driver not in self._copy.names("CSIDriver")
+    def _is_terminating(self, volume: str | None) -> bool:
+        stored = self._copy.get(VOLUME, volume or "")
+        return stored is not None and is_terminating(stored)
 
     def _orphan_effect(self, disk: CsiDisk, node: str, locator: DiskLocator) -> Effect:
         uids = {use.pod for use in locator.evidence[disk][node].uses}
         pods = [f"{pod.namespace}/{pod.name}" for pod in self._input.pods_by_node.get(node, ()) if pod.uid in uids]
-        what = f"its disk (driver {disk.driver}, handle {disk.handle}) will be left on {node} without a PV"
+        place = f"on {node}" if self._attaches(disk.driver) else "in the storage"
+        what = f"its disk (driver {disk.driver}, handle {disk.handle}) will be left {place} without a PV"
         if pods:
             what += f", with the data of pod {join_names(pods)}"
         name = next(locator.volume_names(disk), disk.handle)
@@ -183,6 +199,8 @@ class AttachmentForecast:
         if moved.stale:
             record = f"its stale attachment to {join_names(moved.stale)} will not be corrected"
             return f"its pod may fail to start, or WRITE TO ANOTHER DISK, because {record}"
+        if self._is_terminating(moved.volume):
+            return "its PV is being deleted in the snapshot, so its disk cannot be attached until you recreate the PV"
         if silent := [node for node in moved.unrecorded if node not in self._input.disks_by_node]:
             return f"its disk may be attached to {join_names(silent)} (not reached), and must be detached there first"
         return None

@@ -30,6 +30,12 @@ class AttachmentRecord(NamedTuple):
     volume: str = ""
     created_s: float = 0
     device: dict[str, str] | None = None
+    is_readable: bool = True
+
+    @property
+    def names_no_device(self) -> bool:
+        """Whether the driver finds the disk by its handle, so that the record is right wherever the disk is."""
+        return self.is_readable and self.device == {}
 
 
 @dataclass(slots=True)
@@ -125,8 +131,9 @@ class DiskLocator:
             for node in by_node if has_stayed else self._input.snapshot.names("Node"):
                 name = disk.attachment_name(node)
                 if name in unreadable:
-                    by_node[node].stored = AttachmentRecord(device={})
-                    by_node[node].live = AttachmentRecord(device={}) if name in live_names else None
+                    record = AttachmentRecord(device={}, is_readable=False)
+                    by_node[node].stored = record
+                    by_node[node].live = record if name in live_names else None
 
     def volume_names(self, disk: CsiDisk) -> Iterator[str]:
         for evidence in self.evidence[disk].values():
@@ -144,31 +151,55 @@ class DiskLocator:
                 locations.append(self._by_records(node, evidence))
         return sorted(filter(None, locations))
 
+    def suspects(self) -> list[str]:
+        """Return the hosts that may have a disk which no reached host has. No command is advised for other Nodes."""
+        listed = self.silent_nodes - self._input.omitted_nodes()
+        return sorted(listed - self._masters_without_disks)
+
+    @cached_property
+    def _masters_without_disks(self) -> set[str]:
+        """A lost master is ordinary, and most masters run no applications."""
+        with_disks = {node for by_node in self.evidence.values() for node in by_node}
+        return set(self._input.masters) - with_disks
+
     def _by_mounts(self, node: str, evidence: DiskEvidence, mounts: Sequence[DiskUse]) -> DiskLocation | None:
         older = [use for use in mounts if not self._is_newer(use)]
         has_stayed = len(older) == len(mounts) or any(use.pod for use in older)
-        if has_stayed and not (evidence.stored or evidence.live):
-            return None  # Kubernetes had already forgotten this mount
-        # The device of an unreadable record is empty, and confirms nothing.
-        is_confirmed = self._is_current and bool(evidence.live and evidence.live.device)
-        records_agree = _agree(evidence.stored, evidence.live or evidence.stored)
-        is_unchanged = (has_stayed or is_confirmed) and records_agree
+        newest = evidence.live if self._is_current else evidence.live or evidence.stored
+        if has_stayed and newest is None:
+            return None  # the mount has outlived a forced detach
+        # A pod that has restarted in place may have got its disk as another device, unless a record shows otherwise.
+        is_confirmed = newest is not None and newest.is_readable and (self._is_current or newest.names_no_device)
+        is_unchanged = (has_stayed or is_confirmed) and _agree(evidence.stored, newest)
         return DiskLocation(True, max(use.since_s for use in mounts), is_unchanged, node)
 
     def _by_records(self, node: str, evidence: DiskEvidence) -> DiskLocation | None:
         newer_s = [use.since_s for use in evidence.uses if self._is_newer(use)]
-        if newer_s and not self._is_current:
-            return DiskLocation(False, max(newer_s), False, node)
+        if newer_s and not self._is_current:  # the disk came after the snapshot, and then the host rebooted
+            is_unchanged = evidence.stored is not None and evidence.stored.names_no_device
+            return DiskLocation(False, max(newer_s), is_unchanged, node)
         record = evidence.live if self._input.live else evidence.stored
         if record is None:
             return None
         as_recorded = DiskLocation(False, record.created_s, _agree(evidence.stored, record), node)
         if self._is_current or node not in self._input.disks_by_node or record.device is None:
             return as_recorded
-        if not self.silent_nodes:
+        is_recent = self._input.live is not None and not self._input.may_be_restored
+        if evidence.uses and (is_recent or node not in self._nodes_with_moves):
+            return as_recorded  # its host has only rebooted
+        if evidence.uses or not self.silent_nodes:
             return as_recorded._replace(is_unchanged=False)  # it may have been detached, so the storage must be asked
-        # The attacher must not ask for a disk that a silent host may have mounted: some drivers would take it away.
-        return as_recorded if evidence.uses and self._input.live else None
+        # The disk has left. The attacher must not ask for it: some drivers would take it from a silent host.
+        return None
+
+    @cached_property
+    def _nodes_with_moves(self) -> set[str]:
+        """The Nodes that have got or lost a disk. Their older files may be left over, with another disk in the slot."""
+        nodes: set[str] = set()
+        for by_node in self.evidence.values():
+            if any(self._is_newer(use) for evidence in by_node.values() for use in evidence.uses):
+                nodes.update(node for node, evidence in by_node.items() if evidence.uses)
+        return nodes
 
     def _is_newer(self, use: DiskUse) -> bool:
         # The time reveals a pod that an earlier restore has started again, and the UID needs no correct clock.

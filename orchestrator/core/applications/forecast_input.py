@@ -27,6 +27,7 @@ class ForecastInput:
         pods_by_node: The pods of each host that has responded.
         snapshot_s: When the snapshot was taken, or 0 if that is unknown.
         workers: The Nodes of the inventory's workers.
+        masters: The Nodes of its control plane hosts, even of the lost ones.
         hosts_by_node: The name of each Node's host in the inventory.
         can_park: Whether kubelet will see the restored data by itself, and the run can release parked pods.
         may_edit: Whether objects may be edited without `--protect`.
@@ -52,6 +53,7 @@ class ForecastInput:
     disks_by_node: Mapping[str, Sequence[DiskUse]] = field(default_factory=dict)
     snapshot_s: float = 0
     workers: Collection[str] = ()
+    masters: Collection[str] = ()
     hosts_by_node: Mapping[str, str] = field(default_factory=dict)
     can_park: bool = False
     may_edit: bool = False

@@ -8,6 +8,7 @@ from typing import NamedTuple
 from orchestrator.core.health.lists import Object, name_of
 from orchestrator.core.health.statuses import LivePod, WorkloadName
 from orchestrator.core.model.applications import MovedDisk
+from orchestrator.kubernetes.attachments import LONGHORN, has_attacher_finalizer
 
 ATTACHMENTS_PATH = "/apis/storage.k8s.io/v1/volumeattachments"
 
@@ -18,13 +19,16 @@ class LiveAttachment(NamedTuple):
     is_attached: bool
     node: str = ""
     driver: str = ""
+    has_finalizer: bool = True
 
 
 def read_attachment(value: Object) -> LiveAttachment:
     spec = value["spec"]
     is_attached = bool(value["status"].get("attached"))
     volume = str(spec["source"].get("persistentVolumeName"))
-    return LiveAttachment(name_of(value), volume, is_attached, str(spec["nodeName"]), str(spec["attacher"]))
+    driver = str(spec["attacher"])
+    has_finalizer = has_attacher_finalizer(driver, value["metadata"].get("finalizers", ()))
+    return LiveAttachment(name_of(value), volume, is_attached, str(spec["nodeName"]), driver, has_finalizer)
 
 
 def still_open(
@@ -46,10 +50,13 @@ def still_open(
 
 
 def _with_found_records(disks: Iterable[MovedDisk], attachments: Sequence[LiveAttachment]) -> Iterator[MovedDisk]:
+    """Drop the disks whose driver does not attach by its records: see `core.applications.drivers`."""
+    attaching = {record.driver for record in attachments if record.has_finalizer} - {LONGHORN}
+    others = {record.driver for record in attachments if record.is_attached} - attaching
     for moved in disks:
-        if not moved.is_suspected:
+        if not moved.is_suspected and moved.driver not in others:
             yield moved
-        elif any(attachment.driver == moved.driver for attachment in attachments):  # others need no attachment
+        elif moved.driver in attaching:
             records = [record for record in attachments if record.volume == moved.volume]
             stale = tuple(record.node for record in records if record.is_attached)
             unrecorded = {node: "" for node in moved.unrecorded if node not in stale}

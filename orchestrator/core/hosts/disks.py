@@ -12,7 +12,9 @@ from pydantic_core import from_json
 from orchestrator.kubernetes.attachments import CsiDisk
 
 _RECORD = re.compile(r"^([0-9]{1,12}) (/pods/([0-9a-f-]+)/\S+|/plugins/\S+) (.{1,4096})$", re.MULTILINE)
-_FILESYSTEM = re.compile(r"(/(?:pods|plugins)(?:/[^/\s]+){4})/(?:global)?mount$", re.MULTILINE)
+# Ceph RBD mounts a staged disk below `globalmount`.
+_FILESYSTEM = re.compile(r"(/(?:pods|plugins)(?:/[^/\s]+){4})/(?:global)?mount(?:/\S+)?$", re.MULTILINE)
+_STAGED_DEVICE = re.compile(r"/volumeDevices/staging/([^/\s]+)")
 _DEVICE = re.compile(r"/volumeDevices/([^/\s]+)/dev/([0-9a-f-]+)$", re.MULTILINE)
 
 
@@ -39,13 +41,14 @@ def parse_disk_uses(facts: Mapping[str, str]) -> list[DiskUse] | None:
         return None
     mounted = set(_FILESYSTEM.findall(facts.get("disk_mounts", "")))
     pod_by_device = dict(_DEVICE.findall(facts.get("disk_mounts", "")))
+    devices = {*pod_by_device, *_STAGED_DEVICE.findall(facts.get("disk_mounts", ""))}
     uses = []
     for time, directory, pod, text in _RECORD.findall(facts["disks"]):
         with suppress(ValueError, KeyError, TypeError):  # a power cut can leave a damaged record
             record = from_json(text)
             disk = CsiDisk(str(record["driverName"]), str(record["volumeHandle"]))
             volume = str(record.get("specVolID", "")) or None
-            is_mounted = directory in mounted or volume in pod_by_device
+            is_mounted = directory in mounted or volume in devices
             if record.get("volumeLifecycleMode") != "Ephemeral":
                 uses.append(DiskUse(disk, volume, pod or pod_by_device.get(volume), int(time), is_mounted))
     return uses

@@ -35,7 +35,7 @@ could_forget_volume() (
     minor=$(as_kubelet "$STATE/$RUN" "/api/v1/nodes/$node" | sed -n 's/.*"kubeletVersion": *"v1\.\([0-9]*\).*/\1/p')
     [ "${minor:-0}" -ge 30 ] || exit 0 # An unknown version counts as old.
     mounts=$(mount_points)
-    for word in $(echo "$mounts" | sed -n 's#.*/\([^/]*\)/globalmount$#\1#p'); do
+    for word in $(echo "$mounts" | sed -nE 's#.*/([^/]*)/globalmount(/.*)?$#\1#p'); do
         if is_staged "$word"; then exit 0; fi
     done
     exit 1

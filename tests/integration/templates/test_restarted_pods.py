@@ -162,6 +162,18 @@ def test_host_reports_the_disks_that_it_had_before_a_reboot(pods: Pods) -> None:
     ]
 
 
+def test_host_finds_a_disk_that_is_only_staged_in_another_root_directory(pods: Pods) -> None:
+    directory = pods.host.root / "data/kubelet/plugins/kubernetes.io/csi/ebs/0a1b"
+    directory.mkdir(parents=True)
+    (directory / "vol_data.json").write_text('{"driverName": "ebs", "volumeHandle": "staged"}')
+    (pods.host.root / "var/lib/kubelet/pods").mkdir(parents=True, exist_ok=True)
+    pods.set_mounts(directory / "globalmount")
+
+    (use,) = parse_disk_uses(parse_facts(pods.host.look("observe/disks.sh").stdout))
+
+    assert use.is_mounted
+
+
 def test_host_reads_the_volumes_of_stopped_databases(pods: Pods) -> None:
     layouts = {1: ["a"], 2: ["pgroot/data"], 3: ["a", "a.failed"], 4: []}
     volumes = {}

@@ -7,9 +7,8 @@ kubelet_root() {
 }
 disk_facts() (
     find_pod_directory
-    if [ ! -d "$pod_directory" ]; then # After a reboot, no mount shows kubelet's directory.
-        pod_directory=$(kubelet_root)/pods
-    fi
+    root=$(kubelet_root) # After a reboot, no mount shows kubelet's directory, and an unused default one may exist.
+    if [ -n "$root" ] && [ -d "$root/pods" ]; then pod_directory=$root/pods; fi
     csi=${pod_directory%/*}/plugins/kubernetes.io/csi
     set --
     for record in "$pod_directory"/*/volumes/kubernetes.io~csi/*/vol_data.json "$csi"/*/*/vol_data.json \

@@ -44,8 +44,9 @@ began_at() {
 restored_at() { # STATE: prints when this tool last started etcd or the API server here, or nothing if it never has.
     began_at "$1"/*/steps/start.lift/*/started "$1"/*/steps/api.lift/*/started | tail -n 1
 }
-find_pod_directory() { # Sets `pod_directory`. If kubelet has another --root-dir, the mounts of its pods show it.
-    pod_directory=$(sed -nE 's#^[^ ]+ (/[^ ]*/pods)/[0-9a-f-]{36}/volumes/kubernetes\.io~.*#\1#p' /proc/self/mounts | head -n 1)
+find_pod_directory() { # Sets `pod_directory`. If kubelet has another --root-dir, its pods' or staged mounts show it.
+    pod_directory=$(sed -nE -e 's#^[^ ]+ (/[^ ]*/pods)/[0-9a-f-]{36}/volumes/kubernetes\.io~.*#\1#p' \
+        -e 's#^[^ ]+ (/[^ ]*)/plugins/kubernetes\.io/csi/.*#\1/pods#p' /proc/self/mounts | head -n 1)
     pod_directory=${pod_directory:-/var/lib/kubelet/pods}
 }
 pod_name() { # POD_UID: prints NAMESPACE/NAME, taken from the name of the pod's log directory.

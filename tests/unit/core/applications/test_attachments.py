@@ -1,3 +1,4 @@
+from dataclasses import replace
 from random import Random
 
 import pytest
@@ -7,10 +8,11 @@ from orchestrator.core.applications.forecast import forecast_applications
 from orchestrator.core.applications.later_moves import forecast_later_moves
 from orchestrator.core.applications.writes import new_values
 from orchestrator.core.health.disks import LiveAttachment, still_open
-from orchestrator.core.model.applications import EffectKind
+from orchestrator.core.hosts.disks import parse_disk_uses
+from orchestrator.core.model.applications import EffectKind, MovedDisk
 from orchestrator.core.report.plan.disks import disk_advice
-from tests.unit.core.applications.cloud import SOURCES, Cloud, attachment_name, live_through, status_name
-from tests.unit.core.applications.objects import NOW_S, store
+from tests.unit.core.applications.cloud import LEFT_ALONE, SOURCES, Cloud, attachment_name, live_through, status_name
+from tests.unit.core.applications.objects import NOW_S, store, stored
 
 SEEDS = range(60)
 
@@ -20,6 +22,7 @@ def history(random, steps):
     for disk in SOURCES:
         cloud.start(disk, random.choice(cloud.nodes))
     live_through(cloud, random, 3)
+    cloud.start("ceph", random.choice(cloud.nodes))  # only an attached record shows how its driver works
     cloud.back_up()
     live_through(cloud, random, steps)
     return cloud
@@ -50,11 +53,13 @@ def faults(cloud, copy, moved_disks, known_nodes):
         disk = attachment.spec.source.persistentVolumeName
         node = attachment.spec.nodeName
         use = uses.get((disk, node))
-        if disk == "nfs":
-            yield "a record that no attacher serves"
+        if disk in LEFT_ALONE:
+            continue
+        if disk == "terminating" and not attachment.status.attached:
+            yield "a record that the attacher refuses"
         if use is None and disk in mounted - {"shared"}:
             yield f"{disk} has a record on {node}, but is mounted elsewhere"
-        if use and attachment.status.attached and node in known_nodes:
+        if use and attachment.status.attachmentMetadata and node in known_nodes:
             slot = attachment.status.attachmentMetadata[0].value
             if slot != str(use.slot):
                 yield f"{disk} has the wrong slot on {node}"
@@ -75,7 +80,22 @@ def faults(cloud, copy, moved_disks, known_nodes):
 
 def believed(copy, nodes):
     records = [(name, one) for name, one in copy.items("VolumeAttachment") if one.spec.nodeName in nodes]
+    records = [(name, one) for name, one in records if one.spec.source.persistentVolumeName not in LEFT_ALONE]
     return {name for name, one in records if one.status.attached}
+
+
+def without_trace(cloud, nodes):
+    """Return the records of force-detached disks that no host shows. Only those in a reused slot can be corrected."""
+    shown = {use.disk for use in cloud.uses if use.node in nodes}
+    taken = {(use.node, use.slot) for use in cloud.attached}
+    leftovers = [use for use in cloud.leftovers if use.disk not in shown]
+    leftovers = [use for use in leftovers if use.disk == "terminating" or (use.node, use.slot) not in taken]
+    return {attachment_name(use.disk, use.node) for use in leftovers}
+
+
+def records_left_alone(objects):
+    records = objects.items("VolumeAttachment")
+    return {name: one for name, one in records if one.spec.source.persistentVolumeName in LEFT_ALONE}
 
 
 @pytest.mark.parametrize("protects", [False, True])
@@ -92,7 +112,10 @@ def test_the_copy_agrees_with_the_storage_after_any_history(is_readable, protect
 
         known = cloud.nodes if is_readable else given.disks_by_node.keys()
         assert list(faults(cloud, copy, applications.moved_disks, known)) == [], seed
-        assert believed(copy, known) <= {attachment_name(use.disk, use.node) for use in cloud.attached}, seed
+        wrong = believed(copy, known) - {attachment_name(use.disk, use.node) for use in cloud.attached}
+        assert wrong <= (set() if is_readable else without_trace(cloud, known)), seed
+        assert records_left_alone(copy) == records_left_alone(given.snapshot), seed
+        assert not [moved for moved in applications.moved_disks if moved.volume in LEFT_ALONE], seed
         for use in cloud.attached:
             if use.is_mounted and use.since_s < cloud.snapshot_s:
                 assert copy.shares(given.snapshot, "VolumeAttachment", attachment_name(use.disk, use.node)), seed
@@ -113,6 +136,7 @@ def test_moves_after_the_plan_are_corrected_from_the_objects_alone():
         copy = restored.with_changes(new_values(writes, restored, None))
         assert list(faults(cloud, copy, outcome.moved_disks, cloud.nodes)) == [], seed
         assert believed(copy, cloud.nodes) <= live.names("VolumeAttachment"), seed
+        assert records_left_alone(copy) == records_left_alone(restored), seed
 
 
 @pytest.mark.parametrize(("is_readable", "nodes"), [(True, ["w2"]), (False, ["w2", "w3"])])
@@ -172,3 +196,111 @@ def test_a_disk_whose_pv_is_lost_is_identified():
     assert effect.what == (
         "its disk (driver ebs, handle other) will be left on w3 without a PV, with the data of pod shop/other-w3"
     )
+
+
+@pytest.mark.parametrize("may_edit", [False, True])
+@pytest.mark.parametrize("is_readable", [False, True])
+@pytest.mark.parametrize("disk", ["contextless", "ceph", "longhorn"])
+def test_a_restart_in_place_changes_no_record_that_names_no_device(disk, is_readable, may_edit):
+    cloud = Cloud()
+    cloud.start(disk, "w1")
+    cloud.back_up()
+    cloud.start(disk, "w1")
+
+    forecast = forecast_applications(cloud.forecast_input(is_readable=is_readable, may_edit=may_edit), protects=False)
+
+    assert not forecast.applications.moved_disks
+    assert not [write for write in forecast.writes if write.name.startswith("csi-")]
+
+
+@pytest.mark.parametrize("silent", [["m3"], ["m3", "unlisted"], ["w3"], []])
+def test_a_reboot_of_every_worker_changes_no_record(silent):
+    cloud = Cloud(["w1", "w2", "w3", "m3", "unlisted"])
+    for number, disk in enumerate(SOURCES):
+        cloud.start(disk, cloud.nodes[number % 2])
+    cloud.back_up()
+    cloud.reboot("w1")
+    cloud.reboot("w2")
+    roles = {"workers": ["w1", "w2", "w3"], "masters": ["m3"], "listed_nodes": cloud.nodes[:4]}
+
+    applications, _ = restore(cloud.forecast_input(is_readable=False, silent=silent, **roles))
+
+    assert not applications.moved_disks
+
+
+def test_only_workers_of_the_inventory_are_suspected_of_having_a_disk_that_has_left():
+    cloud = one_move()
+    cloud.snapshot += [stored("Node", "m3"), stored("Node", "unlisted")]
+    roles = {"workers": ["w1", "w3"], "masters": ["m3"], "lost_nodes": ["m3", "w2"]}
+    given = cloud.forecast_input(is_readable=False, silent=["w2", "w3"], listed_nodes=[*cloud.nodes, "m3"], **roles)
+
+    applications, _ = restore(given)
+
+    assert [list(moved.unrecorded) for moved in applications.moved_disks] == [["w2", "w3"]]
+
+
+def test_a_mount_that_has_outlived_a_forced_detach_does_not_overrule_the_live_objects():
+    cloud = one_move()
+    given = cloud.forecast_input(is_readable=True, silent=["w2"])
+    before = Cloud()
+    before.start("plain", "w1")
+
+    _, copy = restore(replace(given, disks_by_node={"w1": parse_disk_uses(before.facts("w1"))}))
+
+    assert attachment_name("plain", "w1") not in copy.names("VolumeAttachment")
+
+
+def test_a_finalizer_that_0_10_0_wrote_does_not_show_that_a_driver_attaches():
+    cloud = Cloud()
+    cloud.start("ceph", "w1")
+    cloud.back_up()
+    cloud.snapshot[-1][2]["metadata"] |= {"uid": "a" * 32, "finalizers": ["external-attacher/rbd"]}
+    cloud.start("ceph", "w2")
+
+    _, copy = restore(cloud.forecast_input(is_readable=False))
+
+    assert b"finalizers" not in copy.value("VolumeAttachment", attachment_name("ceph", "w2"))
+
+
+def test_no_detach_is_advised_unless_an_object_shows_that_the_driver_attaches():
+    cloud = Cloud()
+    cloud.back_up()
+    cloud.nodes.append("w4")
+    cloud.start("ceph", "w4")
+
+    applications, _ = restore(cloud.forecast_input(is_readable=False))
+
+    assert not list(disk_advice(applications, None))
+    assert any("whether PV ceph must be detached from w4" in line for line in applications.unknown)
+
+
+@pytest.mark.parametrize("is_suspected", [False, True])
+def test_a_run_does_not_detach_for_a_driver_whose_attached_records_have_no_finalizer(is_suspected):
+    fields = {"driver": "rbd", "handle": "ceph", "volume": "ceph", "claim": "shop/ceph", "unrecorded": {"w2": ""}}
+    record = LiveAttachment("csi-1", "other", is_attached=True, node="w1", driver="rbd", has_finalizer=False)
+
+    assert still_open([MovedDisk(**fields, is_suspected=is_suspected)], [record], ()) == []
+    assert still_open([MovedDisk(**fields, is_suspected=is_suspected)], [record._replace(has_finalizer=True)], ())
+
+
+def test_a_volume_that_needs_no_attachment_is_not_left_on_a_node():
+    cloud = one_move()
+    cloud.start("nfs", "w3")
+    cloud.snapshot = [one for one in cloud.snapshot if one[:2] != ("PersistentVolume", "nfs")]
+
+    (effect,) = disk_effects(restore(cloud.forecast_input(is_readable=False))[0])
+
+    assert effect.what.startswith("its disk (driver nfs, handle nfs) will be left in the storage without a PV")
+
+
+@pytest.mark.parametrize(
+    ("directory", "mount"),
+    [("rbd/1a", "rbd/1a/globalmount/handle"), ("volumeDevices/pv/data", "volumeDevices/staging/pv/handle")],
+)
+def test_a_disk_that_is_only_staged_counts_as_mounted(directory, mount):
+    record = '{"driverName":"rbd","volumeHandle":"handle","specVolID":"pv"}'
+    csi = "/plugins/kubernetes.io/csi"
+
+    (use,) = parse_disk_uses({"disks": f"7 {csi}/{directory} {record}", "disk_mounts": f"/data/k{csi}/{mount}"})
+
+    assert use.is_mounted
