@@ -19,9 +19,8 @@ let_kubelet_work() { # Succeeds if kubelet needs no restart afterwards.
     read_clock
     relisted_s=$((now_s + patience_s))
     await_kubelet || return 1
-    # kubelet mounts a disk only once its cached Node lists it. That cache may relist a minute later than the pods.
     if [ -n "$chosen" ] && [ -d "${pod_directory%/*}/plugins/kubernetes.io/csi" ]; then
-        if ! await_running 12 $parked && has_attached_disks; then return 1; fi
+        if ignores_disk "$relisted_s" $parked; then return 1; fi
     fi
     if [ -n "$if_needed" ] && [ "$attempts" -le 1 ]; then
         await_catch_up "$relisted_s"

@@ -5,6 +5,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
+from orchestrator.kubernetes.attachments import CsiDisk
 from tests.integration.templates.pods import KUBELET, UID, start_ticks, until_signal
 
 RESTORED = {"metadata": {"uid": UID.format(9)}, "status": {"phase": "Running"}}
@@ -13,10 +14,10 @@ STATIC = {"metadata": {"uid": UID.format(7), "annotations": {"kubernetes.io/conf
 HTTP_HOOK = {"io.kubernetes.container.preStopHandler": '{"httpGet":{"port":80}}'}
 
 
-def serve(pods, lease_age=timedelta(), node=None):
+def serve(pods, lease_age=timedelta(), node=None, case=""):
     kubeconfig = pods.serve(RESTORED, FINISHED, STATIC)
     lease = json.dumps({"spec": {"renewTime": (datetime.now(UTC) - lease_age).isoformat()}})
-    cases = f"*/readyz) echo 200 ;; */leases/*) echo '{lease}' ;; *) cat {pods.host.root}/list ;;"
+    cases = f"{case} */readyz) echo 200 ;; */leases/*) echo '{lease}' ;; *) cat {pods.host.root}/list ;;"
     pods.host.program("curl", f"case $* in */nodes/*) echo '{json.dumps(node)}' ;; {cases} esac")
     return kubeconfig
 
@@ -49,14 +50,15 @@ def test_a_pod_that_needs_kubelet_prevents_the_early_restart(pods, name, setting
     assert pods.unit_changes == []
 
 
-@pytest.mark.parametrize("state", ["waiting", "set up", "parked", "old kubelet", "unknown kubelet", "unstaging"])
+@pytest.mark.parametrize("state", ["waiting", "set up", "parked", "old kubelet", "unknown kubelet", "unstaging", "rbd"])
 def test_a_stateful_pod_stops_early_only_while_a_released_pod_waits_for_kubelet(pods, state):
     pods.run(1, "db-0", until_signal(f"mkdir -p {pods.directory(9)}; exit 0"))  # as the next kubelet would
     node = {"kubeletVersion": "v1.29.1" if state == "old kubelet" else "v1.30.0"}
     if state == "unknown kubelet":
         node = None
-    if state == "unstaging":
-        pods.rewrite("mounts=$(mount_points)", "mounts=/var/lib/kubelet/plugins/kubernetes.io/csi/d/abc/globalmount")
+    if state in ("unstaging", "rbd"):
+        mount = "globalmount/handle" if state == "rbd" else "globalmount"
+        pods.rewrite("mounts=$(mount_points)", f"mounts=/var/lib/kubelet/plugins/kubernetes.io/csi/d/abc/{mount}")
     arriving = UID.format(5 if state == "parked" else 9)
     if state == "set up":
         pods.directory(9).mkdir(parents=True)
@@ -97,14 +99,29 @@ def test_if_needed_does_not_wait_for_a_kubelet_whose_node_is_missing(pods):
     assert pods.unit_changes == ["restart"]
 
 
-@pytest.mark.parametrize(("status", "changes"), [("volumesAttached", ["restart"]), ("images", [])])
-def test_if_needed_restarts_a_kubelet_whose_released_pod_may_wait_for_a_disk(pods, status, changes):
+@pytest.mark.parametrize(
+    ("disk", "changes"),
+    [("ignored", ["restart"]), ("slow", ["restart"]), ("attaching", []), ("staged", []), ("leaving", []), ("none", [])],
+)
+def test_if_needed_restarts_only_a_kubelet_that_ignores_an_attached_disk(pods, disk, changes):
     pods.rewrite("await_running 12", "await_running -1")
-    kubeconfig = serve(pods, node={status: []})
+    pods.rewrite("await_running 3 ", "await_running -1 ")
+    pods.rewrite("sleep 2\n    done\n    pending", "touch $STATE/slept\n    done\n    pending")
+    record = {"status": {"attached": disk != "attaching"}}
+    if disk == "leaving":
+        record["metadata"] = {"deletionTimestamp": "2030-01-01T00:00:00Z"}
+    name = CsiDisk("ebs", "zone/1").attachment_name("worker-1")
+    gate = "[ ! -e $STATE/slept ] ||" if disk == "slow" else ""
+    node = {"volumesInUse": [] if disk == "none" else ["kubernetes.io/csi/ebs^zone/1"]}
+    kubeconfig = serve(pods, node=node, case=f"*/{name}) {gate} echo '{json.dumps(record)}' ;;")
     pods.directory(9).mkdir(parents=True)
-    (pods.host.root / "var/lib/kubelet/plugins/kubernetes.io/csi").mkdir(parents=True)
+    staged = pods.host.root / "var/lib/kubelet/plugins/kubernetes.io/csi/ebs/1a"
+    staged.mkdir(parents=True)
+    if disk == "staged":
+        (staged / "vol_data.json").write_text('{"volumeHandle":"zone/1"}')
+    values = {"kubeconfig": kubeconfig, "parked": UID.format(9), "chosen": UID.format(1)}
 
-    pods.restart(patience_s=0, if_needed="yes", kubeconfig=kubeconfig, parked=UID.format(9), chosen=UID.format(1))
+    pods.restart(patience_s=60 if disk == "slow" else 0, if_needed="yes", **values)
 
     assert pods.unit_changes == changes
 

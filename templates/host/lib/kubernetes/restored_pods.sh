@@ -24,7 +24,36 @@ renews_lease() ( # kubelet renews its Lease every 10 s, with this host's time.
 lacks_node() { # kubelet registers its Node only when it starts.
     [ "$(as_kubelet "$STATE/$RUN" "/api/v1/nodes/$node" --output /dev/null --write-out '%{http_code}')" = 404 ]
 }
-has_attached_disks() { as_kubelet "$STATE/$RUN" "/api/v1/nodes/$node" | grep -q '"volumesAttached"'; }
+# pending_disks: prints `attached` or `attaching` for each disk in this Node's status that kubelet has not begun to mount.
+pending_disks() (
+    csi=${pod_directory%/*}/plugins/kubernetes.io/csi
+    as_kubelet "$STATE/$RUN" "/api/v1/nodes/$node" | grep -oE '"kubernetes\.io/csi/[^"]*' | cut -d / -f 3- | sort -u |
+        while IFS=^ read -r driver handle; do
+            if grep -qsF "\"$handle\"" "$csi"/*/*/vol_data.json "$csi"/volumeDevices/*/data/vol_data.json \
+                "$pod_directory"/*/volumes/kubernetes.io~csi/*/vol_data.json; then continue; fi
+            name=csi-$(printf %s "$handle$driver$node" | sha256sum | cut -d ' ' -f 1)
+            case $(as_kubelet "$STATE/$RUN" "/apis/storage.k8s.io/v1/volumeattachments/$name" | tr -d ' ') in
+            *'"deletionTimestamp"'*) ;;
+            *'"attached":true'*) echo attached ;;
+            *) echo attaching ;;
+            esac
+        done
+)
+# ignores_disk UNTIL_S POD_UID...: succeeds if the pods do not start, and kubelet leaves an attached disk unmounted.
+# It mounts a disk only once its cached Node lists it, and that cache may relist a minute later than the pods.
+ignores_disk() (
+    attach_until_s=$1
+    shift
+    if await_running 12 "$@"; then exit 1; fi
+    while [ "$(pending_disks | sort -u)" = attaching ]; do # A cloud may take a minute, which no restart shortens.
+        read_clock
+        [ "$now_s" -le "$attach_until_s" ] || exit 1
+        sleep 2
+    done
+    pending_disks | grep -q attached || exit 1
+    if await_running 3 "$@"; then exit 1; fi # The disk may have come just now.
+    pending_disks | grep -q attached
+)
 await_catch_up() ( # UNTIL_S since boot: succeeds once kubelet reports, and has set up every restored pod.
     while missing=$(missing_pods); do
         if [ -z "$missing" ] && renews_lease; then exit 0; fi
