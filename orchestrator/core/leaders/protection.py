@@ -47,11 +47,12 @@ class LeaderPlanner:
     reverts_volumes: bool = False
     parked: Mapping[str, str] = field(default_factory=dict)
     left_nodes: Collection[str] = ()
+    live: OutlineStore | None = None
 
     def add_to(self, forecast: ApplicationForecast) -> ApplicationForecast:
         failures = ForecastFailures()
         parked = {pod.name: pod.node for pod in forecast.parking.pods} if forecast.parking else {}
-        planner = replace(self, parked=parked, left_nodes=forecast.left_nodes)
+        planner = replace(self, parked=parked, left_nodes=forecast.left_nodes, live=forecast.live)
         decided = []
         writes: list[ProtectiveWrite] = []
         for found in find_leaders(self.snapshot, failures):
@@ -201,7 +202,7 @@ class LeaderPlanner:
         on_hosts = self._pods_named(leader, leader.actual)
         has_changed = leader.state is not LeaderState.UNCHANGED
         if not on_hosts:  # an unchanged leader on a dead host needs an ordinary failover
-            return has_changed
+            return has_changed or self._has_ready_replacement(name)
         pod = self.snapshot.get("Pod", name)
         running = {other.uid for other in on_hosts if other.containers}
         is_replaced = bool(running) and (pod is None or pod.metadata.uid not in running)
@@ -211,6 +212,12 @@ class LeaderPlanner:
             return has_changed
         server = self.evidence.servers_of(leader).get(leader.actual or "")
         return not running or (server is not None and server.role is ServerRole.STOPPED_PRIMARY)
+
+    def _has_ready_replacement(self, name: str) -> bool:
+        """Return whether the live objects show that a newer pod runs, on a host that the run cannot query."""
+        pod = self.snapshot.get("Pod", name)
+        live = self.live.get("Pod", name) if self.live else None
+        return bool(pod and live and live.metadata.uid != pod.metadata.uid and "Ready" in true_conditions(live))
 
     def _pods_named(self, leader: Leader, instance: str | None) -> list[HostPod]:
         return [pod for pod in self.evidence.pods.get(leader.subject, ()) if pod.name == instance]

@@ -222,6 +222,18 @@ def test_a_dead_primary_fails_over_as_usual_unless_the_synchronous_standby_is_un
     assert read_record(copy, leader).synchronous == {"sync_standby": "db-2"}
 
 
+@pytest.mark.parametrize(("ready", "writes"), [("True", [WriteKind.DELAY_FAILOVER]), ("False", [])])
+def test_a_primary_that_has_restarted_on_an_unreached_host_delays_the_failover(database, ready, writes):
+    snapshot = store(database())
+    status = {"conditions": [{"type": "Ready", "status": ready}]}
+    live = [*database(), stored("Pod", "shop/db-1", status=status, uid="newer")]
+    planner = LeaderPlanner(snapshot, evidence(snapshot, "- replica@1 replica@1", live), True, True, False)
+
+    forecast = planner.add_to(ApplicationForecast(Applications(), {}, live=store(live)))
+
+    assert [write.kind for write in forecast.writes] == writes
+
+
 def test_a_lagging_member_that_names_a_newer_instance_refuses(database):
     leader, _, _ = decide(database(), live=database("db-4", 2), is_current=False)
 
