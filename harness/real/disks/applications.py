@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Any
 
-from harness.real.disks.install import FOLDER, MIGRATED, STAGING, UNATTACHED, UNSTAGED, Driver
+from harness.real.disks.install import FOLDER, MIGRATED, STAGING, UNATTACHED, UNPUBLISHED, UNSTAGED, Driver
 from harness.real.images import SANDBOX
 
 Manifest = dict[str, Any]
@@ -50,6 +50,7 @@ DISK_OF = {
     "shared-b": _SHARED,
     "unstaged": Disk("unstaged", UNSTAGED),
     "unattached": Disk("unattached", UNATTACHED),
+    "unpublished": Disk("unpublished", UNPUBLISHED),
     "migrated": Disk("migrated", MIGRATED),
 }
 DISKS = tuple(dict.fromkeys(DISK_OF.values()))

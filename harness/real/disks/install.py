@@ -31,15 +31,18 @@ _PROGRAMS = (
 class Driver:
     name: str
     attaches: bool = True
+    has_records: bool = True
     stages: bool = True
 
 
 STAGING = Driver("disk.lab")
 UNSTAGED = Driver("unstaged.lab", stages=False)
-UNATTACHED = Driver("unattached.lab", attaches=False)
+UNATTACHED = Driver("unattached.lab", attaches=False, has_records=False)
+UNPUBLISHED = Driver("unpublished.lab", attaches=False)
+"""Like Ceph under Rook, it needs VolumeAttachments, but has no `ControllerPublishVolume`."""
 MIGRATED = Driver("ebs.csi.aws.com")
 """The same stand-in, under the name to which Kubernetes sends in-tree `awsElasticBlockStore` volumes."""
-DRIVERS = (STAGING, UNSTAGED, UNATTACHED, MIGRATED)
+DRIVERS = (STAGING, UNSTAGED, UNATTACHED, UNPUBLISHED, MIGRATED)
 
 
 def with_disks(base: Layout) -> Layout:
@@ -70,7 +73,7 @@ def _bring_up(base: Layout, machines: Machines, versions: Versions, images: Path
 
 def _csi_driver(driver: Driver) -> str:
     header = {"apiVersion": "storage.k8s.io/v1", "kind": "CSIDriver", "metadata": {"name": driver.name}}
-    return json.dumps(header | {"spec": {"attachRequired": driver.attaches}})
+    return json.dumps(header | {"spec": {"attachRequired": driver.has_records}})
 
 
 def _install_units(machines: Machines, host: Host) -> None:
@@ -83,6 +86,6 @@ def _install_units(machines: Machines, host: Host) -> None:
         settings = f"SOCKET={socket}\nATTACHES={driver.attaches}\nSTAGES={driver.stages}\n"
         machines.write(host.name, f"{FOLDER}/{driver.name}.env", settings)
         units.append(f"csi-standin@{driver.name}.service")
-        if driver.attaches and host == machines.hosts.servers[0]:
+        if driver.has_records and host == machines.hosts.servers[0]:
             units.append(f"csi-attacher@{driver.name}.service")
     machines.exec(host.name, ["systemctl", "enable", "--now", *units])

@@ -82,7 +82,7 @@ class DiskLab:
         for app in running & targets.keys():
             disk = DISK_OF[app]
             self.move_downtimes_s[app] = self.downtime_without_retry_s(app, since_s)
-            if disk.driver != UNATTACHED and (disk.handle, targets[app]) not in attached:
+            if disk.driver.attaches and (disk.handle, targets[app]) not in attached:
                 self.attach_downtimes_s.append(self.move_downtimes_s[app])
 
     def usual_downtime_s(self, app: str) -> float:
@@ -221,7 +221,10 @@ class DiskLab:
         for disk, host, _ in actual:
             if (disk, host) not in needed:
                 yield f"{disk} is stranded on {host}"
+        unpublished = {disk.handle for disk in DISKS if not disk.driver.attaches}
         for disk, host, slot in recorded - actual:
+            if disk in unpublished and (disk, host) in needed:
+                continue
             yield f"{disk} is recorded in slot {slot} of {host}, but is not there"
         for disk, host, slot in actual - recorded:
             yield f"{disk} is in slot {slot} of {host} without a record"

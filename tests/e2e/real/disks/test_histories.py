@@ -2,22 +2,27 @@
 
 import json
 import os
+import re
 import shlex
 import shutil
+from pathlib import Path
 
 import pytest
 
 from harness.laptop import with_release
+from harness.real.disks.install import UNPUBLISHED
 from harness.real.disks.lab import DiskLab
 from tests.e2e.real.disks.histories import Action, History, Step, generate
 from tests.e2e.real.disks.trial import Trial, unfinished_marker
 
-RELEASE_SEEDS = (2, 3, 4, 5, 6, 9, 11, 19, 30)
+RELEASE_SEEDS = (2, 3, 4, 5, 6, 9, 11, 19, 23)
 SEEDS = tuple(map(int, os.environ.get("SEEDS", "").split())) or RELEASE_SEEDS
 ONE_EACH = {"orders": "worker-1", "ledger": "worker-2", "search": "worker-3"}
 MOVE_ORDERS = Step(Action.MOVE, {"orders": "worker-2"})
 SWAP = Step(Action.MOVE, {"orders": "worker-2", "ledger": "worker-1"})
 RELEASE_0_9_0 = "15e2f2c7"
+RELEASE_0_10_0 = "6644ab60"
+CHANGELOG = Path(__file__).parents[4] / "CHANGELOG.md"
 
 
 @pytest.fixture
@@ -116,6 +121,18 @@ def test_a_restore_by_an_older_release_rolls_back(lab, laptop):
     trial.roll_back()
 
     assert not lab.contested_disks()
+
+
+def test_the_upgrade_note_releases_a_pod_that_0_10_0_has_blocked(lab, laptop):
+    history = History({"unpublished": "worker-1"}, (Step(Action.MOVE, {"unpublished": "worker-2"}),))
+    trial = Trial(lab, with_release(laptop, RELEASE_0_10_0), history)
+    result = trial.run("restore", *trial.play())
+    assert not result["healthy"]
+
+    (command,) = re.findall(r"```sh\n( *kubectl get volumeattachments.*?)```", CHANGELOG.read_text(), re.DOTALL)
+    trial.user.shell(command.replace("rook-ceph.rbd.csi.ceph.com", UNPUBLISHED.name))
+
+    trial.assert_restored()
 
 
 def test_other_laptops_resume_a_killed_rollback(lab, laptop):

@@ -12,12 +12,16 @@ import (
 // controller serves the attacher. It cannot list volumes, so the attacher trusts a record that says "attached".
 type controller struct {
 	csi.UnimplementedControllerServer
-	mutex sync.Mutex
+	mutex    sync.Mutex
+	attaches bool
 }
 
-func (*controller) ControllerGetCapabilities(
+func (c *controller) ControllerGetCapabilities(
 	context.Context, *csi.ControllerGetCapabilitiesRequest,
 ) (*csi.ControllerGetCapabilitiesResponse, error) {
+	if !c.attaches {
+		return &csi.ControllerGetCapabilitiesResponse{}, nil
+	}
 	attaches := &csi.ControllerServiceCapability_Rpc{
 		Rpc: &csi.ControllerServiceCapability_RPC{Type: csi.ControllerServiceCapability_RPC_PUBLISH_UNPUBLISH_VOLUME},
 	}

@@ -58,7 +58,7 @@ func (*registrar) NotifyRegistrationStatus(
 func main() {
 	name := flag.String("name", "", "the name of the CSIDriver")
 	socket := flag.String("socket", "", "a path in kubelet's plugins_registry")
-	attaches := flag.Bool("attaches", true, "whether a volume needs an attachment")
+	attaches := flag.Bool("attaches", true, "whether the driver has ControllerPublishVolume")
 	stages := flag.Bool("stages", true, "whether a volume is staged before a pod mounts it")
 	flag.Parse()
 
@@ -69,7 +69,7 @@ func main() {
 	server := grpc.NewServer()
 	plugins.RegisterRegistrationServer(server, &registrar{name: *name})
 	csi.RegisterIdentityServer(server, &identity{name: *name})
-	csi.RegisterControllerServer(server, &controller{})
+	csi.RegisterControllerServer(server, &controller{attaches: *attaches})
 	csi.RegisterNodeServer(server, &node{machine: machine(hostname), attaches: *attaches, stages: *stages})
 
 	listener, err := net.Listen("unix", *socket)
