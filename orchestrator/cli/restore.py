@@ -80,7 +80,7 @@ def check(
     typed = options.optional_snapshot(snapshot, place)
     source = SnapshotRequest.parse(typed, identity) if typed else None
     request = CheckRequest(source, frozenset(override or ()), take_over, compare_data, require_healthy, identity)
-    session = Session(inventory, host_timeout=host_timeout, quiet=quiet, without=without, gone=gone)
+    session = Session(inventory, host_timeout=host_timeout, quiet=quiet, without=without, gone=gone, only_checks=True)
     result = run_command(check_cluster, request, session)
     if result.has_state and not as_json:
         show_around_error(result, session, print_check, print_verdict)

@@ -148,13 +148,14 @@ def list_local_backups(directory: Path, cluster: str = "") -> tuple[StoredBackup
 
 
 def find_other_writer(file: Path) -> str | None:
-    """Return who else could have written the file, or a directory above it."""
+    """Return who else could have written the file, or a directory above it. The outermost cause comes first."""
     # In a user namespace, root's directories appear with another owner.
     users = {0, os.getuid(), Path("/").stat().st_uid, to_int(os.environ.get("SUDO_UID", ""))}
-    for path in (file, *file.absolute().parents, file.resolve(), *file.resolve().parents):
+    groups = {0, os.getgid(), to_int(os.environ.get("SUDO_GID", ""))}
+    for path in reversed((file, *file.absolute().parents, file.resolve(), *file.resolve().parents)):
         with _read_errors(path):
             status = path.lstat()
-        open_bits = 0o002 if status.st_gid in (0, os.getgid()) else 0o022
+        open_bits = 0o002 if status.st_gid in groups else 0o022
         is_sticky = stat.S_ISDIR(status.st_mode) and status.st_mode & stat.S_ISVTX
         is_open = status.st_mode & open_bits and not (is_sticky or path.is_symlink())
         if is_open or status.st_uid not in users:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from orchestrator.app.session.session import Session
-from orchestrator.app.sources.catalog import list_backups_at, survey_at, wal_coverages_at
+from orchestrator.app.sources.catalog import foresee_refusal, list_backups_at, survey_at, wal_coverages_at
 from orchestrator.core.backups.locations import HostLocation, parse_location
 from orchestrator.core.report.backups.results import BackupList
 
@@ -16,6 +16,9 @@ async def list_backups(place: str, session: Session) -> BackupList:
     coverages = await wal_coverages_at(location, cluster, backups)
     if not backups:
         return BackupList(place, survey.backups, coverages, skipped=survey.skipped)
+    newest = max(backups, key=lambda backup: (backup.good, backup.taken_at_s))
+    if warning := await foresee_refusal(location.child(newest.file), cluster):
+        session.warn(warning)
     listed = {backup.file for backup in backups}
     others = [backup for backup in survey.backups if backup.file not in listed]
     return BackupList(place, backups, coverages, others, survey.skipped)

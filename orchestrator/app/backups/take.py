@@ -7,7 +7,7 @@ for temporary files, until it is stored.
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from orchestrator.adapters.stores.codec import CodecOptions, compress_and_encrypt
 from orchestrator.adapters.stores.snapshot_file import open_snapshot
@@ -22,6 +22,7 @@ from orchestrator.app.session.local_snapshot import LAPTOP
 from orchestrator.app.session.refusals import enforce_guard
 from orchestrator.app.session.session import Session
 from orchestrator.app.session.snapshot_settings import SettingsReader
+from orchestrator.app.sources.catalog import foresee_refusal
 from orchestrator.app.sources.locations import open_backup_store
 from orchestrator.app.sources.remote_snapshot import SnapshotJobError, take_snapshot
 from orchestrator.core.backups.archive_choice import needed_archives, parse_archive_names
@@ -39,7 +40,7 @@ from orchestrator.core.backups.consistency import (
     compare_snapshots,
     find_comparison_point,
 )
-from orchestrator.core.backups.locations import Destination
+from orchestrator.core.backups.locations import Destination, LocalLocation
 from orchestrator.core.backups.retention import backups_to_remove, replaced_backup
 from orchestrator.core.checks.split import guard_backup
 from orchestrator.core.hosts.host_facts import HostFacts
@@ -78,7 +79,7 @@ class BackupRequest:
 
 async def take_backup(request: BackupRequest, session: Session) -> BackupResult:
     async with open_backup_store(request.destination, private=bool(request.packing.recipients)) as (store, spool):
-        return await back_up(
+        result = await back_up(
             await session.cluster(needs=()),
             store,
             spool,
@@ -88,6 +89,9 @@ async def take_backup(request: BackupRequest, session: Session) -> BackupResult:
             packing=request.packing,
             with_secrets=request.with_secrets,
         )
+    if isinstance(request.destination, LocalLocation):
+        return replace(result, writer_warning=await foresee_refusal(LocalLocation(result.path), None))
+    return result
 
 
 async def back_up(

@@ -23,9 +23,10 @@ from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.session import Session
 from orchestrator.app.session.terminal import interruptible
 from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
-from orchestrator.core.backups.catalog import StoredBackup, snapshot_mismatch_error
+from orchestrator.app.sources.catalog import foresee_refusal
+from orchestrator.core.backups.catalog import snapshot_mismatch_error
 from orchestrator.core.backups.inspection import describe_verdict
-from orchestrator.core.backups.locations import parse_destination
+from orchestrator.core.backups.locations import Location, parse_destination
 from orchestrator.core.checks import blockers
 from orchestrator.core.diagnosis.verdict import Question, is_healthy
 from orchestrator.core.diagnosis.wording import instruction
@@ -83,12 +84,16 @@ def _next_command(outcome: ClusterOutcome, task: ClusterTask, render: Render) ->
 async def _run(task: ClusterTask, inventory: Inventory) -> ClusterOutcome:
     actions = {"check": _check, "backup": _back_up, "status": _status, "verify": _verify, "rehearse": _rehearse}
     async with task.session(inventory) as session:
-        return await actions[task.action](task, session)
+        outcome = await actions[task.action](task, session)
+        if outcome.backup and (warning := await foresee_refusal(outcome.backup, session.connected)):
+            return replace(outcome, summary=f"{outcome.summary}; {warning}")
+        return outcome
 
 
 async def _verify(task: ClusterTask, session: Session) -> ClusterOutcome:
     """Verify the cluster's newest backup, and compare its sha256 with the one in the backup's metadata."""
-    source, backup = await _load_newest_backup(task, session)
+    location, backup = await find_newest_backup(task.policy, session)
+    source = await _load(location, task, session)
     with interruptible():
         verification = verify_file(source, session.reporter)
     lines = (f"{source.address}: {describe_verdict(verification)}", *verification.damages[:1])
@@ -98,12 +103,13 @@ async def _verify(task: ClusterTask, session: Session) -> ClusterOutcome:
         if verification.is_sound
         else RefusedError(summary)
     )
-    return ClusterOutcome(error.message if error else summary, backup.taken_at_s, error)
+    return ClusterOutcome(error.message if error else summary, backup.taken_at_s, error, backup=location)
 
 
 async def _rehearse(task: ClusterTask, session: Session) -> ClusterOutcome:
     """Restore the cluster's newest backup into a temporary etcd, and compare its sha256 with the recorded one."""
-    source, backup = await _load_newest_backup(task, session)
+    location, backup = await find_newest_backup(task.policy, session)
+    source = await _load(location, task, session)
     with interruptible():
         rehearsal = rehearse(source, Path(task.etcd) if task.etcd else None, session.reporter)
     if rehearsal.is_served:
@@ -115,13 +121,12 @@ async def _rehearse(task: ClusterTask, session: Session) -> ClusterOutcome:
         error = snapshot_mismatch_error(backup, source.address, rehearsal.snapshot.sha256)
     else:
         error = RefusedError(summary)
-    return ClusterOutcome(error.message if error else summary, backup.taken_at_s, error)
+    return ClusterOutcome(error.message if error else summary, backup.taken_at_s, error, backup=location)
 
 
-async def _load_newest_backup(task: ClusterTask, session: Session) -> tuple[ReadableSnapshot, StoredBackup]:
-    location, backup = await find_newest_backup(task.policy, session)
+async def _load(location: Location, task: ClusterTask, session: Session) -> ReadableSnapshot:
     request = SnapshotRequest(location, Path(task.identity) if task.identity else None)
-    return await load_snapshot(request, session), backup
+    return await load_snapshot(request, session)
 
 
 async def _check(task: ClusterTask, session: Session) -> ClusterOutcome:
@@ -161,6 +166,8 @@ async def _back_up(task: ClusterTask, session: Session) -> ClusterOutcome:
     warning += "; upload not verified, because the credentials are write-only" if backup.is_write_only else ""
     if backup.is_in_sudo_log:
         warning += "; sudo's log on the master keeps a copy, with every Secret [sudo-log]"
+    if backup.writer_warning:
+        warning += f"; {backup.writer_warning}"
     if names := sorted({finding.name for finding in backup.restore_blockers}):
         warning += f"; a restore would be blocked by {', '.join(names)}"
     summary = f"{backup.path}, {format_size(backup.metadata.file.size_bytes)}{warning}"
@@ -177,8 +184,8 @@ async def _status(task: ClusterTask, session: Session) -> ClusterOutcome:
             plan, state.records, state.run_locks, state.undone_by, find_outage(plan, state.events), now_s
         )
         raise HaltedError(f"run {state.run}: {assessment.sentence}", suggest_command("status"))
-    _, backup = await find_newest_backup(policy, session)
+    location, backup = await find_newest_backup(policy, session)
     if cluster.clock.time() - backup.taken_at_s > policy.max_age:
         error = RefusedError(f"the newest good backup is older than {format_duration(policy.max_age)}: {backup.file}")
         return ClusterOutcome(error.message, backup.taken_at_s, error)
-    return ClusterOutcome(f"no open run; newest backup: {backup.file}", backup.taken_at_s)
+    return ClusterOutcome(f"no open run; newest backup: {backup.file}", backup.taken_at_s, backup=location)

@@ -49,12 +49,14 @@ class ClusterOutcome:
         taken_at_s: The Unix time of the backup that the action took or examined, if there is such a backup.
         error: The problem that the action found, if any.
         verdict: The verdict if there is no error.
+        backup: The backup that the action examined.
     """
 
     summary: str
     taken_at_s: float | None = None
     error: OrchestratorError | None = None
     verdict: ClusterVerdict = ClusterVerdict.GOOD
+    backup: Location | None = None
 
 
 async def find_newest_backup(policy: BackupPolicy, session: Session) -> tuple[Location, StoredBackup]:

@@ -39,6 +39,7 @@ class Session:
         destroyed: The hosts of ``without`` whose old disk the operator has confirmed to be gone.
         workers_later: Whether to postpone connecting to the workers.
         needs_hosts: False for a command that connects only if its snapshot, WAL or keys are on a host.
+        only_checks: True for `check`, which needs the hosts but never restores the snapshot.
         cleanup: Ends with the session.
         connected: The cluster, once ``cluster`` has connected to it.
     """
@@ -56,6 +57,7 @@ class Session:
     destroyed: Collection[str] | None = None
     workers_later: bool = False
     needs_hosts: bool = True
+    only_checks: bool = False
     reporter: Reporter = field(default_factory=QuietReporter)
     cleanup: AsyncExitStack = field(default_factory=AsyncExitStack)
     connected: Cluster | None = None

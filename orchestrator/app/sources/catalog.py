@@ -200,7 +200,7 @@ async def choose_newest(
     else:
         chosen = _announce_choice(session, *await newest_scheduled_backup(await session.cluster(), pick))
     if doubt := await doubt_about_writer(chosen, session.connected):
-        if session.needs_hosts:  # the other commands only read it
+        if session.needs_hosts and not session.only_checks:  # the other commands only read it
             raise RefusedError(doubt, suggest_retry(snapshot=str(chosen)))
         session.warn(doubt)
     return chosen
@@ -211,6 +211,14 @@ async def doubt_about_writer(newest: Location, cluster: Cluster | None) -> str |
     name = posixpath.basename(str(newest))
     if reason := (await _find_untrusted(parent_of(newest), [name], cluster)).get(name):
         return f"the newest backup is {printable(str(newest))}, but {reason}; specify it only if you trust that user"
+    return None
+
+
+async def foresee_refusal(backup: Location, cluster: Cluster | None) -> str | None:
+    """Return a warning if a restore would not choose this backup, so that the operator learns it before an outage."""
+    name = posixpath.basename(str(backup))
+    if reason := (await _find_untrusted(parent_of(backup), [name], cluster)).get(name):
+        return f"a restore will use {printable(name)} only if you specify that file, because {reason}"
     return None
 
 

@@ -45,6 +45,8 @@ def test_each_cluster_reports_its_own_failure(snapshot: Path, tmp_path: Path) ->
     damaged.write_bytes(content)
     backup_of(file.parent, "gone").unlink()
     (file.parent / "clusters" / "broken.yml").write_text("format: 1\n")
+    workspace = backup_of(file.parent, "good").parent
+    workspace.chmod(0o777)
     home, junit = tmp_path / "home", tmp_path / "junit.xml"
     words = argv("verify", file, "--json", "--junit", junit)
     result = subprocess.run(words, env=environment(home), capture_output=True, text=True, check=False)
@@ -57,6 +59,8 @@ def test_each_cluster_reports_its_own_failure(snapshot: Path, tmp_path: Path) ->
         "gone": ("failed", 64),
         "broken.yml": ("failed", 64),
     }
+    (good,) = (row for row in report["clusters"] if row["cluster"] == "good")
+    assert f"{workspace} has owner uid {os.getuid()}, mode 777" in good["what"]
     assert result.returncode == 64
     assert "(3 of 4 clusters)" in result.stderr
     assert leftover_files(home) == []

@@ -59,6 +59,7 @@ class BackupDocument(_TakenDocument):
         write_only: Whether the store denied read access to the backup, so the stored copy is not verified.
         keeps_versions: Whether the store only hides the removed backups.
         restore_blockers: What would prevent restoring this backup.
+        writer_warning: Why a restore would not choose this backup from its directory; null if it would.
     """
 
     kind: Literal["backup"] = "backup"
@@ -69,6 +70,7 @@ class BackupDocument(_TakenDocument):
     write_only: bool = False
     keeps_versions: bool = False
     restore_blockers: tuple[Finding, ...] = ()
+    writer_warning: str | None = None
 
 
 class WalPosition(Frozen):

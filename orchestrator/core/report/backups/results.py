@@ -60,6 +60,7 @@ class BackupResult(Summary):
         retention_error: Why expired backups were not deleted. The new backup is stored nevertheless.
         restore_blockers: What would prevent restoring this backup.
         is_in_sudo_log: Whether sudo on the master has logged the download.
+        writer_warning: Why a restore would not choose this backup from its directory.
     """
 
     path: str
@@ -74,6 +75,7 @@ class BackupResult(Summary):
     retention_error: OrchestratorError | None = None
     restore_blockers: tuple[Finding, ...] = ()
     is_in_sudo_log: bool = False
+    writer_warning: str | None = None
 
     @property
     def replacement_warning(self) -> str:
@@ -126,6 +128,8 @@ class BackupResult(Summary):
             )
         lines += archive_lines(self.secrets) if self.secrets else ()
         lines += [("warning", text) for text in restore_warnings(self.restore_blockers)]
+        if self.writer_warning:
+            lines.append(("warning", self.writer_warning))
         return (*lines, *((("warning", self.replacement_warning),) if self.replaced else ()))
 
     def document(self) -> BackupDocument:
@@ -138,6 +142,7 @@ class BackupResult(Summary):
         )
         return BackupDocument(
             replaced=self.replaced,
+            writer_warning=self.writer_warning,
             restore_blockers=self.restore_blockers,
             write_only=self.is_write_only,
             keeps_versions=self.keeps_versions,

@@ -5,13 +5,16 @@ from __future__ import annotations
 import gzip
 import os
 from pathlib import Path
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 from obstore.store import MemoryStore
 
 from harness.wal import base_buckets, snapshot_bytes
 from orchestrator.adapters.stores import objects
-from orchestrator.adapters.stores.directory import BackupDirectory
+from orchestrator.adapters.stores.codec import CodecOptions
+from orchestrator.adapters.stores.directory import BackupDirectory, find_other_writer
+from orchestrator.app.backups import take
 from orchestrator.app.backups.listing import list_backups
 from orchestrator.app.session.session import Session
 from orchestrator.app.sources import survey
@@ -20,8 +23,9 @@ from orchestrator.app.sources.foreign import read_in_order
 from orchestrator.app.sources.locate import locate_snapshot
 from orchestrator.core.backups.catalog import describe_backup, format_metadata, make_backup_name
 from orchestrator.core.backups.locations import LocalLocation, parse_snapshot
-from orchestrator.errors import UsageError
-from tests.support.builders import masters, snapshot_facts
+from orchestrator.core.report.backups.results import BackupResult
+from orchestrator.errors import RefusedError, UsageError
+from tests.support.builders import inventory, masters, snapshot_facts
 from tests.support.cron_snapshots import cron_snapshot
 
 SNAPSHOT = snapshot_bytes(base_buckets())
@@ -61,6 +65,36 @@ async def refusal():
 
 async def listing():
     return (await list_backups("b", Session(None, needs_hosts=False))).document()
+
+
+async def test_open_directory_is_named_before_a_restore_refuses_it(tmp_path, monkeypatch, capsys):
+    file = write_own("", "prod", 1)
+    for path in (Path(file), Path("b"), tmp_path):  # as in WSL's /mnt/c
+        path.chmod(0o777)
+    cause = f"{tmp_path} has owner uid {os.getuid()}, mode 777"
+
+    monkeypatch.setattr(take, "back_up", AsyncMock(return_value=BackupResult(file, Mock(), (), {})))
+    result = await take.take_backup(take.BackupRequest(LocalLocation("b"), CodecOptions()), AsyncMock())
+    assert cause in result.writer_warning
+
+    await listing()
+    assert cause in " ".join(capsys.readouterr().err.split())
+
+    declared = inventory().model_copy(update={"cluster": "prod"})
+    assert str(await locate_snapshot(parse_snapshot("b/"), Session(declared=declared, only_checks=True))) == file
+    assert cause in " ".join(capsys.readouterr().err.split())
+    with pytest.raises(RefusedError):
+        await locate_snapshot(parse_snapshot("b/"), Session(declared=declared))
+
+
+@pytest.mark.parametrize(("sudo_gid", "is_own"), [("1234", True), ("99", False), ("", False)])
+def test_group_of_the_user_behind_sudo_may_write(monkeypatch, sudo_gid, is_own):
+    write("a.db")
+    monkeypatch.setenv("SUDO_UID", "1234")
+    monkeypatch.setenv("SUDO_GID", sudo_gid)
+    monkeypatch.setattr(Path, "lstat", lambda _: Mock(st_uid=1234, st_gid=1234, st_mode=0o100664))
+    monkeypatch.setattr(os, "getgid", lambda: 0)
+    assert (find_other_writer(Path("b/a.db")) is None) == is_own
 
 
 @pytest.mark.parametrize(
