@@ -227,7 +227,10 @@ def _require_recorded_master(host: DraftHost, masters: tuple[DraftHost, ...], me
 async def _find_remains(cluster: Cluster) -> tuple[list[str], list[str]]:
     """Return the member directories and the keys on a host without etcd's settings."""
     host = cluster.inventory.masters[0]
-    facts = parse_facts((await cluster.query(host.name, stray_data_query(host))).text)
+    output = await cluster.query(host.name, stray_data_query(host))
+    if output.exit_code != 0:
+        Session.on(cluster).warn(f"it is unknown whether {host.name} has more etcd data: {printable(output.reason)}")
+    facts = parse_facts(output.text)
     return facts.get("members", "").splitlines(), facts.get("member_keys", "").splitlines()
 
 

@@ -182,3 +182,5 @@ def warn_of_untrusted(cluster: Cluster, host: str, listing: str) -> None:
     facts = parse_facts(listing)
     for path, reason in read_untrusted(facts.get("untrusted", "")).items():
         Session.on(cluster).warn(f"skipped {host}:{printable(path)}: {reason}")
+    if archive := facts.get("hung_archive", "").strip():
+        Session.on(cluster).warn(f"skipped the WAL archive in {host}:{printable(archive)}: it does not respond")

@@ -1,6 +1,11 @@
 # Lists the backups in a directory, one per line: size, name and metadata.
 # values: folder bytes
 #   bytes   how much of each metadata file to read at most
+{% include "host/lib/data/hung_mounts.sh" %}
+if ! responds 10 "$folder"; then
+    echo "its file system does not respond" >&2
+    exit 1
+fi
 cd "$folder" || exit 1
 for file in *.db *.db.*; do
     [ -f "$file" ] || continue

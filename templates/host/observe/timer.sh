@@ -2,6 +2,7 @@
 # values: files...
 {% include "host/lib/facts/facts.sh" %}
 {% include "host/lib/facts/archiver_facts.sh" %}
+{% include "host/lib/data/hung_mounts.sh" %}
 if [ -d /run/systemd/system ]; then echo yes | fact systemd; fi
 units_in_state() { # STATE PATH...: prints the names of the units among these files that are in that state.
     state=$1
@@ -44,13 +45,21 @@ describe_saver() ( # SCRIPT
 saved_files() { # SCRIPT: prints the paths in the newest secrets archive.
     cat "$(schedule_setting state "$1")/secrets-$(schedule_setting cluster "$1").saved/files"
 }
+folder=
+for path; do
+    case ${path##*/} in backup-*.sh) [ -e "$path" ] || continue ;; *) continue ;; esac
+    folder=$(schedule_setting folder "$path")
+    if ! responds 10 "$folder"; then
+        echo "$folder does not respond" >&2
+        exit 1
+    fi
+done
 units_in_state active "$@" | fact active
 units_in_state failed "$@" | fact failed
-folder=
 for path; do
     [ -e "$path" ] || continue
     fact "file:$path" <"$path"
-    # Read the verification period and the backup directory from the installed scripts.
+    # Read the verification period from the installed scripts.
     case ${path##*/} in
     secrets-*.sh)
         describe_saver "$path" 2>/dev/null | fact saver
@@ -64,7 +73,6 @@ for path; do
         period=$(grep -o "^every='[0-9]*'" "$path" | cut -d "'" -f 2)
         echo "$period $(stat -c %Y "$path")" | fact verify_since
         ;;
-    backup-*.sh) folder=$(schedule_setting folder "$path") ;;
     esac
 done
 if [ -n "$folder" ]; then

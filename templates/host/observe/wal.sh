@@ -7,6 +7,7 @@
 #                       It has the members' ids as protobuf varints in hex, separated by `|`. Their WALs are also
 #                       searched for the images of the control plane, which show an upgrade.
 {% include "host/lib/facts/facts.sh" %}
+{% include "host/lib/data/hung_mounts.sh" %}
 {% include "host/lib/data/other_writer.sh" %}
 {% include "host/lib/kubernetes/mirrored_images.sh" %}
 quick_gzip() { # The default level takes several times as long.
@@ -71,7 +72,11 @@ fi
 # The schedule's script names the directory of the backups.
 backups=$(grep -o "folder='[^']*'" "$state/backup-$cluster.sh" 2>/dev/null | head -n 1 | cut -d "'" -f 2)
 backups=${backups:-/var/backups/etcd-$cluster}
-for series in "$backups"/wal/*; do describe ARCHIVE "$series"; done
+if responds 10 "$backups"; then
+    for series in "$backups"/wal/*; do describe ARCHIVE "$series"; done
+else
+    fact hung_archive echo "$backups"
+fi
 # A reinstalled master has lost that script, but may still have the disk with the backups.
 if [ -n "$base_directory" ] && [ "$base_directory" != "$backups" ]; then
     for series in "$base_directory"/wal/*; do describe ARCHIVE "$series"; done

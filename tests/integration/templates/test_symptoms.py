@@ -120,7 +120,11 @@ def search(host, files, **options):
 def test_snapshots_are_found_by_their_name_or_their_size(host):
     wanted = {"root/monday": cron_snapshot(1), "data/nightly/etcd-1.db.gz": b"x", "srv/Backups/week 1/a.db": b""}
     wanted |= {"srv/backup/member1/etcd.db": b"x", "srv/backup/docker/etcd.db": b"x"}
-    earlier = search(host, wanted | {"root/etcd.yaml": b"x", "root/a\n1 1 /etcd.db": b"x"})
+    wanted |= {"root/.etcd-backups/a.db": b"x", "opt/.Backup/etcd.db": b"x", "home/a/.dr/monday": cron_snapshot(1)}
+    wanted |= {"mnt/ETCD-Snaps/a.db": b"x"}
+    others = ["root/etcd.yaml", "root/a\n1 1 /etcd.db", "home/a/snap/b/.config/c.db", "root/.etcd.db"]
+    others += ["srv/backup/.verify/etcd.db", "srv/backup/.snapshot/hourly.0/etcd.db"]
+    earlier = search(host, wanted | dict.fromkeys(others, b"x"))
     assert {file.name for file in earlier.files} == {str(host.root / name) for name in wanted}
     assert set(earlier.places.values()) == {True}
 

@@ -1,38 +1,52 @@
+{% include "host/lib/data/hung_mounts.sh" %}
 {% include "host/lib/data/other_writer.sh" %}
 # search_data SECONDS: searches the places to which people move, restore or back up etcd's DATA. It prints
 # `place DIRECTORY`, `member PATH`, `file SIZE MODIFIED PATH`, and `done DIRECTORY` if it has listed all of that place.
 # Anyone may have written what it finds.
 search_data() (
     seconds=$1
-    places='/var/backups /root /home /tmp /var/tmp /etc/kubernetes'
+    probe_s=$(((seconds + 2) / 4))
+    places='/root /home /tmp /var/tmp /etc/kubernetes'
     parents='/ /var/ /var/lib/ /opt/ /srv/ /mnt/ /data/ /root/'
     # On a dead disk, even a test of a name hangs, and survives its timeout. Nothing may wait for it, or for its output.
     (
         exec 2>/dev/null
         for place in "$data" "${data%/*}/" $places; do
-            search_place "$place" -H "$place" -xdev &
+            search_place "$place" -H -xdev &
         done
         for parent in $parents; do
             search_named_in "$parent" &
         done
-    ) | timeout $((seconds + 1)) cat
+    ) | timeout $((probe_s + seconds + 1)) cat
 )
 search_named_in() { # PARENT: the rest of it may be large, or hold the volumes of pods.
     label="$1*{backup,etcd,snapshot,.db}*"
     echo "place $label"
-    for entry in "$1"*[Bb][Aa][Cc][Kk][Uu][Pp]* "$1"*etcd* "$1"*snapshot* "$1"*.db*; do
+    responds "$probe_s" "$1" && is_accessible "$1" || return 0
+    for entry in "$1"*[Bb][Aa][Cc][Kk][Uu][Pp]* "$1"*[Ee][Tt][Cc][Dd]* "$1"*snapshot* "$1"*.db* \
+        "$1".*[Bb][Aa][Cc][Kk][Uu][Pp]* "$1".*[Ee][Tt][Cc][Dd]*; do
         case $entry in *'*') continue ;; esac # The pattern has matched nothing.
-        search_place "$entry" -L "$entry" &
+        search_place "$entry" -L &
     done
     echo "done $label"
 }
-search_place() { # PLACE FIND_ARGUMENT...
-    place=$1
-    shift
+is_accessible() { # PATH: to `test`, a stale mount looks like a missing path.
+    [ -e "$1" ] || stat -L "$1" 2>&1 | grep -q -e 'No such file' -e 'Not a directory'
+}
+search_place() { # PLACE -H|-L [-xdev]
+    place=$1 links=$2
+    shift 2
     case $place in *[[:cntrl:]]*) return 0 ;; esac
     echo "place $place"
+    hung=$(hung_paths "$probe_s" "$place")
+    starts=$(paths_around "$hung" "$place")
+    if [ -n "$hung" ]; then printf '%s\n' "$hung" | sed 's/^/place /'; fi # They are never done.
+    [ -n "$starts" ] && is_accessible "$place" || return 0
     {
-        if [ ! -e "$place" ] || list_files "$@"; then echo complete; fi
+        IFS=$newline
+        set -f
+        # shellcheck disable=SC2086 # one path per line
+        if [ ! -e "$place" ] || list_files "$links" $starts "$@"; then echo complete; fi
     } | sort -rn | uniq | place=$place awk '
         function emit(line) { print line; fflush() } # Other searches write to the same pipe.
         $0 == "complete" { is_complete = 1; next }
@@ -41,9 +55,11 @@ search_place() { # PLACE FIND_ARGUMENT...
             if (!seen[path]++ && ++members <= 20) emit("member " path)
             next
         }
-        name ~ /\/\.|\.kr-|\/member[^\/]*\/(snap|wal)\/|\.wal|\/pki\/|\.(key|pem|crt|conf|ya?ml|json|log|txt|sh)$/ { next }
+        name ~ /\/\.[^\/]*$|\.kr-|\/member[^\/]*\/(snap|wal)\/|\.wal|\/pki\/|\.(key|pem|crt|conf|ya?ml|json|log|txt|sh)$/ { next }
+        name ~ /\/\.(verify|work)\/|\/\.(snapshot|zfs)\/.*\// { next } # the work of a schedule, or a file server
         {
             is_hashed = $2 > 16384 && $2 % 4096 == 32 # whole pages and a sha256, under any name
+            if (name ~ /\/\./ && !is_hashed && name !~ /etcd|backup/) next # Programs keep their own databases there.
             hints = (name ~ /etcd|snap|kube|k8s/) + (name ~ /backup/) + (name ~ /\.db($|[._-])/)
             is_packed = name ~ /(etcd|snapshot|\.db).*\.(gz|tgz|zst|xz|bz2|zip|tar|age|gpg|enc)$/ && name !~ /linux-/
             if (!(is_hashed || is_packed || hints > 1)) next

@@ -1,3 +1,4 @@
+{% include "host/lib/data/hung_mounts.sh" %}
 {% include "host/lib/data/other_writer.sh" %}
 # static_pod_facts: reports the manifests in MANIFESTS, and those that an unfinished restore has moved to
 # MANIFESTS.kr-RUN. kubelet runs every file, or link to a file, whose name does not start with a dot. The first line of
@@ -42,9 +43,16 @@ has_manifest() { # COMPONENT
 moved_pod_facts() (
     parent=${manifests%/*}
     [ -e "$parent/pki/ca.crt" ] || [ -e "$parent/ssl/ca.crt" ] || exit 0
+    set -- "$parent" /root /tmp /var/tmp /opt
+    hung=$(hung_paths 2 "$@" /home)
+    if [ -n "$(paths_around "$hung" /home)" ]; then set -- "$@" /home/*; fi
+    starts=$(paths_around "$hung" "$@")
     found=$({
         root_files "$manifests"?* -maxdepth 1
-        root_files "$parent" /root /tmp /var/tmp /opt /home/* -xdev -maxdepth 2 \( -name 'etcd*' -o -name 'kube-*' \)
+        IFS=$newline
+        set -f
+        # shellcheck disable=SC2086 # one path per line
+        root_files $starts -xdev -maxdepth 2 \( -name 'etcd*' -o -name 'kube-*' \)
     } | only_manifests)
     along=$(for file in $found; do moved_with "$file"; done | sort -u | only_manifests)
     fact moved_along echo "$along"
