@@ -20,6 +20,7 @@ from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.ids import new_run_id
 from orchestrator.app.sources.remote_snapshot import SnapshotJobError, remote_snapshot_job
 from orchestrator.core import timeouts
+from orchestrator.core.checks.volume import WAL_BYTES
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.outcome import Command
@@ -53,11 +54,13 @@ class RealEtcd:
 
     Attributes:
         upload: The operator's binary, if it cannot run on the laptop and must be uploaded to the master.
+        remedy: The advice after a failure. Not every command has `--etcd`.
     """
 
     wal: WalAccess
     local: EtcdBinaries | None
     upload: Path | None = None
+    remedy: str = "put another binary of the masters' etcd version on this laptop's PATH"
 
     async def replay(self, base: ParsedSnapshot, requests: Iterable[bytes], spool: Spool) -> RealReplay:
         """Apply the requests to a copy of the snapshot. Raises OrchestratorError if no etcd finishes the replay."""
@@ -69,9 +72,7 @@ class RealEtcd:
                 return await _replay_on_laptop(self.local, directory)
             return await self._replay_on_any_master(directory)
         except (SnapshotJobError, ResponseError) as error:
-            raise OrchestratorError(
-                f"etcd could not confirm the replay: {error}; specify another binary with --etcd FILE"
-            ) from error
+            raise OrchestratorError(f"etcd could not confirm the replay: {error}; {self.remedy}") from error
         finally:
             shutil.rmtree(directory, ignore_errors=True)
 
@@ -93,12 +94,13 @@ def find_real_etcd(base: ParsedSnapshot, wal: WalAccess, binary: Path | None) ->
     Return None if there is none. Raises UsageError if the operator's binary cannot run anywhere.
     """
     if binary:
+        remedy = "specify another binary with --etcd FILE"
         try:
-            return RealEtcd(wal, _describe_binary(str(binary.absolute())))
+            return RealEtcd(wal, _describe_binary(str(binary.absolute())), remedy=remedy)
         except UsageError:
             if not binary.is_file() or not _masters(wal):
                 raise
-            return RealEtcd(wal, None, binary)
+            return RealEtcd(wal, None, binary, remedy)
     with suppress(UsageError):
         installed = _describe_binary(path) if (path := shutil.which("etcd")) else None
         if installed and minor_version(installed.version) == minor_version(base.facts.cluster_version or ""):
@@ -171,13 +173,14 @@ async def _replay_on_master(
     cluster: Cluster, facts: HostFacts, directory: Path, local_binary: Path | None
 ) -> RealReplay:
     assert facts.member.config is not None
-    async with remote_snapshot_job(cluster, facts, new_run_id(cluster.clock)) as job:
+    has_gzip = (await cluster.remotes[facts.host].query(Command(("sh", "-c", "command -v gzip")))).exit_code == 0
+    files = [directory / _DATABASE, directory / _WAL]
+    uploads = [await asyncio.to_thread(_compress, file) for file in files] if has_gzip else files
+    size_bytes = sum(file.stat().st_size for file in {*files, *uploads}) + WAL_BYTES  # also room for etcd's binary
+    async with remote_snapshot_job(cluster, facts, new_run_id(cluster.clock), size_bytes) as job:
         binary = await job.stage_etcd(facts.member.config, facts.kubelet.runtime, local_binary)
-        has_gzip = (await job.remote.query(Command(("sh", "-c", "command -v gzip")))).exit_code == 0
-        for name, remote_name in ((_DATABASE, "safety.db"), (_WAL, "safety.db.wal")):
-            await job.upload(
-                await asyncio.to_thread(_compress, directory / name) if has_gzip else directory / name, remote_name
-            )
+        for upload, remote_name in zip(uploads, ("safety.db", "safety.db.wal"), strict=True):
+            await job.upload(upload, remote_name)
         values = {
             "program": binary,
             "seconds": str(timeouts.COPY_S),

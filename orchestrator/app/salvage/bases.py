@@ -27,6 +27,7 @@ from orchestrator.core.backups.salvage import (
     SalvageCandidate,
     salvage_values,
 )
+from orchestrator.core.checks.volume import WAL_SEGMENT_BYTES
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.replay import UNCONFIRMED_TRANSACTION
 from orchestrator.core.plans.steps import step_script
@@ -35,6 +36,7 @@ from orchestrator.core.replay.point import AtEnd
 from orchestrator.core.replay.salvage_bases import StoredDatabase, empty_database
 from orchestrator.core.replay.salvage_choice import may_have_newer_backup
 from orchestrator.core.replay.sources import WalPlace, WalSource, in_order_of_preference, is_within
+from orchestrator.core.text import format_size
 from orchestrator.errors import OrchestratorError, UsageError
 from orchestrator.etcd.snapshot import ParsedSnapshot
 from orchestrator.etcd.wal import WalError
@@ -59,7 +61,9 @@ class Bases:
     async def try_all(self) -> None:
         if self.request.backup:  # a mistyped name should not cost a whole salvage
             await locate_snapshot(self.request.backup.location, self.session)
-        await self.try_wanted_data()
+        await self.try_wanted_databases()
+        for source in in_order_of_preference(self.search.wanted_wals):
+            await self._try_empty_database(source)
         await self._try_other_data()
         if self.request.backup:
             await self._try_backups(self.request.backup, is_named=True)
@@ -75,12 +79,10 @@ class Bases:
             yield SnapshotRequest(location, self.request.identity, typed=f"{directory}/")
         yield SnapshotRequest(LatestScheduled(), self.request.identity)
 
-    async def try_wanted_data(self) -> None:
+    async def try_wanted_databases(self) -> None:
         for database in self.surviving_data.databases:
             if self._is_wanted(database):
                 await self._try_database(database)
-        for source in in_order_of_preference(self.search.wanted_wals):
-            await self._try_empty_database(source)
 
     async def _try_other_data(self) -> None:
         for database in self.surviving_data.databases:
@@ -132,7 +134,7 @@ class Bases:
             self.surviving_data.failed[candidate.host] = "its database cannot be read"
 
     async def _download(self, database: StoredDatabase, spool: Spool) -> Base | None:
-        self.cluster.reporter.note(f"reading {database}")
+        self.cluster.reporter.note(f"reading {database} ({format_size(database.size_bytes)})")
         try:
             await self._fetch(database, spool)
         except SnapshotJobError as error:
@@ -157,7 +159,7 @@ class Bases:
                 await take_snapshot(self.cluster, facts, spool, "base", new_run_id(self.cluster.clock))
                 return
         script = Script(file=step_script(DATABASE_STEP), values={"database": database.path}, timeout_s=timeouts.COPY_S)
-        async with remote_snapshot_job(self.cluster, facts, new_run_id(self.cluster.clock)) as job:
+        async with remote_snapshot_job(self.cluster, facts, new_run_id(self.cluster.clock), database.size_bytes) as job:
             await job.run_step(DATABASE_STEP, script)
             await job.download(spool, "base")
 
@@ -212,7 +214,11 @@ class Bases:
         etcd = facts.member.config
         assert etcd is not None
         name = f"{self.request.path.stem}-{candidate.host}"
-        async with remote_snapshot_job(self.cluster, facts, new_run_id(self.cluster.clock)) as job:
+        size_bytes = facts.volume.data_bytes
+        if etcd.wal_dir and not etcd.wal_dir.startswith(f"{etcd.data}/"):
+            wals = [wal for wal in self.search.wanted_wals if wal.host == candidate.host]
+            size_bytes += WAL_SEGMENT_BYTES * sum(len(wal.segments) for wal in wals)
+        async with remote_snapshot_job(self.cluster, facts, new_run_id(self.cluster.clock), size_bytes) as job:
             binary = await job.stage_etcd(etcd, facts.kubelet.runtime, self.request.etcd)
             values = salvage_values(candidate, etcd, binary)
             script = Script(file=step_script(SALVAGE_STEP), values=values, timeout_s=timeouts.COPY_S)

@@ -24,8 +24,8 @@ async def salvage_set_aside(run: str, session: Session) -> ReadableSnapshot:
         raise RefusedError("too few masters have a readable WAL from before the restore")
     data.databases.sort(key=lambda database: (-database.written_s, database.host))  # `resume` needs the same bytes
     search = Search(WalAccess(wals, cluster.reporter, cluster, masters), wals, None)
-    await Bases(request, session, cluster, data, search, spool).try_wanted_data()
+    await Bases(request, session, cluster, data, search, spool).try_wanted_databases()
     if search.best is None or not search.is_complete:
-        reasons = "; ".join(f"{base}: {reason}" for base, reason in search.unused.items())
-        raise RefusedError(f"the data from before the restore cannot be read to its last write ({reasons})")
+        reasons = "".join(f"; {base}: {reason}" for base, reason in search.rejected.items())
+        raise RefusedError(f"the data from before the restore cannot be read to its last write{reasons}")
     return ReadableSnapshot(search.best.path, search.best.reach.base)

@@ -21,12 +21,14 @@ from orchestrator.app.session.ids import new_attempt_name
 from orchestrator.app.session.sudo_log import warn_of_sudo_log
 from orchestrator.core import timeouts
 from orchestrator.core.checks.health import explain_failed_snapshot
+from orchestrator.core.checks.volume import space_for_copy
 from orchestrator.core.hosts.etcd_config import EtcdConfig
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.start_requirements import etcd_binary_values
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.outcome import ActionResult, Command
 from orchestrator.core.plans.steps import step_script
+from orchestrator.core.text import format_size
 from orchestrator.etcd.live import KeyConsumer
 from orchestrator.etcd.snapshot import SAVE_AGAIN, SnapshotError, SnapshotFacts
 from orchestrator.kubernetes.contents import ContentsReader
@@ -116,15 +118,20 @@ class RemoteSnapshotJob:
 
 
 @asynccontextmanager
-async def remote_snapshot_job(cluster: Cluster, facts: HostFacts, run: str) -> AsyncIterator[RemoteSnapshotJob]:
-    """Prepare a master for taking a snapshot, and yield the job.
+async def remote_snapshot_job(
+    cluster: Cluster, facts: HostFacts, run: str, size_bytes: int
+) -> AsyncIterator[RemoteSnapshotJob]:
+    """Prepare a master for taking a snapshot, and yield the job, which will write up to ``size_bytes`` there.
 
     On exit the master's copy is deleted, because it contains every Secret of the cluster. Raises SnapshotJobError.
     """
     host, attempt = facts.host, new_attempt_name(1)
     remote, state_directory = cluster.remotes[host], cluster.inventory.host(host).paths.state
-    if facts.machine.state_disk and facts.machine.state_disk.free_bytes < facts.volume.data_bytes:
-        raise SnapshotJobError(f"not enough free space in {state_directory} for a copy of its data")
+    disk = facts.machine.state_disk
+    needed_bytes = space_for_copy(facts, size_bytes)
+    if disk and disk.free_bytes < needed_bytes:
+        sizes = f"{format_size(disk.free_bytes)} free, {format_size(needed_bytes)} needed"
+        raise SnapshotJobError(f"not enough free space in {state_directory} for a copy of its data: {sizes}")
     settle_result = await remote.settle(run, attempt, _SETTLE_S)
     if not settle_result.ok:
         raise SnapshotJobError(settle_result.detail or "another run is in progress there")
@@ -148,7 +155,10 @@ async def take_snapshot(
     ``run`` names the working directory on the host. Raises SnapshotJobError.
     """
     script = cluster.distro.etcd.take_snapshot(cluster.inventory.host(facts.host), facts)
-    async with remote_snapshot_job(cluster, facts, run) as job:
+    size_bytes = facts.volume.database_bytes or facts.volume.data_bytes
+    if facts.member.live:  # the member may run on another database
+        size_bytes = max(size_bytes, facts.member.live.used_bytes)
+    async with remote_snapshot_job(cluster, facts, run, size_bytes) as job:
         try:
             await job.run_step(_TAKE, script.model_copy(update={"file": step_script(_TAKE)}))
         except SnapshotJobError as error:

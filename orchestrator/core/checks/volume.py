@@ -18,7 +18,8 @@ from orchestrator.core.model.finding import Finding, block, unchecked, warn
 from orchestrator.core.text import shell_line
 from orchestrator.etcd.snapshot import SnapshotFacts
 
-WAL_BYTES = 2 * 64_000_000
+WAL_SEGMENT_BYTES = 64_000_000
+WAL_BYTES = 2 * WAL_SEGMENT_BYTES
 """The disk space for a new member's WAL.
 
 etcd preallocates one segment during the restore and another when it starts (etcd 3.5, server/storage/wal).
@@ -134,6 +135,14 @@ def sum_by_filesystem(requirements: Iterable[tuple[Disk, str, int]]) -> Iterator
 
 def add_margin(size_bytes: int) -> int:
     return size_bytes * 11 // 10
+
+
+def space_for_copy(facts: HostFacts, size_bytes: int) -> int:
+    """Return the free space that a copy in the state directory needs. A running etcd must fit its next WAL segment."""
+    disks = filter(None, (facts.volume.data_disk, facts.volume.wal_disk))
+    state_disk = facts.machine.state_disk
+    is_shared = state_disk is not None and state_disk.device in {disk.device for disk in disks}
+    return size_bytes + WAL_SEGMENT_BYTES if is_shared and facts.member.live else size_bytes
 
 
 def check_disk_space(host: Host, facts: HostFacts, snapshot: SnapshotFacts, method: RestoreMethod) -> Iterator[Finding]:

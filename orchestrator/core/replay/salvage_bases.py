@@ -32,6 +32,7 @@ class StoredDatabase:
     host: str
     path: str
     written_s: int
+    size_bytes: int
 
     def __str__(self) -> str:
         return f"{self.host}:{self.path}"
@@ -52,8 +53,12 @@ def parse_databases(host: str, text: str) -> list[StoredDatabase]:
     """Parse the databases in the output of `observe/remains.sh`."""
     facts = parse_facts(text)
     lines = dict.fromkeys(facts.get("databases", "").splitlines())
-    fields = (line.partition(" ") for line in lines)
-    databases = [StoredDatabase(host, path, to_int(written_s)) for written_s, _, path in fields if is_host_path(path)]
+    databases = []
+    for line in lines:
+        written_s, _, rest = line.partition(" ")
+        size_bytes, _, path = rest.partition(" ")
+        if is_host_path(path):
+            databases.append(StoredDatabase(host, path, to_int(written_s), to_int(size_bytes)))
     return databases[:_MAX_DATABASES]
 
 

@@ -7,7 +7,7 @@ databases=''
 describe_database() { # FILE
     case $1 in *[[:cntrl:]]*) return 0 ;; esac # A second line would pass for another database.
     if [ -f "$1" ] && may_choose "$1" "$1"; then
-        databases="$databases$(stat -c %Y "$1") $1
+        databases="$databases$(stat -c '%Y %s' "$1") $1
 "
     fi
 }

@@ -18,6 +18,8 @@ from tests.support.facts_text import facts_text
 
 (WAL_SEGMENT,) = encode_segments(committed(numbered([b""], BASE_INDEX)))
 """Every database has applied its whole WAL, so a salvage needs no real etcd."""
+DATABASE_BYTES = 217 << 20
+"""The size that the hosts list for every database."""
 _LISTED = {
     "pods": "Pod",
     "statefulsets": "StatefulSet",
@@ -185,7 +187,7 @@ def is_parked(pod):
 
 def list_remains(host, call):
     files = host.disk.files_under(VOLUME)
-    facts = {"databases": "".join(f"1000 {path}\n" for path in files if path.endswith("/snap/db"))}
+    facts = {"databases": "".join(f"1000 {DATABASE_BYTES} {path}\n" for path in files if path.endswith("/snap/db"))}
     directories = [path.removesuffix("/0.wal") for path in files if path.endswith("/0.wal")]
     for number, directory in enumerate(directories):
         kind = "KEPT" if ".kr-" in directory else "LIVE"
