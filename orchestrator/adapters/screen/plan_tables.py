@@ -56,7 +56,7 @@ def print_plan(console: Console, preview: render.PlanPreview) -> None:
         _print_phase_titles(console, plan)
     if preview.verbose > 1:
         _print_scripts(console, plan)
-    if plan.settings and plan.snapshot:
+    if plan.settings and not plan.is_undo:  # an undo has the settings of the undone restore
         _print_settings(console, plan, plan.settings)
     if plan.findings:
         print_heading(console, "What the checks found")

@@ -67,6 +67,16 @@ class stop_on_signals:  # noqa: N801 - used as a statement
         )
 
 
+def withdraw_ctrl_c(stop: StopState) -> bool:
+    """Let the cancelled command continue if a single Ctrl-C was the cause, and return whether it was."""
+    task = asyncio.current_task()
+    if stop.signal_number != signal.SIGINT or task is None or task.cancelling() != 1:
+        return False
+    task.uncancel()
+    stop.signal_number = 0
+    return True
+
+
 @contextmanager
 def interruptible() -> Iterator[None]:
     """Let a signal interrupt long work that never awaits. The event loop's handlers would run only after it."""

@@ -5,6 +5,7 @@ The plain rollback, which only renames directories, is planned first. It remains
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
@@ -21,6 +22,7 @@ from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.optional import Unavailable, optional
 from orchestrator.app.session.session import Session
 from orchestrator.app.session.snapshot_scan import scan_snapshot
+from orchestrator.app.session.terminal import withdraw_ctrl_c
 from orchestrator.app.snapshots import SnapshotRequest
 from orchestrator.app.stored_runs.loading import LoadedRun
 from orchestrator.core import timeouts
@@ -32,6 +34,8 @@ from orchestrator.core.applications.rollback import (
     with_risks,
 )
 from orchestrator.core.backups.locations import LocalLocation
+from orchestrator.core.checks import blockers
+from orchestrator.core.checks.volume import WAL_SEGMENT_BYTES
 from orchestrator.core.hosts.disks import DiskUse
 from orchestrator.core.leaders.wording import with_unedited_leaders
 from orchestrator.core.model.applications import Applications
@@ -41,12 +45,11 @@ from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.plans.undo.edited import as_rollback, copy_obstacle, may_have_served
 from orchestrator.core.plans.workers import with_rollback_restart
 from orchestrator.core.runs.unresumable import with_fallback
+from orchestrator.core.verification.api_queries import ready_checks
 from orchestrator.engine.observe import read_newest_attempt_name
 from orchestrator.errors import HaltedError, OrchestratorError
 from orchestrator.kubernetes.attachments import CsiDisk
 from orchestrator.ports import HostReadError
-
-_WAL_SEGMENT_BYTES = 64 << 20
 
 
 @dataclass(frozen=True, slots=True)
@@ -104,33 +107,52 @@ async def _salvage(run: str, session: Session) -> ReadableSnapshot:
     return await salvage_set_aside(run, session)
 
 
-async def choose_rollback(plain: Plan, target: LoadedRun, failed: LoadedRun | None, outer: Session) -> ChosenRollback:
+async def choose_rollback(
+    plain: Plan, target: LoadedRun, failed: LoadedRun | None, outer: Session, *, will_prompt: bool
+) -> ChosenRollback:
     """``failed`` is an unfinished rollback of the same restore, which this one replaces."""
     restore = target.plan
     may_need_edits = may_have_stateful_data(restore) and may_have_served(restore, target.state.records)
     if plain.leaves_no_quorum or not may_need_edits:
         return ChosenRollback(plain)
     cluster = replace(target.cluster)  # the checks complete its inventory
-    session = Session.on(cluster)
-    outer.cleanup.push_async_callback(session.cleanup.aclose)
-    cluster.reporter.note("reading the data from before the restore, to check its disks, primaries and PVs")
-    chosen = await optional(_choose(plain, target, failed, session), _time_limit_s(target, failed))
-    if not isinstance(chosen, Unavailable):
-        return chosen
+    obstacle = copy_obstacle(restore, cluster.inventory, failed.state.records if failed else None)
+    if obstacle is None:  # a warning alone is not worth the download
+        session = Session.on(cluster)
+        outer.cleanup.push_async_callback(session.cleanup.aclose)
+        cluster.reporter.note("reading the data from before the restore, to check its disks, primaries and PVs")
+        if will_prompt:
+            cluster.reporter.note("to skip this, press Ctrl-C: you will be offered the plain rollback, with its risks")
+        try:
+            limit_s = await _time_limit_s(plain, target, failed)
+            chosen = await optional(_choose(plain, target, failed, session), limit_s)
+        except asyncio.CancelledError:
+            if not (will_prompt and withdraw_ctrl_c(cluster.stop)):
+                raise
+            chosen = Unavailable("you have interrupted the reading of the old data")
+        if not isinstance(chosen, Unavailable):
+            return chosen
+        obstacle = chosen.reason
     workloads = await read_host_pods(cluster)
     disks_by_node = {cluster.inventory.host(host).node: uses for host, uses in workloads.disks.items()}
-    return _unprotected(plain, suspect_disks(restore, disks_by_node), chosen.reason)
+    return _unprotected(plain, suspect_disks(restore, disks_by_node, failed.plan if failed else None), obstacle)
 
 
-def _time_limit_s(target: LoadedRun, failed: LoadedRun | None) -> float:
-    """Wait less while an unfinished run may keep the API down, and hardly at all if only a warning can result."""
-    restore = target.plan
-    assert restore.snapshot is not None
-    if not (failed or target).state.run_locks:
+async def _time_limit_s(plain: Plan, target: LoadedRun, failed: LoadedRun | None) -> float:
+    """Wait long only while an API server is ready, and no unfinished run keeps anything else down."""
+    snapshot = target.plan.snapshot
+    assert snapshot is not None
+    if not (failed or target).state.run_locks and await _is_api_ready(plain, target.cluster):
         return timeouts.COPY_S
-    if copy_obstacle(restore, target.cluster.inventory, (), failed.state.records if failed else None):
-        return timeouts.DIAGNOSIS_S
-    return 4 * timeouts.reading_s(restore.snapshot.size_bytes + _WAL_SEGMENT_BYTES)
+    return 4 * timeouts.reading_s(snapshot.size_bytes + WAL_SEGMENT_BYTES)
+
+
+async def _is_api_ready(plain: Plan, cluster: Cluster) -> bool:
+    queries = []
+    for host, check in ready_checks(plain).items():
+        private = f"{cluster.inventory.host(host).paths.state}/{plain.undoes}"  # the rollback has no directory yet
+        queries.append(cluster.query(host, check.model_copy(update={"values": check.values | {"private": private}})))
+    return any(output.exit_code == 0 for output in await asyncio.gather(*queries))
 
 
 async def _choose(plain: Plan, target: LoadedRun, failed: LoadedRun | None, session: Session) -> ChosenRollback:
@@ -144,8 +166,7 @@ async def _choose(plain: Plan, target: LoadedRun, failed: LoadedRun | None, sess
         raise OrchestratorError("the applications cannot be examined")
     if not needs_copy(forecast.effects):
         return replace(_unprotected(plain, forecast.effects.applications, None), disks=forecast.workloads.disks)
-    failed_steps = failed.state.records if failed else None
-    obstacle = copy_obstacle(restore, cluster.inventory, checked.preflight.findings, failed_steps)
+    obstacle = next((f"{finding.name}: {finding.what}" for finding in blockers(checked.preflight.findings)), None)
     if obstacle is None:
         if not forecast.bump_by:
             cluster.inventory = with_rollback_restart(cluster.inventory)

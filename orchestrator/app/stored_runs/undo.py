@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import os
+import sys
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
@@ -129,7 +130,9 @@ async def undo_run(request: UndoRequest, session: Session) -> CompletedRun | Pla
     planned = await plan_undo(cluster, request.kind, request.run, request.overrides)
     chosen = ChosenRollback(planned.plan)
     if planned.kind is PlanKind.ROLLBACK and planned.target.plan.kind is PlanKind.RESTORE:
-        chosen = await choose_rollback(planned.plan, planned.target, planned.failed, session)
+        # Without a prompt, Ctrl-C must fail the command: a script may continue with `rollback --confirm`.
+        will_prompt = sys.stdin.isatty() and not (session.confirm or request.dry_run)
+        chosen = await choose_rollback(planned.plan, planned.target, planned.failed, session, will_prompt=will_prompt)
     if request.dry_run:
         # Without a run id, `finish` also deletes the files of earlier aborts and rollbacks. Adding the id to the
         # suggested command would make it do less than this plan.

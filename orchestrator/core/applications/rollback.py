@@ -68,8 +68,11 @@ def has_new_primary(shown: Plan, replanned: Plan) -> bool:
     return any(leader.actual not in (None, before.get(leader.subject)) for leader in databases)
 
 
-def suspect_disks(restore: Plan, disks_by_node: Mapping[str, Sequence[DiskUse]]) -> Applications:
-    """Without the old data, suspect each disk that the restore has moved, or that was mounted anew since."""
+def suspect_disks(restore: Plan, disks_by_node: Mapping[str, Sequence[DiskUse]], failed: Plan | None) -> Applications:
+    """Without the old data, suspect each disk that the restore has moved, or that was mounted anew since.
+
+    ``failed`` is an unfinished rollback through a copy, whose retained PVs lose that protection too.
+    """
     disks = {moved.disk: moved.model_copy(update={"unrecorded": {}}) for moved in restore.moved_disks}
     claims = {volume.name: volume.claim for volume in restore.volumes}
     restored_s = to_unix_time(restore.made_at_utc)
@@ -82,8 +85,9 @@ def suspect_disks(restore: Plan, disks_by_node: Mapping[str, Sequence[DiskUse]])
     moved_disks = tuple(disks[disk].model_copy(update=suspected) for disk in sorted(disks))
     what = "may have moved since the restore, so its pod may fail to start, or WRITE TO ANOTHER DISK"
     effects = [Effect(kind=EffectKind.DISK_MOVED, subject=moved.subject, what=what) for moved in moved_disks]
-    what = "was retained by the restore, and may be deleted with its data"
-    retained = [write.name for write in restore.protective_writes if write.kind is WriteKind.RETAIN_VOLUME]
+    what = "will not be retained, and may be deleted with its data"
+    writes = (*restore.protective_writes, *(failed.protective_writes if failed else ()))
+    retained = sorted({write.name for write in writes if write.kind is WriteKind.RETAIN_VOLUME})
     effects += [Effect(kind=EffectKind.DISK_DELETED, subject=f"volume {name}", what=what) for name in retained]
     ready = restore.applications.ready if restore.applications else ()
     return Applications(effects=tuple(effects), moved_disks=moved_disks, ready=ready)

@@ -54,7 +54,7 @@ def restored_state(snapshot: SnapshotFacts, bump: Bump | None = None, cluster_id
 class VerifiedHash:
     """The hash (etcd's HashKV) that one member, or every member of a cluster, has at one revision.
 
-    For a whole restore, it has the snapshot's revision and hash, and no ``compacted_revision``.
+    For a whole restore, it has the snapshot's revisions and hash.
 
     Attributes:
         compacted_revision: The revision of the member's last compaction, on which the hash also depends.

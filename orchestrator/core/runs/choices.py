@@ -29,7 +29,7 @@ def restore_choices(plan: Plan) -> dict[str, Change]:
         "strategy": None,
         "etcdutl": None,
         "with_settings": plan.settings is not None and plan.settings.are_restored,
-        "with_secrets": plan.rebuild is not None,
+        "with_secrets": plan.rebuild is not None and not plan.is_edited_rollback,  # the old data has no archive
         "protect": plan.protection is not None,
     }
     if not plan.is_undo:

@@ -69,7 +69,7 @@ def take_over_command(plan: Plan, phase: PhaseName, avoid: Collection[str] = ())
     )
     choices = restore_choices(plan) | {"take_over": plan.run}
     # A rebuild finds its secrets archive only beside the original snapshot.
-    needs_archive = plan.rebuild and plan.snapshot_address
+    needs_archive = choices["with_secrets"] and plan.snapshot_address
     if is_staged and not needs_archive:  # the copy is already rolled forward
         choices |= {"snapshot": snapshot, "at": None, "wal": None, "with_secrets": False}
     overrides = restore_overrides(plan) - {Check.REFUSED_VERSION}  # an undo's override was about other data

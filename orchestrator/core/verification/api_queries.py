@@ -97,7 +97,7 @@ def api_server_queries(plan: Plan) -> dict[str, Script]:
 
     The result is empty unless the plan is a restore or a rollback.
     """
-    return {host: _api_query(plan, host, check) for host, check in _ready_checks(plan).items()}
+    return {host: _api_query(plan, host, check) for host, check in ready_checks(plan).items()}
 
 
 def leader_queries(plan: Plan, verified_hash: VerifiedHash | None) -> dict[str, Script]:
@@ -108,7 +108,7 @@ def leader_queries(plan: Plan, verified_hash: VerifiedHash | None) -> dict[str, 
     values = {"revision": str(started.revision), "seconds": str(LEADERS_QUERY_S)}
     return {
         host: Script(file="observe/leaders.sh", values={**_access_values(plan, host), **values})
-        for host in _ready_checks(plan)
+        for host in ready_checks(plan)
     }
 
 
@@ -117,7 +117,7 @@ def list_query(plan: Plan, host: str, page: str) -> Script:
 
 
 def api_access(plan: Plan, host: str) -> ApiAccess:
-    values = _ready_checks(plan)[host].values
+    values = ready_checks(plan)[host].values
     kubeconfig = plan.inventory.host(host).paths.kubeconfig
     return ApiAccess(to_int(str(values["port"])), tuple(values["addresses"]), kubeconfig)
 
@@ -132,7 +132,7 @@ def _access_values(plan: Plan, host: str) -> ScriptValues:
     }
 
 
-def _ready_checks(plan: Plan) -> dict[str, Script]:
+def ready_checks(plan: Plan) -> dict[str, Script]:
     if not plan.kind.replaces_data:
         return {}
     checks = {}

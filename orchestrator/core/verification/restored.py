@@ -208,7 +208,9 @@ def evaluate_cluster(outputs: dict[str, RestoreOutput], expected: RestoredState)
     if reasons or comparison.verified_hash is None:
         return ProbeVerdict(ProbeAnswer.NO, reasons)
     members = {host: verdict.verified_hash or comparison.verified_hash for host, verdict in verdicts.items()}
-    verified_hash = VerifiedHash(cluster_id, expected.revision, expected.hash_kv, members=members, late=late)
+    verified_hash = VerifiedHash(
+        cluster_id, expected.revision, expected.hash_kv, expected.compacted_revision, members, late
+    )
     return ProbeVerdict(ProbeAnswer.YES, verified_hash=verified_hash)
 
 

@@ -23,6 +23,7 @@ from orchestrator.app.runs.execute import RunOptions
 from orchestrator.app.session import confirm
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.session import Session
+from orchestrator.app.session.terminal import stop_on_signals
 from orchestrator.app.snapshots import SnapshotRequest
 from orchestrator.app.sources.remote_snapshot import RemoteSnapshotJob
 from orchestrator.app.stale_runs import aborting_if_stale
@@ -77,7 +78,10 @@ def simulate(story, *, masters=1, park=True, volumes=Volumes.NONE, strategy="man
 
 
 class Site:
-    """A cluster and its operator. ``events`` has what happens, once, at the "confirmation" or as a phase begins."""
+    """A cluster and its operator. ``events`` has what happens, once, at the "confirmation" or as a phase begins.
+
+    It may also happen during a "download". ``facts`` replaces facts of every master.
+    """
 
     def __init__(self, inventory, strategy, directory, patch):
         self.strategy = strategy
@@ -90,6 +94,11 @@ class Site:
         self.events = {}
         self.fence_prompt = AsyncMock(return_value="n")
         self.shown_plan = None
+        self.confirm = None
+        self.notes = []
+        self.downloads = 0
+        self.download_s = 0
+        self.facts = {}
         self._published = {}
         self._add_scripts()
         self._add_stand_ins()
@@ -126,6 +135,9 @@ class Site:
         self._command.cancel()
         self._use_new_laptop()
 
+    def send_signal(self, number):
+        self._signals._handle(number)
+
     def _use_new_laptop(self):
         self.patch.setenv("XDG_STATE_HOME", mkdtemp(dir=self.directory))
 
@@ -147,14 +159,20 @@ class Site:
         remotes = {name: _Remote(self.world, host, self._link) for name, host in self.world.hosts.items()}
         reporter = QuietReporter()
         reporter.phase = lambda name, *_: self._trigger(name)
-        distro = _distro(self.world)
+        reporter.note = self.notes.append
+        distro = _distro(self.world, self.facts)
         cluster = Cluster(
             self.world.inventory, distro, builders.scripts(), Connections(remotes), VirtualClock(), reporter
         )
-        session = Session.on(cluster)
+        session = replace(Session.on(cluster), confirm=self.confirm)
+
+        async def command():
+            self._signals = stop_on_signals(cluster.stop)
+            return await use_case(request, session)
+
         async with session.cleanup:
             session.cleanup.callback(self._link.disconnect)
-            self._command = asyncio.ensure_future(use_case(request, session))
+            self._command = asyncio.ensure_future(command())
             return await self._command
 
     def _trigger(self, moment):
@@ -212,6 +230,7 @@ class Site:
         use(Session, "new_spool", self._spool_factory())
         use(asyncio, "to_thread", _call_at_once)
         use(MemberHistory, "hash_kv", lambda history, _: int(history.latest_value("hash") or 1))
+        use("orchestrator.app.session.terminal.record_signal", lambda *_, **__: None)
         use(sys, "stdin", Mock(isatty=lambda: True))
         use(leaders, "ask", self.fence_prompt)
         use(confirm, "ask", self._confirm)
@@ -224,6 +243,9 @@ class Site:
         return lambda session: Spool(Path(session.cleanup.enter_context(TemporaryDirectory(dir=self.directory))))
 
     async def _download(self, job, spool, name):
+        self.downloads += 1
+        self._trigger("download")
+        await asyncio.sleep(self.download_s)
         history = from_file(self.world.hosts[job.remote.name].disk.read(f"{job.directory}/safety.db"))
         spool.part_path(name).write_bytes(self.store.snapshot_of(history))
 
@@ -243,7 +265,7 @@ class _Remote(SimRemote):
         return await super().query(command)
 
 
-def _distro(world):
+def _distro(world, changed_facts):
     views = builders.masters(len(world.masters), quorum=True)
     tools = (RestoreTool(ToolLocation.HOST, "/usr/local/bin/etcdutl", "3.5.21"),)
 
@@ -258,6 +280,7 @@ def _distro(world):
             if master.etcd:
                 live = replace(view.member.live, revision=master.etcd.revision, has_quorum=world.has_quorum(master))
             view = with_data_entries(view, master)
+            view = builders.altered(view, **changed_facts)
             return builders.altered(view, markers=reported.markers, live=live, tools=tools, owner="0:0 700 ?")
 
     return Distro(KUBLR.etcd, KUBLR.control, KUBLR.new_master_instructions, KUBLR.default_units)

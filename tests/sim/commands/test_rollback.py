@@ -3,15 +3,19 @@
 import asyncio
 import re
 from functools import partial, wraps
-from unittest.mock import Mock
+from signal import SIGINT, SIGTERM
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
 from harness.wal import BASE_INDEX, committed, encode_segments, numbered
 from orchestrator.app.sources.remote_snapshot import SnapshotJobError
+from orchestrator.core.hosts.host_facts import Disk
 from orchestrator.core.inventory.declared import HookPlace
 from orchestrator.core.model.applications import EffectKind
+from orchestrator.core.report.plan.overview import PlanPreview
 from orchestrator.errors import HaltedError, NotConfirmedError, OrchestratorError
+from tests.sim.commands.objects import DATABASE_BYTES
 from tests.sim.commands.shop import AWAY, HOME, Shop
 from tests.sim.commands.site import simulate
 from tests.sim.hooks import HOOK, POLICIES, UNDO
@@ -80,20 +84,40 @@ async def interrupt_rollback(site, phase):
     return site.shown_plan.run
 
 
+def json_types(value, path=""):
+    """Yield the path and the type of each value that is not null, except for the scripts and their parameters."""
+    if value is None or path.endswith((".values", ".files")):
+        return
+    yield path, type(value)
+    if isinstance(value, dict):
+        for key, item in value.items():
+            yield from json_types(item, f"{path}.{key}")
+    elif isinstance(value, list):
+        for item in value:
+            yield from json_types(item, f"{path}[]")
+
+
+def result_types(completed):
+    documents = {"plan": PlanPreview(completed.plan).document(), "result": completed.document()}
+    return set(json_types({name: document.model_dump(mode="json") for name, document in documents.items()}))
+
+
+@pytest.mark.parametrize("protects", [False, True])
 @after_restore()
-async def test_rename_suffices_without_changes_and_has_the_same_json(site):
+async def test_rename_suffices_without_changes_and_a_copy_keeps_its_json(site, protects):
     renamed = await site.undo()
     assert_rolled_back(site, renamed, is_edited=False)
     assert not renamed.plan.applications.unknown
     assert renamed.health.is_healthy
 
-    await site.restore()
+    await site.restore(protects=protects)
     await site.change(Shop.move_disk)
     edited = await site.undo()
     assert_rolled_back(site, edited, is_edited=True)
-    documents = [run.document().model_dump(mode="json") for run in (renamed, edited)]
-    assert documents[0].keys() == documents[1].keys()
-    assert documents[0]["kind"] == documents[1]["kind"]
+    assert site.store.live.attached_nodes == [AWAY]
+    assert not result_types(renamed) - result_types(edited)
+    assert (edited.plan.protection is not None) is protects
+    assert edited.plan.protective_writes == edited.plan.default_writes
     assert renamed.plan.kind == edited.plan.kind == "rollback"
 
 
@@ -143,11 +167,71 @@ async def test_no_copy_is_made_from_a_minority_of_the_wals(site):
 
 
 @after_restore(park=False)
-async def test_park_false_leads_to_the_rename_with_its_risks(site):
+async def test_park_false_leads_to_the_rename_with_its_risks_and_no_download(site):
     await site.change(Shop.move_disk)
+    await site.change(Shop.switch_over)
     completed = await site.undo()
     assert_rolled_back(site, completed, is_edited=False)
     assert_disk_is_at_risk(site, completed)
+    assert "db" in [workload.name for workload in completed.health.unconfirmed]
+    assert site.downloads == 0
+
+
+@after_restore()
+async def test_a_slow_download_is_awaited_only_while_the_api_is_up(site):
+    await site.change(Shop.move_disk)
+    site.download_s = 400
+    assert (await site.undo(dry_run=True)).plan.is_edited_rollback
+    assert any(note.endswith("/snap/db (217.0 MiB)") for note in site.notes)
+
+    site.patch.setattr(type(site.world), "api_ready", lambda *_: False)  # etcd still runs
+    plan = (await site.undo(dry_run=True)).plan
+    assert not plan.is_edited_rollback
+    assert "it took more than" in plan.applications.unknown[0]
+
+
+@after_restore()
+async def test_ctrl_c_offers_the_rename_only_before_a_prompt(site):
+    async def assert_interrupted(*signals, dry_run=False):
+        site.events["download"] = lambda: [site.send_signal(number) for number in signals]
+        with pytest.raises(asyncio.CancelledError):
+            await site.undo(dry_run=dry_run)
+        assert leftovers(site) == before
+
+    await site.change(Shop.move_disk)
+    before = leftovers(site)
+    await assert_interrupted(SIGINT, SIGINT)
+    await assert_interrupted(SIGTERM)
+    await assert_interrupted(SIGINT, dry_run=True)
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr("sys.stdin.isatty", lambda: False)
+        await assert_interrupted(SIGINT)
+    site.confirm = site.world.inventory.cluster
+    await assert_interrupted(SIGINT)
+
+    site.confirm = None
+    site.events["download"] = lambda: site.send_signal(SIGINT)
+    completed = await site.undo()
+    assert_rolled_back(site, completed, is_edited=False)
+    assert_disk_is_at_risk(site, completed)
+
+
+@after_restore()
+async def test_a_copy_of_the_old_data_leaves_room_for_the_running_etcd(site):
+    await site.change(Shop.move_disk)
+    read_founding = AsyncMock(return_value=())
+    site.patch.setattr("orchestrator.app.salvage.search.Search.read_founding", read_founding)
+    disk = Disk("/dev/sda1 /", DATABASE_BYTES + (1 << 20))
+    site.facts |= {"state_disk": disk, "data_disk": disk, "data_bytes": 130 << 20}
+    reason = (await site.undo(dry_run=True)).plan.applications.unknown[0]
+    assert "not enough free space" in reason
+    assert "--" not in reason
+    assert site.downloads == 0
+    read_founding.assert_not_called()  # the start of a replay of the whole WAL, which a master would confirm
+
+    site.facts["data_disk"] = Disk("/dev/sdb1 /data", 40 << 30)
+    await site.undo(dry_run=True)
+    assert site.downloads == 1
 
 
 @pytest.mark.parametrize("phase", [None, "volumes", "start", "api"])
@@ -174,6 +258,7 @@ async def test_another_laptop_creates_the_copy_again(site):
 @after_restore()
 async def test_rename_replaces_an_unfinished_rollback(site, phase):
     completed = await site.undo(run=await interrupt_rollback(site, phase))
+    assert site.downloads == 1  # that of the unfinished rollback
     assert_rolled_back(site, completed, is_edited=False)
     assert_disk_is_at_risk(site, completed)
     await site.undo("finish")

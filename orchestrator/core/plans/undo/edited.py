@@ -4,10 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-from orchestrator.core.checks import blockers
 from orchestrator.core.inventory.inventory import Inventory
+from orchestrator.core.model.applications import Protection
 from orchestrator.core.model.check_name import Check
-from orchestrator.core.model.finding import Finding
 from orchestrator.core.model.plan import Phase, Plan, PlanKind
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.pods import releases_after, with_kubelet_releases
@@ -25,9 +24,7 @@ def may_have_served(restore: Plan, records: RecordsByHost) -> bool:
     return has_phase_started(records, PhaseName.API) or not restore.steps_named(StepName.API_START)
 
 
-def copy_obstacle(
-    restore: Plan, inventory: Inventory, findings: Sequence[Finding], failed: RecordsByHost | None
-) -> str | None:
+def copy_obstacle(restore: Plan, inventory: Inventory, failed: RecordsByHost | None) -> str | None:
     """``failed`` has the steps of an unfinished rollback through a copy. One that a failover halts ends in `stop`."""
     if failed is not None:
         may_be_stale = has_phase_started(failed, PhaseName.STOP) and not has_phase_started(failed, PhaseName.DOWN)
@@ -37,7 +34,7 @@ def copy_obstacle(
         return "`policies.pods.park` is false"
     if restore.manifests or restore.rebuilt_hosts:
         return "the restore has also replaced the masters' files"
-    return next((f"{finding.name}: {finding.what}" for finding in blockers(findings)), None)
+    return None
 
 
 def as_rollback(copy: Plan, plain: Plan, scripts: Mapping[str, str]) -> Plan:
@@ -49,6 +46,9 @@ def as_rollback(copy: Plan, plain: Plan, scripts: Mapping[str, str]) -> Plan:
     without_advice = {"effects": effects, "needs_protection": False, "ready_before": copy.applications.ready}
     writes, lower_revision, *_ = plain.lost
     lost = (writes,) if copy.bump else (writes, lower_revision)
+    protection = None
+    if plain.protection and copy.original_snapshot:  # a plan's writes are those of its protection, if it has one
+        protection = Protection(base_sha256=copy.original_snapshot.sha256, writes=copy.default_writes)
     changes = {
         "kind": PlanKind.ROLLBACK,
         "undoes": plain.undoes,
@@ -56,7 +56,9 @@ def as_rollback(copy: Plan, plain: Plan, scripts: Mapping[str, str]) -> Plan:
         "files": scripts_used_by(phases, scripts),
         "findings": plain.findings,
         "overrides": tuple(name for name in plain.overrides if name != Check.LEADER_CHANGED),
-        "settings": None,
+        "settings": plain.settings,
+        "rebuild": plain.rebuild,
+        "protection": protection,
         "applications": copy.applications.model_copy(update=without_advice),
         "lost": (*lost, NOT_UNDONE, *left_out_warnings(copy.inventory, copy.strategy, copy.members)),
     }

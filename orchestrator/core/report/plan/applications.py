@@ -72,7 +72,7 @@ def effect_lines(plan: Plan) -> tuple[str, ...]:
     if plan.applications is None:
         return ()
     lines = [*_describe_effects(plan.applications.effects), *plan.applications.unknown]
-    label = "--protect" if plan.protection else "protection"
+    label = "--protect" if plan.protection and not plan.is_edited_rollback else "protection"
     lines += [f"{label}: {line}" for line in (*write_lines(plan), *_gap_lines(plan))]
     return tuple(map(printable, lines))
 
@@ -94,7 +94,7 @@ def application_lines(plan: Plan, *, shows_all: bool) -> Lines:
         )
     lines = [("applications", _headline(applications)), *(("", text) for text in texts)]
     count = len(write_lines(plan))
-    if plan.protection:
+    if plan.protection and not plan.is_edited_rollback:
         lines.append(
             ("--protect", f"will make {pluralize(count, 'change')}, listed above" if count else "has nothing to change")
         )

@@ -134,7 +134,7 @@ def snapshot_lines(plan: Plan) -> Lines:
         ("snapshot", f"{plan.snapshot_address}{', rolled forward' if plan.replay else ''}"),
         ("", f"revision {snapshot.revision}, {keys}, {format_size(snapshot.size_bytes)}"),
         ("age", _describe_age(plan)),
-        *version_lines(plan.settings),
+        *version_lines(None if plan.is_undo else plan.settings),
         *_upload_lines(plan),
     )
 

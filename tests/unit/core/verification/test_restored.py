@@ -251,8 +251,8 @@ def test_late_member_equal_to_verified_one_is_verified() -> None:
     texts = verdict.verified_hash.as_texts()
     assert texts["a revision"] == "48213"
     assert (texts["b revision"], texts["b hash_kv"]) == ("50000", "6")
-    assert list(texts)[:12] == [
-        *("cluster_id", "revision", "hash_kv"),
+    assert list(texts)[:13] == [
+        *("cluster_id", "revision", "hash_kv", "compacted_revision"),
         *("a revision", "a hash_kv", "a compacted_revision", "a cluster_id"),
         *("b revision", "b hash_kv", "b compacted_revision", "b late", "b cluster_id"),
     ]
