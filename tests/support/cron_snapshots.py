@@ -2,6 +2,7 @@
 
 import hashlib
 import json
+import os
 import re
 from datetime import UTC, datetime
 
@@ -24,6 +25,22 @@ def cron_snapshot(day, *, uid="ours", ca=CA, writes=0, member="etcd0", master="m
     pairs = [(f"/registry/{key}".encode(), value) for key, value in values.items()]
     database = snapshot_bytes(base_buckets(pairs, members=[(b"1", record.encode())]))
     return database + hashlib.sha256(database).digest()
+
+
+def write_leftovers(root):
+    """Leave what `kubeadm upgrade`, an operator and a retired CronJob leave, a year before any `cron_snapshot`."""
+    time_s = datetime(2019, 1, 1, tzinfo=UTC).timestamp()
+    for name in (
+        "etc/kubernetes/tmp/kubeadm-backup-etcd-2019-01-01-00-00-00/etcd/member/snap/db",
+        "root/etcd.bak/member/snap/db",
+        "srv/backups/etcd-snapshot.db",
+    ):
+        path = root / name
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_bytes(cron_snapshot(1))
+        for part in (path, path.parent.parent):
+            os.utime(part, (time_s, time_s))
+    (root / "srv/backups").chmod(0o2777)
 
 
 def confine_search(script, root):

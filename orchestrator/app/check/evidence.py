@@ -70,7 +70,12 @@ def read_mirrored_pods(facts: Mapping[str, str]) -> list[MirroredPod]:
 
 
 async def _with_backup(traces: Traces, session: Session) -> Traces:
-    backups = traces.observations.backups or await find_backups(await session.cluster(needs=()))
+    found = traces.observations.backups
+    doubts = traces.observations.doubts
+    if not found:
+        found, doubts = await find_backups(await session.cluster(needs=()))
+    # A backup's settings become commands to undo a change.
+    backups = {address: backup for address, backup in found.items() if address not in doubts}
     if not backups:
         return traces
     address = max(backups, key=lambda address: backups[address].taken_at_s)

@@ -5,13 +5,11 @@ from __future__ import annotations
 import os
 import posixpath
 from dataclasses import replace
-from pathlib import Path
 
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.optional import Unavailable, optional
 from orchestrator.app.session.session import Session
 from orchestrator.app.session.sudo_log import warn_of_sudo_log
-from orchestrator.app.sources.catalog import may_choose_local
 from orchestrator.app.sources.foreign import read_foreign, read_in_order
 from orchestrator.app.sources.locations import open_directory
 from orchestrator.app.sources.survey import recognise, survey_directory
@@ -46,7 +44,7 @@ async def list_cron_files(cluster: Cluster, observations: Observations) -> list[
         if isinstance(listing, Unavailable):
             Session.on(cluster).warn(f"backups was not searched: {listing.reason}")
         else:
-            files += [file for file in listing if may_choose_local(Path(file.name))]
+            files += listing
     known = {observations.snapshot, *observations.backups}
     return [file for file in files if file.name not in known]
 

@@ -12,9 +12,10 @@ from orchestrator.app.session.health import compare_members
 from orchestrator.app.sources.catalog import (
     Schedules,
     find_local_backups,
+    find_local_doubts,
+    good_backups,
     list_scheduled_backups,
     query_schedules,
-    trusted_backups,
 )
 from orchestrator.core.backups.catalog import BackupMetadata, StoredBackup
 from orchestrator.core.checks.cluster import check_unlisted_nodes
@@ -24,7 +25,7 @@ from orchestrator.core.diagnosis import queries
 from orchestrator.core.diagnosis.advice import Diagnosis, diagnose
 from orchestrator.core.diagnosis.assembly import assemble_state
 from orchestrator.core.diagnosis.defects import MEANINGS
-from orchestrator.core.diagnosis.findings import verdict_findings
+from orchestrator.core.diagnosis.findings import unused_copies, verdict_findings
 from orchestrator.core.diagnosis.foreign_search import files_to_read, needs_foreign_backups
 from orchestrator.core.diagnosis.observations.earlier_data import read_earlier_data
 from orchestrator.core.diagnosis.observations.host_health import read_host_health
@@ -126,8 +127,8 @@ async def _with_own_backups(cluster: Cluster, observations: Observations) -> Obs
         is_scheduled = bool(schedule.directory)  # that directory may be outside the usual places
         if is_scheduled or observations.may_have_backups(host):
             to_list[host] = schedule
-    backups = await find_backups(cluster, (to_list, unread))
-    return replace(observations, schedules=schedules, backups=backups)
+    backups, doubts = await find_backups(cluster, (to_list, unread))
+    return replace(observations, schedules=schedules, backups=backups, backup_doubts=doubts)
 
 
 async def with_cron_backups(cluster: Cluster, observations: Observations, limit_s: float) -> Observations:
@@ -140,7 +141,8 @@ async def with_cron_backups(cluster: Cluster, observations: Observations, limit_
         limit_s = COMPARE_FILES_S
     files = files_to_read(await list_cron_files(cluster, observations), draft, observations.now_s)
     found = await read_cron_backups(cluster, observations, files, limit_s)
-    return replace(observations, backups={**observations.backups, **found})
+    doubts = {**observations.backup_doubts, **find_local_doubts(found)}
+    return replace(observations, backups={**observations.backups, **found}, backup_doubts=doubts)
 
 
 async def diagnose_control_plane(cluster: Cluster) -> Diagnosis:
@@ -161,12 +163,14 @@ async def diagnose_for_plan(
     versions: Versions,
     snapshot_s: float,
     salvaged_from: str = "",
-) -> tuple[Finding, ...]:
-    """Return what `check` would say about an outage, as findings for the plan."""
+) -> tuple[tuple[Finding, ...], list[str]]:
+    """Return what `check` would say about an outage, as findings for the plan, and the copies that it passes over."""
     # Waiting for an API server without its etcd, or for a download, would lengthen the outage.
     observations = await examine(cluster, first_observations(cluster, observation, snapshot, versions), tests_api=False)
     observations = await investigate(cluster, observations, reads_files=False)
-    return tuple(verdict_findings(diagnose(observations, findings), snapshot_s, salvaged_from))
+    diagnosis = diagnose(observations, findings)
+    unused = list(unused_copies(diagnosis.state, snapshot_s, salvaged_from))
+    return tuple(verdict_findings(diagnosis, snapshot_s, salvaged_from)), unused
 
 
 async def _with_files_read(cluster: Cluster, observations: Observations, host: str) -> Observations:
@@ -196,17 +200,21 @@ async def ask(
     return answers
 
 
-async def find_backups(cluster: Cluster, known: Schedules | None = None) -> dict[str, StoredBackup]:
-    """Return the cluster's good backups on the masters and in the working directory, by their address."""
-    found: dict[str, StoredBackup] = {}
+async def find_backups(
+    cluster: Cluster, known: Schedules | None = None
+) -> tuple[dict[str, StoredBackup], dict[str, str]]:
+    """Return the cluster's good backups on the masters and in the working directory, and the doubts, by address."""
+    found = {str(path): backup for path, backup in find_local_backups(cluster.inventory.cluster).items()}
+    doubts = find_local_doubts(found)
     try:
-        scheduled = await trusted_backups(await list_scheduled_backups(cluster, known), cluster)
-        found |= {str(location): backup for location, backup in scheduled.items()}
+        scheduled, doubts_on_masters = await good_backups(await list_scheduled_backups(cluster, known), cluster)
+        found = {str(location): backup for location, backup in scheduled.items()} | found
+        doubts |= doubts_on_masters
     except OrchestratorError as error:
         cluster.reporter.note(f"cannot list the masters' backups: {error.message}")
-    found |= {str(path): backup for path, backup in find_local_backups(cluster.inventory.cluster).items()}
     latest_s = cluster.clock.time() + MAX_CLOCK_AHEAD_S
-    return {address: backup for address, backup in found.items() if backup.good and backup.taken_at_s <= latest_s}
+    good = {address: backup for address, backup in found.items() if backup.good and backup.taken_at_s <= latest_s}
+    return good, doubts
 
 
 async def find_unlisted_nodes(cluster: Cluster, observations: Observations) -> tuple[Finding, ...]:

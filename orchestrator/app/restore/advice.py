@@ -22,13 +22,14 @@ from orchestrator.core.model.plan import Plan
 from orchestrator.core.replay.forecast import snapshot_time_s
 from orchestrator.core.runs.timeline import event_time
 from orchestrator.core.settings.upgrade import has_upgrade_begun
-from orchestrator.core.text import pluralize
+from orchestrator.core.text import join_names, pluralize
 
 
 @dataclass(frozen=True, slots=True)
 class Advice:
     findings: tuple[Finding, ...] = ()
     wal_hint: str = ""
+    unused_copies: tuple[str, ...] = ()
 
 
 async def with_advice(plan: Plan, checked: CheckedRestore, cluster: Cluster) -> Plan:
@@ -41,6 +42,8 @@ async def with_advice(plan: Plan, checked: CheckedRestore, cluster: Cluster) -> 
     lost = list(plan.lost)
     if isinstance(further_loss, str):  # otherwise the plan already says that the amount is unknown
         lost.insert(1, further_loss)
+    if checked.source.salvage_losses and outage.unused_copies:  # a salvage measures its loss within one history
+        lost.insert(0, f"any write that only {join_names(outage.unused_copies)} has")
     return plan.model_copy(update={"findings": findings, "wal_hint": wals.wal_hint, "lost": tuple(lost)})
 
 
@@ -84,22 +87,23 @@ def _print_advice(advice: Advice, session: Session) -> None:
 async def _advise_on_outage(checked: CheckedRestore, cluster: Cluster) -> Advice:
     if not checked.prepared.needs_diagnosis or not needs_diagnosis(checked.preflight.findings):
         return Advice()
-    findings = await optional(_diagnose(checked, cluster), timeouts.ADVICE_S)
-    if isinstance(findings, Unavailable):
-        return Advice((no_diagnosis_finding(findings.reason),))
-    return Advice(findings)
+    advice = await optional(_diagnose(checked, cluster), timeouts.ADVICE_S)
+    if isinstance(advice, Unavailable):
+        return Advice((no_diagnosis_finding(advice.reason),))
+    return advice
 
 
-async def _diagnose(checked: CheckedRestore, cluster: Cluster) -> tuple[Finding, ...]:
+async def _diagnose(checked: CheckedRestore, cluster: Cluster) -> Advice:
     from orchestrator.app.diagnosis.gather import diagnose_for_plan
 
     preflight = checked.preflight
     versions = checked.scan.versions(checked.source.metadata)
     taken_s = snapshot_time_s(checked.scan.facts) or 0
     source = checked.source
-    return await diagnose_for_plan(
+    findings, unused = await diagnose_for_plan(
         cluster, preflight.observation, preflight.findings, source.address, versions, taken_s, source.salvaged_from
     )
+    return Advice(findings, unused_copies=tuple(unused))
 
 
 async def _advise_on_wals(checked: CheckedRestore, cluster: Cluster) -> Advice:

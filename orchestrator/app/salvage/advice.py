@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+from orchestrator.app.diagnosis.gather import find_backups
 from orchestrator.app.salvage.request import SalvageRequest
 from orchestrator.app.salvage.search import Salvaged, Search
 from orchestrator.app.salvage.surviving_data import SurvivingData
+from orchestrator.app.session.cluster import Cluster
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.replay.sources import in_order_of_preference
-from orchestrator.core.text import group_reasons, printable
+from orchestrator.core.text import format_utc, group_reasons, printable
 from orchestrator.engine.observe import Observation
 from orchestrator.errors import NextStep, OrchestratorError, RefusedError, suggest_command, suggest_retry
 from orchestrator.etcd.snapshot import SnapshotFacts
@@ -26,6 +28,24 @@ async def refuse_if_started_empty(
             f"{old.base.selector or old.reach.base} has other data, up to revision {old.revision}; "
             f"to keep the members' data, use --from {own_wal}",
             _suggest_other(old, request, observation),
+        )
+
+
+async def refuse_if_newer_data_is_in_doubt(search: Search, surviving_data: SurvivingData, cluster: Cluster) -> None:
+    """Raise RefusedError if older data, or none, would take the place of data that another user could have written."""
+    best = search.best
+    if search.is_complete or (best and best.base.is_wanted):
+        return
+    backups, doubts = await find_backups(cluster)
+    dates = {address: backup.taken_at_s for address, backup in backups.items() if address in doubts}
+    dates |= surviving_data.in_doubt
+    reached_s = max(best.reach.time_s, best.base.written_s) if best else 0
+    newest = max(dates, key=dates.__getitem__, default=None)
+    if newest and dates[newest] > reached_s:
+        raise RefusedError(
+            f"the newest data is {printable(newest)}, from {format_utc(dates[newest])}, but another user could have "
+            "written it: specify the data to use with --from or --snapshot",
+            suggest_command("check"),
         )
 
 

@@ -11,7 +11,12 @@ from dataclasses import replace
 from orchestrator.adapters.stores.directory import BackupDirectory
 from orchestrator.app.diagnosis.split_brain import confirm_split_brain
 from orchestrator.app.replay.wal import WalAccess
-from orchestrator.app.salvage.advice import nothing_salvaged_error, refuse_if_started_empty, suggest_plan
+from orchestrator.app.salvage.advice import (
+    nothing_salvaged_error,
+    refuse_if_newer_data_is_in_doubt,
+    refuse_if_started_empty,
+    suggest_plan,
+)
 from orchestrator.app.salvage.bases import Bases
 from orchestrator.app.salvage.request import SalvageRequest
 from orchestrator.app.salvage.search import Search
@@ -58,6 +63,8 @@ async def salvage(request: SalvageRequest, session: Session) -> SalvageResult:
     search = Search(wal, [source for source in surviving_data.wals if request.wants(source)], request.etcd)
     try:
         await Bases(request, session, cluster, surviving_data, search, directory.spool).try_all()
+        if not (request.directory or request.backup):
+            await refuse_if_newer_data_is_in_doubt(search, surviving_data, cluster)
         if (best := search.best) is None:
             raise nothing_salvaged_error(search, surviving_data, request, observation)
         if not request.directory:

@@ -22,11 +22,13 @@ from orchestrator.core.backups.salvage import (
     require_one_cluster,
     wal_end_query,
 )
+from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.membership import Membership
 from orchestrator.core.model.call import Script
 from orchestrator.core.replay.salvage_bases import StoredDatabase, parse_databases
 from orchestrator.core.replay.sources import MAX_LISTING_BYTES, WalPlace, WalSource, is_within, parse_wal_listing
+from orchestrator.core.text import to_int
 from orchestrator.errors import UsageError
 from orchestrator.etcd.wal import WalError
 
@@ -42,6 +44,7 @@ class SurvivingData:
         candidates: The members whose own WAL has an intact end, starting with the most advanced.
         databases: In the order of those members, and then starting with the newest.
         failed: For each master, why its own data cannot be salvaged.
+        in_doubt: When each database or WAL that another user could have written was last written, by its address.
     """
 
     masters: dict[str, HostFacts] = field(default_factory=dict)
@@ -49,6 +52,7 @@ class SurvivingData:
     databases: list[StoredDatabase] = field(default_factory=list)
     wals: list[WalSource] = field(default_factory=list)
     failed: dict[str, str] = field(default_factory=dict)
+    in_doubt: dict[str, float] = field(default_factory=dict)
 
     def is_own(self, database: StoredDatabase) -> bool:
         etcd = self.masters[database.host].member.config
@@ -104,6 +108,7 @@ async def _list_surviving_data(
     values = {**wal_locations(cluster, host, etcd, _backup_directory(request)), "named": request.directory}
     output = await cluster.query(host, Script(file="observe/remains.sh", values=values), MAX_LISTING_BYTES)
     warn_of_untrusted(cluster, host, output.text)
+    surviving_data.in_doubt |= _read_untrusted_times(host, parse_facts(output.text))
     databases = parse_databases(host, output.text)
     wals = list({source.directory: source for source in reversed(parse_wal_listing(host, output.text))}.values())
     if host in (*membership.started_anew, *membership.outsiders) and not request.only_host:
@@ -127,6 +132,11 @@ async def _list_surviving_data(
         surviving_data.failed.setdefault(host, f"{etcd.member_path}/snap/db is missing")
     surviving_data.databases += databases
     surviving_data.wals += wals
+
+
+def _read_untrusted_times(host: str, facts: Mapping[str, str]) -> dict[str, float]:
+    rows = (line.partition(" ") for line in facts.get("untrusted_times", "").splitlines())
+    return {f"{host}:{path}": to_int(written_s) for written_s, _, path in rows}
 
 
 def _backup_directory(request: SalvageRequest) -> str:

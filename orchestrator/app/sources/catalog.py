@@ -46,6 +46,7 @@ from orchestrator.core.backups.locations import (
     NewestInDirectory,
     ObjectStoreLocation,
     parent_of,
+    parse_location,
 )
 from orchestrator.core.backups.schedule_status import MasterSchedule, read_schedule
 from orchestrator.core.backups.schedules import backup_directory, schedule_file_paths
@@ -70,18 +71,18 @@ _HINT_S = 10
 
 
 def find_local_backups(cluster_name: str) -> dict[Path, StoredBackup]:
-    """Return the cluster's backups that `check` and `salvage` find in the default location on the laptop."""
+    """Return the cluster's backups in the default location on the laptop, whoever could have written them."""
     found: dict[Path, StoredBackup] = {}
     for directory in _LOCAL_BACKUP_DIRECTORIES:
         with suppress(UsageError):
             found |= {directory / backup.file: backup for backup in list_local_backups(directory, cluster_name)}
-    return {path: backup for path, backup in found.items() if may_choose_local(path)}
+    return found
 
 
-def may_choose_local(path: Path) -> bool:
-    if reason := find_other_writer(path):
-        _warn_skipped(None, [f"{printable(str(path))}: {reason}"])
-    return reason is None
+def find_local_doubts(addresses: Iterable[str]) -> dict[str, str]:
+    """Return the reason for each of the laptop's files among these that an ordinary user could have written."""
+    local = [address for address in addresses if isinstance(parse_location(address), LocalLocation)]
+    return {address: reason for address in local if (reason := find_other_writer(Path(address)))}
 
 
 async def _find_untrusted(directory: Location, names: Sequence[str], cluster: Cluster | None) -> dict[str, str]:
@@ -95,18 +96,18 @@ async def _find_untrusted(directory: Location, names: Sequence[str], cluster: Cl
     return {}
 
 
-async def trusted_backups(
+async def good_backups(
     listings: Mapping[_Place, Sequence[StoredBackup]], cluster: Cluster | None
-) -> dict[Location, StoredBackup]:
-    """Return the good backups by their location. Warn of those that an ordinary user could have written."""
-    trusted: dict[Location, StoredBackup] = {}
+) -> tuple[dict[Location, StoredBackup], dict[str, str]]:
+    """Return the good backups by their location, and the reason for each that an ordinary user could have written."""
+    found: dict[Location, StoredBackup] = {}
+    doubts: dict[str, str] = {}
     for place, backups in listings.items():
         good = {backup.file: backup for backup in backups if backup.good}
         reasons = await _find_untrusted(place, list(good), cluster)
-        skipped = [Skipped(str(place.child(name)), reason) for name, reason in reasons.items()]
-        _warn_skipped(cluster.reporter if cluster else None, describe_skipped(skipped))
-        trusted |= {place.child(name): backup for name, backup in good.items() if name not in reasons}
-    return trusted
+        doubts |= {str(place.child(name)): reason for name, reason in reasons.items()}
+        found |= {place.child(name): backup for name, backup in good.items()}
+    return found, doubts
 
 
 async def list_backups_at(
@@ -234,7 +235,9 @@ async def list_good_backups(
             cluster = await session.cluster(needs=[directory.host]) if isinstance(directory, HostLocation) else None
             name = session.inventory.cluster if session.has_inventory or cluster else ""
             listings[directory] = (await _search(directory, cluster, name)).backups_of(name)
-    good = await trusted_backups(listings, session.connected)
+    found, doubts = await good_backups(listings, session.connected)
+    _warn_skipped(session.reporter, describe_skipped(Skipped(address, reason) for address, reason in doubts.items()))
+    good = {location: backup for location, backup in found.items() if str(location) not in doubts}
     names = {backup.metadata.cluster for backup in good.values() if backup.metadata}
     return good if len(names) == 1 else {}
 
@@ -261,9 +264,6 @@ async def _choice_error(
     from orchestrator.app.sources.foreign import read_foreign, read_in_order
 
     session.reporter.note(f"comparing the snapshots in {directory}")
-    untrusted = await _find_untrusted(directory, files, session.connected)
-    skipped = [*(Skipped(file, reason, SnapshotLikelihood.UNDECIDED) for file, reason in untrusted.items()), *skipped]
-    files = [file for file in files if file not in untrusted]
     read, unread = await read_in_order(files, lambda file: read_foreign(file, directory.child(file), session))
     skipped = [*unread, *skipped]
     unusable = {skip.name for skip in unread if skip.prospect is SnapshotLikelihood.UNREADABLE}
@@ -281,6 +281,8 @@ async def _choice_error(
         message += f"the newest seems to be {printable(names[0])}, and before it {printable(names[1])}"
     else:
         message = f"{directory} has {printable(names[0])}, without metadata; specify it if it is from the right cluster"
+    if doubt := await doubt_about_writer(directory.child(names[0]), session.connected):
+        message += f"\n  {doubt}"
     return UsageError(_with_skipped(message, skipped), next_step)
 
 

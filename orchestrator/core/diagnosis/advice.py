@@ -28,6 +28,7 @@ from orchestrator.errors import Change, NextStep, suggest_command, suggest_exter
 from orchestrator.etcd.legacy import lacks_cluster_option
 
 _IF_LOST = "if lost for good"
+_IF_TRUSTED = "if you trust it"
 
 
 @dataclass(frozen=True, slots=True)
@@ -106,7 +107,8 @@ def _command(verdict: Verdict, state: ClusterState, observations: Observations) 
                 facts.host, _etcdctl_commands(verdict, state, facts, observations), observations.inventory
             )
         case Question.WHERE_IS_A_BACKUP if state.possible_backup and not verdict.stale:
-            return suggest_variant("check", snapshot=state.possible_backup.address)
+            if not state.possible_backup.doubt:
+                return suggest_variant("check", snapshot=state.possible_backup.address)
         case Remedy.COMPARE_DATA:
             return suggest_variant("check", compare_data=True)
         case Remedy.BACK_UP:
@@ -138,21 +140,23 @@ def _follow_up(verdict: Verdict) -> NextStep | None:
 
 
 def _choices(verdict: Verdict, state: ClusterState, observations: Observations) -> Iterator[tuple[str, NextStep]]:
-    labels = candidate_labels(state)
     for offer in other_restores(state, verdict):
         condition = ", after resolving the blockers" if offer.blockers else ""
-        yield f"to keep {labels[offer.source.address]}{condition}", _restore(offer)
+        yield f"{_to_keep(offer.source, state)}{condition}", _restore(offer)
     if stale := (verdict.if_lost or verdict).stale:
         trial = suggest_variant("check", snapshot=stale.source.address)  # it shows what blocks the restore
         is_blocked = stale.source.kind is SourceKind.BACKUP and (stale.blockers or stale.with_secrets)
-        yield "if there is nothing newer", trial if is_blocked else _restore(stale)
+        condition = _IF_TRUSTED if stale.source.doubt else "if there is nothing newer"
+        yield condition, trial if is_blocked else _restore(stale)
+    elif verdict.step is Question.WHERE_IS_A_BACKUP and state.possible_backup and state.possible_backup.doubt:
+        yield _IF_TRUSTED, suggest_variant("check", snapshot=state.possible_backup.address)
     if verdict.if_lost and verdict.if_lost.restore:
         yield _IF_LOST if verdict.can_start else "then", _restore(verdict.if_lost.restore)
     elif verdict.if_lost and verdict.if_lost.step is Remedy.REMOVE_MEMBER:
         yield _IF_LOST, suggest_variant("check", without=verdict.hosts)
     elif offers := (verdict.if_lost or verdict).offers:
         for offer in offers:
-            yield f"to keep {labels[offer.source.address]}", _restore(offer)
+            yield _to_keep(offer.source, state), _restore(offer)
     elif verdict.step is Question.WHICH_HOST and not verdict.replaces:
         yield "if it is gone", suggest_variant("check", gone=verdict.hosts)
     elif verdict.step is Question.WHAT_IS_THE_CAUSE and verdict.on_request and not verdict.on_request.blockers:
@@ -161,6 +165,11 @@ def _choices(verdict: Verdict, state: ClusterState, observations: Observations) 
         facts = _etcdctl_master(state, observations)
         if disable := suggest_on_host(facts.host, [etcdctl_command(facts, "auth", "disable")], observations.inventory):
             yield "first", disable
+
+
+def _to_keep(source: Source, state: ClusterState) -> str:
+    condition = f"to keep {candidate_labels(state)[source.address]}"
+    return f"{condition}, {_IF_TRUSTED}" if source.doubt else condition
 
 
 def _plan(restore: Restore) -> NextStep:

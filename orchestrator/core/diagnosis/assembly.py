@@ -55,6 +55,7 @@ def assemble_state(observations: Observations, findings: Sequence[Finding] = ())
         may_hide_quorum=membership.may_hide_quorum,
         needs_manual_strategy=observations.is_aided and not observations.inventory.is_majority(restorable),
         now_s=observations.now_s,
+        doubts=observations.doubts,
         search_notes=tuple(search_notes(observations)),
         searched=tuple(sorted({place for earlier in observations.earlier.values() for place in earlier.places})),
         misplacements=tuple(find_misplacements(observations)),
@@ -81,7 +82,7 @@ def _with_live_data(state: ClusterState, observations: Observations, serving: Ma
         loss=loss,
         alarms=all_alarms,
         data_agrees=data_agrees,
-        has_fresh_backup=any(_is_fresh(backup, views[0], observations) for backup in observations.backups.values()),
+        has_fresh_backup=any(_is_fresh(backup, views[0], observations) for backup in observations.trusted_backups),
         young_s=young_s,
         auth_blocks_join=requires_user and not observations.is_aided,
     )
@@ -104,7 +105,7 @@ def _data_agrees(observations: Observations) -> Answer:
 def _way_back(copy: Source, observations: Observations) -> Cause | None:
     host, _, directory = copy.address.partition(":")
     facts = observations.facts[host]
-    if facts.member.config is None or "member" in facts.volume.data_entries:
+    if copy.doubt or facts.member.config is None or "member" in facts.volume.data_entries:
         return None
     if not copy.written_s:  # a manual restore lacks the revision bump, and often has the wrong members
         return None

@@ -11,7 +11,7 @@ from orchestrator.core.checks.snapshot import check_snapshot_matches
 from orchestrator.core.diagnosis.data_summary import DataSummary
 from orchestrator.core.diagnosis.observations.earlier_data import DataCopy, EarlierData
 from orchestrator.core.diagnosis.observed import Observations
-from orchestrator.core.diagnosis.state import ClusterState, Flaw, Member, Outlook, Source, SourceKind
+from orchestrator.core.diagnosis.state import ClusterState, Flaw, Outlook, Source, SourceKind
 from orchestrator.core.hosts.new_cluster import NEW_CLUSTER_S
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.text import join_names
@@ -33,26 +33,18 @@ def with_candidates(state: ClusterState, observations: Observations) -> ClusterS
     members = [_with_origin(source, observations) for source in members]
     backups = _newest_backups(ours, members, observations)
     copies = [source for source in ours if source.kind is SourceKind.COPY]
-    is_unexplained = any(map(_is_unexplained, state.members))
-    later = [*backups, *copies] if is_unexplained and not state.serving else [*backups, *copies, *members]
-    abandoned = []
+    later = _data_in_use(state, members, [*backups, *copies], observations)
+    abandoned = [copy for copy in copies if _is_abandoned(copy, later)]
+    abandoned += [copy for copy in copies if _is_old_copy_of(copy, members)]
     if not state.loss:
-        abandoned = [copy for copy in copies if _is_abandoned(copy, later)]
         abandoned += [copy for copy in copies if _was_replaced_by_run(copy, observations)]
     sources = tuple(replace(source, is_ours=None) if source in abandoned else source for source in state.sources)
     state = replace(state, sources=sources)
     copies = [replace(copy, is_forked=_is_forked(copy, members)) for copy in copies if copy not in abandoned]
-    if state.serving and not state.loss:
-        is_open = False
-    elif state.named:
-        is_open = bool(copies or (ours and not state.named.wal_until_s))
-    else:
-        is_open = bool(copies) and (is_unexplained or not ours[0].is_of_member)
-    has_fork = any(copy.is_forked for copy in copies)
-    if not (is_open or state.split_sides or has_fork):
+    if not _needs_comparison(state, copies):
         return state
     # The original data is the oldest after several attempts, and must not be the one that the limit leaves unread.
-    unread = sorted(copies, key=lambda copy: (not copy.written_s, copy.restored_s))[_MAX_COPIES:]
+    unread = sorted(copies, key=lambda copy: (bool(copy.doubt), not copy.written_s, copy.restored_s))[_MAX_COPIES:]
     if unread:
         note = f"Too many to compare: {join_names([copy.address for copy in unread])}."
         state = replace(state, search_notes=(*state.search_notes, note))
@@ -65,6 +57,35 @@ def with_candidates(state: ClusterState, observations: Observations) -> ClusterS
     return replace(state, candidates=tuple(candidates))
 
 
+def _needs_comparison(state: ClusterState, copies: list[Source]) -> bool:
+    if state.split_sides or any(copy.is_forked for copy in copies):
+        return True
+    newest = state.newest_source
+    if newest is None or (state.serving and not state.loss):
+        return False
+    if state.named:  # other data can add nothing if `--at end` replays the members' WALs
+        return bool(copies) or not state.named.wal_until_s
+    if newest.doubt:  # the operator chooses between it and the best trusted data
+        return True
+    return bool(copies) and (_has_unexplained_member(state) or not newest.is_of_member)
+
+
+def _data_in_use(
+    state: ClusterState, members: list[Source], others: list[Source], observations: Observations
+) -> list[Source]:
+    """Return the data whose date shows that the cluster was still running then."""
+    found = [source for source in others if not source.doubt or source.written_s <= state.now_s]
+    # An etcd that exits at every start keeps touching its files, however old their contents are.
+    is_crashing = _has_unexplained_member(state) and not state.serving
+    if not (state.loss or is_crashing):
+        found += members
+    live_uids = {side.view.kube_system_uid for side in observations.membership.sides}
+    facts = observations.snapshot_facts
+    if state.named and facts and not (state.loss and facts.kube_system_uid in live_uids):  # not of the emptied cluster
+        found.append(state.named)
+    return found
+
+
 def _with_origin(member: Source, observations: Observations) -> Source:
     earlier = observations.earlier.get(member.host, EarlierData())
     return replace(member, created_s=earlier.created_s, restored_s=earlier.restored_s)
@@ -75,12 +96,21 @@ def _is_abandoned(copy: Source, others: list[Source]) -> bool:
     left_s = copy.written_s or copy.restored_s
     for other in others:
         has_run_long = other.written_s - max(other.created_s, left_s) > NEW_CLUSTER_S
+        if other.doubt:  # anyone can date a file, so it only rules out a leftover
+            has_run_long = False
         if left_s and (has_run_long or other.written_s - left_s > _LONGEST_OUTAGE_S):
             return True
     return False
 
 
+def _is_old_copy_of(copy: Source, members: list[Source]) -> bool:
+    """Return whether a member has kept its directory since long before, as after `kubeadm upgrade` or `cp -r`."""
+    kept = [member for member in members if 0 < member.created_s <= copy.created_s]
+    return bool(copy.written_s) and any(member.written_s - copy.written_s > _LONGEST_OUTAGE_S for member in kept)
+
+
 def _is_forked(copy: Source, members: list[Source]) -> bool:
+    """Return whether a restore has replaced the copy with the members' data."""
     if not (copy.written_s and members):
         return False
     if any(member.restored_s > copy.restored_s and not member.is_of_same_restore(copy) for member in members):
@@ -89,12 +119,12 @@ def _is_forked(copy: Source, members: list[Source]) -> bool:
     successors = [member for member in members if member.host == copy.host]
     if len(members) == 1 and successors:
         return successors[0].created_s > copy.created_s > 0
+    # One new directory among several is only a member that has rejoined.
     return all(member.created_s > copy.written_s for member in members)
 
 
-def _is_unexplained(member: Member) -> bool:
-    # An etcd that exits at every start keeps touching its files, however old their contents are.
-    return member.fault is not None and member.fault.outlook is Outlook.UNKNOWN
+def _has_unexplained_member(state: ClusterState) -> bool:
+    return any(member.fault and member.fault.outlook is Outlook.UNKNOWN for member in state.members)
 
 
 def _side_members(state: ClusterState, observations: Observations) -> Iterator[Source]:
@@ -103,9 +133,8 @@ def _side_members(state: ClusterState, observations: Observations) -> Iterator[S
         masters = [observations.facts[host] for host in group]
         if masters[0].member.live:
             masters = [max(masters, key=lambda facts: facts.member.revision)]
-        if (
-            not state.split_sides
-        ):  # the oldest directory shows when this history began; the other members may have joined
+        if not state.split_sides:
+            # The oldest directory shows when this history began; the other members may have joined.
             masters = [min(observations.membership.serving.values(), key=lambda facts: facts.volume.data_placed_s)]
         for facts in masters:
             assert facts.member.config is not None
@@ -129,14 +158,22 @@ def _has_applied_its_wal(host: str, observations: Observations) -> bool:
 
 
 def _newest_backups(newest_first: list[Source], members: list[Source], observations: Observations) -> list[Source]:
-    """Keep one backup per history, because a schedule also backs up a cluster that was restored or started empty."""
+    """Keep one backup per history, because a schedule also backs up a cluster that was restored or started empty.
+
+    If that backup is in doubt, also keep the newest trusted one.
+    """
     recent = (member.restored_s for member in members if member.written_s - member.restored_s < NEW_CLUSTER_S)
     restored_s = max(recent, default=0)
-    by_history: dict[tuple[str, bool], Source] = {}
+    newest: dict[tuple[str, bool], Source] = {}
+    trusted: dict[tuple[str, bool], Source] = {}
     for source in newest_first:
         if source.kind is SourceKind.BACKUP:
-            by_history.setdefault((_recorded_uid(source, observations), source.written_s > restored_s), source)
-    return [source for source in by_history.values() if source.address != observations.snapshot]
+            history = (_recorded_uid(source, observations), source.written_s > restored_s)
+            newest.setdefault(history, source)
+            if not source.doubt:
+                trusted.setdefault(history, source)
+    kept = {source.address for source in (*newest.values(), *trusted.values())} - {observations.snapshot}
+    return [source for source in newest_first if source.address in kept]
 
 
 def _from_wal(source: Source, copy: DataCopy, state: ClusterState, observations: Observations) -> Source:
@@ -144,7 +181,7 @@ def _from_wal(source: Source, copy: DataCopy, state: ClusterState, observations:
     bases = []
     for backup in state.sources:
         stored = observations.backups.get(backup.address)
-        if stored and backup.is_ours:
+        if stored and backup.is_ours and not backup.doubt:
             bases.append((backup, stored.metadata.snapshot if isinstance(stored.metadata, BackupMetadata) else None))
     if state.named:
         bases.append((state.named, observations.snapshot_facts))
@@ -170,6 +207,7 @@ def _was_replaced_by_run(copy: Source, observations: Observations) -> bool:
 
 
 def _with_reading(source: Source, state: ClusterState, observations: Observations) -> Source:
+    """Add what the download has shown. A WAL may stand in for a damaged database."""
     reading = observations.readings.get(source.address)
     if source.kind is SourceKind.COPY:
         copies = observations.earlier[source.host].copies
@@ -178,7 +216,7 @@ def _with_reading(source: Source, state: ClusterState, observations: Observation
             source = _from_wal(source, copy, state, observations)
             reading = None
     if isinstance(reading, Flaw):
-        if source.flaw:
+        if source.flaw:  # what the host has reported is more specific
             return source
         if not _has_whole_wal(source, observations):
             return replace(source, flaw=reading)
@@ -207,6 +245,7 @@ def _is_empty(data_summary: DataSummary, observations: Observations) -> bool:
 
 
 def _seems_foreign(source: Source, data_summary: DataSummary | None, observations: Observations) -> bool:
+    """Return whether a restore needs `--override other-cluster`, as after a member has started empty."""
     if data_summary:
         masters = [(observations.inventory.host(name), facts) for name, facts in observations.masters.items()]
         findings = check_snapshot_matches(data_summary.facts, masters, (), is_own=False)

@@ -28,6 +28,8 @@ _SELF_RENEWING = (
 )
 """The keys that a control plane rewrites constantly. They differ even between copies of the same cluster."""
 _WITH_STATUS = ("minions/", "pods/", "deployments/", "replicasets/", "daemonsets/", "statefulsets/")
+_MAX_REVISIONS_PER_S = 1000
+"""A faster rise is the revision bump of a restore."""
 _COMPACTION_KEY = b"compact_rev_key"
 _MANAGED_FIELDS = 17  # of ObjectMeta
 _VERSION = struct.Struct("QI8s")
@@ -50,8 +52,7 @@ class DataSummary:
 
         A write that the other data has since overwritten may be listed too: only the live objects are compared.
         """
-        shared = (version for key, version in self.versions.items() if other.versions.get(key) == version)
-        fork = max((_VERSION.unpack(version)[0] for version in shared), default=0)
+        fork = self._last_shared_revision(other)
         keys = []
         for key, version in self.versions.items():
             revision, _, content = _VERSION.unpack(version)
@@ -59,6 +60,22 @@ class DataSummary:
                 keys.append(key)
         absent = other.versions.keys() - self.versions.keys()
         return keys + sorted(f"{key} (deleted)" for key in absent if _VERSION.unpack(other.versions[key])[0] <= fork)
+
+    def leads_to(self, other: DataSummary) -> bool:
+        """Return whether the other data looks like a later state of this history, which has seen all of its writes.
+
+        A restore either uses the revisions after its snapshot again for other writes, or jumps over them.
+        """
+        rise = other.facts.revision - self.facts.revision
+        if not (self.date_s and 0 < rise < (other.date_s - self.date_s) * _MAX_REVISIONS_PER_S):
+            return False
+        fork = self._last_shared_revision(other)
+        revisions = (_VERSION.unpack(version)[0] for version in other.versions.values())
+        return fork > 0 and not any(fork < revision <= self.facts.revision for revision in revisions)
+
+    def _last_shared_revision(self, other: DataSummary) -> int:
+        shared = (version for key, version in self.versions.items() if other.versions.get(key) == version)
+        return max((_VERSION.unpack(version)[0] for version in shared), default=0)
 
     def possible_deletions(self, other: DataSummary) -> list[str]:
         """Return what this data may have deleted. A snapshot's last writes look like the first after its restore."""

@@ -8,6 +8,7 @@ from orchestrator.core.diagnosis.advice import Diagnosis
 from orchestrator.core.diagnosis.state import Cause, ClusterState, Data, Member, Service, ServiceKind, SourceKind
 from orchestrator.core.diagnosis.verdict import Remedy, other_restores
 from orchestrator.core.diagnosis.wording import instruction, told_causes
+from orchestrator.core.hosts.new_cluster import NEW_CLUSTER_S
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, warn
 from orchestrator.core.replay.sources import is_within
@@ -23,7 +24,7 @@ def verdict_findings(diagnosis: Diagnosis, snapshot_s: float = 0, salvaged_from:
     if state.open_run:
         return
     verdict = diagnosis.verdict
-    if state.named and (unused := list(_unused_copies(state, snapshot_s, salvaged_from))):
+    if state.named and (unused := list(unused_copies(state, snapshot_s, salvaged_from))):
         what = f"{join_names(unused)} may have writes that this restore lacks"
         yield warn(Check.DIAGNOSIS, "", what, "`check` compares the data, and shows how to keep it")
     has_offers = verdict.offers or other_restores(state, verdict)
@@ -31,7 +32,7 @@ def verdict_findings(diagnosis: Diagnosis, snapshot_s: float = 0, salvaged_from:
     yield warn(Check.DIAGNOSIS, "", diagnosis.summary, "" if is_being_followed else instruction(state, verdict))
 
 
-def _unused_copies(state: ClusterState, snapshot_s: float, salvaged_from: str) -> Iterator[str]:
+def unused_copies(state: ClusterState, snapshot_s: float, salvaged_from: str) -> Iterator[str]:
     """Go by the times of the copies, because a plan does not wait for downloads."""
     sources = {source.address: source for source in (*state.sources, *state.candidates)}.values()
     origin = next((source for source in sources if is_within(f"{source.address}/snap/db", salvaged_from)), None)
@@ -41,7 +42,8 @@ def _unused_copies(state: ClusterState, snapshot_s: float, salvaged_from: str) -
         if origin:
             may_have_more = copy.written_s > origin.written_s + _STOPPING_S or not copy.is_of_same_restore(origin)
         else:
-            may_have_more = copy.written_s > snapshot_s or copy.is_forked
+            is_recent = snapshot_s - copy.written_s < NEW_CLUSTER_S
+            may_have_more = copy.written_s > snapshot_s or (copy.is_forked and is_recent)
         if may_have_more:
             yield copy.address
 

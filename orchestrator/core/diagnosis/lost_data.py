@@ -68,18 +68,22 @@ def find_data_loss(
         return DataLoss(warn(Check.CLUSTER_REPLACED, host, what, remedy), repair=Cause(what, remedy, ("lsblk -f",))), []
 
     backups = _backups_before(observations, sources, live)
+    is_late = (live.kube_system_revision or live.revision) > _LATE_REVISION
+    is_late = is_late and 0 < started_s < (live.kube_system_created_s or observations.now_s) - _LATE_S
+    # A member that has rejoined is new too. If it has served the earlier data, an old copy shows no empty start.
+    has_served_earlier_data = is_late or any(backup.written_s >= started_s for backup in backups)
     # Without a UID, a plain copy of the live data looks like earlier data.
     has_started_empty = is_new_member and (bool(live.kube_system_uid) or live.revision < _EARLY_REVISION)
     has_traces = any(earlier.has_replaced_cluster(born_s) for earlier in observations.earlier.values())
     copies = _our_sources(sources, SourceKind.COPY) if has_started_empty and has_traces else []
+    if has_served_earlier_data:
+        copies = [copy for copy in copies if copy.written_s > started_s - NEW_CLUSTER_S]
     follows_backups = backups and all(backup.written_s < started_s for backup in backups)
     if copies or follows_backups:
         what = f"{age}, because etcd has started empty"
         remedy = "restore the earlier data, unless this was intended"
         return DataLoss(warn(Check.CLUSTER_REPLACED, "", what, remedy)), [*copies, *backups]
 
-    is_late = (live.kube_system_revision or live.revision) > _LATE_REVISION
-    is_late = is_late and 0 < started_s < (live.kube_system_created_s or observations.now_s) - _LATE_S
     if backups or (is_late and facts.api.is_installed):
         state = "is missing" if live.lacks_kube_system else f"was recreated at revision {live.kube_system_revision}"
         return _deletion(f"etcd's keys were deleted: the namespace kube-system {state}", _BEFORE_DELETION), backups

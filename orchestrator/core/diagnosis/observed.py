@@ -32,6 +32,7 @@ class Observations:
         stray_data: The member directories on each bare machine, if no master knows where etcd keeps its data.
         comparison: What comparing the members' data has found; None if that was not tried.
         backups: The good backups that were found, by the value of `--snapshot` that names each.
+        backup_doubts: Why only the operator may choose each of these backups.
         readings: What each candidate for a restore holds, by its address.
         snapshot: The value of `--snapshot` that the operator has typed, if any.
         snapshot_versions: The versions that this snapshot records.
@@ -50,6 +51,7 @@ class Observations:
     stray_data: Mapping[str, Sequence[str]] = field(default_factory=dict)
     comparison: Sequence[Finding] | None = None
     backups: Mapping[str, StoredBackup] = field(default_factory=dict)
+    backup_doubts: Mapping[str, str] = field(default_factory=dict)
     snapshot: str = ""
     snapshot_versions: Versions = field(default_factory=Versions)
     snapshot_facts: SnapshotFacts | None = None
@@ -62,6 +64,19 @@ class Observations:
     @cached_property
     def membership(self) -> Membership:
         return Membership(self.inventory, self.facts)
+
+    @cached_property
+    def doubts(self) -> dict[str, str]:
+        """Why only the operator may choose the data at each of these addresses. `--snapshot` is such a choice."""
+        doubts = dict(self.backup_doubts)
+        for host, earlier in self.earlier.items():
+            doubts |= {f"{host}:{path}": reason for path, reason in earlier.untrusted.items()}
+        doubts.pop(self.snapshot, None)
+        return doubts
+
+    @property
+    def trusted_backups(self) -> list[StoredBackup]:
+        return [backup for address, backup in self.backups.items() if address not in self.doubts]
 
     @property
     def master_hosts(self) -> list[Host]:

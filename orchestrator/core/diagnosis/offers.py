@@ -22,10 +22,33 @@ def data_to_offer(state: ClusterState) -> list[Source]:
     usable = [source for source in state.candidates if not source.flaw]
     if state.named:
         others = [source for source in usable if _adds_to_named(source, state.named)]
-        return [*_distinct(others, state), state.named]
+        return [*_own_changes_first(_distinct(others, state)), state.named]
+    offered = _best_data(usable, state)
+    if any(source.doubt for source in offered):  # the operator may not trust it, and then needs the best of the rest
+        trusted = _best_data([source for source in usable if not source.doubt], state)
+        offered = _distinct([*offered, *trusted], state)
+    return _own_changes_first(offered)
+
+
+def _best_data(usable: Sequence[Source], state: ClusterState) -> list[Source]:
     if usable and (favourite := _favourite(state, usable)):
         usable = [favourite, *(source for source in usable if _may_have_more(source, favourite, state))]
     return _distinct(usable, state)
+
+
+def _own_changes_first(offered: Sequence[Source]) -> list[Source]:
+    """Put a restore that has hardly run last: it has the latest date, but is the choice that loses the most."""
+
+    def adds_nothing(source: Source) -> bool:
+        if source.kind is SourceKind.BACKUP and source is not offered[0]:  # its changes are only outdated objects
+            return True
+        own = source.data_summary
+        if own is None or not own.versions or source.may_hold_more:
+            return False
+        others = [other.data_summary for other in offered if other is not source]
+        return any(other and not own.writes_missing_from(other) for other in others)
+
+    return sorted(offered, key=adds_nothing)
 
 
 def data_passed_over(state: ClusterState, *, is_unexplained: bool) -> list[Source]:
@@ -35,6 +58,7 @@ def data_passed_over(state: ClusterState, *, is_unexplained: bool) -> list[Sourc
     copies = [source for source in usable if source.kind is SourceKind.COPY]
     examined = [copy for copy in copies if copy.is_examined]
     forked = [copy for copy in copies if copy.is_forked]
+    # If etcd fails for an unknown reason, any copy may be the data that it should have.
     copies = [*forked, *examined] if is_unexplained else forked
     for member in members:
         copies = [copy for copy in copies if copy.writes_missing_from(member) != []]
@@ -64,6 +88,7 @@ def _favourite(state: ClusterState, usable: Sequence[Source]) -> Source | None:
 
 
 def _adds_to_named(source: Source, named: Source) -> bool:
+    """Return whether the source may have writes that the operator's snapshot lacks."""
     if source is named:
         return False
     if source.kind is not SourceKind.COPY and named.wal_until_s:  # `--at end` replays the members' WALs
@@ -71,12 +96,15 @@ def _adds_to_named(source: Source, named: Source) -> bool:
     missing = source.writes_missing_from(named)
     if missing is None and named.data_summary and source.kind is not SourceKind.BACKUP:
         return True  # the snapshot may have no date, or be of another history
-    if missing is None or source.may_hold_more or source.wal_until_s:
+    if missing is None or source.may_hold_more or source.wal_until_s:  # only the date covers what was not read
         return bool(missing) or source.reach_s >= named.reach_s > 0
+    # Any older backup has objects that were changed since, and the operator has already chosen among the backups.
     return bool(missing) and (source.kind is not SourceKind.BACKUP or source.reach_s >= named.reach_s)
 
 
 def _may_have_more(source: Source, favourite: Source, state: ClusterState) -> bool:
+    """Return whether the source may have writes that the newest data lacks."""
+    # In a split brain, only the operator knows which objects are right.
     if state.split_sides and source.data_summary and not source.has_same_objects(favourite):
         return True
     # A directory that was restored a minute ago has the newest files, however old its contents are.
@@ -84,8 +112,9 @@ def _may_have_more(source: Source, favourite: Source, state: ClusterState) -> bo
         return True
     missing = source.writes_missing_from(favourite)
     if source.kind is SourceKind.BACKUP or not source.written_s:
+        # An older snapshot, restored or not, is the favourite's past, unless a restore has gone back further since.
         return bool(missing) and source.date_s <= favourite.restored_s
-    if missing is None:
+    if missing is None:  # unread data is covered only by a newer, intact database of the same history
         return source.is_forked or not source.is_of_same_restore(favourite) or favourite.has_only_wal
     return bool(missing)
 
@@ -101,12 +130,14 @@ def _distinct(sources: Sequence[Source], state: ClusterState) -> list[Source]:
 
 def _includes(source: Source, other: Source, state: ClusterState) -> bool:
     """Return whether a restore of the source makes a restore of the other data pointless."""
+    if source.doubt and not other.doubt:  # the operator may not trust it
+        return False
     if source.is_of_member and other.is_of_member and not state.split_sides:  # one salvage reads all members
         return True
     if source.has_same_objects(other) and source.wal_until_s == other.wal_until_s:
         return True
     if other.kind is not SourceKind.COPY:  # the operator may have meant to go back
         return False
-    if other.has_only_wal and source.kind is SourceKind.COPY:
+    if other.has_only_wal and source.kind is SourceKind.COPY:  # a damaged copy from another master
         return source.is_of_same_restore(other) and source.written_s >= other.written_s
     return other.writes_missing_from(source) == []

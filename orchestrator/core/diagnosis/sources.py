@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from orchestrator.core.backups.catalog import BackupMetadata, StoredBackup, cluster_uid
-from orchestrator.core.backups.foreign import ForeignSnapshot, ListedFile, Skipped, describe_skipped
+from orchestrator.core.backups.foreign import ForeignSnapshot, ListedFile
 from orchestrator.core.backups.retention import has_replaced
 from orchestrator.core.checks.origin import is_data_of_master
 from orchestrator.core.checks.settings import should_restore_settings
@@ -43,7 +43,7 @@ def member_sources(observations: Observations, members: Sequence[Member]) -> Ite
 def _written_s(member: Member, observations: Observations) -> float:
     """Date a member no earlier than any backup whose revision it has reached, in case its clock is wrong."""
     written_s: float = member.written_s
-    for backup in observations.backups.values():
+    for backup in observations.trusted_backups:
         is_reached = (
             isinstance(backup.metadata, BackupMetadata) and backup.metadata.snapshot.revision <= member.revision
         )
@@ -65,20 +65,17 @@ def copy_sources(observations: Observations) -> Iterator[Source]:
                 is_in_volume=copy.directory in observations.facts[host].volume.members_on_disk,
                 created_s=copy.created_s,
                 restored_s=copy.restored_s,
+                doubt=earlier.untrusted.get(copy.directory),
             )
 
 
 def search_notes(observations: Observations) -> Iterator[str]:
-    untrusted = []
     unfinished = [host for host in observations.masters if host not in observations.earlier]
     for host, earlier in observations.earlier.items():
-        untrusted += [Skipped(f"{host}:{path}", reason) for path, reason in earlier.untrusted.items()]
         unfinished += [f"{host}:{place}" for place, is_complete in earlier.places.items() if not is_complete]
         stranded = [f"{host}:{copy.directory}" for copy in earlier.copies if copy.is_ours]
         if stranded and observations.facts[host].member.config is None:
             yield f"To compare {join_names(stranded)}, copy it to /root on a master that still has etcd's settings."
-    for line in describe_skipped(untrusted):
-        yield f"Not used unless you specify it: {line}."
     if unfinished:
         yield f"The search was cut short, so there may be more data in {join_names(unfinished)}."
 
@@ -91,7 +88,8 @@ def backup_sources(observations: Observations, members: Sequence[Member]) -> Ite
         is_ours = is_our_backup(observations, backup)
         if is_ours and not has_quorum and _may_be_of_emptied_cluster(observations, backup):
             is_ours = None
-        source = Source(SourceKind.BACKUP, address, is_ours, backup.taken_at_s, until_s)
+        doubt = observations.doubts.get(address)
+        source = Source(SourceKind.BACKUP, address, is_ours, backup.taken_at_s, until_s, doubt=doubt)
         etcd_version = backup.metadata.etcd_version if backup.metadata else ""
         yield _stop_before_upgrade(
             source, Versions.of_backup(backup.kubernetes_versions, etcd_version), observations, members

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from collections.abc import Mapping
+from dataclasses import dataclass, field
 from enum import Enum, StrEnum, auto
 
 from orchestrator.core.diagnosis.data_summary import DataSummary
@@ -254,6 +255,7 @@ class Source:
         created_s: When the directory was created; ``restored_s`` is set too if a restore is known to have done that.
         wal_base: For a copy whose database is damaged, the backup that its WAL continues, if it needs one.
         is_forked: For a copy, whether the members run on a later restore, which may lack some of its writes.
+        doubt: Why only the operator may choose it.
     """
 
     kind: SourceKind
@@ -273,6 +275,7 @@ class Source:
     restored_s: float = 0
     wal_base: str | None = None
     is_forked: bool = False
+    doubt: str | None = None
 
     @property
     def host(self) -> str:
@@ -290,6 +293,9 @@ class Source:
         """Return None unless both were read."""
         if not (self.data_summary and self.data_summary.versions and other.data_summary):
             return None
+        is_restore_between = self.restored_s or other.created_s > self.created_s
+        if self.kind is SourceKind.COPY and not is_restore_between and self.data_summary.leads_to(other.data_summary):
+            return []  # a copy from `kubeadm upgrade`, say: the cluster itself has overwritten or deleted what differs
         missing = self.data_summary.writes_missing_from(other.data_summary)
         may_precede = not self.restored_s or self.restored_s < other.restored_s
         if may_precede and self.kind is SourceKind.COPY:
@@ -331,9 +337,9 @@ class Source:
         return self.address == other.address
 
     @property
-    def newness(self) -> tuple[float, float]:
-        """Of two sources that reach equally far, the one that needs less of the WAL is safer."""
-        return max(self.written_s, self.wal_until_s), self.written_s
+    def newness(self) -> tuple[float, bool, float]:
+        """Of two sources that reach equally far, prefer the trusted one, and then the one that needs less WAL."""
+        return max(self.written_s, self.wal_until_s), not self.doubt, self.written_s
 
 
 @dataclass(frozen=True, slots=True)
@@ -369,6 +375,7 @@ class ClusterState:
         has_tried_comparison: Whether comparing the members' data was considered. Only `check` does that.
         has_working_schedule: Whether a master's timer runs, and its last backup was good.
         needs_manual_strategy: Whether too few masters can be restored for the distribution's agent to get a quorum.
+        doubts: Why only the operator may choose the data at each of these addresses.
         search_notes: What the search for data has passed over, and where it was cut short.
     """
 
@@ -394,6 +401,7 @@ class ClusterState:
     needs_manual_strategy: bool = False
     misplacements: tuple[Misplacement, ...] = ()
     now_s: float = 0
+    doubts: Mapping[str, str] = field(default_factory=dict)
     search_notes: tuple[str, ...] = ()
     searched: tuple[str, ...] = ()
 

@@ -8,6 +8,7 @@ These rules hold for every state:
 4. No data with writes of its own is passed over. The operator chooses only between usable data that differs.
 5. Every step makes progress, towards a healthy cluster or a question that only the operator can answer.
 6. Nothing starts etcd before it is known to open the cluster's data.
+7. Only the operator chooses data that another user could have written, or older data in its place.
 """
 
 from __future__ import annotations
@@ -115,7 +116,7 @@ class Verdict:
         on_request: The restore of the snapshot given with `--snapshot`, although none is advised.
         offers: The restores between which the operator must choose, each of different data.
         overrides: The checks to override for the advised `join`.
-        stale: The restore of the best data, if that is so old that the operator is first asked for a newer backup.
+        stale: The restore of the best data, if that is so old, or in such doubt, that the operator is first asked.
     """
 
     step: Remedy | Question
@@ -393,15 +394,19 @@ def _restore(state: ClusterState) -> Verdict:
     if not offers:
         return _ask_for_backup(state)
     may_have_better_data = any(source.flaw is Flaw.DETACHED for source in state.candidates)
-    if len(offers) > 1 or may_have_better_data or wals_without_base(state):
+    if len(offers) > 1 or offers[0].source.doubt or may_have_better_data or wals_without_base(state):
         return Verdict(Question.WHICH_CLUSTER, left_out, offers=offers)
     return _advise(offers[0], state)
 
 
 def _advise(restore: Restore, state: ClusterState) -> Verdict:
-    if _is_stale(restore.source, state):
-        return Verdict(Question.WHERE_IS_A_BACKUP, follow_up=FollowUp.SEARCH_LAPTOP, stale=restore)
-    return Verdict(Remedy.RESTORE, restore.left_out, restore=restore)
+    if restore.source.doubt:
+        return Verdict(Question.WHERE_IS_A_BACKUP, stale=restore)
+    if not _is_stale(restore.source, state):
+        return Verdict(Remedy.RESTORE, restore.left_out, restore=restore)
+    if state.possible_backup and state.possible_backup.written_s > restore.source.reach_s + _STALE_S:
+        return _ask_for_backup(state)  # a leftover must not hide a backup that only needs to be confirmed
+    return Verdict(Question.WHERE_IS_A_BACKUP, follow_up=FollowUp.SEARCH_LAPTOP, stale=restore)
 
 
 def _is_stale(source: Source, state: ClusterState) -> bool:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator, Sequence
 
+from orchestrator.core.backups.foreign import Skipped, describe_skipped
 from orchestrator.core.diagnosis.offers import wals_without_base
 from orchestrator.core.diagnosis.repairs import repairs_to_run
 from orchestrator.core.diagnosis.state import (
@@ -178,6 +179,7 @@ def _remarks(state: ClusterState, verdict: Verdict) -> Iterator[str]:
         more = f" (and {len(others) - 1} more)" if len(others) > 1 else ""
         yield f"Also found, but not confirmed as this cluster's current data: {other.address}{more}."
     if other_data_matters or state.candidates or len(state.serving) < len(state.members):
+        yield from _doubts(state, verdict)
         yield from state.search_notes
     for source in wals_without_base(state):
         date = format_utc(source.written_s)
@@ -187,6 +189,15 @@ def _remarks(state: ClusterState, verdict: Verdict) -> Iterator[str]:
     if may_be_emptied:
         age = format_duration(state.young_s)
         yield f"The cluster is only {age} old. If you installed it earlier, etcd has lost its data: restore a backup."
+
+
+def _doubts(state: ClusterState, verdict: Verdict) -> Iterator[str]:
+    """Name only the data that is offered, if any is: a CronJob leaves many older files with the same owner."""
+    final = verdict.if_lost or verdict
+    restores = filter(None, (*final.offers, final.stale, *other_restores(state, verdict)))
+    offered = [restore.source.address for restore in restores if restore.source.doubt]
+    for line in describe_skipped(Skipped(address, state.doubts[address]) for address in offered or state.doubts):
+        yield f"Not used unless you specify it: {line}."
 
 
 def _describe_places(places: Sequence[str]) -> str:
@@ -324,6 +335,8 @@ def _question(state: ClusterState, verdict: Verdict) -> str:
         case Question.WHERE_IS_A_BACKUP if verdict.stale:
             source = verdict.stale.source
             age = format_age(state.now_s - source.reach_s)
+            if source.doubt:
+                return f"The newest backup, {source.address}, is {age} old. Use it only if you trust that user."
             return f"Specify a newer backup with --snapshot, if you have one: {source.address} is {age} old."
         case Question.WHERE_IS_A_BACKUP if state.possible_backup:
             date = format_utc(state.possible_backup.written_s)

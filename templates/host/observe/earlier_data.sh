@@ -39,7 +39,7 @@ whose() {
     fi
 }
 
-any_contains() { grep -sqzaF -e "$@"; } # TEXT FILE...
+any_contains() { ${grep_s:+timeout "$grep_s"} grep -sqzaF -e "$@"; } # TEXT FILE...
 modified() { stat -c %Y "$@" 2>/dev/null | sort -n | tail -n 1 | grep . || echo 0; } # FILE...: the latest time
 restored_at() { modified "$1"/snap/0000000000000001-000000000000000?.snap; } # MEMBER: see is_unstarted_restore
 
@@ -58,7 +58,10 @@ describe_copy() (
     else
         written_s=$(modified "$database") wal_s=$(modified "$@")
     fi
-    if passes_over "$directory" "$database" "$@"; then exit 0; fi
+    grep_s=''
+    # Another user's copy is described too, but may have a FIFO or a huge sparse file that would hold up the search.
+    if passes_over "$directory" "$database" "$@"; then grep_s=5; fi
+    if [ -e "$database" ] && [ ! -f "$database" ]; then exit 0; fi
     if [ -f "$database" ] && ! flock -n "$database" true; then exit 0; fi # A second etcd uses it.
     any_contains "$prefix/" "$database" "$@" || exit 0
     if [ -z "$uid" ] || ! any_contains "$uid" "$database" "$@"; then
@@ -78,7 +81,8 @@ describe_file() { # `file SIZE MODIFIED PATH`
     if [ "$(date +%s)" -ge "$deadline" ]; then
         echo "place ${found_file%/*}/." # It is never done.
     else
-        passes_over "$found_file" "$found_file" || echo "$1"
+        passes_over "$found_file" "$found_file"
+        echo "$1"
     fi
 }
 likeliest_first() { # Sorts by whether a file has the size of a snapshot, and then the newest first.

@@ -34,13 +34,16 @@ is_wanted() { # SEGMENT: its second record has the member's id (etcd 3.5, server
     if [ -z "$owners" ] || ! command -v od >/dev/null; then return 0; fi
     od -A n -v -t x1 -N 256 "$1" | tr -d ' \n' | grep -qE "$owners"
 }
-refusals=''
+refusals='' refused_times=''
 may_choose() { # PATH FILE...: reports PATH if not. etcd's own files, a run's and the operator's are not our choice.
     case $1/ in "$member"/* | "${wal:-$member}"/* | "$data".kr-* | "$data"/.kr-* | "${named:-$member}"/*) return 0 ;; esac
     refusal=$(passes_over "$@") || return 0
     refusals="$refusals$refusal
 "
     fact untrusted printf %s "$refusals" # The last value counts.
+    refused_times="$refused_times$(stat -c %Y "$@" 2>/dev/null | sort -n | tail -n 1) $1
+"
+    fact untrusted_times printf %s "$refused_times"
     return 1
 }
 number=0

@@ -16,10 +16,10 @@ from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
 from orchestrator.core.diagnosis.advice import diagnose
 from orchestrator.core.diagnosis.observations.earlier_data import earlier_data_query, read_earlier_data
 from orchestrator.core.hosts.fact_blocks import parse_facts
-from orchestrator.errors import RefusedError
+from orchestrator.errors import RefusedError, UsageError
 from tests.integration.ssh.conftest import host, inventory
 from tests.support.builders import altered, masters
-from tests.support.cron_snapshots import CA, confine_search, cron_snapshot
+from tests.support.cron_snapshots import CA, confine_search, cron_snapshot, write_leftovers
 from tests.support.observations import NOW_S, observations
 
 WIPED = altered(masters(1)["master-1"], members_on_disk=(), data_entries=())
@@ -39,6 +39,7 @@ async def cluster(sshd):
 @pytest.fixture
 def search(cluster, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
+    write_leftovers(tmp_path)
 
     async def run(files, facts=WIPED, **changes):
         for name, content in files.items():
@@ -52,9 +53,8 @@ def search(cluster, tmp_path, monkeypatch):
         earlier = {"master-1": replace(read_earlier_data(parse_facts(output.text)), **changes)}
         trust = replace(facts.member.trust, files={"/ca.crt": hashlib.sha256(CA.encode()).hexdigest()})
         facts = replace(altered(facts, trust=trust), api=replace(facts.api, client_ca="/ca.crt"))
-        return await with_cron_backups(
-            cluster, observations({"master-1": facts}, cluster.inventory, earlier=earlier), 60
-        )
+        found = observations({"master-1": facts}, cluster.inventory, earlier=earlier, has_past=False)
+        return await with_cron_backups(cluster, found, 60)
 
     return run
 
@@ -81,6 +81,26 @@ async def test_newest_intact_snapshot_of_this_cluster_is_offered(search, cluster
     assert finding.what.endswith(": worker-1")
 
 
+async def test_newest_snapshot_that_others_could_have_written_is_a_choice(search, tmp_path):
+    shared = tmp_path / "var/backups/etcd/shared"
+    shared.mkdir(parents=True)
+    shared.chmod(0o777)
+    diagnosis = diagnose(await search({"shared/new.db": cron_snapshot(3), "old.db": cron_snapshot(1)}))
+    assert diagnosis.next_step is None
+    assert [step.options["snapshot"].rpartition("/")[2] for _, step in diagnosis.choices] == ["new.db", "old.db"]
+    assert "new.db: another user could have written it" in diagnosis.text
+
+
+async def test_directory_that_others_could_have_written_is_a_choice(search, tmp_path):
+    database = tmp_path / "root/moved/member/snap/db"
+    database.parent.mkdir(parents=True)
+    database.write_bytes(cron_snapshot(3))
+    database.chmod(0o777)
+    diagnosis = diagnose(await search({"old.db": cron_snapshot(1)}))
+    assert diagnosis.next_step is None
+    assert diagnosis.choices[0][1].options["from_"] == f"master-1:{database.parents[1]}"
+
+
 async def test_snapshot_of_another_cluster_is_not_offered(search, cluster):
     found = await search({"a.db": cron_snapshot(1, member="other", master="other")})
     assert "snapshot" not in diagnose(found).next_step.options
@@ -97,7 +117,8 @@ async def test_cluster_that_started_empty_gets_the_backup_from_before(search):
 
 
 async def test_nothing_is_read_while_a_member_has_its_data(search):
-    assert not (await search({"a.db": cron_snapshot(1)}, masters(1)["master-1"])).backups
+    intact = altered(masters(1)["master-1"], data_written_s=NOW_S)
+    assert not (await search({"a.db": cron_snapshot(1)}, intact, created_s=1)).backups
 
 
 async def test_unconfirmed_snapshot_is_only_checked(search):
@@ -117,3 +138,14 @@ async def test_file_that_others_could_have_written_must_be_named(cluster, tmp_pa
         with pytest.raises(RefusedError, match="mode 777") as raised:
             await load_snapshot(SnapshotRequest.parse(f"{place}{file.parent}/", None), session)
         await load_snapshot(SnapshotRequest.parse(raised.value.next_step.options["snapshot"], None), session)
+
+
+async def test_directory_does_not_suggest_an_older_file_for_one_that_others_could_have_written(cluster, tmp_path):
+    for day in (1, 2):
+        (tmp_path / f"etcd-{day}.db").write_bytes(cron_snapshot(day))
+    (tmp_path / "etcd-2.db").chmod(0o666)
+    session = Session.on(cluster)
+    async with session.cleanup:
+        with pytest.raises(UsageError, match="mode 666") as raised:
+            await load_snapshot(SnapshotRequest.parse(f"{tmp_path}/", None), session)
+    assert raised.value.next_step.replaced_value[1].endswith("/etcd-2.db")

@@ -321,6 +321,17 @@ async def test_data_that_was_moved_aside_is_found(scene: Scene) -> None:
 
 
 @full
+async def test_older_data_does_not_replace_data_that_others_could_have_written(scene: Scene) -> None:
+    for path in shutil.copytree(scene.history.early, scene.root / "master-1/etcd.old").rglob("*"):
+        os.utime(path, (1000, 1000))
+    moved = scene.member().parent.rename(scene.root / "master-1/etcd.bak")
+    moved.chmod(0o777)
+    with pytest.raises(RefusedError, match=r"the newest data is master-1:.*/etcd\.bak/"):
+        await scene.salvage()
+    scene.assert_complete(await scene.salvage(source=f"master-1:{moved}/member"))
+
+
+@full
 async def test_empty_start_does_not_hide_the_data_that_was_moved_aside(scene: Scene) -> None:
     aside = scene.member().rename(scene.member().with_name("member.old"))
     scene.start_again(3, restored=False)

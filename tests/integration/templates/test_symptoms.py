@@ -140,11 +140,11 @@ def test_other_backups_do_not_crowd_out_a_snapshot(host):
     ("path", "mode", "is_used"),
     [("a", 0o777, False), ("a/b", 0o1777, True), ("a/b/etcd.db", 0o666, False), ("a/b/etcd.db", 0o644, True)],
 )
-def test_file_that_others_could_have_written_is_only_listed(host, path, mode, is_used):
+def test_file_that_others_could_have_written_is_in_doubt(host, path, mode, is_used):
     search(host, {"root/a/b/etcd.db": b"x"})
     (host.root / "root" / path).chmod(mode)
     earlier = search(host, {})
-    assert bool(earlier.files) == is_used
+    assert earlier.files
     assert ["owner" in reason for reason in earlier.untrusted.values()] == ([] if is_used else [True])
     assert (find_other_writer(host.root / "root/a/b/etcd.db") is None) == is_used
     listed = host.look("observe/writers.sh", folder=str(host.root / "root/a/b"), names=("etcd.db",))

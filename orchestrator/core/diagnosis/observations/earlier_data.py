@@ -50,7 +50,7 @@ class EarlierData:
         deleted_at: The revision that deleted nearly all keys, of which there were ``keys_before``; 0 if none is known.
         restored_s: When `snapshot restore` created the member's data; 0 if it did not, or etcd has purged the trace.
         files: The files that may be snapshots.
-        untrusted: Why each of these paths must not be chosen.
+        untrusted: Why only the operator may choose each of these copies and files.
         places: Whether each place was searched completely.
     """
 

@@ -19,7 +19,7 @@ from orchestrator.distros import KUBEADM
 from orchestrator.distros.common import config_fault
 from orchestrator.etcd.members import HashKv, ResponseError
 from tests.support.builders import PODS, RUN, altered, inventory, masters, snapshot_facts
-from tests.support.observations import ENDPOINT, NOW_S, host_health
+from tests.support.observations import ENDPOINT, NOW_S, host_health, with_leftovers
 from tests.unit.core.diagnosis.model import ALONE, SERVING, UNSEEN
 from tests.unit.core.diagnosis.recorded_logs import API_SERVER, ETCD, LOGS
 
@@ -53,7 +53,7 @@ def observe(world):
         snapshot="named.db" if world.has("--snapshot") else "",
         now_s=NOW_S,
     )
-    return replace(
+    observations = replace(
         observations,
         host_health={host: _host_health(world, host, working) for host, working in host_health(facts).items()},
         symptoms=_symptoms(world, facts),
@@ -61,6 +61,7 @@ def observe(world):
         comparison=_comparison(world),
         backups={name: _backup(name) for name in AGES_S if name.endswith("backup") and world.has(name)},
     )
+    return with_leftovers(observations)
 
 
 def inventory_of(world):
@@ -126,7 +127,7 @@ def _live(world, host):
     if world.has("stranger") and kind not in ALONE:
         members["stranger"] = (_STRANGER_URL,)
     uid = uid_on(world, host)
-    age_s = 90 * 86400 if uid == OUR_UID else 240
+    age_s = 400 * 86400 if uid == OUR_UID else 240
     return LiveMember(
         "3.5.21",
         "c1",  # even a reinstalled master can get the same cluster id again
@@ -180,7 +181,7 @@ def _earlier_data(world, host):
     owners = {"old copy": True, "new copy": True, "unproven copy": None}
     copies = (DataCopy(f"/{name}", NOW_S - AGES_S[name], ours) for name, ours in owners.items() if world.has(name))
     is_new = world.has("emptied") or world.kinds[host] == "reinstalled"
-    installed_s = NOW_S - 90 * 86400
+    installed_s = NOW_S - 400 * 86400
     copies = tuple(replace(copy, created_s=installed_s) for copy in copies)
     return EarlierData(created_s=NOW_S - 250 if is_new else installed_s, copies=copies)
 

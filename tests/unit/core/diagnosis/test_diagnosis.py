@@ -158,7 +158,7 @@ def test_deletion_without_history_or_backup_is_noticed():
 
 
 def test_new_installation_is_not_a_loss():
-    result = decision(new_cluster(), earlier={"master-1": EarlierData(created_s=NOW_S - 250)})
+    result = decision(new_cluster(), earlier={"master-1": EarlierData(created_s=NOW_S - 250)}, has_past=False)
     assert result.verdict.step is Remedy.NONE
     assert "only 4m old" in result.text
 
@@ -293,7 +293,7 @@ def test_copy_is_not_moved_back_under_a_member_with_peers():
 
 def test_another_clusters_data_is_only_mentioned():
     earlier = EarlierData(created_s=NOW_S - 250, copies=(DataCopy("/tmp/x/member", NOW_S, False),))
-    result = decision(new_cluster(), earlier={"master-1": earlier})
+    result = decision(new_cluster(), earlier={"master-1": earlier}, has_past=False)
     assert result.verdict.step is Remedy.NONE
     assert "/tmp/x/member" in result.text
 

@@ -12,13 +12,13 @@ from orchestrator.core.diagnosis.observations.earlier_data import DataCopy, Earl
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import warn
 from orchestrator.core.report.check.result import CheckResult
+from orchestrator.core.text import format_utc
 from orchestrator.etcd import wire
 from tests.support.builders import altered, masters, snapshot_facts
-from tests.support.observations import NOW_S, observations
+from tests.support.observations import DAY_S, NOW_S, OTHER_WRITER, observations
 from tests.unit.core.diagnosis.model import World
 from tests.unit.core.diagnosis.observed import observe
 
-DAY_S = 86400
 MEMBER = "master-1:/mnt/master-pd/etcd/member"
 ORIGINAL = DataCopy("/old", NOW_S - 900, True, created_s=NOW_S - 900 * DAY_S, wal_written_s=NOW_S - 900)
 ATTEMPT = DataCopy("/first", NOW_S - 300, True, created_s=NOW_S - 800, restored_s=NOW_S - 800)
@@ -34,9 +34,28 @@ def data(**revisions):
     return reader.result(snapshot_facts())
 
 
-def wiped(*copies, **changes):
-    earlier = dict.fromkeys(WIPED, EarlierData()) | {"master-1": EarlierData(copies=copies)}
-    return diagnose(observations(WIPED, earlier=earlier, **changes))
+def dated(age_s, revision, **revisions):
+    summary = data(**revisions)
+    update = {"revision": revision, "newest_renewal_utc": format_utc(NOW_S - age_s)}
+    return replace(summary, facts=summary.facts.model_copy(update=update))
+
+
+def wiped(*copies, untrusted=(), facts=WIPED, **changes):
+    first = EarlierData(copies=copies, untrusted=dict.fromkeys(untrusted, OTHER_WRITER))
+    earlier = dict.fromkeys(facts, EarlierData()) | {"master-1": first}
+    return diagnose(observations(facts, earlier=earlier, **changes))
+
+
+def emptied(*copies, untrusted=(), **changes):
+    found = observe(World(("well",), frozenset({"emptied"})))
+    first = found.earlier["master-1"]
+    untrusted = first.untrusted | dict.fromkeys(untrusted, OTHER_WRITER)
+    first = replace(first, copies=(*copies, *first.copies), untrusted=untrusted)
+    return diagnose(replace(found, earlier={"master-1": first}, **changes))
+
+
+def chosen(diagnosis):
+    return [step.options.get("from_") or step.options.get("snapshot") for _, step in diagnosis.choices]
 
 
 def restored_and_reset(copy=ORIGINAL, restored_s=NOW_S - 800):
@@ -127,8 +146,8 @@ def test_original_may_have_deleted_the_last_write_of_the_snapshot():
 
 
 def test_old_backup_is_advised_only_after_a_question():
-    diagnosis = wiped(backups={"a.db": replace(BACKUP, taken_at_s=NOW_S - 200 * DAY_S)})
-    assert "a.db is 200 days old" in diagnosis.text
+    diagnosis = wiped(backups={"a.db": replace(BACKUP, taken_at_s=NOW_S - 100 * DAY_S)})
+    assert "a.db is 100 days old" in diagnosis.text
     assert diagnosis.next_step.command == "find ~"
     assert dict(diagnosis.choices)["if there is nothing newer"].options["snapshot"] == "a.db"
 
@@ -161,3 +180,82 @@ def test_damaged_copy_shows_an_empty_start_only_if_it_is_older_than_the_cluster(
 def test_original_that_was_once_restored_itself_precedes_the_attempt():
     diagnosis = wiped(replace(ORIGINAL, restored_s=ORIGINAL.created_s), ATTEMPT, backups={"a.db": BACKUP})
     assert "copy 2 precedes the restore" in diagnosis.text
+
+
+@pytest.mark.parametrize("outage", [wiped, emptied])
+@pytest.mark.parametrize(("days", "since_a_restore"), [(1, {}), (200, {}), (200, {"other": 40})])
+@pytest.mark.parametrize("is_named", [True, False])
+def test_copy_from_an_upgrade_does_not_compete_with_a_later_snapshot(outage, days, since_a_restore, is_named):
+    copied_s = NOW_S - days * DAY_S
+    copy = DataCopy("/upgrade", copied_s, True, created_s=copied_s)
+    snapshot = dated(7000, 9000, kept=1, overwritten=8000, new=8001, **since_a_restore)
+    readings = {"master-1:/upgrade": dated(days * DAY_S, 50, kept=1, overwritten=2, deleted=3), "a.db": snapshot}
+    source = {"snapshot": "a.db", "snapshot_facts": snapshot.facts} if is_named else {"backups": {"a.db": BACKUP}}
+    diagnosis = outage(copy, readings=readings, **source)
+    assert diagnosis.next_step.options["snapshot"] == "a.db"
+    assert not diagnosis.choices
+
+
+@pytest.mark.parametrize(
+    "snapshot",
+    [
+        pytest.param(dated(100, 9000, kept=1, other=40), id="revisions used again"),
+        pytest.param(dated(100, 10**9 + 50, kept=1), id="revision bump"),
+        pytest.param(dated(100, 40, kept=1), id="lower revision"),
+    ],
+)
+def test_later_snapshot_of_a_restored_cluster_does_not_hide_the_original(snapshot):
+    readings = {"master-1:/old": dated(900, 50, kept=1, lost=2), "a.db": snapshot}
+    diagnosis = wiped(ORIGINAL, snapshot="a.db", snapshot_facts=snapshot.facts, readings=readings)
+    assert chosen(diagnosis) == ["master-1:/old", "a.db"]
+
+
+def test_data_without_changes_of_its_own_is_offered_last():
+    readings = {"master-1:/old": data(a=1, b=2), "master-1:/first": data(a=1)}
+    diagnosis = wiped(ORIGINAL, replace(ATTEMPT, restored_s=0), readings=readings)
+    assert chosen(diagnosis) == ["master-1:/old", "master-1:/first"]
+
+
+@pytest.mark.parametrize("outage", [wiped, emptied])
+@pytest.mark.parametrize("has_older", [True, False])
+@pytest.mark.parametrize("newest", ["master-1:/old", "cron.db"])
+def test_newest_data_in_doubt_is_a_choice_and_older_data_is_not_advised(outage, has_older, newest):
+    backups = {"older.db": replace(BACKUP, taken_at_s=NOW_S - 2 * DAY_S)} if has_older else {}
+    if newest == "cron.db":
+        diagnosis = outage(backups=backups | {newest: BACKUP}, backup_doubts={newest: OTHER_WRITER})
+    else:
+        diagnosis = outage(ORIGINAL, untrusted=["/old"], backups=backups)
+    assert diagnosis.next_step is None
+    assert chosen(diagnosis) == ([newest, "older.db"] if has_older else [newest])
+    assert diagnosis.choices[0][0].endswith("if you trust it")
+    assert f"{newest}: {OTHER_WRITER}" in diagnosis.text
+
+
+@pytest.mark.parametrize("age_s", [7000, 9000])
+def test_data_in_doubt_that_is_no_newer_leaves_the_advice_alone(age_s):
+    backups = {"cron.db": replace(BACKUP, taken_at_s=NOW_S - age_s), "a.db": BACKUP}
+    assert wiped(backups=backups, backup_doubts={"cron.db": OTHER_WRITER}).next_step.options["snapshot"] == "a.db"
+
+
+def test_directory_in_doubt_is_not_moved_back():
+    diagnosis = wiped(ORIGINAL, untrusted=["/old"], facts={"master-1": WIPED["master-1"]})
+    assert diagnosis.next_step is None
+    assert chosen(diagnosis)[0] == "master-1:/old"
+
+
+@pytest.mark.parametrize("is_ours", [True, None])
+def test_empty_masters_are_not_rebuilt_from_data_in_doubt(is_ours):
+    found = observe(World(("empty",), frozenset()))
+    backups = {"cron.db": replace(BACKUP, is_ours=is_ours)}
+    diagnosis = diagnose(replace(found, backups=backups, backup_doubts={"cron.db": OTHER_WRITER}))
+    assert diagnosis.next_step is None or "snapshot" not in diagnosis.next_step.options
+    assert dict(diagnosis.choices)["if you trust it"].options["snapshot"] == "cron.db"
+
+
+def test_named_snapshot_is_not_in_doubt():
+    diagnosis = wiped(snapshot="cron.db", backups={"cron.db": BACKUP}, backup_doubts={"cron.db": OTHER_WRITER})
+    assert diagnosis.next_step.options["snapshot"] == "cron.db"
+
+
+def test_old_copies_are_not_offered_when_etcd_fails_for_an_unknown_reason():
+    assert not diagnose(observe(World(("unexplained",), frozenset()))).candidates
