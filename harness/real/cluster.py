@@ -31,6 +31,7 @@ LAYOUTS = {
     for layout in (kubeadm.LAYOUT, kubeadm.NEWEST, kublr.LAYOUT, hybrid.LAYOUT, hybrid.APART, hybrid.DOCKER)
 }
 _TOOLS = ("kubectl", "kubeadm", "etcdctl", "etcdutl", "informer")
+_LEFTOVERS = HERE / "leftovers.sh"
 
 
 @dataclass(frozen=True, slots=True)
@@ -94,7 +95,17 @@ class RealCluster:
         self._write_inventory()
         log_progress("waiting for every API server and every node")
         self.wait_healthy()
+        self._leave_a_past()
         (self.folder / "recipe").write_text(self._sources_hash())
+
+    def _leave_a_past(self) -> None:
+        """Give the masters the leftovers of a cluster that has run for a year."""
+        path = self.folder / "retired-cronjob.db"
+        self.save_snapshot(path)
+        snapshot = path.read_bytes()
+        path.unlink()
+        script = f"data={self.layout.data} distribution={self.layout.distribution}\n{_LEFTOVERS.read_text()}"
+        each(self.hosts.masters, lambda host: self.machines.shell(host.name, script, snapshot))
 
     def build_images(self) -> Path:
         """Build the host image, and return the archive of the pods' images."""
@@ -120,7 +131,7 @@ class RealCluster:
     def _sources_hash(self) -> str:
         """Hash everything that the cluster is built from."""
         sources = [*(HERE / "host").iterdir(), *(HERE / "images").iterdir(), *self.layout.sources]
-        sources += [HERE / name for name in ("hosts.py", "cluster.py", "kubeadm.py")]
+        sources += [HERE / name for name in ("hosts.py", "cluster.py", "kubeadm.py", _LEFTOVERS.name)]
         parts = [self.layout.name.encode()]
         parts += [str(program).encode() for program in programs(self.versions).values()]
         parts += [path.read_bytes() for path in sorted(sources)]
