@@ -49,5 +49,10 @@ def has_attacher_finalizer(driver: str, finalizers: Collection[str]) -> bool:
     return _finalizer(driver) in finalizers
 
 
+def is_renewed_uid(uid: str) -> bool:
+    """Return whether a restore wrote the record. 0.10.0 gave each the finalizer, as it did those that it deleted."""
+    return uid.isalnum()  # the API server's have dashes
+
+
 def _finalizer(driver: str) -> str:
     return "external-attacher/" + re.sub("[^a-zA-Z0-9-]", "-", driver)

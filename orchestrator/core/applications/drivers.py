@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from orchestrator.kubernetes.attachments import ATTACHMENT, LONGHORN, has_attacher_finalizer
+from orchestrator.kubernetes.attachments import ATTACHMENT, LONGHORN, has_attacher_finalizer, is_renewed_uid
 from orchestrator.kubernetes.outline_store import OutlineStore
 from orchestrator.kubernetes.outlines import is_terminating
 
@@ -23,8 +23,7 @@ def attaches_by_record(driver: str, stores: Sequence[OutlineStore]) -> bool | No
     is_attached_without_finalizer = False
     for store in stores:
         for name, record in store.items(ATTACHMENT):
-            # 0.10.0 gave the finalizer to every record that it renewed, with a UID without dashes, or deleted.
-            if record.spec.attacher != driver or is_terminating(record) or record.metadata.uid.isalnum():
+            if record.spec.attacher != driver or is_terminating(record) or is_renewed_uid(record.metadata.uid):
                 continue
             if record.status.attachmentMetadata or _has_finalizer(store, ATTACHMENT, name, driver):
                 return True

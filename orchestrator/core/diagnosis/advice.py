@@ -148,6 +148,8 @@ def _choices(verdict: Verdict, state: ClusterState, observations: Observations) 
         is_blocked = stale.source.kind is SourceKind.BACKUP and (stale.blockers or stale.with_secrets)
         condition = _IF_TRUSTED if stale.source.doubt else "if there is nothing newer"
         yield condition, trial if is_blocked else _restore(stale)
+        if verdict.trusted:
+            yield "otherwise", suggest_variant("check", snapshot=verdict.trusted.address)
     elif verdict.step is Question.WHERE_IS_A_BACKUP and state.possible_backup and state.possible_backup.doubt:
         yield _IF_TRUSTED, suggest_variant("check", snapshot=state.possible_backup.address)
     if verdict.if_lost and verdict.if_lost.restore:

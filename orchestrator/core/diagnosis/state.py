@@ -12,6 +12,7 @@ from orchestrator.errors import NextStep
 
 Answer = bool | None
 """Yes, no, or not known."""
+_WEEK_S = 7 * 86400
 _ONE_RESTORE_S = 60
 
 
@@ -293,7 +294,9 @@ class Source:
         """Return None unless both were read."""
         if not (self.data_summary and self.data_summary.versions and other.data_summary):
             return None
-        is_restore_between = self.restored_s or other.created_s > self.created_s
+        # etcd itself wrote here until recently, so a restore has replaced this directory. A snapshot cannot show that.
+        was_replaced = 0 < self.created_s < self.written_s - _ONE_RESTORE_S and other.date_s < self.written_s + _WEEK_S
+        is_restore_between = self.restored_s or other.created_s > self.created_s or was_replaced
         if self.kind is SourceKind.COPY and not is_restore_between and self.data_summary.leads_to(other.data_summary):
             return []  # a copy from `kubeadm upgrade`, say: the cluster itself has overwritten or deleted what differs
         missing = self.data_summary.writes_missing_from(other.data_summary)

@@ -132,6 +132,7 @@ class Verdict:
     overrides: tuple[str, ...] = ()
     follow_up: FollowUp | None = None
     stale: Restore | None = None
+    trusted: Source | None = None  # the newest backup that is not in doubt, if ``stale`` is
 
     @property
     def can_start(self) -> bool:
@@ -394,19 +395,28 @@ def _restore(state: ClusterState) -> Verdict:
     if not offers:
         return _ask_for_backup(state)
     may_have_better_data = any(source.flaw is Flaw.DETACHED for source in state.candidates)
+    if all(offer.source.doubt and _hides_backup(offer.source, state) for offer in offers):
+        return _ask_for_backup(state)
     if len(offers) > 1 or offers[0].source.doubt or may_have_better_data or wals_without_base(state):
         return Verdict(Question.WHICH_CLUSTER, left_out, offers=offers)
     return _advise(offers[0], state)
 
 
 def _advise(restore: Restore, state: ClusterState) -> Verdict:
+    if _hides_backup(restore.source, state):
+        return _ask_for_backup(state)
     if restore.source.doubt:
         return Verdict(Question.WHERE_IS_A_BACKUP, stale=restore)
     if not _is_stale(restore.source, state):
         return Verdict(Remedy.RESTORE, restore.left_out, restore=restore)
-    if state.possible_backup and state.possible_backup.written_s > restore.source.reach_s + _STALE_S:
-        return _ask_for_backup(state)  # a leftover must not hide a backup that only needs to be confirmed
     return Verdict(Question.WHERE_IS_A_BACKUP, follow_up=FollowUp.SEARCH_LAPTOP, stale=restore)
+
+
+def _hides_backup(source: Source, state: ClusterState) -> bool:
+    """Return whether the source is a leftover, beside a much newer backup that only needs to be confirmed."""
+    if state.possible_backup is None or not _is_stale(source, state):
+        return False
+    return state.possible_backup.written_s > source.reach_s + _STALE_S
 
 
 def _is_stale(source: Source, state: ClusterState) -> bool:
@@ -423,7 +433,10 @@ def _rebuild(state: ClusterState, masters: Sequence[Member]) -> Verdict:
     source = state.named or state.newest_source
     if source is None or source.kind is not SourceKind.BACKUP:
         return _ask_for_backup(state)
-    return _advise(replace(_restore_from(source, lost, state), with_secrets=True), state)
+    verdict = _advise(replace(_restore_from(source, lost, state), with_secrets=True), state)
+    backups = [other for other in state.sources if other.kind is SourceKind.BACKUP and other.is_ours]
+    trusted = max((other for other in backups if not other.doubt), key=lambda other: other.newness, default=None)
+    return replace(verdict, trusted=trusted) if source.doubt else verdict
 
 
 def other_restores(state: ClusterState, verdict: Verdict) -> list[Restore]:

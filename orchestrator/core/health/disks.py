@@ -8,7 +8,7 @@ from typing import NamedTuple
 from orchestrator.core.health.lists import Object, name_of
 from orchestrator.core.health.statuses import LivePod, WorkloadName
 from orchestrator.core.model.applications import MovedDisk
-from orchestrator.kubernetes.attachments import LONGHORN, has_attacher_finalizer
+from orchestrator.kubernetes.attachments import LONGHORN, has_attacher_finalizer, is_renewed_uid
 
 ATTACHMENTS_PATH = "/apis/storage.k8s.io/v1/volumeattachments"
 
@@ -19,7 +19,7 @@ class LiveAttachment(NamedTuple):
     is_attached: bool
     node: str = ""
     driver: str = ""
-    has_finalizer: bool = True
+    has_finalizer: bool | None = True  # None if we may have added it
 
 
 def read_attachment(value: Object) -> LiveAttachment:
@@ -27,7 +27,9 @@ def read_attachment(value: Object) -> LiveAttachment:
     is_attached = bool(value["status"].get("attached"))
     volume = str(spec["source"].get("persistentVolumeName"))
     driver = str(spec["attacher"])
-    has_finalizer = has_attacher_finalizer(driver, value["metadata"].get("finalizers", ()))
+    metadata = value["metadata"]
+    is_typical = not (metadata.get("deletionTimestamp") or is_renewed_uid(str(metadata.get("uid", ""))))
+    has_finalizer = has_attacher_finalizer(driver, metadata.get("finalizers", ())) if is_typical else None
     return LiveAttachment(name_of(value), volume, is_attached, str(spec["nodeName"]), driver, has_finalizer)
 
 
@@ -52,14 +54,15 @@ def still_open(
 def _with_found_records(disks: Iterable[MovedDisk], attachments: Sequence[LiveAttachment]) -> Iterator[MovedDisk]:
     """Drop the disks whose driver does not attach by its records: see `core.applications.drivers`."""
     attaching = {record.driver for record in attachments if record.has_finalizer} - {LONGHORN}
-    others = {record.driver for record in attachments if record.is_attached} - attaching
+    bare = {record.driver for record in attachments if record.is_attached and record.has_finalizer is False}
+    others = (bare - attaching) | {LONGHORN}
     for moved in disks:
         if not moved.is_suspected and moved.driver not in others:
             yield moved
-        elif moved.driver in attaching:
+        elif moved.driver not in others and any(record.driver == moved.driver for record in attachments):
             records = [record for record in attachments if record.volume == moved.volume]
             stale = tuple(record.node for record in records if record.is_attached)
-            unrecorded = {node: "" for node in moved.unrecorded if node not in stale}
+            unrecorded = {node: "" for node in moved.unrecorded if node not in stale and moved.driver in attaching}
             yield moved.model_copy(update={"stale": stale, "unrecorded": unrecorded, "is_suspected": False})
 
 

@@ -39,7 +39,7 @@ def disk_advice(applications: Applications, health: ApplicationHealth | None) ->
 
 def _detach_advice(moved: MovedDisk) -> Iterator[tuple[str, str]]:
     # The attacher detaches a disk only for a VolumeAttachment that is being deleted.
-    if not moved.volume:
+    if not moved.volume or moved.is_suspected:  # nothing shows yet that its driver removes the finalizer
         return
     for node, node_id in moved.unrecorded.items():
         attachment = canonical_text(new_attachment(moved.disk, moved.volume, node, node_id))

@@ -6,7 +6,7 @@
 search_data() (
     seconds=$1
     probe_s=$(((seconds + 2) / 4))
-    places='/root /home /tmp /var/tmp /etc/kubernetes'
+    places='/var/backups /root /home /tmp /var/tmp /etc/kubernetes'
     parents='/ /var/ /var/lib/ /opt/ /srv/ /mnt/ /data/ /root/'
     # On a dead disk, even a test of a name hangs, and survives its timeout. Nothing may wait for it, or for its output.
     (

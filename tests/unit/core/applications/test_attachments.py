@@ -7,12 +7,12 @@ from orchestrator.core.applications.failures import ForecastFailures
 from orchestrator.core.applications.forecast import forecast_applications
 from orchestrator.core.applications.later_moves import forecast_later_moves
 from orchestrator.core.applications.writes import new_values
-from orchestrator.core.health.disks import LiveAttachment, still_open
+from orchestrator.core.health.disks import LiveAttachment, read_attachment, still_open
 from orchestrator.core.hosts.disks import parse_disk_uses
-from orchestrator.core.model.applications import EffectKind, MovedDisk
+from orchestrator.core.model.applications import Applications, EffectKind, MovedDisk
 from orchestrator.core.report.plan.disks import disk_advice
 from tests.unit.core.applications.cloud import LEFT_ALONE, SOURCES, Cloud, attachment_name, live_through, status_name
-from tests.unit.core.applications.objects import NOW_S, store, stored
+from tests.unit.core.applications.objects import DELETING, NOW_S, store, stored
 
 SEEDS = range(60)
 
@@ -281,6 +281,17 @@ def test_a_run_does_not_detach_for_a_driver_whose_attached_records_have_no_final
 
     assert still_open([MovedDisk(**fields, is_suspected=is_suspected)], [record], ()) == []
     assert still_open([MovedDisk(**fields, is_suspected=is_suspected)], [record._replace(has_finalizer=True)], ())
+
+
+@pytest.mark.parametrize("leftover", [{"uid": "a" * 32}, {"uid": "a-b", **DELETING}])
+def test_a_finalizer_of_0_10_0_does_not_make_a_rollback_advise_a_detach(leftover):
+    moved = MovedDisk(driver="rbd", handle="h", volume="pv", claim="shop/a", unrecorded={"w2": ""}, is_suspected=True)
+    metadata = {"name": "csi-1", "finalizers": ["external-attacher/rbd"], **leftover}
+    spec = {"attacher": "rbd", "nodeName": "w1", "source": {"persistentVolumeName": "other"}}
+    record = read_attachment({"metadata": metadata, "spec": spec, "status": {"attached": True}})
+
+    assert still_open([moved], [record], ()) == []
+    assert not list(disk_advice(Applications(moved_disks=(moved,)), None))
 
 
 def test_a_volume_that_needs_no_attachment_is_not_left_on_a_node():

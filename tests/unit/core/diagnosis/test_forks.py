@@ -202,6 +202,7 @@ def test_copy_from_an_upgrade_does_not_compete_with_a_later_snapshot(outage, day
         pytest.param(dated(100, 9000, kept=1, other=40), id="revisions used again"),
         pytest.param(dated(100, 10**9 + 50, kept=1), id="revision bump"),
         pytest.param(dated(100, 40, kept=1), id="lower revision"),
+        pytest.param(dated(100, 9000, kept=1, other=8000), id="no trace"),
     ],
 )
 def test_later_snapshot_of_a_restored_cluster_does_not_hide_the_original(snapshot):
@@ -250,6 +251,17 @@ def test_empty_masters_are_not_rebuilt_from_data_in_doubt(is_ours):
     diagnosis = diagnose(replace(found, backups=backups, backup_doubts={"cron.db": OTHER_WRITER}))
     assert diagnosis.next_step is None or "snapshot" not in diagnosis.next_step.options
     assert dict(diagnosis.choices)["if you trust it"].options["snapshot"] == "cron.db"
+
+
+def test_empty_masters_are_also_offered_the_newest_trusted_backup():
+    backups = {"cron.db": BACKUP, "good.db": replace(BACKUP, taken_at_s=NOW_S - DAY_S)}
+    found = replace(observe(World(("empty",), frozenset())), backups=backups, backup_doubts={"cron.db": OTHER_WRITER})
+    assert chosen(diagnose(found)) == ["cron.db", "good.db"]
+
+
+def test_old_backup_in_doubt_does_not_hide_a_newer_unconfirmed_one():
+    backups = {"cron.db": replace(BACKUP, taken_at_s=NOW_S - 100 * DAY_S), "new.db": replace(BACKUP, is_ours=None)}
+    assert wiped(backups=backups, backup_doubts={"cron.db": OTHER_WRITER}).next_step.options["snapshot"] == "new.db"
 
 
 def test_named_snapshot_is_not_in_doubt():
