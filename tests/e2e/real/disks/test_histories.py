@@ -123,11 +123,11 @@ def test_a_restore_by_an_older_release_rolls_back(lab, laptop):
     assert not lab.contested_disks()
 
 
-def test_the_upgrade_note_releases_a_pod_that_0_10_0_has_blocked(lab, laptop):
+def test_the_upgrade_note_removes_the_record_that_0_10_0_has_left(lab, laptop):
     history = History({"unpublished": "worker-1"}, (Step(Action.MOVE, {"unpublished": "worker-2"}),))
     trial = Trial(lab, with_release(laptop, RELEASE_0_10_0), history)
-    result = trial.run("restore", *trial.play())
-    assert not result["healthy"]
+    trial.run("restore", *trial.play())
+    assert any("unpublished is recorded" in problem for problem in lab.problems(history.at_backup))
 
     (command,) = re.findall(r"```sh\n( *kubectl get volumeattachments.*?)```", CHANGELOG.read_text(), re.DOTALL)
     trial.user.shell(command.replace("rook-ceph.rbd.csi.ceph.com", UNPUBLISHED.name))
