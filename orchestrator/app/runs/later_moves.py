@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Collection
-from hashlib import sha256
 
-from orchestrator.adapters.push_source import BytesSource
+from orchestrator.app.runs.later_writes import push_run_file, restored_member, write_values
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.live_keys import list_live_directory, read_live_values
 from orchestrator.app.session.optional import log_failure
@@ -13,15 +12,12 @@ from orchestrator.core.applications.failures import ForecastFailures
 from orchestrator.core.applications.later_moves import (
     Values,
     forecast_later_moves,
-    guarded_transactions,
     referenced_keys,
 )
 from orchestrator.core.applications.writes import new_values
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.hosts.queries import client_values
 from orchestrator.core.hosts.replaced_pods import newest_record
 from orchestrator.core.model.applications import Applications
-from orchestrator.core.model.call import Script
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.text import pluralize
 from orchestrator.engine.pod_steps import read_stop_records
@@ -47,36 +43,31 @@ async def correct_later_moves(cluster: Cluster, plan: Plan, attempt: str, late: 
     # Once the controllers have run, etcd no longer shows what an earlier attempt has corrected.
     for saved in filter(None, await read_stop_records(plan, remotes, cluster.deadline, _OUTCOME_FILE)):
         return Applications.model_validate_json(saved, extra="ignore")
-    outcome = await _compare(cluster, plan, next(iter(remotes)), [pair.key for pair in record.kvs], written)
-    text = canonical_json(outcome).encode()
-    for host, remote in remotes.items():
-        path = f"{plan.inventory.host(host).paths.state}/{plan.run}/{_OUTCOME_FILE}"
-        await remote.push(BytesSource(text), path, sha256(text).hexdigest(), attempt)
+    member = await restored_member(cluster, next(iter(remotes)))
+    restored, changes = await _compare(cluster, plan, member, [pair.key for pair in record.kvs], written)
+    outcome = await _correct(cluster, plan, attempt, member, restored, changes)
+    for host in remotes:
+        await push_run_file(cluster, plan, attempt, host, _OUTCOME_FILE, canonical_json(outcome).encode())
     return outcome
 
 
 async def _compare(
-    cluster: Cluster, plan: Plan, host: str, recorded: Collection[bytes], written: Values
-) -> Applications:
+    cluster: Cluster, plan: Plan, member: HostFacts, recorded: Collection[bytes], written: Values
+) -> tuple[OutlineStore, Values]:
+    """Return the restored objects that the changes concern, and the changes."""
     assert plan.cost is not None
-    member = (await cluster.observe([host], all_must_answer=False)).facts_by_host.get(host)
-    if member is None or member.member.config is None:
-        raise ResponseError(f"{host} does not respond")
     empty = OutlineStore(plan.cost.prefix.encode())
     keys = await list_live_directory(cluster, member, empty.etcd_key(ATTACHMENT, ""))
     deleted = set(keys).difference(recorded)
     changes: Values = {**dict.fromkeys(sorted(deleted)), **written}
     restored = empty.with_changes(await read_live_values(cluster, member, list(changes)))
     referenced = {*referenced_keys(restored), *referenced_keys(empty.with_changes(changes))}
-    restored = restored.with_changes(await read_live_values(cluster, member, sorted(referenced)))
-    return await _correct(cluster, plan, member, restored, changes)
+    return restored.with_changes(await read_live_values(cluster, member, sorted(referenced))), changes
 
 
 async def _correct(
-    cluster: Cluster, plan: Plan, member: HostFacts, restored: OutlineStore, changes: Values
+    cluster: Cluster, plan: Plan, attempt: str, member: HostFacts, restored: OutlineStore, changes: Values
 ) -> Applications:
-    assert plan.restored is not None
-    assert member.member.config is not None
     now_s = cluster.clock.time()
     may_edit = plan.inventory.policies.pods.park or plan.protection is not None or plan.is_edited_rollback
     failures = ForecastFailures()
@@ -86,9 +77,6 @@ async def _correct(
     if not writes:
         return outcome
     cluster.reporter.note(f"recording {pluralize(len(outcome.moved_disks), 'disk')} that moved after the plan")
-    transactions = guarded_transactions(restored, new_values(writes, restored, None), plan.restored.revision)
-    values = {**client_values(member.member.config), "transactions": tuple(transactions)}
-    output = await cluster.query(member.host, Script(file="start/attachments.sh", values=values))
-    if output.exit_code != 0:
+    if not await write_values(cluster, plan, attempt, member, new_values(writes, restored, None)):
         outcome, _ = forecast_later_moves(restored, changes, now_s, ForecastFailures(), may_edit=False)
     return outcome

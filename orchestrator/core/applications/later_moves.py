@@ -20,6 +20,9 @@ from orchestrator.kubernetes.attachments import ATTACHMENT
 from orchestrator.kubernetes.outline_store import OutlineStore
 
 Values = Mapping[bytes, bytes | None]
+_MAX_OPERATIONS = 64
+_MAX_TRANSACTION_BYTES = 512 << 10
+"""Both are well below etcd's defaults for `--max-txn-ops` and `--max-request-bytes`."""
 
 
 def referenced_keys(store: OutlineStore) -> Iterator[bytes]:
@@ -45,12 +48,19 @@ def guarded_transactions(store: OutlineStore, values: Values, revision: int) -> 
     """Yield writes that fail once a controller-manager leads, because it reads the attachments only when it starts."""
     lease = store.etcd_key("Lease", "kube-system/kube-controller-manager")
     guard = {"key": _encode(lease), "target": "MOD", "result": "LESS", "mod_revision": revision + 1}
+    operations: list[dict[str, object]] = []
+    size_bytes = 0
     for key, value in values.items():
+        size_bytes += len(value or b"")
+        if operations and (len(operations) == _MAX_OPERATIONS or size_bytes > _MAX_TRANSACTION_BYTES):
+            yield canonical_text({"compare": [guard], "success": operations})
+            operations = []
+            size_bytes = len(value or b"")
         if value is None:
-            operation = {"request_delete_range": {"key": _encode(key)}}
+            operations.append({"request_delete_range": {"key": _encode(key)}})
         else:
-            operation = {"request_put": {"key": _encode(key), "value": _encode(value)}}
-        yield canonical_text({"compare": [guard], "success": [operation]})
+            operations.append({"request_put": {"key": _encode(key), "value": _encode(value)}})
+    yield canonical_text({"compare": [guard], "success": operations})
 
 
 def _encode(data: bytes) -> str:

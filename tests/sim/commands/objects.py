@@ -144,9 +144,9 @@ class ObjectStore:
 
     def transact(self, host, call):
         assert not self._has_controllers, "the controller-manager has already read the attachments"
-        for transaction in call.args:
-            (request,) = json.loads(transaction)["success"][0].values()
-            self.write({b64decode(request["key"]): b64decode(request.get("value", "")) or None})
+        for transaction in host.disk.read(call["path"]).splitlines():
+            requests = [request for operation in json.loads(transaction)["success"] for request in operation.values()]
+            self.write({b64decode(request["key"]): b64decode(request.get("value", "")) or None for request in requests})
         return ""
 
     def list_objects(self, host, call):

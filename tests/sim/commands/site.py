@@ -199,7 +199,7 @@ class Site:
             "observe/postgres.sh": lambda *_: facts_text(self.shop.servers()),
             "observe/remains.sh": list_remains,
             "recover/ask.sh": self.store.patch_database,
-            "start/attachments.sh": self.store.transact,
+            "start/transactions.sh": self.store.transact,
         }
         for name, script in scripts.items():
             self.patch.setitem(PROBES, name, _printing(script))

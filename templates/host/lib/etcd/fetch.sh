@@ -1,7 +1,7 @@
 fetch_s=8 # the timeout of a request, in seconds; callers may change it
 # fetch METHOD URL ADDRESS CA CERT KEY [BODY]: sends a request to the server at ADDRESS, whose certificate must match the
 # name in URL, and prints the status line, headers and body. The host makes the request, with curl or else with openssl,
-# because a key never leaves its host. Exits 28 on a timeout, as curl does.
+# because a key never leaves its host. As with curl, a BODY of @FILE is read from that file, and a timeout exits 28.
 fetch() (
     method=$1 url=$2 address=$3 ca=$4 cert=$5 key=$6 body=${7-}
     rest=${url#*://} # HOST:PORT/PATH
@@ -20,6 +20,7 @@ fetch() (
         code=$?
         [ "$code" = 2 ] || exit "$code" # 2 is an unknown option: --connect-to needs curl 7.49, and Red Hat 7 has 7.29.
     fi
+    case $body in @*) body=$(cat "${body#@}") ;; esac
     # Without a usable curl, use openssl. First choose how it verifies the server's certificate.
     case $host in
     \[*) host=${host#?}; set -- -verify_ip "${host%?}" ;; # an IPv6 address; both brackets are cut off
