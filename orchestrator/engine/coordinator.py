@@ -18,6 +18,7 @@ from dataclasses import dataclass, field
 from typing import Any, TypeVar
 
 from orchestrator.core.model.outcome import ActionResult, ProbeAnswer, ProbeVerdict
+from orchestrator.core.model.placement import CARRIED_FILE
 from orchestrator.core.model.plan import Order, Pause, Phase, Plan, Probe, Push, Step
 from orchestrator.core.model.restored_state import VerifiedHash
 from orchestrator.core.model.step_name import PhaseName, step_phase
@@ -100,6 +101,7 @@ class Coordinator:
     hooks: HookRunner
     workers: Workers
     deadline: SharedDeadline = field(default_factory=SharedDeadline)
+    carried_source: PushSource | None = None
     transfers: TransferManager | None = None
     hasher: SnapshotHasher | None = None
     wait_for_leaders: Callable[[VerifiedHash | None], Awaitable[bool]] | None = None
@@ -201,7 +203,9 @@ class Coordinator:
         records = {host: self._fence.records[host] for host in stopped}
         if missing := missing_markers(self.plan, records, self.late):
             raise HaltedError(one_per_line("cannot start", group_reasons(missing)))
-        await self._upload_plan()
+        if self.carried_source:  # first, so that whoever finds the plan can resume it
+            await self._upload(self.carried_source, CARRIED_FILE)
+        await self._upload(self.plan_source, "plan.json")
         for host, markers in records.items():
             if any(step_phase(marker.step) is PhaseName.START for marker in markers):
                 self._prober.started_earlier.add(host)
@@ -269,13 +273,13 @@ class Coordinator:
             return None
         return await self.workers.examine([host.name for host in self.plan.inventory.workers])
 
-    async def _upload_plan(self) -> None:
-        """Push the plan to the masters before any master is locked, so that another laptop can continue the run."""
+    async def _upload(self, source: PushSource, name: str) -> None:
+        """Push a file to the masters before any master is locked, so that another laptop can continue the run."""
         masters = [host for host in self.plan.inventory.masters if host.name not in self.late]
-        sha256 = await self.plan_source.sha256(self.plan_source.size_bytes)
-        paths = [f"{host.paths.state}/{self.plan.run}/plan.json" for host in masters]
+        sha256 = await source.sha256(source.size_bytes)
+        paths = [f"{host.paths.state}/{self.plan.run}/{name}" for host in masters]
         pushes = [
-            self.remotes[host.name].push(self.plan_source, path, sha256, self.attempt)
+            self.remotes[host.name].push(source, path, sha256, self.attempt)
             for host, path in zip(masters, paths, strict=True)
         ]
         for host, outcome in zip(masters, await asyncio.gather(*pushes), strict=True):

@@ -99,6 +99,7 @@ async def _gather_forecast_input(
     policies = cluster.inventory.policies
     master_count = len(masters) + len(cluster.inventory.left_out)
     lost_hosts = (*cluster.inventory.skipped, *cluster.inventory.left_out)
+    request = checked.prepared.request
     move = checked.prepared.move
     # A new machine may take the name of a Node that the run deletes.
     replaced_masters = set(move.gone_nodes if move else ()).difference(host.node for host in cluster.inventory.hosts)
@@ -129,6 +130,10 @@ async def _gather_forecast_input(
         lost_nodes=lost_nodes,
         restarted_nodes=_restarted_nodes(cluster),
         rebooted_nodes=worker_nodes if policies.workers.restart is Restart.REBOOT else (),
+        restores_volumes=restores_volumes,
+        is_saved=request.is_saved,
+        has_member=bool(costing.cost.compared_with),
+        is_for_runbook=request.is_for_runbook,
         stops_for_volumes=policies.pods.stop_for_volumes and restores_volumes,
         stopped_s=stopped_at_latest(own, master_count, now_s),
         changed_resources=_changed_resources(scan, costing),

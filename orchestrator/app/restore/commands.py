@@ -34,7 +34,7 @@ class PreviewRequest:
 
 async def preview_restore(request: PreviewRequest, session: Session) -> PlanPreview:
     source = await load_source(request.plan.snapshot, session)
-    planned = await make_plan(request.plan, source, session)
+    planned = await make_plan(replace(request.plan, is_saved=request.out is not None), source, session)
     preview = await _with_advice(planned, session)
     if request.out:
         write_plan(preview.plan, request.out)
@@ -92,7 +92,9 @@ async def restore(request: RestoreRequest, session: Session) -> CompletedRun | P
     may_ask = sys.stdin.isatty() and not (session.confirm or request.dry_run)
     planned = await make_plan(replace(request.plan, may_ask=may_ask), source, session)
     rows = planned.preview.rows if planned.preview.lists_objects else None
-    attempt = Attempt(request.options, planned.file, extension=planned.checked.prepared.extension)
+    attempt = Attempt(
+        request.options, planned.file, extension=planned.checked.prepared.extension, carried=planned.carried
+    )
     if is_confirmed(session, cluster.inventory.left_out) and not request.dry_run:  # nobody reads advice before the run
         await confirm_restore(session, planned.preview.plan, rows)
         with advising_meanwhile(planned.checked, cluster, session) as cancel_advice:

@@ -51,8 +51,10 @@ async def forecast_leaders(
     policies = cluster.inventory.policies
     may_edit = checked.prepared.may_edit(cluster)
     keeps_by_default = may_edit and Check.LEADER_CHANGED not in request.overrides
+    placed = forecast.placed or snapshot
+    placed.decrypt = snapshot.decrypt
     planner = LeaderPlanner(
-        snapshot,
+        placed,
         evidence,
         keeps=request.protects or keeps_by_default,
         delays=request.protects or may_edit,

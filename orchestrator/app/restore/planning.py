@@ -23,6 +23,7 @@ from orchestrator.app.session.optional import Unavailable, optional
 from orchestrator.app.session.plan_header import assemble_plan
 from orchestrator.app.session.session import Session
 from orchestrator.core import timeouts
+from orchestrator.core.applications.carried import pack_carried
 from orchestrator.core.applications.forecast import ApplicationForecast
 from orchestrator.core.checks.bump import bump_amount, tools_can_bump
 from orchestrator.core.checks.snapshot import check_other_machines
@@ -35,7 +36,7 @@ from orchestrator.core.model.finding import Finding
 from orchestrator.core.model.plan import Plan, PlanKind
 from orchestrator.core.plans.manual import cluster_token
 from orchestrator.core.plans.master import build_masters
-from orchestrator.core.plans.parking import can_park
+from orchestrator.core.plans.parking import can_park, with_later_nodes
 from orchestrator.core.plans.pods import complete_parking
 from orchestrator.core.plans.restore import RestorePlanner, make_strategy
 from orchestrator.core.plans.summary import (
@@ -58,6 +59,7 @@ class PlannedRestore:
     preview: PlanPreview
     file: Path
     checked: CheckedRestore
+    carried: bytes = b""
 
 
 async def make_plan(request: PlanRequest, source: ReadableSnapshot, session: Session) -> PlannedRestore:
@@ -128,9 +130,10 @@ async def plan_forecast(
     pods = PodListing(forecast.workloads.pods, effects.known_by_node, volumes, effects.sidecars)
     if effects.parking and not request.is_for_runbook:
         parking = complete_parking(effects.parking, cluster.inventory, facts_by_host, pods)
+        parking = with_later_nodes(parking, effects.placement, checked.scan.facts.revision)
         disk_hosts = {host for host, uses in forecast.workloads.disks.items() if uses}
         pods = replace(pods, parking=parking, services=effects.services, disk_hosts=disk_hosts)
-    writes = (*effects.writes, *(pods.parking.writes if pods.parking else ()))
+    writes = (*effects.all_writes, *(pods.parking.writes if pods.parking else ()))
     sent, bump = await _prepare_file(session, checked, writes, effects.live, forecast.bump_by)
     findings = (*findings, *check_other_machines(cluster.inventory, sent.contents, checked.prepared.move))
     inputs = _PlanInputs(sent, bump, forecast.relay, pods, forecast.costing.cost, effects, findings)
@@ -138,7 +141,7 @@ async def plan_forecast(
     if checked.predecessor:
         plan = take_over_from(checked.predecessor, plan, cluster, facts_by_host)
     preview = PlanPreview(plan, forecast.costing.rows, lists_objects=request.lists_objects)
-    return PlannedRestore(preview, sent.path, checked)
+    return PlannedRestore(preview, sent.path, checked, pack_carried(writes, effects.live))
 
 
 async def _prepare_file(
@@ -240,6 +243,7 @@ def _plan_restore(cluster: Cluster, checked: CheckedRestore, work: _PlanInputs, 
         applications=work.forecast.applications,
         protection=_protection(checked, work.forecast),
         default_writes=() if request.protects else work.forecast.writes,
+        placement=work.forecast.placement,
         parking=work.pods.parking,
         volumes=sent.contents.volumes,
         host_volumes=host_volume_words(work.pods.volumes),

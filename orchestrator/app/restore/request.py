@@ -49,6 +49,7 @@ class PlanRequest:
         protects: Whether to add the writes that prevent irreversible effects.
         may_ask: Whether the operator can be asked about fencing a database.
         is_for_runbook: Whether a person will run the steps. Nothing would then release a parked pod.
+        is_saved: Whether `apply` will run the plan, and must then repeat its copy of the snapshot.
     """
 
     snapshot: SnapshotRequest | SalvageRequest
@@ -60,6 +61,7 @@ class PlanRequest:
     protects: bool = False
     may_ask: bool = False
     is_for_runbook: bool = False
+    is_saved: bool = False
 
     async def prepare(self, source: ReadableSnapshot, cluster: Cluster) -> PreparedRestore:
         return PreparedRestore(self, source, await scan_snapshot(cluster, source.path, self.overrides))

@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import Collection
 
 from orchestrator.app.runs.later_moves import correct_later_moves
+from orchestrator.app.runs.later_placement import keep_later_placement
 from orchestrator.app.runs.restored_api import RestoredApi
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.optional import Unavailable, optional
@@ -48,6 +49,11 @@ class RunDisks:
         if self._has_later_moves:
             return
         self._has_later_moves = True
+        # First, because a disk can only be recorded on a Node that exists.
+        placed = await optional(keep_later_placement(self._cluster, self._plan, attempt, late), QUERY_S)
+        if isinstance(placed, Unavailable):
+            risk = "a Node that joined after the plan may be missing, and a pod that moved then may have run twice"
+            self.unchecked.append(f"{risk}: {placed.reason}")
         later = await optional(correct_later_moves(self._cluster, self._plan, attempt, late), QUERY_S)
         if isinstance(later, Unavailable):
             self.unchecked.append(f"a disk that moved after the plan may be mounted wrongly: {later.reason}")

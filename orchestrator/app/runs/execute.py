@@ -109,6 +109,7 @@ class Attempt:
         needs_verified_api: Whether the workers restart only if the API servers pass their check.
         overrides: The checks before a worker's restart that the operator has overridden.
         extension: What the plan's feature adds to the attempt.
+        carried: The live objects that the copy of the snapshot has, for the masters to keep.
     """
 
     options: RunOptions = RunOptions()
@@ -120,6 +121,7 @@ class Attempt:
     needs_verified_api: bool = True
     overrides: frozenset[str] = frozenset()
     extension: type[RunExtension] = RunExtension
+    carried: bytes = b""
 
 
 class _ImmediateExitError(InterruptedRunError):
@@ -203,6 +205,7 @@ async def _run_attempt(
         reporter=cluster.reporter,
         render=cluster.render,
         plan_source=BytesSource(stored.text),
+        carried_source=BytesSource(attempt.carried) if attempt.carried else None,
         open_source=sources.open,
         confirm_pause=lambda pause: _confirm_pause(cluster, pause, answers),
         hooks=HookRunner(

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TypeVar
@@ -16,13 +17,16 @@ from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.live_keys import read_live_values
 from orchestrator.app.session.session import Session
 from orchestrator.app.session.snapshot_scan import SnapshotScan, scan_snapshot
-from orchestrator.core.applications.writes import WRITTEN_KINDS, new_values
+from orchestrator.core.applications.carried import MAX_CARRIED_BYTES, carried_keys, unpack_carried
+from orchestrator.core.applications.writes import new_values
 from orchestrator.core.cost.live_keys import is_only_behind, newest_serving_member
 from orchestrator.core.hosts.history import is_of_other_cluster
 from orchestrator.core.model.applications import ProtectiveWrite
+from orchestrator.core.model.placement import CARRIED_FILE
 from orchestrator.core.model.plan import Plan, describe_additions
 from orchestrator.core.model.replay import CONFIRMED_TRANSACTION
 from orchestrator.core.text import format_size
+from orchestrator.engine.observe import read_bytes
 from orchestrator.errors import HaltedError, UsageError, suggest_command
 from orchestrator.etcd.amend import Amendment, amend
 from orchestrator.etcd.keyspace import Keyspace
@@ -31,6 +35,7 @@ from orchestrator.etcd.snapshot import SnapshotFacts, body_bytes
 from orchestrator.kubernetes.contents import Contents
 from orchestrator.kubernetes.fields import ObjectError
 from orchestrator.kubernetes.outline_store import OutlineStore
+from orchestrator.ports import HostReadError
 
 T = TypeVar("T")
 
@@ -69,7 +74,7 @@ async def write_copy(
 async def repeat_copy(session: Session, plan: Plan, base: Path) -> Path:
     """Recreate the plan's copy, byte for byte. Plans do not store objects, so the live ones are read again."""
     assert plan.snapshot is not None
-    problem = "an object that --protect carries over has changed since the plan, or cannot be read"
+    problem = "an object that the plan carries over has changed since the plan, or cannot be read"
     stale = StaleCopyError(problem, suggest_command("abort", plan.run))
     try:
         amendment = await _repeat_amendment(await session.cluster(), plan, base)
@@ -91,7 +96,7 @@ async def _repeat_amendment(cluster: Cluster, plan: Plan, base: Path) -> Amendme
     if not plan.writes:
         return amend(open_snapshot(base, allow_unhashed=True), {}, bump)
     scan = await scan_snapshot(cluster, base, frozenset(plan.overrides))
-    live = await _read_carried(cluster, scan, plan.writes)
+    live = await _read_carried(cluster, scan, plan)
     return amend(scan.parsed, new_values(plan.writes, scan.outlines, live), bump)
 
 
@@ -116,10 +121,16 @@ async def _write(session: Session, amendment: Amendment, write: Callable[[Path, 
         ) from error
 
 
-async def _read_carried(cluster: Cluster, scan: SnapshotScan, writes: Sequence[ProtectiveWrite]) -> OutlineStore | None:
-    keys = [scan.outlines.etcd_key(WRITTEN_KINDS[write.kind], write.name) for write in writes if write.is_from_live]
+async def _read_carried(cluster: Cluster, scan: SnapshotScan, plan: Plan) -> OutlineStore | None:
+    keys = carried_keys(plan.writes, scan.outlines)
     if not keys:
         return None
+    for host in cluster.inventory.masters:
+        if host.name in cluster.remotes:
+            with suppress(HostReadError, ObjectError):  # the run has not begun, or is that of an older release
+                path = f"{host.paths.state}/{plan.run}/{CARRIED_FILE}"
+                text = await read_bytes(cluster.remotes[host.name], path, MAX_CARRIED_BYTES)
+                return scan.outlines.with_changes(unpack_carried(text, keys))
     observation = await cluster.observe([host.name for host in cluster.inventory.masters], all_must_answer=False)
     own = {
         name: facts for name, facts in observation.facts_by_host.items() if not is_of_other_cluster(facts, scan.facts)

@@ -14,6 +14,7 @@ from orchestrator.core.model.cost import Cost
 from orchestrator.core.model.finding import Finding
 from orchestrator.core.model.new_master import NewMasterSettings
 from orchestrator.core.model.parking import Parking
+from orchestrator.core.model.placement import Placement
 from orchestrator.core.model.plan import Estimate, Phase, Plan, PlanKind, StrategyName, ToolFile
 from orchestrator.core.model.rebuild import Rebuild
 from orchestrator.core.model.replay import ReplayFacts
@@ -46,6 +47,7 @@ class OptionalPlanFields(TypedDict, total=False):
     overrides: tuple[str, ...]
     findings: tuple[Finding, ...]
     lost: tuple[str, ...]
+    placement: Placement | None
     parking: Parking | None
     volumes: tuple[Volume, ...]
     host_volumes: str

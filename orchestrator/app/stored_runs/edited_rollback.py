@@ -59,6 +59,7 @@ class ChosenRollback:
     plan: Plan
     file: Path | None = None
     disks: Mapping[str, Sequence[DiskUse]] = field(default_factory=dict)
+    carried: bytes = b""
 
     async def have_disks_moved(self, cluster: Cluster) -> bool:
         if not any(self.disks.values()):
@@ -174,7 +175,8 @@ async def _choose(plain: Plan, target: LoadedRun, failed: LoadedRun | None, sess
         work = plan_forecast(replace(checked, predecessor=predecessor), forecast, session, run=plain.run)
         planned = await optional(work, timeouts.COPY_S)
         if not isinstance(planned, Unavailable):
-            return ChosenRollback(as_rollback(planned.preview.plan, plain, cluster.scripts), planned.file)
+            plan = as_rollback(planned.preview.plan, plain, cluster.scripts)
+            return ChosenRollback(plan, planned.file, carried=planned.carried)
         obstacle = planned.reason
     unedited = replace(checked, prepared=replace(prepared, edits=False))
     return _unprotected(plain, (await forecast_checked(unedited, session, forecast)).effects.applications, obstacle)

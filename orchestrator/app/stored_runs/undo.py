@@ -149,7 +149,7 @@ async def undo_run(request: UndoRequest, session: Session) -> CompletedRun | Pla
             problem = "a database's primary has changed since the plan was shown; nothing was changed"
             raise NotConfirmedError(problem, _suggest_again(planned), is_lasting=False)
         plan = chosen.plan
-    return await run_plan(planned.target.cluster, plan, Attempt(request.options, chosen.file))
+    return await run_plan(planned.target.cluster, plan, Attempt(request.options, chosen.file, carried=chosen.carried))
 
 
 async def plan_undo(

@@ -34,6 +34,8 @@ class AddressForecast:
         self._users = {address: f"{pod.namespace}/{pod.name}" for pod in running for address in pod.addresses}
         self._changes: dict[str, dict[str, str | None]] = {}
         self._unmoved: set[str] = set()  # the addresses that their users already have in the snapshot
+        kept = forecast_input.placement.kept_pods if forecast_input.placement else ()
+        self._kept = {name: forecast_input.snapshot.get("Pod", name, "PodAddresses") for name in kept}
         for pod in running:
             with forecast_input.failures.examining(f"Pod {pod.namespace}/{pod.name}"):
                 name = f"{pod.namespace}/{pod.name}"
@@ -45,7 +47,7 @@ class AddressForecast:
                         self._changes[name] = changes
 
     def writes(self, parked: Collection[str]) -> tuple[ProtectiveWrite, ...]:
-        if not (self._forecast_input.can_park and self._users):
+        if not (self._forecast_input.can_park and (self._users or self._kept)):
             return ()
         writes = (*self._pod_writes(parked), *self._endpoint_writes())
         snapshot = self._forecast_input.snapshot
@@ -99,6 +101,8 @@ class AddressForecast:
             return None
         pod, old = f"{namespace}/{target.name}", endpoint.addresses[0]
         new = self._changes.get(pod, {}).get(old, old)
+        if kept := self._kept.get(pod):  # the endpoint is that of its predecessor
+            new = current_address(old, [entry.ip for entry in kept.status.podIPs])
         if new and new != old:
             return {"addresses": [new]}
         if new and old in self._unmoved:

@@ -135,8 +135,14 @@ class AttachmentForecast:
         Kubernetes does so at once for a Node that it lacks, and after six minutes for one that is not Ready. But unless
         the pod is parked for a silent host, only a record keeps the attacher from asking for the disk.
         """
-        is_awaited = self._input.can_park and node in self._input.hosts_by_node
+        is_awaited = self._input.can_park and node in self._input.hosts_by_node and node not in self._serving_nodes
         return node in self._copy.names("Node") and (node in self._input.disks_by_node or not is_awaited)
+
+    @cached_property
+    def _serving_nodes(self) -> set[str]:
+        """The Nodes of the pods that keep running."""
+        kept = self._input.placement.kept_pods if self._input.placement else ()
+        return {pod.spec.nodeName for name in kept if (pod := self._copy.get("Pod", name))}
 
     def _removal(self, disk: CsiDisk, volume: str, node: str) -> Iterator[ProtectiveWrite]:
         yield ProtectiveWrite(kind=WriteKind.REMOVE_ATTACHMENT, name=disk.attachment_name(node), argument=volume)

@@ -13,7 +13,7 @@ from orchestrator.core.applications.forecast_input import ForecastInput
 from orchestrator.core.applications.pod_groups import PodGroup, PodGroups, Workload
 from orchestrator.core.text import join_names
 from orchestrator.kubernetes.outline_store import OutlineStore
-from orchestrator.kubernetes.outlines import Outline
+from orchestrator.kubernetes.outlines import Outline, read_outline
 
 _TEMPLATE_KINDS = ("Deployment", "StatefulSet", "DaemonSet", "CronJob")
 _ROOT_CERTIFICATE = "/kube-root-ca.crt"
@@ -94,6 +94,18 @@ def _describe_exchange(snapshot: OutlineStore, live: OutlineStore, workload: Wor
     if stored - current and current - stored:
         return f"reverts from {_join(current - stored)} to {_join(stored - current)}"
     return None
+
+
+def used_sources(store: OutlineStore, pod: str) -> set[DataSource]:
+    spec = read_outline("PodUses", store.value("Pod", pod)).spec
+    return {source for source, _ in _uses(Workload("Pod", pod), spec) if not source.name.endswith(_ROOT_CERTIFICATE)}
+
+
+def has_same_data(snapshot: OutlineStore, live: OutlineStore, source: DataSource) -> bool:
+    """One that the snapshot lacks may have been created since, and those are not read."""
+    if source.name not in snapshot.names(source.kind):
+        return False
+    return live.value(*source) == snapshot.value(*source) or _changed_keys(snapshot, live, source) == set()
 
 
 def _join(sources: set[DataSource]) -> str:

@@ -187,7 +187,8 @@ class DiskLocator:
         is_recent = self._input.live is not None and not self._input.may_be_restored
         if evidence.uses and (is_recent or node not in self._nodes_with_moves):
             return as_recorded  # its host has only rebooted
-        if evidence.uses or not self.silent_nodes:
+        # Without live objects, there may be workers that nothing here knows of.
+        if evidence.uses or (self._input.live and not self.silent_nodes):
             return as_recorded._replace(is_unchanged=False)  # it may have been detached, so the storage must be asked
         # The disk has left. The attacher must not ask for it: some drivers would take it from a silent host.
         return None

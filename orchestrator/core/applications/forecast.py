@@ -13,9 +13,16 @@ from orchestrator.core.applications.dependencies import deletion_harms, network_
 from orchestrator.core.applications.failures import ForecastFailures
 from orchestrator.core.applications.forecast_input import ForecastInput, Harm
 from orchestrator.core.applications.jobs import job_harms
-from orchestrator.core.applications.nodes import node_harms, unwatched_stateful_sets
+from orchestrator.core.applications.nodes import (
+    UNSEEN_WORKERS,
+    node_harms,
+    stranded_pod_harms,
+    unwatched_stateful_sets,
+    vanished_pod_harms,
+)
 from orchestrator.core.applications.operators import operator_harms
 from orchestrator.core.applications.parking import choose_parking
+from orchestrator.core.applications.placement import with_placement, without_stranded_pods
 from orchestrator.core.applications.pod_groups import PodGroup, PodGroups, Workload
 from orchestrator.core.applications.resizes import resize_harms
 from orchestrator.core.applications.services import ServiceForecast, service_harms
@@ -39,6 +46,7 @@ from orchestrator.core.model.applications import (
     describe_subject,
 )
 from orchestrator.core.model.parking import Parking
+from orchestrator.core.model.placement import Placement
 from orchestrator.core.text import format_utc, join_names, pluralize
 from orchestrator.kubernetes.attachments import ATTACHMENT
 from orchestrator.kubernetes.outline_store import OutlineStore
@@ -55,6 +63,7 @@ class ApplicationForecast:
     Attributes:
         known_by_node: The UIDs that the restored data binds to each Node, or None if no pod can be read.
         live: The live objects, from which some writes take their values.
+        placed: The snapshot with the Nodes and pods that ``placement`` keeps. ``writes`` apply to that.
     """
 
     applications: Applications
@@ -68,6 +77,12 @@ class ApplicationForecast:
     services: tuple[ChangedService, ...] = ()
     left_nodes: Collection[str] = ()
     errors: tuple[Exception, ...] = ()
+    placement: Placement | None = None
+    placed: OutlineStore | None = None
+
+    @property
+    def all_writes(self) -> tuple[ProtectiveWrite, ...]:
+        return (*self.placement.writes, *self.writes) if self.placement else self.writes
 
 
 def no_forecast(snapshot: OutlineStore, reason: str, *, may_edit: bool = False) -> ApplicationForecast:
@@ -93,6 +108,8 @@ def no_forecast(snapshot: OutlineStore, reason: str, *, may_edit: bool = False) 
 def forecast_applications(forecast_input: ForecastInput, *, protects: bool) -> ApplicationForecast:
     failures = ForecastFailures()
     forecast_input = replace(forecast_input, failures=failures)
+    with failures.examining("where the pods run"):
+        forecast_input = with_placement(forecast_input, protects=protects)
     groups = PodGroups(forecast_input)
     doubts: Mapping[Workload, str] = {}
     with failures.examining("Secrets and ConfigMaps"):
@@ -108,6 +125,11 @@ def forecast_applications(forecast_input: ForecastInput, *, protects: bool) -> A
     doubts = dict(doubts) | {workload: harm.what for workload, harm in unallocated.items()}
     harms += unallocated.values()
     harms += choice.harms
+    parked = {pod.name for pod in parking.pods}
+    with failures.examining("the pods of absent Nodes"):
+        forecast_input = without_stranded_pods(forecast_input, groups, choice)
+        harms += stranded_pod_harms(forecast_input, groups, parked)
+        harms += vanished_pod_harms(forecast_input, groups, parked)
     harms.sort(key=_rank)
     default_writes: list[ProtectiveWrite] = []
     if forecast_input.may_edit and not protects:
@@ -148,8 +170,10 @@ def forecast_applications(forecast_input: ForecastInput, *, protects: bool) -> A
         sidecars,
         disks.add_to(parking),
         endpoints.services,
-        left_nodes=set(filter(forecast_input.has_left, groups.known_by_node)),
+        left_nodes=set(filter(forecast_input.may_be_gone, groups.known_by_node)),
         errors=tuple(failures.errors.values()),
+        placement=forecast_input.placement,
+        placed=forecast_input.snapshot,
     )
 
 
@@ -290,6 +314,7 @@ def _unknowns(forecast_input: ForecastInput, groups: PodGroups, silent_nodes: Se
         yield f"unknown: whether a pod of {join_names(unwatched)} will run twice, on a Node not in the inventory"
     if forecast_input.live is None:
         yield f"unknown: changes that are not visible in the running pods, because {forecast_input.live_note}"
+        yield UNSEEN_WORKERS
     elif forecast_input.live_note:
         yield f"unknown: the latest changes, because {forecast_input.live_note}"
     if count := forecast_input.unread_changed_pods:

@@ -10,6 +10,7 @@ from orchestrator.core.hosts.disks import DiskUse
 from orchestrator.core.hosts.pods import HostPod
 from orchestrator.core.model.applications import EffectKind, ProtectiveWrite
 from orchestrator.core.model.parking import ParkedPod, Parking
+from orchestrator.core.model.placement import Placement
 from orchestrator.kubernetes.outline_store import OutlineStore
 from orchestrator.kubernetes.outlines import Outline
 
@@ -34,6 +35,10 @@ class ForecastInput:
         listed_nodes: The Nodes of all the inventory's hosts. None stands for every Node.
         lost_nodes: The Nodes of the hosts that the operator has declared lost.
         restarted_nodes: The Nodes on which the run stops even the pods that are in the snapshot.
+        restores_volumes: Whether the run has a pause or a hook for the volumes.
+        is_saved: Whether `apply` must repeat the copy, when the live objects will have changed.
+        has_member: Whether ``live`` comes from a member, from which the run can read the newer Nodes again.
+        placement: What ``snapshot`` already has from the live objects: see `placement`.
         stops_for_volumes: Whether the run stops every pod that has a volume.
         stopped_s: When the controllers stopped working at the latest, or None if they may still work.
         changed_resources: The resources and foreign key prefixes that may differ from the snapshot's.
@@ -61,6 +66,11 @@ class ForecastInput:
     lost_nodes: Collection[str] = ()
     restarted_nodes: Collection[str] = ()
     rebooted_nodes: Collection[str] = ()
+    restores_volumes: bool = False
+    is_saved: bool = False
+    has_member: bool = True
+    is_for_runbook: bool = False
+    placement: Placement | None = None
     stops_for_volumes: bool = False
     stopped_s: float | None = None
     changed_resources: Collection[str] = ()
@@ -97,8 +107,15 @@ class ForecastInput:
         known = self.snapshot.names(kind)
         return [name for name in self.live.names(kind) if name not in known]
 
+    def deleted(self, kind: str) -> list[str]:
+        return [name for name in self.snapshot.names(kind) if self.is_deleted(kind, name)]
+
     def has_left(self, node: str) -> bool:
         """Return whether a Node of the snapshot is gone. If its host responds, only the object was deleted."""
+        return node not in self.pods_by_node and self.is_deleted("Node", node) and not self.may_be_restored
+
+    def may_be_gone(self, node: str) -> bool:
+        """Return whether a pod that is bound to this Node might never start."""
         if node in self.pods_by_node:
             return False
         return node in self.lost_nodes or self.is_deleted("Node", node)

@@ -156,7 +156,7 @@ class _UnfinishedJob:
         if pod is None or pod.metadata.uid in self.running:
             return True
         node = pod.spec.nodeName
-        if not node or node in self.forecast_input.pods_by_node or self.forecast_input.has_left(node):
+        if not node or node in self.forecast_input.pods_by_node or self.forecast_input.may_be_gone(node):
             return False
         return name not in self.gone
 

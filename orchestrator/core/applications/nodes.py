@@ -3,14 +3,19 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 
 from orchestrator.core.applications.forecast_input import ForecastInput, Harm
+from orchestrator.core.applications.placement import newer_nodes, placement_of
 from orchestrator.core.applications.pod_groups import PodGroups
 from orchestrator.core.model.applications import EffectKind, ProtectiveWrite, WriteKind
 from orchestrator.core.text import join_names
-from orchestrator.kubernetes.outlines import Outline, is_terminating
+from orchestrator.kubernetes.outlines import Outline, true_conditions
 
+UNSEEN_WORKERS = (
+    "unknown: whether workers have joined since the snapshot; "
+    "any that the inventory lacks stays outside the cluster until you restart its kubelet"
+)
 _AUTOMATIC_TAINTS = (
     "node.kubernetes.io/not-ready",
     "node.kubernetes.io/unreachable",
@@ -28,73 +33,67 @@ _AUTOMATIC_TAINTS = (
 
 def node_harms(forecast_input: ForecastInput, groups: PodGroups) -> Iterator[Harm]:
     yield from _newer_node_harms(forecast_input)
-    yield from _left_node_harms(forecast_input, groups)
+    yield from _cidr_harms(forecast_input)
     yield from _restriction_harms(forecast_input)
     yield from _omitted_node_harms(forecast_input, groups)
 
 
 def _newer_node_harms(forecast_input: ForecastInput) -> Iterator[Harm]:
+    """Report the newer Nodes that `placement` does not keep."""
     what = "joined after the snapshot, and will lose its labels, taints and pod CIDR"
     known = {*forecast_input.snapshot.names("Node"), *forecast_input.created("Node")}
     if not forecast_input.has_current_objects:
         for name in set(forecast_input.workers) - known:
             yield Harm(EffectKind.NODE_FORGOTTEN, f"Node {name}", what)
-    if forecast_input.live is None:
-        return
-    staying = {}
-    newer = {}
-    for name in sorted(known):
-        with forecast_input.failures.examining(f"Node {name}"):
-            stored = forecast_input.snapshot.get("Node", name)
-            node = forecast_input.live.get("Node", name)
-            is_newer = stored is None or forecast_input.is_replaced("Node", name)
-            if node and is_newer and not is_terminating(node):
-                newer[name] = _ranges(node)
-            elif stored:
-                staying[name] = _ranges(stored)
-    for name, ranges in newer.items():
-        replacement = next((other for other, taken in staying.items() if taken & ranges), "")
-        write = ProtectiveWrite(kind=WriteKind.KEEP_NODE, name=name, argument=replacement, is_from_live=True)
-        yield Harm(EffectKind.NODE_FORGOTTEN, f"Node {name}", what, (write,))
-        if replacement:
-            conflict = (
-                f"will get a new pod CIDR, because {replacement} has it in the snapshot; reboot {name} afterwards"
-            )
-            yield Harm(EffectKind.NODE_FORGOTTEN, f"Node {name}", conflict)
+    omitted = forecast_input.omitted_nodes()
+    for name in set(newer_nodes(forecast_input)).difference(placement_of(forecast_input).deferred_nodes):
+        write = ProtectiveWrite(kind=WriteKind.KEEP_NODE, name=name, is_from_live=True)
+        outside = "; it is not in the inventory, and stays outside the cluster until you restart its kubelet"
+        yield Harm(EffectKind.NODE_FORGOTTEN, f"Node {name}", what + outside if name in omitted else what, (write,))
 
 
-def _ranges(node: Outline) -> set[str]:
-    return {node.spec.podCIDR, *node.spec.podCIDRs} - {""}
+def _cidr_harms(forecast_input: ForecastInput) -> Iterator[Harm]:
+    for write in placement_of(forecast_input).writes:
+        is_running = write.kind is WriteKind.VACATE_NODE and write.name in forecast_input.pods_by_node
+        has_rival = write.kind in (WriteKind.CARRY_NODE, WriteKind.KEEP_NODE) and write.argument
+        if is_running or has_rival:
+            owner = write.argument if has_rival else "a newer Node"
+            what = f"will get a new pod CIDR, because {owner} has it; reboot {write.name} afterwards"
+            yield Harm(EffectKind.NODE_FORGOTTEN, f"Node {write.name}", what)
 
 
-def _left_node_harms(forecast_input: ForecastInput, groups: PodGroups) -> Iterator[Harm]:
-    left = set(filter(forecast_input.has_left, forecast_input.snapshot.names("Node")))
-    if not left:
-        return
+def stranded_pod_harms(forecast_input: ForecastInput, groups: PodGroups, parked: Collection[str]) -> Iterator[Harm]:
+    """Report the pods that stay bound to a Node that has left, or to a lost host that may not be running."""
+    lost = {node for node in forecast_input.lost_nodes if not _is_ready(forecast_input, node)}
+    nodes = {node for node in forecast_input.snapshot.names("Node") if forecast_input.has_left(node) or node in lost}
+    rescued = {*parked, *placement_of(forecast_input).written(WriteKind.REMOVE_POD)}
     stranded = defaultdict(list)
-    for workload, group in groups.by_workload.items():
+    for workload, group in groups.by_workload.items() if nodes else ():
         if workload.kind == "DaemonSet":  # its pod is needed nowhere else
             continue
-        for name in group.stored:
-            with forecast_input.failures.examining(f"Pod {name}"):
-                if (node := _node_of(forecast_input, name)) in left:
-                    stranded[node].append(name)
+        for name in set(group.stored) - rescued:
+            pod = forecast_input.snapshot.get("Pod", name)
+            if pod and pod.spec.nodeName in nodes:
+                stranded[pod.spec.nodeName].append(name)
     for node, names in stranded.items():
-        pods = join_names(sorted(names))
-        what = f"has left the cluster, but will be restored with {pods}; delete the Node to reschedule its pods"
+        state = "has left the cluster" if forecast_input.has_left(node) else "is not part of this run"
+        advice = "if its machine is gone, delete the Node to reschedule its pods"
+        what = f"{state}, but will be restored with {join_names(sorted(names))}; {advice}"
         yield Harm(EffectKind.NODE_LEFT, f"Node {node}", what)
 
 
-def _node_of(forecast_input: ForecastInput, name: str) -> str | None:
-    pod = forecast_input.snapshot.get("Pod", name)
-    return str(pod.spec.nodeName) if pod else None
+def _is_ready(forecast_input: ForecastInput, name: str) -> bool:
+    if forecast_input.live is None or not forecast_input.has_current_objects or forecast_input.may_be_restored:
+        return False
+    node = forecast_input.live.get("Node", name, "NodeConditions")
+    return node is not None and "Ready" in true_conditions(node)
 
 
 def _restriction_harms(forecast_input: ForecastInput) -> Iterator[Harm]:
     for name, node in forecast_input.snapshot.items("Node"):
         with forecast_input.failures.examining(f"Node {name}"):
             live_object = forecast_input.live_object("Node", name)
-            if live_object is None or live_object.metadata.uid != node.metadata.uid:
+            if live_object is None:
                 continue
             if lost := _restrictions(live_object) - _restrictions(node):
                 yield Harm(EffectKind.NODE_RESTRICTIONS, f"Node {name}", f"will lose {join_names(sorted(lost))}")
@@ -127,6 +126,21 @@ def _omitted_node_harms(forecast_input: ForecastInput, groups: PodGroups) -> Ite
                 pods = join_names(sorted(names))
                 what = f"may run {pods} twice; a replacement may be on {nodes} (not in the inventory)"
                 yield Harm(EffectKind.RUNS_TWICE, str(workload), what)
+
+
+def vanished_pod_harms(forecast_input: ForecastInput, groups: PodGroups, parked: Collection[str]) -> Iterator[Harm]:
+    """Without live objects, a pod that no host has may run on a worker that has joined since the snapshot."""
+    if forecast_input.live is not None or forecast_input.omitted_nodes():  # `_omitted_node_harms` reports those
+        return
+    on_hosts = {f"{pod.namespace}/{pod.name}" for pod in forecast_input.running_pods()}
+    logged = {pod.uid for pods in forecast_input.pods_by_node.values() for pod in pods}
+    for workload, group in groups.by_workload.items():
+        names = sorted(set(group.gone).difference(on_hosts, parked)) if workload.is_stateful_set else []
+        pods = {name: forecast_input.snapshot.get("Pod", name) for name in names}
+        if vanished := [name for name, pod in pods.items() if pod and pod.metadata.uid not in logged]:
+            place = "a worker that the inventory lacks, it will run twice or wait for its disk"
+            what = f"no reached host has {join_names(vanished)}; if that runs on {place}"
+            yield Harm(EffectKind.RUNS_TWICE, str(workload), what)
 
 
 def _may_be_replaced(forecast_input: ForecastInput, groups: PodGroups, name: str) -> bool:

@@ -24,7 +24,7 @@ from functools import partial
 from orchestrator.core.applications.earlier_restore import recreated_deployments, unbound_running_pods
 from orchestrator.core.applications.forecast_input import ForecastInput, Harm
 from orchestrator.core.applications.pod_groups import PodGroup, PodGroups, Workload
-from orchestrator.core.applications.volumes import is_shared_volume
+from orchestrator.core.applications.volumes import is_shared_volume, volumes_by_pvc
 from orchestrator.core.hosts.pods import HostPod, belongs_to_any
 from orchestrator.core.model.applications import EffectKind
 from orchestrator.core.model.parking import ParkedPod, Parking, ReplacementPod
@@ -175,7 +175,7 @@ def _inherited(forecast_input: ForecastInput, groups: PodGroups) -> Iterator[_Ne
     if not forecast_input.inherited.pods:
         return
     node_by_host = {host: node for node, host in forecast_input.hosts_by_node.items()}
-    volume_by_pvc = _volumes_by_pvc(forecast_input.snapshot)
+    volume_by_pvc = volumes_by_pvc(forecast_input.snapshot)
     for parked in forecast_input.inherited.pods:
         if parked.uid in groups.running or _is_released(forecast_input, parked):
             continue
@@ -211,7 +211,7 @@ def _in_live_data(forecast_input: ForecastInput, groups: PodGroups) -> Iterator[
     if forecast_input.may_be_restored:  # the running pod of that name may be another pod
         running.clear()
     known = {(node, uid) for node, uids in groups.known_by_node.items() for uid in uids}
-    volume_by_pvc = _volumes_by_pvc(live)
+    volume_by_pvc = volumes_by_pvc(live)
     for name in live.names("Pod"):
         with forecast_input.failures.examining(f"Pod {name}"):
             if name in running or live.shares(forecast_input.snapshot, "Pod", name):
@@ -223,11 +223,6 @@ def _in_live_data(forecast_input: ForecastInput, groups: PodGroups) -> Iterator[
                 continue
             volumes = _volumes_of(name, pod, volume_by_pvc)
             yield _NewerPod(pod.metadata.uid, name, pod.spec.nodeName, groups.workload_of(name, pod), volumes)
-
-
-def _volumes_by_pvc(store: OutlineStore) -> dict[str, str]:
-    references = {name: volume.spec.claimRef for name, volume in store.items("PersistentVolume")}
-    return {f"{pvc.namespace}/{pvc.name}": name for name, pvc in references.items()}
 
 
 def _volumes_of(name: str, pod: Outline, volume_by_pvc: dict[str, str]) -> frozenset[str]:
@@ -242,7 +237,7 @@ class _Chooser:
         self._groups = groups
         self._snapshot = forecast_input.snapshot
         self._newer = _NewerPods(forecast_input, groups)
-        self._volume_by_pvc = _volumes_by_pvc(self._snapshot)
+        self._volume_by_pvc = volumes_by_pvc(self._snapshot)
         self._on_hosts = {pod.uid for pods in forecast_input.pods_by_node.values() for pod in pods}
         self._omitted_nodes = forecast_input.omitted_nodes()
         self._unreachable_workers = sorted(set(forecast_input.workers).difference(forecast_input.pods_by_node))
@@ -486,7 +481,7 @@ class _Chooser:
             return running[0]
         node = str(pod.spec.nodeName or pod.status.nominatedNodeName)
         has_controller = any(owner.controller for owner in pod.metadata.ownerReferences)
-        if has_controller and (not node or self._forecast_input.has_left(node)):
+        if has_controller and (not node or self._forecast_input.may_be_gone(node)):
             return ""
         if node or not replacements:
             return node

@@ -211,6 +211,10 @@ def is_shared_volume(store: OutlineStore, name: str | None) -> bool:
     return volume is not None and not {"ReadWriteMany", "ReadOnlyMany"}.isdisjoint(volume.spec.accessModes)
 
 
+def volumes_by_pvc(store: OutlineStore) -> dict[str, str]:
+    return {pvc_name(volume): name for name, volume in store.items(VOLUME)}
+
+
 def pvc_name(volume: Outline) -> str:
     reference = volume.spec.claimRef
     return f"{reference.namespace}/{reference.name}" if reference.name else ""

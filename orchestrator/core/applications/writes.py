@@ -7,9 +7,9 @@ from collections.abc import Iterable
 
 from orchestrator.core.model.applications import ProtectiveWrite, WriteKind
 from orchestrator.frozen import canonical_text
-from orchestrator.kubernetes.fields import ENCRYPTED_PREFIX
+from orchestrator.kubernetes.fields import ENCRYPTED_PREFIX, ObjectError
 from orchestrator.kubernetes.outline_store import OutlineStore
-from orchestrator.kubernetes.outlines import VIEWS, Outline, Patch, as_document, patch_object, read_outline
+from orchestrator.kubernetes.outlines import VIEWS, Outline, Patch, as_document, as_mapping, patch_object, read_outline
 from orchestrator.kubernetes.parked_pods import parked_pod, parked_pod_without_gates, parked_pod_without_status
 
 WRITTEN_KINDS = {
@@ -32,6 +32,9 @@ WRITTEN_KINDS = {
     WriteKind.RENEW_ATTACHMENT: "VolumeAttachment",
     WriteKind.MARK_ATTACHED: "Node",
     WriteKind.MARK_DETACHED: "Node",
+    WriteKind.CARRY_NODE: "Node",
+    WriteKind.CARRY_CSI_NODE: "CSINode",
+    WriteKind.CARRY_POD: "Pod",
 }
 REMOVALS = (WriteKind.REMOVE_POD, WriteKind.REMOVE_JOB, WriteKind.REMOVE_ATTACHMENT)
 _WRITES_OF_0_6 = (
@@ -81,11 +84,39 @@ def new_values(
     for write in writes:
         key = snapshot.etcd_key(written_kind(write), write.name)
         value = values[key] if key in values and not write.is_from_live else old_value(write, snapshot, live)
-        values[key] = None if value is None or write.kind in REMOVALS else _edit(write, value)
+        if value is None or write.kind in REMOVALS:
+            values[key] = None
+        elif write.kind is WriteKind.CARRY_NODE:
+            values[key] = _carried_node(write, value, snapshot.value("Node", write.name))
+        else:
+            values[key] = _edit(write, value)
     return values
 
 
+def _carried_node(write: ProtectiveWrite, live: bytes, stored: bytes) -> bytes:
+    """Keep the status, so that the Node's pods stay in their Services. Its disks must be those of the snapshot."""
+    recorded = read_outline("Node", stored or b"{}").status
+    attached = list(map(as_document, recorded.volumesAttached))
+    disks = {"volumesInUse": list(recorded.volumesInUse), "volumesAttached": attached}
+    node = patch_object("Node", live, {"metadata": _CARRIED_OVER["metadata"], "status": disks})
+    if write.argument:
+        node = patch_object("Node", node, {"spec": {"podCIDR": None, "podCIDRs": None}})
+    if not stored:
+        return node
+    # It has registered again, perhaps without anything that people had declared.
+    old = read_outline("NodeMarks", stored)
+    new = read_outline("NodeMarks", node).metadata
+    labels = {**dict.fromkeys(as_mapping(new.labels)), **as_mapping(old.metadata.labels)}
+    annotations = as_mapping(old.metadata.annotations) | as_mapping(new.annotations)
+    spec = {"taints": list(map(as_document, old.spec.taints)), "unschedulable": old.spec.unschedulable}
+    return patch_object("NodeMarks", node, {"metadata": {"labels": labels, "annotations": annotations}, "spec": spec})
+
+
 def _edit(write: ProtectiveWrite, value: bytes) -> bytes:
+    if write.kind in (WriteKind.CARRY_POD, WriteKind.CARRY_CSI_NODE):
+        if not value:
+            raise ObjectError("the object is gone")
+        return value
     if write.outline:
         return patch_object(write.outline, value, json.loads(write.argument))
     kind = WRITTEN_KINDS[write.kind]

@@ -14,7 +14,7 @@ from orchestrator.core.leaders.evidence import LeaderEvidence, compare_leader
 from orchestrator.core.leaders.system import FAILOVER_DELAY_S, LeaderRecord, PostgresSystem
 from orchestrator.core.leaders.table import SYSTEMS, find_leaders, read_record, record_objects
 from orchestrator.core.leaders.wording import describe_leader, is_preventable, with_leaders
-from orchestrator.core.model.applications import ProtectiveWrite
+from orchestrator.core.model.applications import ProtectiveWrite, WriteKind
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, block
 from orchestrator.core.model.leaders import Leader, LeaderAction, LeaderState
@@ -52,6 +52,7 @@ class LeaderPlanner:
     def add_to(self, forecast: ApplicationForecast) -> ApplicationForecast:
         failures = ForecastFailures()
         parked = {pod.name: pod.node for pod in forecast.parking.pods} if forecast.parking else {}
+        parked |= dict.fromkeys(forecast.placement.written(WriteKind.REMOVE_POD) if forecast.placement else (), "")
         planner = replace(self, parked=parked, left_nodes=forecast.left_nodes, live=forecast.live)
         decided = []
         writes: list[ProtectiveWrite] = []

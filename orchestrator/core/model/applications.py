@@ -211,6 +211,10 @@ class WriteKind(StrEnum):
     PARK_WITH_STATUS = "park-with-status"
     RENEW_ATTACHMENT = "renew-attachment"
     PARK_WITH_GATES = "park-with-gates"
+    CARRY_NODE = "carry-node"
+    CARRY_CSI_NODE = "carry-csi-node"
+    CARRY_POD = "carry-pod"
+    VACATE_NODE = "vacate-node"
 
 
 class ProtectiveWrite(Frozen):

@@ -61,6 +61,7 @@ class Parking(Frozen):
         keeps_gates: Whether it also keeps the conditions of its readiness gates.
         attachments: The number of live VolumeAttachments, if disks could still move after the plan.
         disk_nodes: The Nodes from which the run must detach a disk. They restart first, which registers their driver.
+        nodes_since: The revision after which the run keeps the Nodes that join, if it does.
     """
 
     pods: tuple[ParkedPod, ...] = ()
@@ -82,6 +83,7 @@ class Parking(Frozen):
     keeps_gates: bool = False
     attachments: int | None = None
     disk_nodes: tuple[str, ...] = ()
+    nodes_since: int | None = None
 
     @property
     def writes(self) -> tuple[ProtectiveWrite, ...]:

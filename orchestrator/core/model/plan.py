@@ -40,6 +40,7 @@ from orchestrator.core.model.packed_plan import (
     with_whole_plan,
 )
 from orchestrator.core.model.parking import Parking
+from orchestrator.core.model.placement import Placement
 from orchestrator.core.model.rebuild import Rebuild, RebuiltHost
 from orchestrator.core.model.replay import ReplayFacts
 from orchestrator.core.model.restored_state import RestoredState, restored_state, tool_bump
@@ -55,7 +56,7 @@ from orchestrator.frozen import Frozen, canonical_json, canonical_text
 from orchestrator.kubernetes.volumes import Volume
 from orchestrator.parse_limit import estimate_model_memory, longest_text_within
 
-PLAN_FORMAT = 14
+PLAN_FORMAT = 15
 """The format number of the plans that this release writes.
 
 Format 2 adds the host role `skipped` and the steps `commit.disarm`, `api.wait` and `api.controllers`.
@@ -76,6 +77,7 @@ Format 11 adds the effect `resize-reverted`, and an effect's ``pods``.
 Format 12 adds the applications' moved disks, with the write `renew-attachment` and the effect `disk-orphaned`.
 Format 13 lets a rollback have a ``snapshot``. An older release would take it for one that leaves no quorum.
 Format 14 adds ``keeps_gates`` in ``parking``. An older release could not repeat the copy of the snapshot.
+Format 15 adds ``placement``, and ``nodes_since`` in ``parking``. An older release could not repeat the copy either.
 """
 _FIRST_PACKED_FORMAT = 7
 _FIRST_EXPANDED_FORMAT = 9
@@ -398,6 +400,7 @@ class Plan(Frozen):
         applications: What the restore does to the applications.
         protection: What `--protect` has added to the snapshot, or None without that option.
         default_writes: Without `--protect`, the writes that retain PVs, correct attachments and protect primaries.
+        placement: The Nodes and pods that stay where they are, or None if the restore reverts them too.
         parking: Which pods are parked. Without it, every worker stops its newer pods during the outage.
         volumes: The persistent volumes in the snapshot.
         host_volumes: `NAME=PATH` for each volume of the type hostPath. A script whose value `host_volumes` is `*` gets
@@ -438,6 +441,7 @@ class Plan(Frozen):
     applications: Applications | None = None
     protection: Protection | None = None
     default_writes: tuple[ProtectiveWrite, ...] = ()
+    placement: Placement | None = None
     parking: Parking | None = None
     volumes: tuple[Volume, ...] = ()
     host_volumes: str = ""
@@ -635,7 +639,8 @@ class Plan(Frozen):
     def writes(self) -> tuple[ProtectiveWrite, ...]:
         """The changes to objects in the copy of the snapshot, in order."""
         parking = self.parking.writes if self.parking and self.snapshot else ()  # a plain rollback only releases pods
-        return (*self.protective_writes, *parking)
+        placement = self.placement.writes if self.placement else ()
+        return (*placement, *self.protective_writes, *parking)
 
     @property
     def protective_writes(self) -> tuple[ProtectiveWrite, ...]:

@@ -15,6 +15,7 @@ from orchestrator.core.hosts.replaced_pods import directory_request, range_reque
 from orchestrator.core.inventory.inventory import Host, Inventory, Role
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.parking import Parking
+from orchestrator.core.model.placement import Placement
 from orchestrator.core.model.plan import Phase, Query, Step
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.leases import own_kubeconfig
@@ -28,6 +29,15 @@ def can_park(inventory: Inventory, facts_by_host: Mapping[str, HostFacts], bump_
     if not inventory.policies.pods.park:
         return False
     return bool(bump_by and releasing_hosts(inventory, facts_by_host))
+
+
+def with_later_nodes(parking: Parking, placement: Placement | None, snapshot_revision: int) -> Parking:
+    """Let the run keep the Nodes that the copy lacks. None can join without a quorum."""
+    if placement and placement.deferred_nodes:
+        return parking.model_copy(update={"nodes_since": min(snapshot_revision, parking.revision)})
+    if placement and parking.had_quorum:
+        return parking.model_copy(update={"nodes_since": parking.revision})
+    return parking
 
 
 def releasing_hosts(inventory: Inventory, facts_by_host: Mapping[str, HostFacts]) -> list[Host]:
@@ -63,7 +73,8 @@ class ParkingPlanner:
         return tuple(self._amend(phase, self.parking) for phase in phases)
 
     def _amend(self, phase: Phase, parking: Parking) -> Phase:
-        if phase.name is PhaseName.DOWN and (phase.pod_steps or parking.attachments is not None):
+        has_later_writes = parking.attachments is not None or parking.nodes_since is not None
+        if phase.name is PhaseName.DOWN and (phase.pod_steps or has_later_writes):
             return phase.model_copy(update={"steps": (*self._record_steps(parking), *phase.steps)})
         if phase.name is PhaseName.API and parking.pods:
             return phase.model_copy(update={"queries": (*self._release_queries(), *self._gone_queries(parking))})
@@ -75,6 +86,9 @@ class ParkingPlanner:
         requests = {"request": range_request(prefix, parking)}
         if parking.attachments is not None:
             requests["attachments"] = directory_request(prefix, "volumeattachments")
+        if parking.nodes_since is not None:
+            requests["nodes"] = directory_request(prefix, "minions", min_create_revision=parking.nodes_since + 1)
+            requests["csi_nodes"] = directory_request(prefix, "csinodes", min_mod_revision=parking.nodes_since + 1)
         for host in self.inventory.masters:
             member = self.facts_by_host[host.name].member
             # A member that hangs would add the request's whole timeout to the outage.
@@ -83,7 +97,7 @@ class ParkingPlanner:
                 yield Step(
                     id=f"{StepName.DOWN_REPLACED}/{host.name}",
                     host=host.name,
-                    title="record the pods that were created after the plan",
+                    title="record the pods and Nodes that were created after the plan",
                     act=Script(file=step_script(StepName.DOWN_REPLACED), values=values),
                     rerunnable=True,
                 )

@@ -50,6 +50,7 @@ class ApiCheckResult(Frozen):
         uncounted: The resources that are in the snapshot, but are not served under any known API name.
         unchecked: What could not be checked, and why.
         ready_nodes: The number of Nodes that are Ready and renewed their lease during the check.
+        warnings: The silent Nodes that do not fail the check, because their machines may be gone.
     """
 
     answers: tuple[ApiServerResponses, ...] = ()
@@ -58,6 +59,7 @@ class ApiCheckResult(Frozen):
     uncounted: tuple[str, ...] = ()
     unchecked: tuple[str, ...] = ()
     ready_nodes: int = 0
+    warnings: tuple[str, ...] = ()
 
     @property
     def fully_queried(self) -> tuple[ApiServerResponses, ...]:
@@ -68,7 +70,11 @@ class ApiCheckResult(Frozen):
     def silent_nodes(self) -> set[str]:
         """The Nodes that did not renew their lease. Their status may still be the snapshot's."""
         listed = {name for server in self.fully_queried for name in server.nodes}
-        return listed - {name for server in self.fully_queried for name in server.renewed}
+        return listed - self.renewed_nodes
+
+    @property
+    def renewed_nodes(self) -> set[str]:
+        return {name for server in self.fully_queried for name in server.renewed}
 
     @property
     def next_step(self) -> NextStep | None:
@@ -108,7 +114,7 @@ def evaluate_api_servers(
     etcd_counts = {row.resource: row.now for row in evidence.resources} if evidence else {}
     comparable = {name: (api_names[name], expected[name]) for name in sorted(counted)}
     differences = list(_count_mismatches(checked, comparable, etcd_counts))
-    failures = [*_refusals(responses), *liveness_failures(plan, responses, verified_hash)]
+    failures = [*_refusals(responses), *liveness_failures(plan, responses, verified_hash, is_final=True)]
     if evidence and evidence.missing:  # without etcd's own counts, a difference may just be a client's recent write
         unchecked += [f"{failure}; {evidence.missing[0]}" for failure in differences]
     else:
@@ -121,7 +127,27 @@ def evaluate_api_servers(
         uncounted=tuple(sorted(uncounted)),
         unchecked=tuple(dict.fromkeys(unchecked)),
         ready_nodes=len(ready_nodes),
+        warnings=tuple(_node_warnings(plan, checked)),
     )
+
+
+def _passing_nodes(plan: Plan, checked: Sequence[ApiServerResponses]) -> set[str]:
+    """Return the workers' Nodes that have joined or left since the snapshot. An autoscaler removes such machines."""
+    if plan.placement is None or plan.snapshot is None:
+        return set()
+    later = {name for server in checked for name in server.nodes}.difference(plan.snapshot.nodes)
+    nodes = {*later, *plan.placement.kept_nodes, *plan.placement.left_nodes}
+    return nodes.difference(host.node for host in plan.inventory.hosts_to_stop)
+
+
+def _node_warnings(plan: Plan, checked: Sequence[ApiServerResponses]) -> Iterator[str]:
+    listed = _passing_nodes(plan, checked).intersection(name for server in checked for name in server.nodes)
+    renewed = {name for server in checked for name in server.renewed}
+    if silent := sorted(listed - renewed):
+        advice = "if a machine is gone, delete its Node, unless a cloud controller does"
+        yield f"these Nodes joined or left after the snapshot, and are silent: {join_names(silent)}; {advice}"
+    if unready := sorted((listed & renewed) - _ready_nodes(checked)):
+        yield f"these Nodes joined or left after the snapshot, and are not Ready yet: {join_names(unready)}"
 
 
 def _served_resources(checked: Sequence[ApiServerResponses]) -> set[str]:
@@ -222,23 +248,31 @@ def may_be_transient(plan: Plan, served: ApiCheckResult, verified_hash: Verified
 
     Such failures may disappear on a retry, because objects and leases are created and deleted during the comparison.
     """
-    return bool(served.failures) and not liveness_failures(plan, served.answers, verified_hash)
+    return bool(served.failures) and not liveness_failures(plan, served.answers, verified_hash, is_final=True)
 
 
 def liveness_failures(
-    plan: Plan, responses: Sequence[ApiServerResponses], verified_hash: VerifiedHash | None
+    plan: Plan, responses: Sequence[ApiServerResponses], verified_hash: VerifiedHash | None, *, is_final: bool = False
 ) -> tuple[ApiFailure, ...]:
     """Return the failures that waiting may resolve: API servers, watches, Nodes and controllers that are not up yet."""
     return (
-        *server_failures(plan, responses),
+        *server_failures(plan, responses, is_final=is_final),
         *_idle_leaders(plan, [server for server in responses if server.is_fully_queried], verified_hash),
     )
 
 
-def server_failures(plan: Plan, responses: Sequence[ApiServerResponses]) -> tuple[ApiFailure, ...]:
-    """Return the failures of API servers, watches and Nodes. The controllers are left out, because they start last."""
+def server_failures(
+    plan: Plan, responses: Sequence[ApiServerResponses], *, is_final: bool = False
+) -> tuple[ApiFailure, ...]:
+    """Return the failures of API servers, watches and Nodes. The controllers are left out, because they start last.
+
+    A newer Node is waited for, but is no failure in the end. One that has left is neither.
+    """
     checked = [server for server in responses if server.is_fully_queried]
     excluded_nodes = {host.node for host in (*plan.inventory.left_out, *plan.inventory.skipped)}
+    excluded_nodes.update(plan.placement.left_nodes if plan.placement else ())
+    if is_final:
+        excluded_nodes |= _passing_nodes(plan, checked)
     return (
         *_unavailable_servers(responses),
         *_list_failures(checked),

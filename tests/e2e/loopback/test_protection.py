@@ -154,7 +154,7 @@ def restored(tmp_path_factory):
     pods_by_node = {"old": [HostPod(shard["uid"], "default", shard["name"], ("container",))]}
     forecast_input = ForecastInput(snapshot, time.time(), live, pods_by_node=pods_by_node, stopped_s=time.time())
     forecast = forecast_applications(forecast_input, protects=True)
-    amendment = amend(backup, new_values(forecast.writes, snapshot, live), 0)
+    amendment = amend(backup, new_values(forecast.all_writes, snapshot, live), 0)
     write_parts(folder / "copy.db", amendment.file_parts(CONFIRMED_TRANSACTION))
 
     plane = ControlPlane(tmp_path_factory.mktemp("after"), programs)

@@ -20,6 +20,7 @@ from tests.support.facts_text import facts_text
 """Every database has applied its whole WAL, so a salvage needs no real etcd."""
 DATABASE_BYTES = 217 << 20
 """The size that the hosts list for every database."""
+_RECORDS = {"replaced": "request", "attachments": "attachments", "nodes": "nodes", "csi-nodes": "csi_nodes"}
 _LISTED = {
     "pods": "Pod",
     "statefulsets": "StatefulSet",
@@ -81,6 +82,8 @@ class ObjectStore:
         revision = history.revision + 1
         for key, value in values.items():
             old = objects.pop(key, KeyVersion(key, revision))
+            if value is not None and _uid(value) != _uid(old.value):  # it was deleted and created
+                old = KeyVersion(key, revision)
             if value is not None:
                 objects[key] = old._replace(mod_revision=revision, version=old.version + 1, value=value)
         history = history.write(self._add(objects))
@@ -127,7 +130,7 @@ class ObjectStore:
         return http_response({"responses": [{"response_range": found}]})
 
     def record_changes(self, host, call):
-        for file, name in (("replaced", "request"), ("attachments", "attachments")):
+        for file, name in _RECORDS.items():
             if host.etcd and call[name]:
                 host.disk.write(f"{call.run_dir}/{file}", self._read_directory(host, json.loads(call[name])))
         return ""
@@ -135,8 +138,12 @@ class ObjectStore:
     def _read_directory(self, host, request):
         directory = b64decode(request["key"])
         oldest = request.get("min_create_revision", 0)
-        found = self._range(host, lambda each: each.key.startswith(directory) and each.create_revision >= oldest)
-        return http_response(found)
+        written = request.get("min_mod_revision", 0)
+
+        def is_wanted(each):
+            return each.key.startswith(directory) and each.create_revision >= oldest and each.mod_revision >= written
+
+        return http_response(self._range(host, is_wanted))
 
     def elect_controllers(self, host, call):
         self._has_controllers = True
@@ -195,6 +202,10 @@ def list_remains(host, call):
         facts[f"wal_files_{number}"] = segment_name()
         facts[f"wal_head_{number}"] = facts[f"wal_tail_{number}"] = _encode(WAL_SEGMENT)
     return facts_text(facts)
+
+
+def _uid(value):
+    return json.loads(value)["metadata"].get("uid") if value.startswith(b"{") else None
 
 
 def _encode(data):

@@ -34,6 +34,8 @@ class Shop:
         self.recreated = set()
         self.reports_servers = True
         self.others = []
+        self.image = "app:1"
+        self.annotations = {}
 
     def add(self, *objects):
         """Add objects, or newer versions of them."""
@@ -63,7 +65,10 @@ class Shop:
         content["spec"]["selector"] = {}
         yield kind, name, content
         (use,) = self.cloud.uses
-        yield _ready_pod("files-0", "StatefulSet files", use.uid, use.node, DISK)
+        kind, name, content = _ready_pod("files-0", "StatefulSet files", use.uid, use.node, DISK)
+        content["spec"]["containers"][0]["image"] = self.image
+        content["metadata"]["annotations"] = self.annotations
+        yield kind, name, content
         for name in INSTANCES:
             yield pvc(name)
             yield _ready_pod(name, "Cluster.postgresql.cnpg.io db", self._uid(name), HOME, name)

@@ -16,7 +16,7 @@ import pytest
 from orchestrator.adapters.screen.reporters import QuietReporter
 from orchestrator.adapters.stores.spool import Spool
 from orchestrator.app.restore import leaders
-from orchestrator.app.restore.commands import RestoreRequest, restore
+from orchestrator.app.restore.commands import PreviewRequest, RestoreRequest, preview_restore, restore
 from orchestrator.app.restore.request import PlanRequest
 from orchestrator.app.runs import execute, served
 from orchestrator.app.runs.execute import RunOptions
@@ -27,11 +27,13 @@ from orchestrator.app.session.terminal import stop_on_signals
 from orchestrator.app.snapshots import SnapshotRequest
 from orchestrator.app.sources.remote_snapshot import RemoteSnapshotJob
 from orchestrator.app.stale_runs import aborting_if_stale
+from orchestrator.app.stored_runs.apply import ApplyRequest, apply
 from orchestrator.app.stored_runs.resume import ResumeRequest, resume
 from orchestrator.app.stored_runs.undo import UndoRequest, undo_run
 from orchestrator.core.hosts.etcd_tools import RestoreTool, ToolLocation
 from orchestrator.core.inventory.declared import Restart, Volumes
 from orchestrator.core.model.outcome import Output
+from orchestrator.core.model.plan import parse_plan
 from orchestrator.core.verification.api_check import ApiCheckResult
 from orchestrator.core.verification.api_queries import ApiServerResponses
 from orchestrator.distros import KUBLR
@@ -141,11 +143,21 @@ class Site:
     def _use_new_laptop(self):
         self.patch.setenv("XDG_STATE_HOME", mkdtemp(dir=self.directory))
 
-    async def restore(self, *, protects=False):
+    def _plan_request(self, *, protects=False):
         snapshot = SnapshotRequest.parse(str(self.directory / "backup.db"), None)
         overrides = frozenset({"quorum-healthy"})
-        plan = PlanRequest(snapshot=snapshot, overrides=overrides, strategy=self.strategy, protects=protects)
-        return await self._run(aborting_if_stale(restore), RestoreRequest(plan, RunOptions()))
+        return PlanRequest(snapshot=snapshot, overrides=overrides, strategy=self.strategy, protects=protects)
+
+    async def restore(self, *, protects=False):
+        request = RestoreRequest(self._plan_request(protects=protects), RunOptions())
+        return await self._run(aborting_if_stale(restore), request)
+
+    async def save_plan(self):
+        await self._run(preview_restore, PreviewRequest(self._plan_request(), self.directory / "plan.json"))
+        return parse_plan((self.directory / "plan.json").read_bytes())
+
+    async def apply(self, plan):
+        return await self._run(apply, ApplyRequest(plan, RunOptions()))
 
     async def undo(self, kind="rollback", run=None, *, dry_run=False):
         return await self._run(undo_run, UndoRequest(kind, run, frozenset(), RunOptions(), dry_run=dry_run))

@@ -98,6 +98,7 @@ def rescue_volume(shop):
 
 def carry_on(shop):
     shop.move_disk()
+    shop.image = "app:2"
     rescue_volume(shop)
     complete = {"conditions": [{"type": "Complete", "status": "True"}]}
     shop.add(stored("Job", "shop/pay", {"completions": 1}, complete), cron_job("2026-11-22T02:00:00Z"))
@@ -171,9 +172,14 @@ def test_run_of_a_cron_job(column):
 
 
 @every_column
-@pytest.mark.parametrize(("kind", "name"), [("Node", "worker-3"), ("PersistentVolume", "newer")])
-def test_newer_object(column, kind, name):
-    assert bool(after_work(column).copy.read(kind, name)) is (column == Column(PROTECT))
+def test_newer_pv(column):
+    assert bool(after_work(column).copy.read("PersistentVolume", "newer")) is (column == Column(PROTECT))
+
+
+@every_column
+def test_newer_node(column):
+    is_kept = column.is_readable and column.command != NO_PARKING
+    assert bool(after_work(column).copy.read("Node", "worker-3")) is is_kept
 
 
 @every_column

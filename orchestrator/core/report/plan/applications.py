@@ -6,6 +6,7 @@ import json
 from collections import Counter
 from collections.abc import Collection, Sequence
 
+from orchestrator.core.applications.nodes import UNSEEN_WORKERS
 from orchestrator.core.applications.writes import written_kind
 from orchestrator.core.health.result import ApplicationHealth
 from orchestrator.core.leaders.wording import EFFECT_KINDS, leader_commands, leader_effects
@@ -21,9 +22,11 @@ from orchestrator.core.model.leaders import LeaderAction, LeaderState
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.report.output import Lines
 from orchestrator.core.report.plan.disks import describe_correction, disk_advice
+from orchestrator.core.report.plan.placement import placement_lines
 from orchestrator.core.report.plan.recreation import recreation_advice
 from orchestrator.core.runs.timeline import to_unix_time
 from orchestrator.core.text import pluralize, printable, shell_line
+from orchestrator.core.verification.api_check import ApiCheckResult
 from orchestrator.kubernetes.outlines import display_kind
 
 MAX_SHOWN_EFFECTS = 10
@@ -39,6 +42,7 @@ _TO_CHECK = (
     EffectKind.ADDRESS_UNALLOCATED,
     EffectKind.RESIZE_REVERTED,
     EffectKind.NODE_LEFT,
+    EffectKind.NODE_FORGOTTEN,
     EffectKind.NODE_RESTRICTIONS,
 )
 _DISK_WRITES = (
@@ -72,6 +76,7 @@ def effect_lines(plan: Plan) -> tuple[str, ...]:
     if plan.applications is None:
         return ()
     lines = [*_describe_effects(plan.applications.effects), *plan.applications.unknown]
+    lines += placement_lines(plan)
     label = "--protect" if plan.protection and not plan.is_edited_rollback else "protection"
     lines += [f"{label}: {line}" for line in (*write_lines(plan), *_gap_lines(plan))]
     return tuple(map(printable, lines))
@@ -93,6 +98,7 @@ def application_lines(plan: Plan, *, shows_all: bool) -> Lines:
             *(("", text) for text in texts),
         )
     lines = [("applications", _headline(applications)), *(("", text) for text in texts)]
+    lines += [("" if number else "placement", text) for number, text in enumerate(placement_lines(plan))]
     count = len(write_lines(plan))
     if plan.protection and not plan.is_edited_rollback:
         lines.append(
@@ -165,9 +171,11 @@ def _describe_write(write: ProtectiveWrite) -> str:
     return _WRITES[write.kind].format(kind=kind, name=write.name, argument=write.argument)
 
 
-def effects_to_check(plan: Plan) -> tuple[Effect, ...]:
+def effects_to_check(plan: Plan, served: ApiCheckResult | None = None) -> tuple[Effect, ...]:
     """Return the effects that the operator must check after the run, because readiness does not reveal them."""
     effects = plan.applications.effects if plan.applications else ()
+    returned = {f"Node {name}" for name in served.renewed_nodes} if served else set()
+    effects = tuple(one for one in effects if one.kind is not EffectKind.NODE_LEFT or one.subject not in returned)
     at_risk = leader_effects([leader for leader in plan.leaders if leader.is_at_risk])
     return (*at_risk, *(effect for effect in effects if effect.kind in _TO_CHECK))
 
@@ -179,15 +187,17 @@ def effects_by_subject(effects: Sequence[Effect]) -> dict[str, str]:
     return {subject: "; ".join(texts) for subject, texts in grouped.items()}
 
 
-def check_lines(plan: Plan, listed: Collection[str] = ()) -> Lines:
+def check_lines(plan: Plan, listed: Collection[str] = (), served: ApiCheckResult | None = None) -> Lines:
     """Return one line per object to check, except for the ``listed`` objects, which already have a line."""
-    effects = [effect for effect in effects_to_check(plan) if effect.subject not in listed]
+    effects = [effect for effect in effects_to_check(plan, served) if effect.subject not in listed]
     # Soon nothing else records whose data an orphaned disk holds.
     shown = [effect for effect in effects if effect.kind is EffectKind.DISK_ORPHANED]
     shown += _worst([effect for effect in effects if effect.kind is not EffectKind.DISK_ORPHANED])
     texts = [f"{subject} (from the plan): {what}" for subject, what in effects_by_subject(shown).items()]
     if len(effects) > len(shown):
         texts.append(f"and {len(effects) - len(shown):,} more, which the report lists")
+    if plan.applications and UNSEEN_WORKERS in plan.applications.unknown:
+        texts.append(UNSEEN_WORKERS)
     return tuple(("check", text) for text in texts)
 
 

@@ -18,6 +18,7 @@ def api_check_lines(check: ApiCheckResult, *, are_pods_checked: bool = False, is
     lines += [
         ("API error", text) for text in truncate_list([f"{failure}; {failure.remedy}" for failure in check.failures])
     ]
+    lines += [("warning", text) for text in check.warnings]
     lines += [("not checked", text) for text in truncate_list(check.unchecked)]
     if check.unchecked and not check.failures and not are_pods_checked:
         lines.append(("", _UNCHECKED_ADVICE))

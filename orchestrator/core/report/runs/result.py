@@ -137,7 +137,7 @@ class CompletedRun(Summary, Suggesting):
         effects = effects_by_subject(effects_to_check(self.plan))
         # A moved disk is either repaired by now, or has its commands.
         listed = listed_workloads(health) | {moved.subject for moved in self.plan.moved_disks}
-        return (*check_lines(self.plan, listed), *health_lines(health, effects))
+        return (*check_lines(self.plan, listed, self.served), *health_lines(health, effects))
 
     def summary_lines(self) -> Lines:
         """Return the lines without the next command."""
@@ -217,7 +217,7 @@ class CompletedRun(Summary, Suggesting):
             static_pods=dict(self.static_pods),
             healthy=self.health.is_healthy if self.health else None,
             applications=self.health,
-            to_check=effects_to_check(plan),
+            to_check=effects_to_check(plan, self.served),
             held_back=tuple(
                 SuggestedCommand(command=command, meaning=text) for text, command in release_lines(plan, self.health)
             ),

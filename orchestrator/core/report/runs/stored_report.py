@@ -262,14 +262,15 @@ def _application_tables(plan: Plan, end: CompletedRun | None) -> tuple[ReportTab
         texts = (*workloads, *map(describe_webhook, end.health.failing_webhooks), *end.health.unchecked)
         rows = [(printable(text),) for text in texts]
         tables.append(ReportTable(title="Applications that need attention", rows=(("finding",), *rows)))
-    checks = (f"{describe_subject(effect.subject)}: {effect.what}" for effect in effects_to_check(plan))
+    effects = effects_to_check(plan, end.served if end else None)
+    checks = (f"{describe_subject(effect.subject)}: {effect.what}" for effect in effects)
     if to_check := [(printable(text),) for text in checks]:
         tables.append(ReportTable(title="To check after the run", rows=(("effect",), *to_check)))
     if releases := release_lines(plan, end.health if end else None):
         tables.append(ReportTable(title="Commands to run afterwards", rows=(("object", "command"), *releases)))
-    effects = [(line,) for line in (*effect_lines(plan), *map(describe_parking, planned_pods(plan)))]
-    if effects and plan.restores_snapshot:
-        tables.append(ReportTable(title="Effects on the applications, as planned", rows=(("effect",), *effects)))
+    planned = [(line,) for line in (*effect_lines(plan), *map(describe_parking, planned_pods(plan)))]
+    if planned and plan.restores_snapshot:
+        tables.append(ReportTable(title="Effects on the applications, as planned", rows=(("effect",), *planned)))
     return tuple(tables)
 
 

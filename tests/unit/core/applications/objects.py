@@ -62,7 +62,7 @@ def forecast_input(snapshot, live=None, pods=None, stopped_s=NOW_S, **fields):
 
 def protect(given):
     forecast = forecast_applications(given, protects=True)
-    return forecast, given.snapshot.with_changes(new_values(forecast.writes, given.snapshot, given.live))
+    return forecast, given.snapshot.with_changes(new_values(forecast.all_writes, given.snapshot, given.live))
 
 
 def forecast_effects(*arguments, **fields):

@@ -38,7 +38,9 @@ def one_move(target="w2"):
 
 def restore(given, *, protects=False):
     forecast = forecast_applications(given, protects=protects)
-    return forecast.applications, given.snapshot.with_changes(new_values(forecast.writes, given.snapshot, given.live))
+    return forecast.applications, given.snapshot.with_changes(
+        new_values(forecast.all_writes, given.snapshot, given.live)
+    )
 
 
 def disk_effects(applications):
@@ -237,6 +239,15 @@ def test_only_workers_of_the_inventory_are_suspected_of_having_a_disk_that_has_l
     applications, _ = restore(given)
 
     assert [list(moved.unrecorded) for moved in applications.moved_disks] == [["w2", "w3"]]
+
+
+def test_without_live_objects_a_disk_that_has_left_its_host_is_not_recorded_there():
+    cloud = one_move()
+    cloud.stop("plain")
+
+    _, copy = restore(cloud.forecast_input(is_readable=False))
+
+    assert not copy.names("VolumeAttachment")
 
 
 def test_a_mount_that_has_outlived_a_forced_detach_does_not_overrule_the_live_objects():

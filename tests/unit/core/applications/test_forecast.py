@@ -229,7 +229,7 @@ def test_what_cannot_be_read_is_unknown_and_not_missing():
 
     assert forecast.known_by_node is None
     assert forecast.applications.effects == ()
-    silent, no_live_data, unreadable = forecast.applications.unknown
+    silent, no_live_data, _, unreadable = forecast.applications.unknown
     assert "what runs on w1" in silent
     assert "etcd is gone" in no_live_data
     assert "1 PersistentVolumeClaim object, 1 Pod object" in unreadable

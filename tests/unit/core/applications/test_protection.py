@@ -1,4 +1,3 @@
-import json
 from itertools import product
 
 import pytest
@@ -58,23 +57,6 @@ def test_a_job_is_suspended_and_loses_its_pod():
     assert not restored.names("Pod")
     assert forecast.known_by_node == {"w1": []}
     assert forecast.applications.effects == ()
-
-
-def test_a_newer_node_keeps_all_but_a_range_that_another_node_has():
-    def node(name, address_range):
-        return stored(
-            "Node", name, {"podCIDR": address_range, "taints": [{"key": "t"}]}, {"phase": "x"}, labels={"a": "b"}
-        )
-
-    forecast, restored = protect(forecast_input([node("left", "r1")], [node("heir", "r1"), node("new", "r2")]))
-
-    assert json.loads(restored.value("Node", "new")) == {
-        "metadata": {"uid": "new", "labels": {"a": "b"}},
-        "spec": {"podCIDR": "r2", "taints": [{"key": "t"}]},
-    }
-    assert json.loads(restored.value("Node", "heir"))["spec"] == {"taints": [{"key": "t"}]}
-    (effect,) = forecast.applications.effects
-    assert "because left has it" in effect.what
 
 
 def test_an_encrypted_object_is_read_but_never_written():

@@ -10,13 +10,21 @@ import pytest
 from harness.next_steps import render_after
 from orchestrator.adapters.screen.result_tables import print_result
 from orchestrator.app.runs.served import api_error
+from orchestrator.core.model.applications import Applications, Effect, EffectKind
 from orchestrator.core.model.cost import Cost, ResourceCount
+from orchestrator.core.model.placement import Placement
 from orchestrator.core.model.plan import Plan, PlanKind
 from orchestrator.core.model.restored_state import VerifiedHash
 from orchestrator.core.plans.leave_out import leave_out
+from orchestrator.core.report.plan.applications import effects_to_check
 from orchestrator.core.report.runs.result import CompletedRun
 from orchestrator.core.runs.result import RunResult
-from orchestrator.core.verification.api_check import ApiCheckResult, evaluate_api_servers, may_be_transient
+from orchestrator.core.verification.api_check import (
+    ApiCheckResult,
+    evaluate_api_servers,
+    may_be_transient,
+    server_failures,
+)
 from orchestrator.core.verification.api_queries import (
     SELF_MANAGED_RESOURCES,
     ApiServerResponses,
@@ -137,6 +145,28 @@ def test_count_may_lie_between_snapshot_and_current_etcd(number: int, now: int, 
 )
 def test_harmless_conditions_are_not_failures(harmless: dict[str, object]) -> None:
     assert failure_messages(check_api(harmless, harmless)) == []
+
+
+@pytest.mark.parametrize(("node", "is_awaited"), [("kept", True), ("later", True), ("left", False)])
+def test_a_silent_node_that_has_joined_or_left_is_a_warning(node, is_awaited):
+    responses = [api_responses(host, nodes=NODES | {node: "Unknown"}) for host in HOSTS]
+    snapshot = plan().snapshot.model_copy(update={"nodes": (*NODES, "kept", "left")})
+    placement = Placement(deferred_nodes=("kept",), left_nodes=("left",))
+    run_plan = plan().model_copy(update={"placement": placement, "snapshot": snapshot})
+
+    result = evaluate_api_servers(run_plan, responses, VERIFIED_HASH, None)
+
+    assert result.failures == ()
+    assert [f": {node};" in warning for warning in result.warnings] == [True]
+    assert bool(server_failures(run_plan, responses)) is is_awaited
+
+
+def test_a_deleted_node_that_has_returned_is_not_to_be_deleted():
+    left = Effect(kind=EffectKind.NODE_LEFT, subject="Node master-3", what="delete it")
+    run_plan = plan().model_copy(update={"applications": Applications(effects=(left,))})
+
+    assert effects_to_check(run_plan) == (left,)
+    assert effects_to_check(run_plan, check_api({})) == ()
 
 
 def test_node_of_left_out_master_may_be_down() -> None:

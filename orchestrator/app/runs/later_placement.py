@@ -1,0 +1,44 @@
+"""Keep the Nodes that joined and the pods that moved after the plan: see `core.applications.later_placement`."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Collection
+
+from orchestrator.app.runs.later_writes import push_run_file, restored_member, write_values
+from orchestrator.app.session.cluster import Cluster
+from orchestrator.app.session.live_keys import read_live_values
+from orchestrator.core.applications.later_placement import later_keys, later_values
+from orchestrator.core.hosts.replaced_pods import MAX_PODS, newest_record
+from orchestrator.core.model.plan import Plan
+from orchestrator.core.text import pluralize
+from orchestrator.engine.pod_steps import read_stop_records
+from orchestrator.etcd.members import ResponseError
+from orchestrator.kubernetes.outline_store import OutlineStore
+
+_DONE_FILE = "placed"
+
+
+async def keep_later_placement(cluster: Cluster, plan: Plan, attempt: str, late: Collection[str]) -> None:
+    """Raise ResponseError unless every later Node and pod is known to be kept."""
+    if plan.parking is None or plan.parking.nodes_since is None or plan.cost is None:
+        return
+    remotes = {host: cluster.remotes[host] for host in plan.masters if host not in late}
+    reads = (read_stop_records(plan, remotes, cluster.deadline, name) for name in ("replaced", "nodes", "csi-nodes"))
+    pods, nodes, csi_nodes = map(newest_record, await asyncio.gather(*reads))
+    if pods is None or nodes is None or csi_nodes is None:
+        raise ResponseError("no master has recorded them")
+    empty = OutlineStore(plan.cost.prefix.encode())
+    recorded = empty.with_changes({pair.key: pair.value for pair in (*pods.kvs, *nodes.kvs, *csi_nodes.kvs)})
+    keys = later_keys(plan, recorded)
+    # Once the controllers have run, etcd no longer shows what an earlier attempt has written.
+    if keys and not any(await read_stop_records(plan, remotes, cluster.deadline, _DONE_FILE)):
+        member = await restored_member(cluster, next(iter(remotes)))
+        restored = empty.with_changes(await read_live_values(cluster, member, keys))
+        if values := later_values(plan, restored, recorded, cluster.clock.time()):
+            cluster.reporter.note(f"keeping {pluralize(len(values), 'object')} of Nodes and pods newer than the plan")
+            if not await write_values(cluster, plan, attempt, member, values):
+                raise ResponseError("they could not be written before the controllers started")
+        await asyncio.gather(*(push_run_file(cluster, plan, attempt, host, _DONE_FILE, b"yes") for host in remotes))
+    if len(pods.kvs) >= MAX_PODS:
+        raise ResponseError(f"over {MAX_PODS:,} pods were created after the plan")

@@ -1,0 +1,113 @@
+"""The pods of StatefulSets that have only moved or restarted. Restarting them would revert nothing.
+
+A pod stays only if all of that is known. Otherwise the snapshot's pod is restored, and `parking` keeps the two apart.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator
+
+from orchestrator.core.applications.configuration import has_same_data, used_sources
+from orchestrator.core.applications.dependencies import reverted_network_plugins
+from orchestrator.core.applications.disk_locations import csi_disk
+from orchestrator.core.applications.forecast_input import ForecastInput
+from orchestrator.core.applications.volumes import CLAIM, VOLUME, volumes_by_pvc
+from orchestrator.kubernetes.attachments import LONGHORN
+from orchestrator.kubernetes.moved_pods import has_same_spec
+from orchestrator.kubernetes.outline_store import OutlineStore
+from orchestrator.kubernetes.outlines import as_mapping, is_terminating, true_conditions
+from orchestrator.kubernetes.parked_pods import has_identity
+
+
+def pods_to_keep(forecast_input: ForecastInput) -> Iterator[str]:
+    live = forecast_input.live
+    # Only a run can see to a pod that moves again, and a saved plan cannot repeat a copy with live pods.
+    if live is None or forecast_input.is_for_runbook or forecast_input.is_saved:
+        return
+    if forecast_input.may_be_restored or forecast_input.restores_volumes or reverted_network_plugins(forecast_input):
+        return
+    numbered = (name for name in forecast_input.snapshot.names("Pod") if name.rpartition("-")[2].isdecimal())
+    replaced = [name for name in numbered if forecast_input.is_replaced("Pod", name)]
+    if not replaced:
+        return
+    chooser = _Chooser(forecast_input, live)
+    for name in sorted(replaced):
+        is_kept = False
+        with forecast_input.failures.examining(f"Pod {name}"):
+            is_kept = chooser.is_serving(name) and chooser.has_only_moved(name)
+        if is_kept:
+            yield name
+
+
+def _reverted_marks(snapshot: OutlineStore, live: OutlineStore, node: str) -> tuple[bool, set[str]]:
+    stored = snapshot.get("Node", node, "NodeMarks")
+    current = live.get("Node", node, "NodeMarks")
+    if stored is None or current is None:
+        return True, set()
+    has_eviction = any(taint.effect == "NoExecute" and taint not in current.spec.taints for taint in stored.spec.taints)
+    changed = as_mapping(stored.metadata.labels).items() ^ as_mapping(current.metadata.labels).items()
+    return has_eviction, {label for label, _ in changed}
+
+
+class _Chooser:
+    def __init__(self, forecast_input: ForecastInput, live: OutlineStore) -> None:
+        self._input = forecast_input
+        self._snapshot = forecast_input.snapshot
+        self._live = live
+        self._volume_by_pvc = volumes_by_pvc(self._snapshot)
+        self._reverted_marks: dict[str, tuple[bool, set[str]]] = {}
+        self._running: dict[str, set[tuple[str, str]]] = defaultdict(set)
+        for node, pods in forecast_input.pods_by_node.items():
+            for pod in pods:
+                if pod.containers:
+                    self._running[f"{pod.namespace}/{pod.name}"].add((pod.uid, node))
+
+    def is_serving(self, name: str) -> bool:
+        """Return whether the live pod is Ready on a Node that stays, and no host shows otherwise."""
+        pod = self._live.get("Pod", name)
+        if pod is None or not has_identity(pod) or is_terminating(pod) or "Ready" not in true_conditions(pod):
+            return False
+        node = pod.spec.nodeName
+        if node not in self._snapshot.names("Node") or self._input.may_be_gone(node):
+            return False
+        if not self._may_stay_on(node, name):
+            return False
+        expected = {(pod.metadata.uid, node)} if node in self._input.pods_by_node else set()
+        return self._running[name] == expected
+
+    def _may_stay_on(self, node: str, name: str) -> bool:
+        """Return False if the Node reverts to a taint that evicts pods, or loses a label that this pod may select."""
+        if node not in self._reverted_marks:
+            self._reverted_marks[node] = _reverted_marks(self._snapshot, self._live, node)
+        has_eviction, labels = self._reverted_marks[node]
+        return not has_eviction and not any(label.encode() in self._live.value("Pod", name) for label in labels)
+
+    def has_only_moved(self, name: str) -> bool:
+        if not has_same_spec(self._snapshot.value("Pod", name), self._live.value("Pod", name)):
+            return False
+        pod = self._live.get("Pod", name, "PodBindings")
+        if pod is None or pod.spec.resourceClaims:
+            return False
+        sources = [volume.inlined for volume in pod.spec.volumes]
+        if any(source.HasField("ephemeral") or source.HasField("csi") for source in sources):
+            return False  # what belongs to this pod alone is not in the snapshot
+        namespace = name.partition("/")[0]
+        pvcs = {source.persistentVolumeClaim.claimName for source in sources} - {""}
+        logins = [("Secret", f"{namespace}/{secret.name}") for secret in pod.spec.imagePullSecrets]
+        logins.append(("ServiceAccount", f"{namespace}/{pod.spec.serviceAccountName}"))
+        return (
+            all(self._is_unchanged(*login) for login in logins)
+            and all(self._has_same_volume(f"{namespace}/{pvc}") for pvc in pvcs)
+            and all(has_same_data(self._snapshot, self._live, source) for source in used_sources(self._live, name))
+        )
+
+    def _has_same_volume(self, pvc: str) -> bool:
+        volume = self._volume_by_pvc.get(pvc)
+        if volume is None or not (self._is_unchanged(CLAIM, pvc) and self._is_unchanged(VOLUME, volume)):
+            return False
+        disk = csi_disk(self._snapshot, volume)
+        return disk is None or disk.driver != LONGHORN  # its own objects record the Node
+
+    def _is_unchanged(self, kind: str, name: str) -> bool:
+        return self._live.value(kind, name) == self._snapshot.value(kind, name)

@@ -1,0 +1,65 @@
+"""Nodes that join and pods that move after the plan. The run writes them to etcd before the controllers start."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import suppress
+
+from orchestrator.core.applications.forecast_input import ForecastInput
+from orchestrator.core.applications.later_moves import Values
+from orchestrator.core.applications.placement import with_placement
+from orchestrator.core.model.placement import Placement
+from orchestrator.core.model.plan import Plan
+from orchestrator.core.text import format_utc
+from orchestrator.kubernetes.fields import ENCRYPTED_PREFIX, ObjectError
+from orchestrator.kubernetes.moved_pods import has_same_spec
+from orchestrator.kubernetes.outline_store import OutlineStore
+from orchestrator.kubernetes.outlines import is_terminating, patch_object, read_outline
+from orchestrator.kubernetes.parked_pods import has_identity
+
+
+def later_keys(plan: Plan, recorded: OutlineStore) -> list[bytes]:
+    """Return the keys of the restored objects that ``later_values`` needs. Most runs have none."""
+    nodes = list(recorded.names("Node"))
+    if nodes and plan.placement:
+        nodes += plan.placement.left_nodes  # a new Node may have got the pod CIDR of one
+    places = [("Node", name) for name in dict.fromkeys(nodes)]
+    places += [("CSINode", name) for name in recorded.names("CSINode")]
+    places += [("Pod", name) for name in _successors(plan, recorded)]
+    return [recorded.etcd_key(*place) for place in places]
+
+
+def _successors(plan: Plan, recorded: OutlineStore) -> Iterator[str]:
+    """Yield the pods that replace a kept pod, or that the run cannot stop. Their predecessors must not start."""
+    kept = set((plan.placement or Placement()).kept_pods)
+    listed = {"", *(host.node for host in plan.inventory.hosts)}
+    for name, pod in recorded.items("Pod"):
+        if has_identity(pod) and (name in kept or pod.spec.nodeName not in listed):
+            yield name
+
+
+def later_values(plan: Plan, restored: OutlineStore, recorded: OutlineStore, now_s: float) -> Values:
+    placed = with_placement(ForecastInput(restored, now_s, recorded, may_edit=True), protects=False).snapshot
+    values = {("Node", name): placed.value("Node", name) for name in placed.names("Node")}
+    values |= {("CSINode", name): recorded.value("CSINode", name) for name in recorded.names("CSINode")}
+    kept = set((plan.placement or Placement()).kept_pods)
+    for name in _successors(plan, recorded):
+        with suppress(ObjectError):
+            older = restored.value("Pod", name)
+            values["Pod", name] = _successor(older, recorded.value("Pod", name), now_s, was_kept=name in kept)
+    changed = {place: value for place, value in values.items() if value != restored.value(*place)}
+    return {
+        restored.etcd_key(*place): value for place, value in changed.items() if not value.startswith(ENCRYPTED_PREFIX)
+    }
+
+
+def _successor(older: bytes, newer: bytes, now_s: float, *, was_kept: bool) -> bytes:
+    """Unless it has only moved, kubelet terminates the pod, and then the restored StatefulSet recreates it."""
+    pod = read_outline("Pod", newer)
+    if not older or read_outline("Pod", older).metadata.uid == pod.metadata.uid:
+        return older
+    if is_terminating(pod) or (was_kept and has_same_spec(older, newer)):
+        return newer
+    grace_s = read_outline("PodBindings", newer).spec.terminationGracePeriodSeconds or 1  # 0 would delete it at once
+    deletion = {"deletionTimestamp": format_utc(now_s + grace_s), "deletionGracePeriodSeconds": grace_s}
+    return patch_object("Pod", newer, {"metadata": deletion})

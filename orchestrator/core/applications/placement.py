@@ -1,0 +1,158 @@
+"""A restore reverts what people declared, not where things run. This step edits the snapshot before the forecast.
+
+kubelet registers its Node only when it starts, so a newer Node must stay. A Node that has left must return too, because
+it may have been deleted by mistake. Without a status it has no capacity, until a running kubelet reports.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator
+from dataclasses import replace
+
+from orchestrator.core.applications.forecast_input import ForecastInput
+from orchestrator.core.applications.kept_pods import pods_to_keep
+from orchestrator.core.applications.parking import ParkingChoice
+from orchestrator.core.applications.pod_groups import PodGroups
+from orchestrator.core.applications.writes import edits_encrypted_value, new_values, patch_write
+from orchestrator.core.model.applications import EffectKind, ProtectiveWrite, WriteKind
+from orchestrator.core.model.placement import Placement
+from orchestrator.kubernetes.fields import ENCRYPTED_PREFIX
+from orchestrator.kubernetes.outline_store import OutlineStore
+from orchestrator.kubernetes.outlines import is_terminating
+
+
+def with_placement(forecast_input: ForecastInput, *, protects: bool) -> ForecastInput:
+    """Return the input whose snapshot has the live Nodes, and the pods that have only moved."""
+    if forecast_input.live is None or not (forecast_input.may_edit or protects):
+        return forecast_input
+    deleted = [] if forecast_input.may_be_restored else sorted(forecast_input.deleted("Node"))
+    staying = [*_rejoined_nodes(forecast_input), *newer_nodes(forecast_input)]
+    may_defer = forecast_input.is_saved and forecast_input.has_member and not forecast_input.is_for_runbook
+    placement = Placement(
+        left_nodes=tuple(filter(forecast_input.has_left, deleted)),
+        deferred_nodes=tuple(name for name in staying if may_defer and not _is_encrypted(forecast_input, name)),
+    )
+    edited = _with_writes(replace(forecast_input, placement=placement), _departures(forecast_input, deleted, staying))
+    if not forecast_input.is_saved:
+        edited = _with_writes(edited, _node_writes(edited, staying, WriteKind.CARRY_NODE))
+    elif protects:  # this write drops what keeps changing, and `apply` refuses if the rest has changed
+        edited = _with_writes(edited, _node_writes(edited, newer_nodes(edited), WriteKind.KEEP_NODE))
+    pods = (ProtectiveWrite(kind=WriteKind.CARRY_POD, name=name, is_from_live=True) for name in pods_to_keep(edited))
+    return _with_writes(edited, pods)
+
+
+def placement_of(forecast_input: ForecastInput) -> Placement:
+    return forecast_input.placement or Placement()
+
+
+def _with_writes(forecast_input: ForecastInput, writes: Iterator[ProtectiveWrite]) -> ForecastInput:
+    snapshot = forecast_input.snapshot
+    made = []
+    values: dict[bytes, bytes | None] = {}
+    for write in writes:
+        with forecast_input.failures.examining(write.name):
+            if not edits_encrypted_value([write], snapshot, forecast_input.live):
+                values |= new_values([write], snapshot, forecast_input.live)
+                made.append(write)
+    if not made:
+        return forecast_input
+    placement = placement_of(forecast_input)
+    placement = placement.model_copy(update={"writes": (*placement.writes, *made)})
+    return replace(forecast_input, snapshot=snapshot.with_changes(values), placement=placement)
+
+
+def newer_nodes(forecast_input: ForecastInput) -> list[str]:
+    """Return the Nodes with a name that the snapshot lacks."""
+    return [name for name in sorted(forecast_input.created("Node")) if _has_joined(forecast_input, name)]
+
+
+def _rejoined_nodes(forecast_input: ForecastInput) -> Iterator[str]:
+    """Yield the Nodes that have registered again under a known name, with another pod CIDR or provider id.
+
+    Unless its host has booted since, such a Node's pods still use the snapshot's pod CIDR.
+    """
+    for name in forecast_input.snapshot.names("Node"):
+        if forecast_input.is_replaced("Node", name) and _has_joined(forecast_input, name):
+            boots = {_boot_id(store, name) for store in (forecast_input.snapshot, forecast_input.live)}
+            if len(boots) > 1 or boots == {""}:
+                yield name
+
+
+def _boot_id(store: OutlineStore | None, name: str) -> str:
+    node = store.get("Node", name, "NodeConditions") if store else None
+    return str(node.status.nodeInfo.bootID) if node else ""
+
+
+def _is_encrypted(forecast_input: ForecastInput, node: str) -> bool:
+    stores = filter(None, (forecast_input.snapshot, forecast_input.live))
+    return any(store.value("Node", node).startswith(ENCRYPTED_PREFIX) for store in stores)
+
+
+def _has_joined(forecast_input: ForecastInput, name: str) -> bool:
+    node = forecast_input.live_object("Node", name)
+    if node is None or is_terminating(node):
+        return False
+    # The restore of an older snapshot has brought back Nodes that had left before this one.
+    return not forecast_input.may_be_restored or node.metadata.creationTimestamp.seconds >= forecast_input.snapshot_s
+
+
+def _departures(
+    forecast_input: ForecastInput, deleted: Collection[str], staying: Collection[str]
+) -> Iterator[ProtectiveWrite]:
+    taken = {cidr for name in staying for cidr in _pod_cidrs(forecast_input.live, name)}
+    for name in deleted:
+        patch: dict[str, object] = {"status": None} if forecast_input.has_left(name) else {}
+        if taken & _pod_cidrs(forecast_input.snapshot, name):
+            patch["spec"] = {"podCIDR": None, "podCIDRs": None}
+        if patch:
+            yield patch_write(WriteKind.VACATE_NODE, "Node", name, patch)
+
+
+def _node_writes(forecast_input: ForecastInput, names: Collection[str], kind: WriteKind) -> Iterator[ProtectiveWrite]:
+    """Yield writes that drop a pod CIDR if the snapshot gives it to a Node that is not known to have left."""
+    snapshot = forecast_input.snapshot
+    live = forecast_input.live
+    if live is None or not names:
+        return
+    others = set(snapshot.names("Node")).difference(names)
+    owners = {cidr: name for name in sorted(others) for cidr in _pod_cidrs(snapshot, name)}
+    for name in names:
+        if _is_encrypted(forecast_input, name):
+            continue
+        owner = min((owners[cidr] for cidr in _pod_cidrs(live, name) if cidr in owners), default="")
+        yield ProtectiveWrite(kind=kind, name=name, argument=owner, is_from_live=True)
+        if kind is WriteKind.CARRY_NODE and name in live.names("CSINode"):  # no disk attaches without it
+            yield ProtectiveWrite(kind=WriteKind.CARRY_CSI_NODE, name=name, is_from_live=True)
+
+
+def _pod_cidrs(store: OutlineStore | None, name: str) -> set[str]:
+    node = store.get("Node", name) if store else None
+    return {node.spec.podCIDR, *node.spec.podCIDRs} - {""} if node else set()
+
+
+def without_stranded_pods(forecast_input: ForecastInput, groups: PodGroups, choice: ParkingChoice) -> ForecastInput:
+    """Remove the pods that would wait on a Node that has left, if their controllers may recreate them at once."""
+    placement = placement_of(forecast_input)
+    left = set(placement.left_nodes)
+    parked = {pod.name for pod in choice.pods}
+    at_risk = {harm.subject for harm in choice.harms if harm.kind is EffectKind.RUNS_TWICE}
+    removals = []
+    for workload, group in groups.by_workload.items() if left else ():
+        for name in sorted(set(group.gone) - parked):
+            pod = forecast_input.snapshot.get("Pod", name)
+            if pod is None or pod.spec.nodeName not in left or str(workload) in at_risk:
+                continue
+            is_vacant = workload.is_stateful_set and _has_no_successor(forecast_input, name)
+            if is_vacant or workload.kind in ("Deployment", "ReplicaSet"):
+                removals.append(ProtectiveWrite(kind=WriteKind.REMOVE_POD, name=name))
+    if not removals:
+        return forecast_input
+    return replace(forecast_input, placement=placement.model_copy(update={"writes": (*placement.writes, *removals)}))
+
+
+def _has_no_successor(forecast_input: ForecastInput, name: str) -> bool:
+    """Return whether no Node runs a pod of that name, beside which a recreated one would start."""
+    if not forecast_input.has_current_objects:
+        return False
+    live = forecast_input.live_object("Pod", name)
+    return forecast_input.is_deleted("Pod", name) or (live is not None and not live.spec.nodeName)

@@ -1,0 +1,34 @@
+"""Where things run, which a restore does not revert. `core.applications.placement` explains it."""
+
+from __future__ import annotations
+
+from orchestrator.core.model.applications import ProtectiveWrite, WriteKind
+from orchestrator.frozen import Frozen
+
+CARRIED_FILE = "carried"
+"""Beside the plan on the masters: the live objects from which `resume` can make the same copy of the snapshot."""
+
+
+class Placement(Frozen):
+    """The Nodes and pods that stay as they are.
+
+    Attributes:
+        writes: The first changes to the copy of the snapshot.
+        left_nodes: The snapshot's Nodes that the live objects lack, and whose hosts did not respond.
+        deferred_nodes: The newer Nodes of a saved plan. The run adds them before the controllers start.
+    """
+
+    writes: tuple[ProtectiveWrite, ...] = ()
+    left_nodes: tuple[str, ...] = ()
+    deferred_nodes: tuple[str, ...] = ()
+
+    def written(self, *kinds: WriteKind) -> list[str]:
+        return [write.name for write in self.writes if write.kind in kinds]
+
+    @property
+    def kept_nodes(self) -> list[str]:
+        return sorted({*self.written(WriteKind.CARRY_NODE, WriteKind.KEEP_NODE), *self.deferred_nodes})
+
+    @property
+    def kept_pods(self) -> list[str]:
+        return self.written(WriteKind.CARRY_POD)

@@ -1,0 +1,27 @@
+"""Sentences about the Nodes and pods that stay where they are. There may be thousands, so each kind has one line."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from orchestrator.core.model.applications import WriteKind
+from orchestrator.core.model.plan import Plan
+from orchestrator.core.text import join_names, pluralize, printable
+
+
+def placement_lines(plan: Plan) -> tuple[str, ...]:
+    return tuple(map(printable, _sentences(plan)))
+
+
+def _sentences(plan: Plan) -> Iterator[str]:
+    placement = plan.placement
+    if placement is None:
+        return
+    if nodes := placement.kept_nodes:
+        yield f"{pluralize(len(nodes), 'newer Node')} will stay in the cluster: {join_names(nodes)}"
+    if pods := placement.kept_pods:
+        yield f"{pluralize(len(pods), 'pod')} that only moved or restarted will keep running: {join_names(pods)}"
+    if left := placement.left_nodes:
+        yield f"{pluralize(len(left), 'deleted Node')} will stay NotReady unless kubelet still runs: {join_names(left)}"
+    if removed := placement.written(WriteKind.REMOVE_POD):
+        yield f"{pluralize(len(removed), 'pod')} of deleted Nodes will be recreated at once: {join_names(removed)}"

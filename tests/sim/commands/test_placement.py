@@ -1,0 +1,110 @@
+"""Nodes and pods keep changing after the plan: during its confirmation, its staging, or until it is applied."""
+
+import asyncio
+
+import pytest
+
+from tests.sim.commands.shop import AWAY, DISK, HOME, Shop
+from tests.sim.commands.site import simulate
+from tests.unit.core.applications.objects import stored
+
+SECRET = "a value that no plan may store"
+
+
+def join(shop, name="worker-3"):
+    shop.add(stored("Node", name, annotations={"note": SECRET}), stored("CSINode", name))
+
+
+def move_and_join(shop):
+    shop.move_disk()
+    join(shop)
+
+
+def keep_writing(shop):
+    """Patroni updates its pod's annotation every ten seconds, and the autoscaler taints and removes Nodes."""
+    shop.annotations = {"status": "later"}
+    shop.others.clear()
+
+
+def placed(objects):
+    pod = objects.read("Pod", "shop/files-0")
+    return pod["spec"]["nodeName"], "deletionTimestamp" in pod["metadata"]
+
+
+def test_another_laptop_resumes_the_staging_although_the_kept_objects_have_changed():
+    async def story(site):
+        await site.back_up()
+        await site.change(move_and_join)
+        site.events["stage"] = site.crash_laptop
+        with pytest.raises(asyncio.CancelledError):
+            await site.restore()
+        await site.change(keep_writing)
+        await asyncio.sleep(120)
+
+        result = await site.resume()
+
+        assert result.error is None
+        assert placed(site.store.received) == (AWAY, False)
+        assert site.store.received.read("CSINode", "worker-3")
+        assert SECRET.encode() not in result.plan.text
+
+    simulate(story)
+
+
+@pytest.mark.parametrize(
+    ("target", "image", "is_terminating"), [(HOME, "app:1", False), ("unlisted", "app:1", False), (HOME, "app:2", True)]
+)
+def test_a_kept_pod_that_moves_again_is_replaced_by_its_successor(target, image, is_terminating):
+    def move_again(shop):
+        shop.cloud.nodes.append("unlisted")
+        shop.image = image
+        shop.cloud.start(DISK, target)
+
+    async def story(site):
+        await site.back_up()
+        await site.change(Shop.move_disk)
+        site.events["confirmation"] = lambda: site.change_now(move_again)
+        site.events["api"] = lambda: site.notes.append(placed(site.store.live))
+
+        result = await site.restore()
+
+        assert placed(site.store.received) == (AWAY, False)
+        assert (target, is_terminating) in site.notes
+        assert site.store.live.attached_nodes == [target]
+        assert not result.health.unchecked
+
+    simulate(story)
+
+
+def test_a_pod_that_moves_to_an_unlisted_node_after_the_plan_terminates_before_it_is_recreated():
+    def move(shop):
+        shop.cloud.nodes.append("unlisted")
+        shop.cloud.start(DISK, "unlisted")
+
+    async def story(site):
+        await site.back_up()
+        site.events["confirmation"] = lambda: site.change_now(move)
+
+        await site.restore()
+
+        assert placed(site.store.live) == ("unlisted", True)
+
+    simulate(story)
+
+
+def test_a_saved_plan_is_applied_with_the_nodes_of_that_time():
+    async def story(site):
+        await site.back_up()
+        await site.change(move_and_join)
+        plan = await site.save_plan()
+        await site.change(keep_writing)
+        await site.change(lambda shop: join(shop, "worker-4"))
+
+        result = await site.apply(plan)
+
+        assert result.error is None
+        assert [one["metadata"]["name"] for one in site.store.live.read_all("CSINode")] == ["worker-4"]
+        assert site.store.live.read("Node", "worker-4")
+        assert not site.store.live.read("Node", "worker-3")
+
+    simulate(story)
