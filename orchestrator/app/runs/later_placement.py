@@ -16,7 +16,7 @@ from orchestrator.engine.pod_steps import read_stop_records
 from orchestrator.etcd.members import ResponseError
 from orchestrator.kubernetes.outline_store import OutlineStore
 
-_DONE_FILE = "placed"
+_DONE_FILE = "later-written"
 
 
 async def keep_later_placement(cluster: Cluster, plan: Plan, attempt: str, late: Collection[str]) -> None:
