@@ -62,8 +62,9 @@ class WideApplications:
     def roll_out(self) -> float:
         """Replace the pods of `db` and `web`. Return the database's own gap: that of a stop and start by kubelet."""
         since_s = now_s()
-        self._apps.kubectl("delete", "pod/db-0")
-        self._real.wait(self._is_database_ready, "new pod of db")
+        # A restore would keep a pod that has only restarted.
+        self._apps.kubectl("set", "env", "statefulset/db", f"TUNED_AT={since_s}")
+        self._apps.wait_rolled_out("statefulset/db")
         self._apps.apply(self._web(version=2))
         self._apps.wait_rolled_out("deployment/web")
         self._real.wait(lambda: self._working_versions("web") == {2}, "end of web's older pods")
@@ -102,9 +103,6 @@ class WideApplications:
         template["spec"]["topologySpreadConstraints"] = [spread]
         strategy = {"rollingUpdate": {"maxSurge": "100%", "maxUnavailable": 0}}
         return manifests.workload("Deployment", template, replicas=len(self._workers), strategy=strategy)
-
-    def _is_database_ready(self) -> bool:
-        return self._apps.get("pod/db-0")["status"]["phase"] == "Running"
 
     def _working_versions(self, app: str) -> set[int]:
         return {line.version for line in self._recent_work() if line.app == app}

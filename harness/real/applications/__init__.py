@@ -90,9 +90,10 @@ class Applications:
         each(changes, lambda change: change())
 
     def replace_database(self) -> None:
-        self.kubectl("delete", "pod/db-0")
-        self.wait_working("db")
+        """Change the template, because a restore keeps a pod that has only restarted."""
+        self.kubectl("set", "env", "statefulset/db", "TUNED=yes")
         self.wait_rolled_out("statefulset/db")
+        self.wait_working("db")
 
     def move_queue(self) -> None:
         self.apply(_queue(WORKER))

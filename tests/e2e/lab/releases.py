@@ -83,7 +83,7 @@ def _host_files(lab: Lab, run: str) -> dict[str, str]:
         f"find {STATE}/claim {STATE}/hold {STATE}/*-lab.sh {STATE}/{run} {BACKUPS}/.good {BACKUPS}/.last "
         "/etc/systemd/system/orchestrator-*-lab.* -type f "
         "! -name '*.db' ! -name plan.json ! -name act ! -name run ! -name reserve ! -name log ! -name 'relay*' "
-        "! -name '*.part*'"
+        f"! -name '*.part*' {truth.WITHOUT_OBJECT_FILES}"
     )
     return {path: lab.exec("master-1", ["cat", path]) for path in lab.exec("master-1", ["sh", "-c", find]).split()}
 

@@ -16,6 +16,10 @@ from orchestrator.core.checks.bump import AUTO_REVISIONS
 from orchestrator.etcd.details import predict_bump
 
 STATE = "/var/lib/orchestrator"
+_ETCD_RECORDS = ("replaced", "attachments", "nodes", "csi-nodes")
+"""What a run has read from etcd before it stopped. These files are compressed if the host has gzip."""
+WITHOUT_OBJECT_FILES = " ".join(f"! -name {name}" for name in (*_ETCD_RECORDS, "carried"))
+"""Options of `find`. Like a copy of the database, `carried` has whole objects, and is not text."""
 _RUNS = f"cd {STATE} && find . -name plan.json"
 SERVICES = ("kublr", "kublr-kubelet", "docker")
 _REMAINS = f"""
@@ -180,9 +184,9 @@ def leaked_secrets(lab: Lab, homes: Iterable[Path], *more: str) -> list[str]:
         for secret in secrets
         if secret.encode() in path.read_bytes()
     ]
-    texts = f"find {STATE} -type f ! -name '*.db' ! -name replaced -exec cat {{}} +"
-    # The record of replaced pods is compressed if the host has gzip.
-    texts += f'; for path in {STATE}/*/replaced; do gzip -dc "$path" || cat "$path"; done'
+    texts = f"find {STATE} -type f ! -name '*.db' {WITHOUT_OBJECT_FILES} -exec cat {{}} +"
+    records = " ".join(f"{STATE}/*/{name}" for name in _ETCD_RECORDS)
+    texts += f'; for path in {records}; do gzip -dc "$path" || cat "$path"; done'
     texts += "; journalctl --no-pager -q; cat /proc/[0-9]*/cmdline /proc/[0-9]*/environ"
     for host in HOSTS:
         text = lab.exec(host.name, ["sh", "-c", f"{{ {texts}; }} 2>/dev/null | tr '\\0' ' '; true"])

@@ -1,6 +1,7 @@
 """What a restore does to applications that have had a working day since the backup. Their own logs are the judge.
 
 The tests share one backup and one day. Only the last test does not return the cluster to the end of that day.
+They apply saved plans, which revert even the pods that have only restarted.
 """
 
 import json
@@ -31,7 +32,6 @@ PREVENTABLE = {
     ("disk-unreserved", "volume spare-disk"),
     ("runs-again", "Job office/invoice"),
     ("runs-again", "CronJob office/report"),
-    ("node-forgotten", "Node worker-2"),
 }
 UNAVOIDABLE = {
     ("older-image", "Deployment office/wiki"),
@@ -167,6 +167,9 @@ def assert_plan_names_every_effect(scene, laptop):
     assert (PREVENTABLE | UNAVOIDABLE) - named == {PREVENTED_BY_DEFAULT}
     writes = {(write["kind"], write["name"]) for write in planned["plan"]["default_writes"]}
     assert ("retain-volume", "archive-disk") in writes
+    placed = {(write["kind"], write["name"]) for write in planned["plan"]["placement"]["writes"]}
+    assert ("carry-node", "worker-2") in placed
+    assert ("node-forgotten", "Node worker-2") not in named
     assert [subject for _, subject in named if "cache" in subject] == []
 
 

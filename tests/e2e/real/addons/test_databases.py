@@ -8,11 +8,12 @@ from functools import partial
 import pytest
 
 from harness.commands import each
+from harness.laptop import Laptop
 from harness.real.addons.clients import Clients
 from harness.real.addons.databases import CloudNativePG, Patroni
 from harness.real.addons.faults import kill_pod, mark_unready, operator_stopped, pod_paused, power_off, power_on
 from harness.real.addons.install import MASTER, WORKERS
-from harness.real.addons.objects import kubectl
+from harness.real.addons.objects import get, kubectl
 from harness.real.scene import Scene
 from tests.e2e.real.addons.user import User
 
@@ -159,6 +160,8 @@ def test_a_failover_after_the_plan_is_kept_although_the_new_primarys_pod_is_recr
     _, cnpg, _, patroni, _ = databases
     saved = user.laptop.home / "plan.json"
     options = user.back_up()
+    # The restore reverts this, so it cannot keep the recreated pod.
+    kubectl(user.real, "annotate", "serviceaccount", patroni.name, "--overwrite", f"changed={time.time()}")
     for database in (cnpg, patroni):
         kubectl(user.real, "delete", "pod", *database.synchronous_standbys())
     each((cnpg, patroni), lambda database: database.wait_healthy())
@@ -180,6 +183,31 @@ def test_a_failover_after_the_plan_is_kept_although_the_new_primarys_pod_is_recr
     each(databases, lambda database: database.wait_healthy())
     assert primaries(databases) == expected
     assert cnpg.cluster()["spec"].get("failoverDelay", 0) == 0
+    assert_no_loss(clients, databases)
+
+
+def test_a_recreated_primary_is_kept_when_another_laptop_resumes_the_staging(user, clients, databases, tmp_path):
+    """Patroni keeps updating its pod, so the live object no longer yields the planned copy of the snapshot."""
+    real = user.real
+    patroni = databases[3]
+    options = user.back_up()
+    (pod,) = patroni.synchronous_standbys()
+    kubectl(real, "delete", "pod", pod)
+    patroni.wait_healthy()
+    patroni.switchover(pod)
+    expected = primaries(databases)
+
+    Scene(real).abandon_in("stage", user.laptop, "restore", *options, *HEALTHY, *user.confirmation)
+    planned = get(real, "pod", pod)["metadata"]
+    clients.wait_served(patroni)
+    real.wait(lambda: get(real, "pod", pod)["metadata"]["annotations"] != planned["annotations"], "Patroni's update")
+    result = Laptop(tmp_path / "second", None).json("resume", "-i", real.inventory, *user.confirmation)
+
+    assert result["healthy"], result["applications"]
+    assert result["held_back"] == []
+    assert get(real, "pod", pod)["metadata"]["uid"] == planned["uid"]
+    each(databases, lambda database: database.wait_healthy())
+    assert primaries(databases) == expected
     assert_no_loss(clients, databases)
 
 
