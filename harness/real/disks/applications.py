@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Any
 
-from harness.real.disks.install import FOLDER, MIGRATED, STAGING, UNATTACHED, UNPUBLISHED, UNSTAGED, Driver
+from harness.real.disks.install import FOLDER, MIGRATED, STAGING, UNATTACHED, UNPUBLISHED, UNSTAGED, WORKERS, Driver
 from harness.real.images import SANDBOX
 
 Manifest = dict[str, Any]
@@ -53,6 +53,10 @@ DISK_OF = {
     "unpublished": Disk("unpublished", UNPUBLISHED),
     "migrated": Disk("migrated", MIGRATED),
 }
+APPS = tuple(DISK_OF)
+SPARES = {f"spare-{worker}": worker for worker in WORKERS}
+"""Further applications, which run only on that worker, and only to show that a disk attaches there."""
+DISK_OF |= {spare: Disk(spare) for spare in SPARES}
 DISKS = tuple(dict.fromkeys(DISK_OF.values()))
 
 
@@ -91,7 +95,10 @@ def _stateful_set(app: str) -> Manifest:
         {"name": "lab", "hostPath": {"path": FOLDER}},
         {"name": "data", "persistentVolumeClaim": {"claimName": DISK_OF[app].pvc}},
     ]
-    template = {"metadata": {"labels": labels}, "spec": {"containers": [_container(app)], "volumes": volumes}}
+    pod: Manifest = {"containers": [_container(app)], "volumes": volumes}
+    if app in SPARES:
+        pod["nodeSelector"] = {"kubernetes.io/hostname": SPARES[app]}
+    template = {"metadata": {"labels": labels}, "spec": pod}
     spec = {"replicas": 0, "serviceName": app, "selector": {"matchLabels": labels}, "template": template}
     return _object("apps/v1", "StatefulSet", app, spec)
 

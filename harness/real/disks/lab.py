@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import time
 from collections.abc import Collection, Iterator, Mapping
+from contextlib import contextmanager
 from dataclasses import dataclass, field
 from itertools import pairwise
 
@@ -12,7 +13,7 @@ from harness.commands import LabError, each
 from harness.real.addons import faults
 from harness.real.applications.logs import now_s
 from harness.real.cluster import RealCluster
-from harness.real.disks.applications import DISK_OF, DISKS, NAMESPACE, Manifest, manifests
+from harness.real.disks.applications import DISK_OF, DISKS, NAMESPACE, SPARES, Manifest, manifests
 from harness.real.disks.cloud import Attachment, Cloud, Write
 from harness.real.disks.install import DRIVERS, UNATTACHED, WORKERS
 from harness.real.hosts import log_progress
@@ -21,6 +22,8 @@ from harness.real.witnesses import authorizer_wait_s
 SETTLES_WITHIN_S = 90.0
 """Well below the six minutes after which Kubernetes detaches a disk by force."""
 _RECENT_S = 2.0
+_POD_COLLECTION_S = 60.0
+"""Kubernetes looks for pods without a Node every 20 s, and deletes them 40 s later."""
 
 
 @dataclass(slots=True)
@@ -95,12 +98,34 @@ class DiskLab:
         return max(self.move_downtimes_s[app], min(self.attach_downtimes_s, default=0.0))
 
     def _schedule(self, apps: set[str], worker: str) -> None:
-        others = self.workers - {worker}
-        self.kubectl("cordon", *others)
-        self.kubectl("delete", "pods", "--ignore-not-found", "--wait=false", *(f"{app}-0" for app in apps))
-        self.kubectl("scale", "statefulsets", "--replicas=1", *apps)
-        self.real.wait(lambda: apps <= self.apps_on(worker), f"pods on {worker}", SETTLES_WITHIN_S)
-        self.kubectl("uncordon", *others)
+        with self._cordoned(self.workers - {worker}):
+            self.kubectl("delete", "pods", "--ignore-not-found", "--wait=false", *(f"{app}-0" for app in apps))
+            self.kubectl("scale", "statefulsets", "--replicas=1", *apps)
+            self.real.wait(lambda: apps <= self.apps_on(worker), f"pods on {worker}", SETTLES_WITHIN_S)
+
+    @contextmanager
+    def _cordoned(self, workers: Collection[str]) -> Iterator[None]:
+        if workers:
+            self.kubectl("cordon", *workers)
+        yield
+        if workers:
+            self.kubectl("uncordon", *workers)
+
+    def change_pvcs(self, apps: Collection[str]) -> None:
+        """Make a change that restarts nothing, but that keeps a restore from leaving a moved pod where it is."""
+        self.kubectl("annotate", "pvc", *{DISK_OF[app].pvc for app in apps}, "--overwrite", f"changed={now_s()}")
+
+    def wait_ready(self, apps: Collection[str]) -> None:
+        self.kubectl("wait", "pods", *(f"{app}-0" for app in apps), "--for=condition=Ready")
+
+    def attach_further_disks(self, workers: Collection[str]) -> None:
+        """Wait until each worker is a Ready Node, and a new pod there writes to its disk. Then remove those pods."""
+        self.kubectl("wait", "nodes", *workers, "--for=condition=Ready")
+        spares = {spare for spare, worker in SPARES.items() if worker in workers}
+        apps = self.pods().keys() | spares
+        self.kubectl("scale", "statefulsets", "--replicas=1", *spares)
+        self.wait_settled(apps)
+        self.scale_to_zero(spares)
 
     def scale_to_zero(self, apps: Collection[str]) -> None:
         remaining = self.pods().keys() - apps
@@ -125,13 +150,35 @@ class DiskLab:
         self.kubectl("delete", "node", worker)
         self.workers.remove(worker)
 
+    def delete_node(self, worker: str, target: str) -> None:
+        """Delete a running worker's Node, and wait until Kubernetes has recreated its pods on the target.
+
+        Their disks stay attached to the worker for six minutes, because no Node reports that they are unmounted.
+        """
+        apps = self.apps_on(worker)
+
+        def has_replaced_pods() -> bool:
+            writers = {write.host for app in apps for write in self._own_writes(app, now_s() - _RECENT_S)}
+            return worker not in writers and apps <= self.apps_on(target)
+
+        with self._cordoned(self.workers - {worker, target}):
+            self.kubectl("delete", "node", worker)
+            self.real.wait(has_replaced_pods, f"pods on {target}", _POD_COLLECTION_S + SETTLES_WITHIN_S)
+
+    def restart_kubelet(self, worker: str) -> None:
+        self.real.machines.exec(worker, ["systemctl", "restart", "kubelet"])
+        self._wait_registered(worker)
+
     def join(self, worker: str) -> None:
         """Boot the worker, whose kubelet registers a new Node if there is none."""
         faults.power_on(self.real, worker)
-        self.real.wait(lambda: self._has_drivers(worker), f"drivers on {worker}", SETTLES_WITHIN_S)
-        self.kubectl("wait", "node", worker, "--for=condition=Ready")
+        self._wait_registered(worker)
         self.kubectl("patch", "node", worker, "--patch", json.dumps({"spec": {"taints": None, "unschedulable": None}}))
         self.workers.add(worker)
+
+    def _wait_registered(self, worker: str) -> None:
+        self.real.wait(lambda: self._has_drivers(worker), f"drivers on {worker}", SETTLES_WITHIN_S)
+        self.kubectl("wait", "node", worker, "--for=condition=Ready")
 
     def _has_drivers(self, worker: str) -> bool:
         names = self.kubectl("get", "csinode", worker, "--ignore-not-found", "--output=jsonpath={.spec.drivers..name}")
@@ -170,6 +217,17 @@ class DiskLab:
     def _own_writes(self, app: str, since_s: float) -> list[Write]:
         writes = [write for write in self.cloud.writes(DISK_OF[app].handle) if write.app == app]
         return [write for write in writes if write.at_s > since_s]
+
+    def double_writers(self, since_s: float) -> set[str]:
+        """Return the applications of which one pod wrote between two consecutive writes of another."""
+        found = set()
+        for app in DISK_OF:
+            last_s: dict[str, float] = {}
+            for earlier, later in pairwise(self._own_writes(app, since_s)):
+                last_s[earlier.pod_uid] = earlier.at_s
+                if later.pod_uid != earlier.pod_uid and later.at_s - last_s.get(later.pod_uid, 0) < _RECENT_S:
+                    found.add(app)
+        return found
 
     def forced_detaches(self) -> list[str]:
         events = [event for event in self.cloud.events() if event.kind == "detach-while-mounted"]

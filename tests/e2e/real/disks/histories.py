@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from random import Random
 
-from harness.real.disks.applications import DISK_OF
+from harness.real.disks.applications import APPS, DISK_OF
 from harness.real.disks.install import WORKERS
 
 
@@ -16,12 +16,22 @@ class Action(StrEnum):
     MOVE_BACK = "move back"
     SCALE_UP = "scale up"
     SCALE_TO_ZERO = "scale to zero"
+    CHANGE_PVC = "change the PVC of"
     REBOOT = "reboot"
     JOIN = "join"
     LEAVE = "leave"
     LOSE = "lose"
+    DELETE_NODE = "delete the Node of"
     DESTROY_ETCD = "destroy etcd"
     REBOOT_WITHOUT_API = "reboot without the API"
+
+
+class Listed(StrEnum):
+    """The workers that the inventory has."""
+
+    CURRENT = "the current workers"
+    OLD = "the backup's workers"
+    NONE = "no workers"
 
 
 @dataclass(frozen=True)
@@ -39,14 +49,39 @@ class Step:
 
 @dataclass(frozen=True)
 class History:
-    """``at_backup`` has the worker of each running application. ``restart`` is the inventory's policy for workers."""
+    """What happens to the cluster, and the inventory with which it is restored.
+
+    Attributes:
+        at_backup: The worker of each running application.
+        restart: The inventory's policy for workers.
+        later: The number of last steps that happen only after the plan.
+    """
 
     at_backup: Mapping[str, str]
     steps: tuple[Step, ...]
     restart: str = "if-needed"
+    listed: Listed = Listed.CURRENT
+    later: int = 0
 
     def workers_that(self, *actions: Action) -> set[str]:
         return {step.worker for step in self.steps if step.action in actions}
+
+    def apps_in(self, *actions: Action) -> set[str]:
+        return {app for step in self.steps if step.action in actions for app in step.apps}
+
+    @property
+    def is_etcd_readable(self) -> bool:
+        return Action.DESTROY_ETCD not in self.actions
+
+    @property
+    def running_workers(self) -> set[str]:
+        return set(WORKERS) - self.workers_that(Action.LEAVE, Action.LOSE)
+
+    @property
+    def listed_workers(self) -> set[str]:
+        if self.listed is Listed.NONE:
+            return set()
+        return set(WORKERS) - self.workers_that(Action.JOIN if self.listed is Listed.OLD else Action.LEAVE)
 
     @property
     def actions(self) -> set[Action]:
@@ -70,9 +105,9 @@ class History:
 
     @property
     def has_lost_node(self) -> bool:
-        """A Node that has left counts as lost if the backup has a pod there that no longer runs anywhere."""
+        """Without etcd, a Node that has left counts as lost if the backup has a pod there that runs nowhere now."""
         stopped = self.at_backup.keys() - self.lasting_apps
-        their_workers = {self.at_backup[app] for app in stopped}
+        their_workers = set() if self.is_etcd_readable else {self.at_backup[app] for app in stopped}
         return Action.LOSE in self.actions or bool(their_workers & self.workers_that(Action.LEAVE))
 
     def undisturbed_apps(self) -> set[str]:
@@ -80,16 +115,31 @@ class History:
         if self.restart == "reboot":
             return set()
         down = self.workers_that(Action.LOSE, Action.REBOOT_WITHOUT_API)
-        return {app for app in self.lasting_apps if down.isdisjoint((self.at_backup[app], self.at_restore[app]))}
+        apps = self.lasting_apps - self.apps_in(Action.DELETE_NODE)
+        return {app for app in apps if down.isdisjoint((self.at_backup[app], self.at_restore[app]))}
+
+    def reverted_apps(self) -> set[str]:
+        """Return the lasting applications that have moved, and whose PVC has changed. Their pods must not stay."""
+        changed = {DISK_OF[app] for app in self.apps_in(Action.CHANGE_PVC)}
+        return {app for app in self.lasting_apps & self.apps_in(Action.MOVE) if DISK_OF[app] in changed}
+
+    def steady_apps(self) -> set[str]:
+        """Return the applications that must keep writing throughout the restore, whether or not they have moved."""
+        if not self.is_etcd_readable:
+            return set()
+        down = self.workers_that(Action.LOSE) | (self.listed_workers if self.restart == "reboot" else set())
+        apps = self.lasting_apps - self.reverted_apps() - self.apps_in(Action.DELETE_NODE)
+        return {app for app in apps if self.at_restore[app] not in down}
 
     def __str__(self) -> str:
         placed = " ".join(map("@".join, self.at_backup.items()))
-        return "\n".join([f"back up {placed}", *map(str, self.steps), f"restore with restart: {self.restart}"])
+        restore = f"restore with {self.listed}, and restart: {self.restart}"
+        return "\n".join([f"back up {placed}", *map(str, self.steps), restore])
 
 
 def generate(seed: int) -> History:
     random = Random(seed)
-    node_change = random.choice((None, Action.JOIN, Action.LEAVE, Action.LOSE))
+    node_change = random.choice((None, Action.JOIN, Action.LEAVE, Action.LOSE, Action.DELETE_NODE))
     changing = random.choice(WORKERS)
     workers = list(WORKERS)
     if node_change is Action.JOIN:
@@ -107,9 +157,23 @@ def generate(seed: int) -> History:
         cluster.leave(changing)
     if node_change is Action.LOSE:
         cluster.lose(changing)
-    if random.random() < 0.5:
+    if node_change is Action.DELETE_NODE:
+        cluster.delete_node(changing)
+
+    listed = Listed.CURRENT
+    # Without etcd, nothing shows a disk that is on an unlisted worker, or unmounted on a deleted Node.
+    if node_change is not Action.DELETE_NODE and random.random() < 0.4:
         cluster.destroy_etcd()
-    return History(at_backup, tuple(cluster.steps), random.choice(("if-needed", "if-needed", "services", "reboot")))
+    elif node_change is not Action.LOSE:  # `--without` needs the host
+        listed = random.choice(list(Listed))
+    restart = random.choice(("if-needed", "if-needed", "services", "reboot"))
+    history = History(at_backup, tuple(cluster.steps), restart, listed)
+    # A run can only keep a reverted pod apart from its successor on a listed host.
+    if history.is_etcd_readable and history.running_workers <= history.listed_workers:
+        moved = sorted(history.lasting_apps & history.apps_in(Action.MOVE))
+        changed = {app: history.at_restore[app] for app in random.sample(moved, (len(moved) + 1) // 2)}
+        return replace(history, steps=(*history.steps, Step(Action.CHANGE_PVC, changed)))
+    return history
 
 
 class _Cluster:
@@ -118,7 +182,7 @@ class _Cluster:
     def __init__(self, random: Random, workers: list[str]) -> None:
         self.random = random
         self.workers = workers
-        self.idle, *running = random.sample(list(DISK_OF), len(DISK_OF))
+        self.idle, *running = random.sample(APPS, len(APPS))
         self.placed = {app: workers[number % len(workers)] for number, app in enumerate(running)}
         self.steps: list[Step] = []
 
@@ -156,6 +220,10 @@ class _Cluster:
     def lose(self, worker: str) -> None:
         self.workers.remove(worker)
         self.steps.append(Step(Action.LOSE, worker=worker))
+
+    def delete_node(self, worker: str) -> None:
+        apps = [app for app, origin in self.placed.items() if origin == worker]
+        self.steps.append(Step(Action.DELETE_NODE, dict.fromkeys(apps, self._other_worker(worker)), worker))
 
     def destroy_etcd(self) -> None:
         self.steps.append(Step(Action.DESTROY_ETCD))

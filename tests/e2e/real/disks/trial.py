@@ -16,6 +16,7 @@ from tests.e2e.real.addons.user import User
 from tests.e2e.real.disks.histories import Action, History, Step
 
 EXTRA_DOWNTIME_S = 15
+MAX_GAP_S = 3
 RUN_WITHIN_S = 600
 CHECK_FAILED = 20
 
@@ -36,27 +37,38 @@ class Trial:
         self.inventory = lab.real.inventory.with_name("disks.yml")
         self.last_write = f"last-write-{uuid4()}"
         self.started_s = now_s()
+        self.uids = {}
 
     def play(self):
-        """Take a backup and make the changes. Return the options that restore the backup."""
+        """Take a backup and make the changes before the plan. Return the options that restore the backup."""
         print(self.history)
         for worker in self.history.workers_that(Action.JOIN):
             self.lab.remove(worker)
         self.lab.place(self.history.at_backup)
         self.lab.kubectl("wait", "statefulsets", *self.history.at_backup, "--for=jsonpath={.status.readyReplicas}=1")
         *_, backup = self.user.back_up()
-        for step in self.history.steps:
+        for step in self.history.steps[: len(self.history.steps) - self.history.later]:
             self.take(step)
         self._assert_no_harm()
         self._write_inventory()
 
         options = ["-i", self.inventory, "--snapshot", backup]
-        if Action.DESTROY_ETCD not in self.history.actions:
+        if self.history.is_etcd_readable:
+            if steady := self.history.steady_apps():
+                self.lab.wait_ready(steady)  # or the restore would not keep them
+            self.uids = self._pod_uids()
             self.lab.kubectl("create", "configmap", self.last_write)
             options += ["--override", "quorum-healthy"]
         for worker in self.history.workers_that(Action.LOSE):
             options += ["--without", worker]
         return options
+
+    def play_later_steps(self):
+        for step in self.history.steps[-self.history.later :]:
+            self.take(step)
+
+    def _pod_uids(self):
+        return {app: pod["metadata"]["uid"] for app, pod in self.lab.pods().items()}
 
     def take(self, step: Step):
         log_progress(str(step))
@@ -65,6 +77,8 @@ class Trial:
                 self.lab.place(step.apps)
             case Action.SCALE_TO_ZERO:
                 self.lab.scale_to_zero(step.apps)
+            case Action.CHANGE_PVC:
+                self.lab.change_pvcs(step.apps)
             case Action.REBOOT:
                 self.lab.reboot(step.worker)
                 self.lab.wait_settled(self.lab.pods())
@@ -76,6 +90,9 @@ class Trial:
                 self.lab.remove(step.worker)
             case Action.LOSE:
                 self.lab.power_off(step.worker)
+            case Action.DELETE_NODE:
+                others = sorted(self.lab.workers - {step.worker})
+                self.lab.delete_node(step.worker, next(iter(step.apps.values()), others[0]))
             case Action.DESTROY_ETCD:
                 self.lab.destroy_etcd()
 
@@ -84,8 +101,9 @@ class Trial:
         document["policies"]["workers"]["restart"] = self.history.restart
         if not self.park:
             document["policies"]["pods"] = {"park": False, "ready_timeout_s": 15}
-        for worker in self.history.workers_that(Action.LEAVE):
-            del document["workers"]["hosts"][worker]
+        hosts = document.pop("workers")["hosts"]
+        if listed := self.history.listed_workers:
+            document["workers"] = {"hosts": {worker: hosts[worker] for worker in listed}}
         self.inventory.write_text(yaml.safe_dump(document))
 
     def run(self, *arguments):
@@ -107,17 +125,18 @@ class Trial:
         return result
 
     def _assert_only_a_removed_node_is_reported(self, result, error):
-        """A Node that has left is restored too, and fails the API check. The lab has no cloud to delete it."""
+        """Without etcd, a Node is not known to have left, and fails the API check. No cloud deletes it here."""
+        assert not self.history.is_etcd_readable, error
         assert Action.LEAVE in self.history.actions, error
         (worker,) = self.history.workers_that(Action.LEAVE)
         (failure,) = result["api"]["failures"]
         assert failure["what"].startswith(f"node {worker} "), error
 
-    def abandon_in(self, phase, command):
+    def abandon_in(self, phase, *arguments):
         """Kill the command in that phase, and change to a laptop that knows nothing of the run."""
         laptop = self.user.laptop
         unfinished_marker(self.lab.real).touch()
-        Scene(self.lab.real).abandon_in(phase, laptop, command, "-i", self.inventory, *self.user.confirmation)
+        Scene(self.lab.real).abandon_in(phase, laptop, *arguments, *self.user.confirmation)
         self.user.laptop = Laptop(laptop.home.with_name(f"laptop-after-{phase}"), None)
 
     def _has_ended_without_harm(self, process):
@@ -144,7 +163,23 @@ class Trial:
     def assert_restored(self):
         self._assert_on_own_disks(self.history.at_backup)
         assert not self._has_last_write(), "an object that is newer than the backup still exists"
+        uids = self._pod_uids()
+        assert not {app for app in self.history.reverted_apps() if uids[app] == self.uids[app]}, "these were kept"
         print("verified: the restore")
+
+    def assert_steady(self):
+        """Assert that the pods which had only moved, or not even that, wrote throughout the last run."""
+        apps = sorted(self.history.steady_apps())
+        gaps_s = {app: round(self.lab.downtime_s(app, self.started_s), 1) for app in apps}
+        print(f"longest gaps of the pods that stay: {gaps_s}")
+        uids = self._pod_uids()
+        assert not [app for app in apps if uids[app] != self.uids[app]], "these were replaced"
+        assert max(gaps_s.values(), default=0) <= MAX_GAP_S, gaps_s
+
+    def assert_workers_are_usable(self):
+        self.lab.attach_further_disks(self.history.running_workers)
+        self._assert_no_harm()
+        print("verified: a further disk attaches on every running worker")
 
     def assert_rolled_back(self, result):
         assert result["healthy"], result["applications"]
