@@ -15,7 +15,7 @@ from statistics import median
 
 import yaml
 
-from harness.laptop import Laptop
+from harness.laptop import Laptop, with_release
 from harness.real.applications import MASTER
 from harness.real.cluster import RealCluster
 from harness.real.hosts import Hosts, Machines, log_progress
@@ -24,10 +24,12 @@ from tools.bench.machine import describe_machine, load_average
 from tools.bench.plan_workload import (
     DISKS,
     NODES,
+    POOL_NODES,
     TEAMS,
     Keys,
     attachment_keys,
     node_keys,
+    pool_keys,
     record_working_day,
     team_keys,
     volume_keys,
@@ -42,11 +44,12 @@ DISK_BATCHES = [range(start, start + 50) for start in range(0, DISKS, 50)]
 MOVED_BATCHES = DISK_BATCHES[::20]
 UNATTACHED = "unattached.db"
 """The snapshot without VolumeAttachments."""
+RELEASE_0_10_0 = "6644ab60"
+"""The last release that reverted Nodes and moved pods."""
 
 
-def fill(real: RealCluster, snapshot: Path) -> Member:
+def fill(real: RealCluster, snapshot: Path, before: Keys, after: Keys) -> Member:
     """Write the large cluster into etcd, save the snapshot, and make the later changes."""
-    before, after = record_working_day(real)
     real.machines.shell(MASTER, "mv /etc/kubernetes/manifests/kube-* /root")
     real.wait(lambda: not real.machines.succeeds(MASTER, ["pgrep", "^kube-"]), "end of the API server")
     for name in ("ca.crt", "client.crt", "client.key"):
@@ -106,7 +109,7 @@ def compare(inventory: Path, snapshot: Path, homes: Path, member: Member) -> Non
         return name, measure_command(command, laptop.environment())
 
     measure("plan")  # compiles the bytecode
-    count = int(os.environ.get("ROUNDS") or 3)
+    count = round_count()
     rounds = run_in_turns(variants, measure, count)
     for disks in DISK_BATCHES:
         write_changes(member, attachment_keys(disks) | attachment_keys(disks, offset=1), {})
@@ -115,6 +118,43 @@ def compare(inventory: Path, snapshot: Path, homes: Path, member: Member) -> Non
     for name in variants:
         cpu_s, memory_mb = medians(rounds, name)
         print(f"{name}: {cpu_s:.1f} s of CPU, {memory_mb:.0f} MB")
+
+
+def autoscale(real: RealCluster, snapshot: Path, member: Member, original: Keys) -> None:
+    """Save a snapshot with the StatefulSets' pods on autoscaled Nodes, and then replace those Nodes."""
+    for node in range(POOL_NODES):
+        write_changes(member, {}, pool_keys(original, 0, node))
+    real.save_snapshot(snapshot)
+    for node in range(POOL_NODES):
+        write_changes(member, pool_keys(original, 0, node), pool_keys(original, 1, node))
+
+
+def compare_autoscaled(inventory: Path, snapshot: Path, homes: Path) -> None:
+    current = Laptop(homes / "current", None)
+    laptops = {"plan": current, "plan of 0.10.0": with_release(current, RELEASE_0_10_0)}
+    plan = ["plan", "-i", str(inventory), "--snapshot", str(snapshot), "--override", "quorum-healthy"]
+
+    def measure(name: str) -> tuple[str, ProcessUsage]:
+        laptop = laptops[name]
+        # In the repository, `python -m` would import this checkout instead of the release.
+        return name, measure_command([*laptop.program, *plan, "--quiet"], laptop.environment(), laptop.home)
+
+    shown = current.run(*plan)
+    print(shown)
+    if f"{2 * TEAMS:,} pods that only moved" not in " ".join(shown.out.split()):
+        raise SystemExit("the plan does not keep every moved pod, so its time would mean nothing")
+    measure("plan of 0.10.0")  # compiles the bytecode
+    rounds = run_in_turns(laptops, measure, round_count())
+    print(f"after {POOL_NODES} Nodes have left, {POOL_NODES} have joined, and {2 * TEAMS:,} pods have moved:")
+    for name in laptops:
+        cpu_s, memory_mb = medians(rounds, name)
+        print(f"{name}: {cpu_s:.1f} s of CPU, {memory_mb:.0f} MB")
+    current_s, older_s = (medians(rounds, name)[0] for name in laptops)
+    print(f"ratio of the CPU times: {current_s / older_s:.2f}")
+
+
+def round_count() -> int:
+    return int(os.environ.get("ROUNDS") or 3)
 
 
 def medians(rounds: list[tuple[str, ProcessUsage]], variant: str) -> tuple[float, float]:
@@ -130,8 +170,12 @@ def main() -> int:
         real.up()
         with tempfile.TemporaryDirectory() as directory:
             snapshot = Path(directory) / "snapshot.db"
-            member = fill(real, snapshot)
-            compare(real.inventory, snapshot, Path(directory), member)
+            before, after = record_working_day(real)
+            member = fill(real, snapshot, before, after)
+            if os.environ.get("CASE") != "autoscaled":
+                compare(real.inventory, snapshot, Path(directory), member)
+            autoscale(real, snapshot, member, before)
+            compare_autoscaled(real.inventory, snapshot, Path(directory))
     finally:
         real.down()
     print(describe_machine(load_before))

@@ -8,17 +8,21 @@ from __future__ import annotations
 import re
 from base64 import b64decode
 from collections.abc import Mapping
+from uuid import uuid4
 
 from harness.kubernetes_objects import attachment_bytes, volume_bytes
 from harness.real.applications import MASTER, WORKER, Applications
 from harness.real.applications.manifests import NAMESPACE
 from harness.real.cluster import RealCluster
 from orchestrator.kubernetes.attachments import CsiDisk
+from orchestrator.kubernetes.outlines import patch_object
 
 Keys = dict[bytes, bytes]
 TEAMS = 1000
 NODES = 500
 DISKS = 5000
+POOL_NODES = 250
+"""An autoscaler replaces this many further Nodes, which have the two StatefulSets' pods of every team."""
 _WEB_COPIES = 4
 _WEB_REPLICAS = 11
 """With the six other pods, a team has fifty."""
@@ -54,6 +58,21 @@ def team_keys(original: Keys, team: int) -> Keys:
     web = _select(original, f"/{NAMESPACE}/web")
     for number in range(1, _WEB_COPIES):
         keys |= _copy(web, names | {"web": f"w{number:02}"}, number * TEAMS + team)
+    return keys
+
+
+def pool_keys(original: Keys, generation: int, node: int) -> Keys:
+    """Return one autoscaled Node with its pods. The generations differ in the Node, and in the pods' UIDs."""
+    number = NODES + generation * POOL_NODES + node
+    name = f"pool{number:04}"
+    keys = _copy(_select(original, f"/{WORKER}$"), {WORKER: name}, number)
+    node_key = f"/registry/minions/{name}".encode()
+    cidr = f"10.{100 + generation}.{node}.0/24"
+    keys[node_key] = patch_object("Node", keys[node_key], {"spec": {"podCIDR": cidr, "podCIDRs": [cidr]}})
+    pods = _select(original, f"^/registry/pods/{NAMESPACE}/(db|queue)-0$")
+    for team in range(node, TEAMS, POOL_NODES):
+        for key, pod in team_keys(pods, team).items():
+            keys[key] = patch_object("Pod", pod, {"metadata": {"uid": str(uuid4())}, "spec": {"nodeName": name}})
     return keys
 
 

@@ -24,10 +24,12 @@ class ProcessUsage:
     anonymous_bytes: int
 
 
-def measure_command(argv: list[str], environment: Mapping[str, str] = BYTECODE_ENVIRONMENT) -> ProcessUsage:
+def measure_command(
+    argv: list[str], environment: Mapping[str, str] = BYTECODE_ENVIRONMENT, cwd: Path | None = None
+) -> ProcessUsage:
     """Run a command and measure it. Raises CalledProcessError if it fails."""
     started, peaks = time.monotonic(), [0]
-    process = subprocess.Popen(argv, stdout=subprocess.DEVNULL, env=environment)
+    process = subprocess.Popen(argv, stdout=subprocess.DEVNULL, env=environment, cwd=cwd)
     ended = threading.Event()
 
     def watch() -> None:
