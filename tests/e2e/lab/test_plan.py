@@ -7,14 +7,13 @@ from __future__ import annotations
 
 import json
 import time
-from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
 import pytest
 
 from harness.commands import each
-from harness.kubernetes_objects import node_bytes, object_bytes, volume_bytes
+from harness.kubernetes_objects import object_bytes, volume_bytes
 from harness.lab.hosts import HOSTS, MASTERS
 from harness.lab.lab import Lab
 from harness.laptop import Laptop
@@ -89,7 +88,7 @@ AFTER = {
     "secrets/shop/password": b"k8s:enc:aescbc:v1:key2:\x00",
     "persistentvolumes/pv-old": None,
     "persistentvolumes/pv-new": volume_bytes("pv-new", "ebs.csi.aws.com", "vol-0b", ("shop", "more")),
-    "minions/worker-9": node_bytes("worker-9", True, datetime.now(UTC)),
+    "namespaces/new": object_bytes("v1", "Namespace", "", "new", "uid-of-new"),
     "example.com/widgets/shop/blue": None,
     "example.com/widgets/shop/green": b'{"kind":"Widget"}',
 }
@@ -147,9 +146,9 @@ def write(lab: Lab, values: dict[str, bytes | None] | dict[str, bytes]) -> None:
 
 
 def object_of(key: str) -> str:
-    """Translate `/registry/minions/worker-9` -> `nodes worker-9`, for the resources that this test writes."""
+    """Translate `/registry/namespaces/new` -> `namespaces new`, for the resources that this test writes."""
     resource, _, name = key.removeprefix(PREFIX).replace("example.com/widgets", "widgets.example.com").partition("/")
-    return f"{resource.replace('minions', 'nodes')} {name}"
+    return f"{resource} {name}"
 
 
 def reported_objects(resources: list[dict[str, Any]]) -> dict[str, set[str]]:
