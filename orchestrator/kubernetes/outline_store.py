@@ -16,7 +16,7 @@ from orchestrator.kubernetes.registry import parse_key
 _KINDS = KINDS | OTHER_KINDS
 # A custom resource is stored under GROUP/PLURAL.
 _DIRECTORIES = {kind: "/".join(reversed(resource.split(".", 1))) for resource, kind in _KINDS.items()}
-_DIRECTORIES |= {"Node": "minions", "Endpoints": "services/endpoints"}
+_DIRECTORIES |= {"Node": "minions", "Endpoints": "services/endpoints", "Service": "services/specs"}
 _DELETION_MARK = re.compile(b"deletionTimestamp")
 
 

@@ -42,12 +42,18 @@ KINDS = {
     "pods": "Pod",
     "replicasets": "ReplicaSet",
     "serviceaccounts": "ServiceAccount",
+    "services": "Service",
     "statefulsets": "StatefulSet",
     "validatingwebhookconfigurations": "ValidatingWebhookConfiguration",
     "volumeattachments": "VolumeAttachment",
 }
 """The kinds that have an outline, by resource."""
+NODE_CLAIMS = "nodeclaims.karpenter.sh"
+MACHINES = "machines.cluster.x-k8s.io"
+MACHINE_CLUSTERS = "clusters.cluster.x-k8s.io"
+MACHINE_KINDS = {NODE_CLAIMS: "NodeClaim", MACHINES: "Machine", MACHINE_CLUSTERS: "MachineCluster"}
 OTHER_KINDS = {
+    **MACHINE_KINDS,
     "csidrivers": "CSIDriver",
     "endpointslices": "EndpointSlice",
     "leases": "Lease",
@@ -96,6 +102,9 @@ _MESSAGES = {
     "Namespace": "1 metadata Meta",
     "ReplicaSet": "1 metadata Meta",
     "CSINode": "1 metadata Meta",
+    **dict.fromkeys(MACHINE_KINDS.values(), "1 metadata Meta"),
+    "Service": "1 metadata Meta, 2 spec ServiceSpec",
+    "ServiceSpec": "4 type string",
     "ServiceAccount": "1 metadata Meta",
     "PersistentVolumeClaim": "1 metadata Meta",
     "PersistentVolume": "1 metadata Meta, 2 spec VolumeSpec, 3 status Phase",

@@ -5,12 +5,13 @@ This changes nothing on the hosts.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
 
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.live_keys import read_live_keys
 from orchestrator.app.session.snapshot_scan import SnapshotScan
+from orchestrator.core.applications.writes import REMOVALS, written_kind
 from orchestrator.core.cost.comparison import (
     KeyComparison,
     count_objects,
@@ -19,14 +20,18 @@ from orchestrator.core.cost.comparison import (
     last_database_write,
     lost_history_s,
     merge_namespaces,
+    recount,
 )
 from orchestrator.core.cost.live_keys import is_only_behind, newest_serving_member
 from orchestrator.core.hosts.history import was_placed_later
 from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.model.applications import ProtectiveWrite, WriteKind
 from orchestrator.core.model.cost import ChangeKind, Cost, ResourceCost, ResourceCount
+from orchestrator.core.model.placement import Placement
 from orchestrator.core.model.replay import ReplayFacts
 from orchestrator.etcd.members import ResponseError
 from orchestrator.kubernetes.contents import Contents
+from orchestrator.kubernetes.outline_store import OutlineStore
 from orchestrator.kubernetes.outlines import KINDS
 
 
@@ -100,6 +105,29 @@ async def compute_cost(
         "returning_volumes": deleted_volumes(rows, contents),
     }
     return DetailedCost(cost.model_copy(update=comparison_fields), rows, comparison.watched_changes)
+
+
+def kept_keys(writes: Iterable[ProtectiveWrite], placement: Placement | None, store: OutlineStore) -> set[bytes]:
+    """Return the keys that do not revert to the snapshot. An object of which only some fields stay does revert."""
+    whole = (write for write in writes if write.is_from_live or write.kind in (*REMOVALS, WriteKind.RENEW_ATTACHMENT))
+    keys = {store.etcd_key(written_kind(write), write.name) for write in whole}
+    for name in placement.deferred_nodes if placement else ():
+        keys.update(store.etcd_key(kind, name) for kind in ("Node", "CSINode"))
+    return keys
+
+
+def without_kept(costing: DetailedCost, kept: Collection[bytes], *, every_name: bool) -> DetailedCost:
+    """Return the losses without the ``kept`` keys. Only people read these: the forecast needs every change."""
+    cost = costing.cost
+    changes = costing.outlined_changes or {}
+    if not cost.one_history:
+        changes = {key: change for key, change in changes.items() if change is not ChangeKind.CHANGED}
+    lost = {key: change for key, change in changes.items() if key not in kept}
+    if len(lost) == len(changes):
+        return costing
+    rows = recount(costing.rows, lost, cost.prefix, all_names=every_name)
+    cost = cost.model_copy(update={"resources": merge_namespaces(rows), "kept": len(changes) - len(lost)})
+    return DetailedCost(cost, rows)
 
 
 def count_copy(cost: Cost, copy: Contents) -> Cost:

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from orchestrator.app.restore.applications import forecast_restore
 from orchestrator.app.restore.checks import CheckedRestore, check_restore
-from orchestrator.app.restore.cost import DetailedCost, compute_cost, count_copy
+from orchestrator.app.restore.cost import DetailedCost, compute_cost, count_copy, kept_keys, without_kept
 from orchestrator.app.restore.leaders import forecast_leaders, refuse_endangered
 from orchestrator.app.restore.relay_links import discover_links_and_pods
 from orchestrator.app.restore.request import PlanRequest
@@ -27,6 +27,7 @@ from orchestrator.core.applications.carried import pack_carried
 from orchestrator.core.applications.forecast import ApplicationForecast
 from orchestrator.core.checks.bump import bump_amount, tools_can_bump
 from orchestrator.core.checks.snapshot import check_other_machines
+from orchestrator.core.cost.cloud import with_cloud_changes
 from orchestrator.core.cost.comparison import count_objects
 from orchestrator.core.hosts.pods import HostWorkloads, PodListing, host_volume_words
 from orchestrator.core.model.applications import Protection, ProtectiveWrite
@@ -136,11 +137,14 @@ async def plan_forecast(
     writes = (*effects.all_writes, *(pods.parking.writes if pods.parking else ()))
     sent, bump = await _prepare_file(session, checked, writes, effects.live, forecast.bump_by)
     findings = (*findings, *check_other_machines(cluster.inventory, sent.contents, checked.prepared.move))
-    inputs = _PlanInputs(sent, bump, forecast.relay, pods, forecast.costing.cost, effects, findings)
+    kept = kept_keys(writes, effects.placement, checked.scan.outlines)
+    losses = without_kept(forecast.costing, kept, every_name=request.lists_objects)
+    cost = with_cloud_changes(losses.cost, checked.scan.outlines, effects.live)
+    inputs = _PlanInputs(sent, bump, forecast.relay, pods, cost, effects, findings)
     plan = _plan_restore(cluster, checked, inputs, run)
     if checked.predecessor:
         plan = take_over_from(checked.predecessor, plan, cluster, facts_by_host)
-    preview = PlanPreview(plan, forecast.costing.rows, lists_objects=request.lists_objects)
+    preview = PlanPreview(plan, losses.rows, lists_objects=request.lists_objects)
     return PlannedRestore(preview, sent.path, checked, pack_carried(writes, effects.live))
 
 

@@ -126,7 +126,11 @@ def _check_cluster_api(snapshot: SnapshotFacts) -> Iterator[Finding]:
     for namespace, _, name in (cluster.rpartition("/") for cluster in snapshot.managed_by):
         what = "Cluster API manages these Nodes: unless the Cluster is paused, it replaces masters during the outage"
         pause = ("kubectl", "patch", "cluster", name, "-n", namespace or "default", "--type=merge", "-p")
-        remedy = f"in the management cluster, run: {shell_line((*pause, _PAUSE_PATCH))}; set it to false afterwards"
+        remedy = (
+            f"in the management cluster, run: {shell_line((*pause, _PAUSE_PATCH))}; if this cluster manages itself, "
+            "the restore reverts the pause, so run that again as soon as the API responds; "
+            "set it to false once the Machines match the Nodes"
+        )
         yield warn(Check.CLUSTER_API, "", what, remedy)
 
 

@@ -28,6 +28,7 @@ from orchestrator.core.model.cost import (
 from orchestrator.core.text import format_utc
 from orchestrator.etcd.keyindex import ABSENT, KeyIndex
 from orchestrator.kubernetes.contents import Contents
+from orchestrator.kubernetes.outlines import KINDS
 from orchestrator.kubernetes.registry import parse_key
 
 OTHER_NAMESPACES = "(others)"
@@ -89,7 +90,7 @@ class KeyComparison:
             return
         if mod_revision <= self._snapshot_revision:
             self._same_history = False
-        self._count(user_key, ChangeKind.CREATED if stored_revision == ABSENT else ChangeKind.CHANGED)
+        self.count(user_key, ChangeKind.CREATED if stored_revision == ABSENT else ChangeKind.CHANGED)
 
     def result(self, live_revision: int) -> tuple[bool, tuple[ResourceCost, ...]]:
         """Return whether both sides share one history, and the changes per resource and namespace.
@@ -97,7 +98,7 @@ class KeyComparison:
         Call this method only once, after all live keys have been added.
         """
         for key in self._index.remaining():
-            self._count(key, ChangeKind.DELETED)
+            self.count(key, ChangeKind.DELETED)
         if live_revision < self._snapshot_revision:
             self._same_history = False
         if not self._same_history:
@@ -107,7 +108,7 @@ class KeyComparison:
         groups = sorted({(resource, namespace) for resource, namespace, _ in self._tallies})
         return self._same_history, tuple(self._row(resource, namespace) for resource, namespace in groups)
 
-    def _count(self, user_key: bytes, change: ChangeKind) -> None:
+    def count(self, user_key: bytes, change: ChangeKind) -> None:
         directory, _, name = user_key.rpartition(b"/")
         if cached := self._tally_by_directory.get((directory, change)):
             tally, name_prefix = cached
@@ -150,6 +151,18 @@ class KeyComparison:
             if (tally := self._tallies.get((resource, namespace, change)))
         }
         return ResourceCost.model_validate({"resource": resource, "namespace": namespace, **changes})
+
+
+def recount(
+    rows: Iterable[ResourceCost], lost: Mapping[bytes, ChangeKind], prefix: str, *, all_names: bool
+) -> tuple[ResourceCost, ...]:
+    """Return the rows with only the ``lost`` changes for the resources that have an outline."""
+    comparison = KeyComparison(KeyIndex(), prefix, 0, all_names=all_names)
+    for key, change in lost.items():
+        comparison.count(key, change)
+    _, counted = comparison.result(0)
+    others = (row for row in rows if row.resource not in KINDS)
+    return tuple(sorted((*counted, *others), key=lambda row: (row.resource, row.namespace)))
 
 
 def merge_namespaces(rows: Iterable[ResourceCost]) -> tuple[ResourceCost, ...]:

@@ -11,7 +11,7 @@ MAX_SAMPLE_NAMES = 3
 """How many object names are recorded per resource and kind of change."""
 # Kubernetes resources, by their names in etcd's keys.
 VOLUMES, NODES, MASTER_LEASES = "persistentvolumes", "nodes", "masterleases"
-ATTACHMENTS = "volumeattachments"
+ATTACHMENTS, SERVICES = "volumeattachments", "services"
 EXTERNAL_RESOURCES = (VOLUMES, ATTACHMENTS, NODES, MASTER_LEASES)
 """The resources that represent something outside etcd, such as a disk or a machine."""
 MAX_EXTERNAL_NAMES = 20
@@ -66,7 +66,10 @@ class Cost(Frozen):
         live_keys: The number of keys in the live cluster at that revision.
         one_history: Whether the live cluster descends from the snapshot. If not, the changed objects are unknown.
         reason: If no keys were compared, the reason.
-        resources: The changes, by Kubernetes resource.
+        resources: The changes that the restore undoes, by Kubernetes resource.
+        kept: The number of further changes, which the edited copy of the snapshot keeps or corrects.
+        cloud: The changes on which controllers act in the cloud. Its Services are those with a load balancer.
+        cloud_unknown: The resources for which such changes are possible, but unknown.
         prefix: The etcd key prefix of the Kubernetes objects.
         counts: The object counts of every resource in the snapshot or in the live cluster.
         returning_volumes: The PersistentVolumes that were deleted after the snapshot, and that the restore therefore
@@ -82,6 +85,9 @@ class Cost(Frozen):
     one_history: bool = True
     reason: str = ""
     resources: tuple[ResourceCost, ...] = ()
+    kept: int = 0
+    cloud: tuple[ResourceCost, ...] = ()
+    cloud_unknown: tuple[str, ...] = ()
     prefix: str = DEFAULT_PREFIX.decode()
     counts: tuple[ResourceCount, ...] = ()
     returning_volumes: tuple[str, ...] = ()

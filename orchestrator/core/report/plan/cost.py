@@ -10,13 +10,16 @@ from collections.abc import Iterator, Sequence
 from orchestrator.core.model.cost import (
     MASTER_LEASES,
     NODES,
+    SERVICES,
     ChangeKind,
     Changes,
     Cost,
     ResourceCost,
 )
+from orchestrator.core.model.plan import Plan
 from orchestrator.core.report.plan.losses import EPHEMERAL, durable_resources, summarize_losses
 from orchestrator.core.text import format_age, pluralize, printable
+from orchestrator.kubernetes.outlines import MACHINE_CLUSTERS, MACHINES, NODE_CLAIMS
 
 CHANGE_MARKS = {ChangeKind.CREATED: "+", ChangeKind.CHANGED: "~", ChangeKind.DELETED: "-"}
 """The character that precedes an object in a list, by the way in which it has changed since the snapshot."""
@@ -30,7 +33,14 @@ _OTHER_HISTORY = (
     "snapshot belongs to another cluster. Only the names of objects are compared, not their contents"
 )
 _NOTABLE_CHANGES = (
-    (NODES, ChangeKind.DELETED, "nodes that left after the snapshot will reappear"),
+    (NODE_CLAIMS, ChangeKind.CREATED, "Karpenter will terminate the machines of newer NodeClaims, without a drain"),
+    (MACHINES, ChangeKind.CREATED, "Cluster API will forget newer Machines, and may remove their etcd members"),
+    (MACHINES, ChangeKind.CHANGED, "Cluster API may replace the Machines that will be reverted"),
+    (MACHINES, ChangeKind.DELETED, "Cluster API may replace the deleted Machines that will be recreated"),
+    (MACHINE_CLUSTERS, ChangeKind.CHANGED, "Cluster API's Clusters will lose any pause made since the snapshot"),
+    (SERVICES, ChangeKind.CREATED, "Services will lose their newer load balancer, which is orphaned or deleted"),
+    (SERVICES, ChangeKind.CHANGED, "recreated Services will get another load balancer, and may change their address"),
+    (SERVICES, ChangeKind.DELETED, "Services will get a load balancer again, which may have a new address"),
     (MASTER_LEASES, ChangeKind.CREATED, "API servers that joined after the snapshot"),
     (MASTER_LEASES, ChangeKind.DELETED, "removed API servers will be Service endpoints until their leases expire"),
 )
@@ -48,18 +58,39 @@ def cost_lines(cost: Cost) -> tuple[tuple[str, str], ...]:
     if ephemeral_count := summarize_losses(cost).ephemeral:
         counted = pluralize(ephemeral_count, "change")
         lines.append(("not counted", f"{counted} to events and leases: Kubernetes recreates them"))
+    if cost.kept:
+        lines.append(("not lost", f"{pluralize(cost.kept, 'change')} that the restore will keep or correct"))
     return tuple((label, printable(text)) for label, text in lines)
 
 
-def cost_warnings(cost: Cost) -> tuple[tuple[str, str], ...]:
-    """Return labelled lines about a diverged history, and about the volumes and hosts that change."""
+def cost_warnings(plan: Plan) -> tuple[tuple[str, str], ...]:
+    """Return labelled lines about a diverged history, and about the hosts that change."""
+    cost = plan.cost or Cost()
     lines = [] if cost.one_history else [("mismatch", _OTHER_HISTORY)]
-    lines += [
-        ("note", f"{description}: {_format_names(changes)}")
-        for resource, change, description in _NOTABLE_CHANGES
-        if (changes := cost.changes(resource, change)).total
-    ]
+    deleted = cost.changes(NODES, ChangeKind.DELETED)
+    left = plan.placement.left_nodes if plan.placement else ()  # they have their own line
+    if (total := deleted.total - len(left)) > 0:
+        others = Changes(total=total, names=tuple(name for name in deleted.names if name not in left))
+        lines.append(("note", f"Nodes that were deleted after the snapshot will reappear: {_format_names(others)}"))
+    lines += [("note", text) for text in _notable([row for row in cost.resources if row.resource == MASTER_LEASES])]
     return tuple((label, printable(text)) for label, text in lines)
+
+
+def cloud_lines(plan: Plan) -> tuple[str, ...]:
+    """Return what controllers will do in the cloud, which no rollback undoes."""
+    cost = plan.cost or Cost()
+    lines = list(_notable(cost.cloud))
+    if cost.cloud_unknown:
+        resources = ", ".join(cost.cloud_unknown)
+        lines.append(f"unknown: whether the cloud's machines or load balancers will be lost (not read: {resources})")
+    return tuple(map(printable, lines))
+
+
+def _notable(rows: Sequence[ResourceCost]) -> Iterator[str]:
+    for resource, change, description in _NOTABLE_CHANGES:
+        for changes in (row.changes(change) for row in rows if row.resource == resource):
+            if changes.total:
+                yield f"{description}: {_format_names(changes)}"
 
 
 def change_heading(cost: Cost, change: ChangeKind) -> str:
@@ -90,4 +121,6 @@ def object_change_lines(rows: Sequence[ResourceCost], change: ChangeKind) -> Ite
 
 def _format_names(changes: Changes) -> str:
     more = changes.total - len(changes.names)
+    if not changes.names:
+        return f"{more:,} in total"
     return ", ".join(changes.names) + (f" and {more:,} more" if more else "")

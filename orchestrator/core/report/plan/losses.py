@@ -7,9 +7,10 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from orchestrator.core.model.cost import VOLUMES, ChangeKind, Cost, ResourceCost
+from orchestrator.core.model.cost import ATTACHMENTS, VOLUMES, ChangeKind, Cost, ResourceCost
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.text import agree, pluralize, printable
+from orchestrator.kubernetes.outlines import MACHINES, NODE_CLAIMS
 from orchestrator.kubernetes.registry import OTHER_KEYS, singular_resource
 
 MAX_WORST_LOSSES = 3
@@ -23,7 +24,7 @@ EPHEMERAL = frozenset(("events", "leases", "masterleases", "peerserverleases"))
 _REPORTED_AS_EFFECTS = frozenset(
     "certificatesigningrequests controllerrevisions cronjobs csinodes daemonsets deployments endpoints endpointslices "  # noqa: SIM905
     "ipaddresses jobs nodes persistentvolumeclaims persistentvolumes pods ranges replicasets statefulsets".split()
-) | {OTHER_KEYS}
+) | {OTHER_KEYS, ATTACHMENTS, NODE_CLAIMS, MACHINES}
 """Workloads and their bookkeeping. The plan says what happens to the applications instead of counting these."""
 _CHANGE_LABELS = {
     ChangeKind.CREATED: "will be deleted",
@@ -115,7 +116,7 @@ def format_loss_counts(cost: Cost) -> str:
             f"{pluralize(summary.created, 'object')} will be deleted and {summary.deleted:,} recreated; "
             "how many will change is unknown"
         )
-    if not summary.created + summary.changed + summary.deleted:
+    if not summary.created + summary.changed + summary.deleted + cost.kept:
         return "nothing was created, changed or deleted after the snapshot"
     return (
         f"{pluralize(summary.created, 'object')} will be deleted, {summary.changed:,} reverted and "

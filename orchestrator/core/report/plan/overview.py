@@ -23,7 +23,7 @@ from orchestrator.core.report.documents import (
 )
 from orchestrator.core.report.output import Lines, Suggesting
 from orchestrator.core.report.plan.applications import application_lines
-from orchestrator.core.report.plan.cost import cost_warnings
+from orchestrator.core.report.plan.cost import cloud_lines, cost_warnings
 from orchestrator.core.report.plan.losses import describe_losses
 from orchestrator.core.report.plan.parking import planned_lines
 from orchestrator.core.report.plan.settings import version_lines
@@ -104,11 +104,12 @@ def summary_lines(plan: Plan, *, names_objects: bool = True) -> Lines:
     if plan.is_edited_rollback:
         lines = [("method", _EDITED_ROLLBACK)]
     else:
-        lines = [*(cost_warnings(plan.cost) if plan.cost else ()), *snapshot_lines(plan), *_rebuild_lines(plan)]
+        lines = [*cost_warnings(plan), *snapshot_lines(plan), *_rebuild_lines(plan)]
     losses = describe_losses(plan, names_objects=names_objects)
     lines += [("" if number else "lost", text) for number, text in enumerate(losses)]
     lines += application_lines(plan, shows_all=not names_objects)
     lines += planned_lines(plan, shows_all=not names_objects)
+    lines += [("" if number else "cloud", text) for number, text in enumerate(cloud_lines(plan))]
     total = format_duration(plan.estimate.total_s)
     if plan.estimate.outage_s:
         outage = format_duration(plan.estimate.outage_s)

@@ -20,7 +20,7 @@ from orchestrator.core.report.documents import ResultDocument
 from orchestrator.core.report.findings import group_findings
 from orchestrator.core.report.output import Lines, Summary
 from orchestrator.core.report.plan.applications import effect_lines, effects_to_check, release_lines
-from orchestrator.core.report.plan.cost import change_heading, change_rows, cost_lines, cost_warnings
+from orchestrator.core.report.plan.cost import change_heading, change_rows, cloud_lines, cost_lines, cost_warnings
 from orchestrator.core.report.plan.losses import describe_losses
 from orchestrator.core.report.plan.overview import (
     PLAN_TITLES,
@@ -168,7 +168,7 @@ def make_report(
         paused_s=downtime.paused_s if downtime else 0,
         summary=summary,
         identity=(*subject_lines(plan), *snapshot_lines(plan), *identity_lines(plan)),
-        lost=describe_losses(plan),
+        lost=(*describe_losses(plan), *cloud_lines(plan)),
         overrides=_own_overrides(plan),
         warnings=_warnings(plan, end.result.restarted_hosts if end else frozenset()),
         hosts=tuple(host.name for host in (*plan.inventory.hosts_to_stop, *plan.inventory.workers)),
@@ -293,7 +293,7 @@ def _change_tables(plan: Plan) -> tuple[ReportTable, ...]:
         return ()
     compared = ReportTable(
         title="The snapshot and the cluster before the restore",
-        rows=(("", "What was compared"), *cost_lines(plan.cost), *cost_warnings(plan.cost)),
+        rows=(("", "What was compared"), *cost_lines(plan.cost), *cost_warnings(plan)),
     )
     tables = [
         ReportTable(title=change_heading(plan.cost, change), rows=(("number", "resource", "examples"), *rows))

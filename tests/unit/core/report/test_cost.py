@@ -8,7 +8,9 @@ import re
 from orchestrator.adapters.screen.plan_tables import print_plan
 from orchestrator.core.cost.comparison import merge_namespaces
 from orchestrator.core.model.cost import Changes, Cost, ResourceCost
+from orchestrator.core.model.placement import Placement
 from orchestrator.core.model.plan import Plan
+from orchestrator.core.report.plan.cost import cost_warnings
 from orchestrator.core.report.plan.losses import summarize_losses
 from orchestrator.core.report.plan.overview import PlanPreview
 from orchestrator.frozen import canonical_json
@@ -107,3 +109,9 @@ def test_namespaces_are_in_json_but_not_in_saved_plan() -> None:
     assert document["cost"]["lost_s"] == 3726
     assert Plan.model_validate_json(canonical_json(restore)) == restore
     assert 'namespace":"shop' not in canonical_json(restore)
+
+
+def test_a_node_that_has_left_is_named_once() -> None:
+    nodes = ResourceCost(resource="nodes", deleted=Changes(total=2, names=("gone", "running")))
+    restore = plan(Cost(resources=(nodes,))).model_copy(update={"placement": Placement(left_nodes=("gone",))})
+    assert cost_warnings(restore) == (("note", "Nodes that were deleted after the snapshot will reappear: running"),)
