@@ -45,6 +45,7 @@ def stand_in_cluster(host, member, data):
     facts = builders.altered(builders.masters(1, quorum=True)["master-1"], database_bytes=1 << 20)
     observe = AsyncMock(return_value=Mock(facts_by_host={"master-1": facts}))
     cluster = Mock(query=query, stream=stream, observe=observe, stop=StopState(), inventory=builders.inventory(1))
+    cluster.remotes = {}
     cluster.sudo_checked = {facts.host}
     cluster.wait_for_silent = AsyncMock()
     return cluster, facts
