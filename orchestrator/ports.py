@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Protocol
 
+from orchestrator.core.inventory.inventory import Role
 from orchestrator.core.model.outcome import MAX_OUTPUT_BYTES, Output
 
 if TYPE_CHECKING:
@@ -222,6 +223,9 @@ class Connections:
 
 class Workers(Protocol):
     """Connects a run to workers on demand. Those that respond are added to the run's remotes."""
+
+    def role_of(self, host: str) -> Role | None:
+        """Return the host's current role. A worker of the plan may have turned out to be departed, or a stranger."""
 
     async def connect(self, host: str, *, again: bool) -> None:
         """Log in to the host, unless that has been tried. With ``again``, retry if it was unreachable."""

@@ -279,6 +279,7 @@ def apply(
 
     saved = read_plan(planfile)
     request = use_cases.ApplyRequest(saved, RunOptions(volumes_done, limit_rate, identity, require_healthy))
+    absent = (*saved.inventory.left_out, *saved.inventory.skipped, *saved.inventory.passed_over)
     session = Session(
         inventory or Path(saved.inventory_path),
         declared=None if inventory else saved.inventory,
@@ -287,7 +288,7 @@ def apply(
         verbose=verbose,
         shows_steps=steps,
         confirm=confirm,
-        without=[host.name for host in (*saved.inventory.left_out, *saved.inventory.skipped)],
+        without=[host.name for host in absent],
         gone=saved.inventory.gone,
         destroyed=destroyed,
     )

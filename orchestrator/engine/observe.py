@@ -13,7 +13,7 @@ from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.membership import Membership
 from orchestrator.core.hosts.new_cluster import mark_new_clusters, suspect_new_clusters
-from orchestrator.core.inventory.inventory import Host, Inventory, Role
+from orchestrator.core.inventory.inventory import UNCONTACTED_ROLES, Host, Inventory, Role
 from orchestrator.core.model.outcome import MAX_OUTPUT_BYTES, Failure, Output
 from orchestrator.core.text import group_reasons, one_per_line, with_advice
 from orchestrator.core.timeouts import QUERY_S, SLOW_HOST_ADVICE
@@ -95,7 +95,7 @@ async def observe(
     the timeout of ``deadline`` is marked as unreachable.
     """
     names = connections.hosts if only is None else connections.hosts.intersection(only)
-    hosts = [host for host in inventory.hosts if host.name in names and host.role is not Role.SKIPPED]
+    hosts = [host for host in inventory.hosts if host.name in names and host.role not in UNCONTACTED_ROLES]
     answers = known or KnownFacts()
 
     async def facts_of(host: Host) -> HostFacts | Output:

@@ -13,6 +13,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 
 from orchestrator.core import timeouts
+from orchestrator.core.inventory.inventory import Role
 from orchestrator.core.model.parking import ParkedPod, ReplacementPod
 from orchestrator.core.model.plan import Phase, Plan, Query
 from orchestrator.core.model.step_name import PhaseName
@@ -207,7 +208,10 @@ class ParkedPods:
         The operator has confirmed that an excluded master is destroyed.
         """
         not_seen_gone = [replacement for replacement in pod.rivals if replacement not in self._gone]
-        return [replacement for replacement in not_seen_gone if replacement.host not in self._destroyed]
+        return [replacement for replacement in not_seen_gone if not self._is_gone(replacement.host)]
+
+    def _is_gone(self, host: str) -> bool:
+        return host in self._destroyed or self.workers.role_of(host) is Role.DEPARTED
 
     def _describe(self, pod: ParkedPod, unasked: Collection[str]) -> str:
         if self._serving_since_s is None:

@@ -95,7 +95,8 @@ class RollingRestart:
             return list(steps)
         self.runner = self.runner.for_plan(plan)
         by_id = {step.id: step for step in plan.steps_in(self.phase.name)}
-        return [by_id.get(step.id, step) for step in steps]
+        skipped = {host.name for host in plan.inventory.passed_over}
+        return [by_id.get(step.id, step) for step in steps if step.host not in skipped]
 
     async def _run_batches(self, steps: Iterable[Step]) -> None:
         waiting = {step.host: step for step in steps}

@@ -1,6 +1,8 @@
 """Load an inventory, the file that lists a cluster's hosts and settings."""
 
+import os
 from collections.abc import Callable
+from itertools import count
 from pathlib import Path
 
 from orchestrator.adapters.config.drafts import load_ansible
@@ -12,6 +14,12 @@ from orchestrator.core.inventory.inventory import Host, Inventory
 from orchestrator.core.inventory.parser import parse_inventory
 from orchestrator.distros import DISTROS
 from orchestrator.errors import UsageError, suggest_external
+
+
+def unused_name(path: Path) -> str:
+    """Return a name for a new inventory beside this one."""
+    names = (path.parent / f"{path.stem}-{number}{path.suffix}" for number in count(2))
+    return str(next(name for name in names if not os.path.lexists(name)))
 
 
 def load_inventory(path: Path, note: Callable[[str], object] = lambda _: None) -> Inventory:

@@ -7,8 +7,8 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from orchestrator.app.diagnosis.gather import examine_and_compare, find_unlisted_nodes, first_observations, investigate
-from orchestrator.app.restore.authorities import compare_ca, compare_live_ca
 from orchestrator.app.session import checking
+from orchestrator.app.session.authorities import compare_ca, compare_live_ca, remember_authorities
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.health import report_full_database
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
@@ -51,6 +51,8 @@ async def check_cluster(request: CheckRequest, session: Session) -> CheckResult:
     source = await load_snapshot(request.snapshot, session) if request.snapshot else None
     cluster = await session.cluster(needs=())
     scan = await scan_snapshot(cluster, source.path, request.overrides) if source else None
+    if scan:
+        remember_authorities(cluster, scan.outlines)
     preflight = await checking.run_preflight(
         cluster,
         scan.facts if scan else None,

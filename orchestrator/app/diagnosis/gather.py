@@ -9,6 +9,7 @@ from typing import TypeVar
 
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.health import compare_members
+from orchestrator.app.session.old_workers import compare_with_nodes
 from orchestrator.app.sources.catalog import (
     Schedules,
     find_local_backups,
@@ -18,9 +19,8 @@ from orchestrator.app.sources.catalog import (
     query_schedules,
 )
 from orchestrator.core.backups.catalog import BackupMetadata, StoredBackup
-from orchestrator.core.checks.cluster import check_unlisted_nodes
 from orchestrator.core.checks.preflight import check_all
-from orchestrator.core.cost.live_keys import key_page_query, read_key_page
+from orchestrator.core.cost.live_keys import key_page_query, newest_serving_member, read_key_page
 from orchestrator.core.diagnosis import queries
 from orchestrator.core.diagnosis.advice import Diagnosis, diagnose
 from orchestrator.core.diagnosis.assembly import assemble_state
@@ -32,6 +32,8 @@ from orchestrator.core.diagnosis.observations.host_health import read_host_healt
 from orchestrator.core.diagnosis.observations.symptoms import read_symptoms
 from orchestrator.core.diagnosis.observed import Observations
 from orchestrator.core.hosts.fact_blocks import parse_facts
+from orchestrator.core.hosts.history import is_of_other_cluster
+from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.finding import Finding
@@ -225,21 +227,19 @@ async def find_unlisted_nodes(cluster: Cluster, observations: Observations) -> t
     final = verdict.if_lost or verdict
     restore = final.restore or final.stale
     backup = observations.backups.get(restore.source.address) if restore else None
-    nodes: Sequence[str] | None
-    if observations.snapshot_facts:
-        nodes = observations.snapshot_facts.nodes
-    elif backup and isinstance(backup.metadata, BackupMetadata):
-        nodes = backup.metadata.snapshot.nodes
-    else:
-        nodes = await _read_node_names(cluster, observations)
-    unseen = {host.name for host in cluster.inventory.hosts} - observations.facts.keys()
-    return tuple(check_unlisted_nodes(cluster.inventory, nodes, unseen))
+    snapshot = observations.snapshot_facts
+    if snapshot is None and backup and isinstance(backup.metadata, BackupMetadata):
+        snapshot = backup.metadata.snapshot
+    member = next(iter(observations.membership.serving.values()), None) or newest_serving_member(observations.facts)
+    nodes: Sequence[str] | None = None
+    if member and not (snapshot and is_of_other_cluster(member, snapshot)):  # a restore keeps the live Nodes
+        nodes = await _read_node_names(cluster, observations, member)
+    if snapshot and not nodes:
+        nodes = snapshot.nodes
+    return compare_with_nodes(cluster, nodes, observations.facts)
 
 
-async def _read_node_names(cluster: Cluster, observations: Observations) -> list[str] | None:
-    member = next(iter(observations.membership.serving.values()), None)
-    if member is None:
-        return None
+async def _read_node_names(cluster: Cluster, observations: Observations, member: HostFacts) -> list[str] | None:
     prefix = f"{observations.etcd_prefix.rstrip('/')}/minions/".encode()
     query = key_page_query(member, prefix, 0, limit=len(cluster.inventory.hosts) + _MAX_UNLISTED_NODES)
     try:

@@ -5,12 +5,11 @@ from __future__ import annotations
 import os
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
-from itertools import count
 from pathlib import Path
 from typing import Any, cast
 
 from orchestrator.adapters.config.drafts import offer_groups, read_ansible, with_absolute_paths
-from orchestrator.adapters.config.inventory_file import no_hosts_error, read_and_detect_format
+from orchestrator.adapters.config.inventory_file import no_hosts_error, read_and_detect_format, unused_name
 from orchestrator.adapters.listing import suggest_listing
 from orchestrator.adapters.objects.kubectl import Kubectl
 from orchestrator.adapters.templates import read_templates
@@ -52,9 +51,8 @@ class InitRequest:
 
     def __post_init__(self) -> None:
         if self.out.exists():
-            names = (self.out.parent / f"{self.out.stem}-{number}{self.out.suffix}" for number in count(2))
-            unused = next(name for name in names if not os.path.lexists(name))
-            raise UsageError(f"{self.out} already exists: choose another name with -o", suggest_retry(out=str(unused)))
+            unused = unused_name(self.out)
+            raise UsageError(f"{self.out} already exists: choose another name with -o", suggest_retry(out=unused))
         check_distribution(self.distribution)
         if self.groups and not self.described:
             raise UsageError(_GROUPS_NEED_ANSIBLE)

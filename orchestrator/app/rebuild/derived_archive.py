@@ -10,8 +10,8 @@ from pathlib import Path
 from orchestrator.adapters.certificates import is_foreign_ca, is_key_of
 from orchestrator.adapters.objects.at_rest import EncryptionKeys, parse_keys
 from orchestrator.adapters.stores.pki_copy import read_copy
-from orchestrator.app.restore.authorities import read_authorities, read_object
 from orchestrator.app.runs.remake import remake_snapshot
+from orchestrator.app.session.authorities import read_authorities, read_object
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.session import Session

@@ -18,6 +18,7 @@ from orchestrator.app.session.optional import Unavailable, optional
 from orchestrator.app.session.snapshot_scan import SnapshotScan
 from orchestrator.core import timeouts
 from orchestrator.core.applications.configuration import rewritten_sources
+from orchestrator.core.applications.departed import departed_workers
 from orchestrator.core.applications.earlier_restore import may_be_restored, pods_to_verify, with_earlier_restore
 from orchestrator.core.applications.forecast import ApplicationForecast, forecast_applications, no_forecast
 from orchestrator.core.applications.forecast_input import ForecastInput
@@ -27,6 +28,7 @@ from orchestrator.core.hosts.history import is_of_other_cluster
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.pods import HostPod, HostWorkloads
 from orchestrator.core.inventory.declared import Restart, Volumes
+from orchestrator.core.inventory.inventory import Role
 from orchestrator.core.model.cost import ChangeKind
 from orchestrator.core.model.parking import Parking
 from orchestrator.core.plans.services import managed_units
@@ -140,7 +142,13 @@ async def _gather_forecast_input(
         may_be_restored=is_after_restore(checked, costing),
         inherited=inherited,
     )
-    return with_earlier_restore(forecast_input, costing.cost, _open_restore(checked))
+    return _skip_departed(cluster, with_earlier_restore(forecast_input, costing.cost, _open_restore(checked)))
+
+
+def _skip_departed(cluster: Cluster, forecast_input: ForecastInput) -> ForecastInput:
+    departed = departed_workers(forecast_input, cluster.silent_workers)
+    cluster.pass_over(dict.fromkeys(departed, Role.DEPARTED))
+    return replace(forecast_input, workers=[host.node for host in cluster.inventory.workers])
 
 
 def _open_restore(checked: CheckedRestore) -> str | None:

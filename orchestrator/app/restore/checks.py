@@ -9,9 +9,9 @@ from pathlib import Path
 
 from orchestrator.adapters.listing import suggest_listing
 from orchestrator.adapters.tool_version import tool_version
-from orchestrator.app.restore.authorities import compare_ca
 from orchestrator.app.restore.request import BlockedRestore, PreparedRestore
 from orchestrator.app.runs.takeover import Predecessor, find_predecessor, refuse_open_run
+from orchestrator.app.session.authorities import compare_ca, remember_authorities
 from orchestrator.app.session.checking import PreflightResult, resolve_strategy, restore_method
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
@@ -63,6 +63,7 @@ async def examine_restore(prepared: PreparedRestore, cluster: Cluster) -> Checke
     tool = describe_tool(request.tool) if request.tool else None
     _refuse_unconfirmed_replay(prepared.source, prepared.scan)
     predecessor = await find_predecessor(cluster, take_over) if take_over else None
+    remember_authorities(cluster, prepared.scan.outlines)
     preflight, settings = await prepared.check(restore_method(strategy, tool, take_over), cluster)
     await refuse_open_run(cluster, preflight.observation, take_over)
     other_ca = await compare_ca(cluster, prepared.scan.outlines, preflight.observation.facts_by_host)

@@ -19,6 +19,7 @@ from orchestrator.app.session.checking import restore_method
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.ids import laptop_name, new_run_id
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
+from orchestrator.app.session.old_workers import compare_with_nodes
 from orchestrator.app.session.optional import Unavailable, optional
 from orchestrator.app.session.plan_header import assemble_plan
 from orchestrator.app.session.session import Session
@@ -26,6 +27,7 @@ from orchestrator.core import timeouts
 from orchestrator.core.applications.carried import pack_carried
 from orchestrator.core.applications.forecast import ApplicationForecast
 from orchestrator.core.checks.bump import bump_amount, tools_can_bump
+from orchestrator.core.checks.cluster import with_departed_workers
 from orchestrator.core.checks.snapshot import check_other_machines
 from orchestrator.core.cost.cloud import with_cloud_changes
 from orchestrator.core.cost.comparison import count_objects
@@ -137,6 +139,7 @@ async def plan_forecast(
     writes = (*effects.all_writes, *(pods.parking.writes if pods.parking else ()))
     sent, bump = await _prepare_file(session, checked, writes, effects.live, forecast.bump_by)
     findings = (*findings, *check_other_machines(cluster.inventory, sent.contents, checked.prepared.move))
+    findings = (*findings, *_unlisted_nodes(cluster, checked, effects.live))
     kept = kept_keys(writes, effects.placement, checked.scan.outlines)
     losses = without_kept(forecast.costing, kept, every_name=request.lists_objects)
     cost = with_cloud_changes(losses.cost, checked.scan.outlines, effects.live)
@@ -146,6 +149,13 @@ async def plan_forecast(
         plan = take_over_from(checked.predecessor, plan, cluster, facts_by_host)
     preview = PlanPreview(plan, losses.rows, lists_objects=request.lists_objects)
     return PlannedRestore(preview, sent.path, checked, pack_carried(writes, effects.live))
+
+
+def _unlisted_nodes(cluster: Cluster, checked: CheckedRestore, live: OutlineStore | None) -> tuple[Finding, ...]:
+    nodes = set(live.names("Node") if live else checked.scan.facts.nodes)
+    if checked.prepared.move:
+        nodes.difference_update(checked.prepared.move.gone_nodes)
+    return compare_with_nodes(cluster, nodes, checked.preflight.observation.facts_by_host)
 
 
 async def _prepare_file(
@@ -241,7 +251,7 @@ def _plan_restore(cluster: Cluster, checked: CheckedRestore, work: _PlanInputs, 
         snapshot_path=source.address,
         copied_from=checked.scan.facts if is_copy else None,
         replay=source.replay,
-        findings=_findings(checked, work.findings),
+        findings=tuple(with_departed_workers(_findings(checked, work.findings), inventory)),
         lost=(*_lost_data(checked, work), *left_out_warnings(inventory, strategy, members)),
         cost=count_copy(work.cost, sent.contents) if is_copy else work.cost,
         applications=work.forecast.applications,

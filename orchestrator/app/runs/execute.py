@@ -194,7 +194,7 @@ async def _run_attempt(
     journal = _start_journal(cluster, stored, attempt_name)
     sources = PushSources(cluster, plan, attempt.snapshot, attempt.number == 1, attempt.options.identity, extension)
     transfers = _create_transfers(cluster, plan, attempt_name, bytes_per_s)
-    workers = RunWorkers(cluster, stored)
+    workers = RunWorkers(cluster, stored, set() if attempt.stored else set(cluster.remotes))
     check = ControlPlaneCheck(cluster, plan)
     coordinator = Coordinator(
         plan=plan,

@@ -7,15 +7,17 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 
 from orchestrator.app.session.cluster import Cluster
+from orchestrator.app.session.old_workers import note_strangers, skip_departed, skip_strangers
 from orchestrator.core.hosts.completion import complete_from_plan, complete_inventory
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.inventory.inventory import Inventory
+from orchestrator.core.inventory.inventory import Inventory, Role
 from orchestrator.core.model.outcome import Failure
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.workers import merge_workers, replan_workers, workers_differ
 from orchestrator.core.runs.workers import unknown_workers
-from orchestrator.errors import OrchestratorError
+from orchestrator.engine.observe import Observation
+from orchestrator.errors import OrchestratorError, UsageError
 
 
 async def with_current_workers(cluster: Cluster, plan: Plan) -> Plan:
@@ -49,20 +51,23 @@ class RunWorkers:
 
     Attributes:
         stored: The plan as the hosts have it.
+        recognized: The workers that this command has examined, and has not taken for strangers.
         replanned: The plan with what the workers have reported since, if that has changed their steps.
     """
 
     cluster: Cluster
     stored: Plan
+    recognized: set[str] = field(default_factory=set)
     replanned: Plan | None = None
     _facts: dict[str, HostFacts] = field(default_factory=dict)
-    _names: set[str] = field(init=False)
 
-    def __post_init__(self) -> None:
-        self._names = {host.name for host in self.cluster.inventory.workers}
+    def role_of(self, host: str) -> Role | None:
+        with suppress(UsageError):  # the inventory may have lost a host of the plan
+            return self.cluster.inventory.host(host).role
+        return None
 
     async def connect(self, host: str, *, again: bool) -> None:
-        if host not in self._names:
+        if self.role_of(host) is not Role.WORKER:
             return
         failure = self.cluster.connections.failures.get(host)
         # Repeating a refused login could lock the account.
@@ -70,11 +75,20 @@ class RunWorkers:
         connect = self.cluster.connect_again if may_repeat else self.cluster.connect
         with suppress(OrchestratorError):  # a fault in one worker's login settings must not halt the masters
             await connect([host])
+        if host in self.cluster.remotes and host not in self.recognized:
+            await self._recognize(await self.cluster.peek(host))
+
+    async def _recognize(self, observation: Observation) -> Observation:
+        own, strangers = await skip_strangers(self.cluster, observation)
+        note_strangers(self.cluster, strangers)
+        self.recognized.update(own.facts_by_host)
+        return own
 
     async def examine(self, hosts: Collection[str]) -> Plan | None:
-        workers = [host for host in hosts if host in self._names]
+        workers = [host for host in hosts if self.role_of(host) is Role.WORKER]
         await self.cluster.connect_again(workers)
-        observation = await self.cluster.observe(workers, all_must_answer=False)
+        observation = await self._recognize(await self.cluster.observe(workers, all_must_answer=False))
+        await skip_departed(self.cluster, self.stored)
         self._facts |= observation.facts_by_host
         merged = _merged_inventory(self.cluster, self.stored, self._facts)
         # Even with the right units and Node name, the steps of an unknown worker lack kubelet's credentials.

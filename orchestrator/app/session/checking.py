@@ -12,11 +12,13 @@ from collections.abc import Iterable
 from dataclasses import dataclass, replace
 
 from orchestrator.app.session.cluster import Cluster
+from orchestrator.app.session.old_workers import skip_strangers
 from orchestrator.app.session.refusals import refuse_blocked, refuse_locked
 from orchestrator.core.backups.catalog import recorded_kubernetes_versions
 from orchestrator.core.checks.backup_metadata import check_metadata
 from orchestrator.core.checks.bindings import check_snapshot_bindings
 from orchestrator.core.checks.cluster import (
+    check_active_members,
     check_left_out_masters,
     check_unexamined_left_out,
     missing_hook_finding,
@@ -29,6 +31,8 @@ from orchestrator.core.checks.preflight import check_all, lasting_blockers
 from orchestrator.core.checks.settings import check_snapshot_version
 from orchestrator.core.hosts.completion import NodeAddresses, complete_inventory
 from orchestrator.core.hosts.etcd_tools import RestoreTool, ToolLocation
+from orchestrator.core.hosts.membership import Membership
+from orchestrator.core.hosts.queries import client_values
 from orchestrator.core.inventory.declared import HookPlace, VolumesHook
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.check_name import Check
@@ -78,12 +82,14 @@ async def run_preflight(
     cluster.reporter.note(f"checking {pluralize(len(cluster.connections.hosts), 'host')}")
     left_out = [host.name for host in cluster.inventory.left_out]
     observation = await cluster.observe(all_must_answer=all_must_answer, optional=left_out)
+    observation, strangers = await skip_strangers(cluster, observation)
     presumed_lost = [name for name in left_out if name in cluster.connections.silent]
     cluster.presumed_lost |= frozenset(presumed_lost)
     cluster.inventory = complete_inventory(cluster.inventory, observation.facts_by_host, nodes or {})
     is_own = snapshot is not None and await _is_of_this_cluster(cluster, observation, snapshot, backup_metadata)
     findings = check_all(cluster.inventory, snapshot, observation.facts_by_host, overrides, method, is_own=is_own)
-    findings += tuple(map(presumed_lost_finding, presumed_lost))
+    findings += (*strangers, *map(presumed_lost_finding, presumed_lost))
+    findings += await _check_active_members(cluster, observation)
     if snapshot and settings:
         settings = replace(settings, backup_versions=recorded_kubernetes_versions(backup_metadata, snapshot))
         versions = check_snapshot_version(settings, cluster.inventory, observation.facts_by_host, cluster.distro)
@@ -100,6 +106,19 @@ async def run_preflight(
     if Check.VOLUMES_POLICY not in overrides:  # commands that restore nothing override this check, and run no hook
         findings += tuple(apply_overrides(finding, overrides) for finding in await _check_hook_executables(cluster))
     return PreflightResult(findings, observation, snapshot)
+
+
+async def _check_active_members(cluster: Cluster, observation: Observation) -> tuple[Finding, ...]:
+    membership = Membership(cluster.inventory, observation.facts_by_host)
+    if not (cluster.inventory.left_out and membership.sides):
+        return ()
+    queries = (
+        cluster.query(name, Script(file="observe/active_peers.sh", values=client_values(facts.member.config)))
+        for name, facts in membership.sides[0].masters.items()
+        if facts.member.config and facts.member.live and facts.member.live.answers_clients
+    )
+    active_ids = {word for output in await asyncio.gather(*queries) for word in output.text.split()}
+    return tuple(check_active_members(membership, active_ids))
 
 
 async def _is_of_this_cluster(

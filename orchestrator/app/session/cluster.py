@@ -16,9 +16,10 @@ from orchestrator.app.session.sudo import SudoPasswords
 from orchestrator.app.session.terminal import is_asking, stop_on_signals
 from orchestrator.core.hosts.completion import complete_inventory, overruled_runtime_warnings
 from orchestrator.core.hosts.distro import AssumedFiles, Distro
-from orchestrator.core.inventory.inventory import Host, Inventory, Role
+from orchestrator.core.inventory.inventory import UNCONTACTED_ROLES, Host, Inventory, Role
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.outcome import Command, Failure, Output
+from orchestrator.core.model.plan import Plan
 from orchestrator.core.scripts import Scripts
 from orchestrator.core.text import join_names, pluralize
 from orchestrator.core.timeouts import BRIEFLY_SILENT_S, HOST_TIMEOUT_ENV, QUERY_S, WORKERS_S, parse_host_timeout
@@ -31,6 +32,7 @@ from orchestrator.errors import RefusedError, Render, render_nothing
 from orchestrator.ports import Connections, FileDistributor, Remote, Reporter
 
 _LATE_HOST_OUTPUT = Output(None, failure=Failure.UNREACHABLE, detail="not queried, because of --late")
+_SKIPPED_OUTPUT = Output(None, failure=Failure.UNREACHABLE, detail="skipped: it is no worker of this cluster")
 
 
 @dataclass(slots=True)
@@ -53,6 +55,8 @@ class Cluster:
             Unlike the connections, this is not shared with a copy, which may exclude other masters.
         started_s: When the command started, as a Unix time.
         archived_keys: The encryption configurations in the archive that this command has opened.
+        authorities: The CA bundles that the cluster is known to have or to have had, as PEM.
+        present_authorities: The one reading of the masters' CAs, which all doubtful workers share.
         was_unlocked: Whether the latest call of ``observe`` showed all control plane hosts to be free: no run had
             locked any of them or was keeping their services stopped.
     """
@@ -77,6 +81,8 @@ class Cluster:
     inventory_path: str = ""
     render: Render = render_nothing
     archived_keys: tuple[bytes, ...] = field(default=(), repr=False)
+    authorities: set[str] = field(default_factory=set, repr=False)
+    present_authorities: asyncio.Task[str | None] | None = None
     deadline: SharedDeadline = field(default_factory=SharedDeadline)
     sudo_checked: set[str] = field(default_factory=set)  # the hosts that `warn_of_sudo_log` has queried
     _known: KnownFacts = field(default_factory=KnownFacts)
@@ -193,6 +199,12 @@ class Cluster:
         self.was_unlocked = all(host.name in unclaimed for host in self.inventory.hosts_to_stop)
         return observation
 
+    async def peek(self, worker: str) -> Observation:
+        """Gather a worker's facts during a run, which will change them. They are not kept."""
+        return await observe(
+            self.inventory, self.connections, self.distro, self.scripts, self.clock, [worker], deadline=self.deadline
+        )
+
     def assuming(self, manifests: Mapping[str, Mapping[str, str]]) -> AbstractContextManager[None]:
         """Make ``observe`` see the hosts as if they had these manifests, which are given by host and file name."""
         return self._observing_with(replace(self.distro, assumed_manifests=manifests), manifests)
@@ -235,6 +247,26 @@ class Cluster:
         The workers may come from the inventory of an older plan.
         """
         return self.leave_out({host.name for host in workers} & {host.name for host in self.inventory.workers})
+
+    @property
+    def silent_workers(self) -> list[Host]:
+        """The workers that are not known to be at their address. One that refuses a login has shown its host key."""
+        failures = self.connections.failures
+        silent = {name for name, output in failures.items() if output.failure not in (Failure.LOGIN, Failure.SUDO)}
+        return [host for host in self.inventory.workers if host.name in silent]
+
+    def pass_over(self, roles: Mapping[str, Role]) -> None:
+        """Give these workers their new roles, and never query them again."""
+        self.inventory = self.inventory.pass_over(roles)
+        for name in roles:
+            self.connections.give_up(name, _SKIPPED_OUTPUT)
+
+    def adopt(self, plan: Plan, unless: Collection[str] = ()) -> None:
+        """Learn the plan's CAs, and pass over the same workers, unless their addresses have been corrected."""
+        self.authorities.update(plan.authorities)
+        listed = {(host.name, host.address) for host in (*self.inventory.workers, *self.inventory.skipped)}
+        same = (host for host in plan.inventory.passed_over if (host.name, host.address) in listed)
+        self.pass_over({host.name: host.role for host in same if host.name not in unless})
 
     def require_masters_connected(self) -> None:
         """Raise UnreachableError or LoginError if the connection to a control plane host has failed.
@@ -282,7 +314,9 @@ async def open_cluster(
     if distro is None:
         raise RefusedError(f"unknown distribution {inventory.distribution} (expected one of {', '.join(DISTROS)})")
     templates = read_templates()
-    deferred_roles = {Role.BASTION, Role.SKIPPED, Role.WORKER} if workers_later else {Role.BASTION, Role.SKIPPED}
+    deferred_roles = {Role.BASTION, *UNCONTACTED_ROLES}
+    if workers_later:
+        deferred_roles.add(Role.WORKER)
     names = [host.name for host in inventory.hosts if host.role not in deferred_roles and host.name not in late_outputs]
     stop = StopState()
     with stop_on_signals(stop):

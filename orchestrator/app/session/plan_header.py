@@ -78,6 +78,7 @@ def assemble_plan(
         inventory=cluster.inventory,
         facts=binding_facts(cluster.inventory, facts_by_host),
         host_keys={name: cluster.fingerprint(name) for name in cluster.remotes},
+        authorities=tuple(sorted(cluster.authorities)),
         estimate=estimate,
         files=scripts_used_by(phases, cluster.scripts),
         phases=phases,

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from dataclasses import dataclass
 
 from orchestrator.app.old_settings.preparation import ManifestTexts, planned_manifests
@@ -14,10 +15,13 @@ from orchestrator.app.runs.snapshot_copy import StaleCopyError
 from orchestrator.app.runs.takeover import find_predecessor
 from orchestrator.app.session.checking import restore_method, run_preflight
 from orchestrator.app.session.cluster import Cluster
+from orchestrator.app.session.old_workers import note_strangers, skip_departed
 from orchestrator.app.session.refusals import refuse_blocked, refuse_locked
 from orchestrator.app.session.session import Session
 from orchestrator.app.stored_runs.extensions import extension_for
 from orchestrator.core.checks.bump import stale_bump_reason
+from orchestrator.core.hosts.history import was_placed_later
+from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.plan import MasterFacts, Plan
 from orchestrator.core.model.rebuild import after_move
 from orchestrator.core.plans.summary import binding_facts
@@ -54,6 +58,7 @@ class ApplyRequest:
 
 async def apply(request: ApplyRequest, session: Session) -> CompletedRun:
     cluster = await session.cluster()
+    cluster.adopt(request.plan)
     manifests = await planned_manifests(request.plan, session, request.options.identity)
     files = await planned_files(cluster, request.plan, request.options.identity)
     with cluster.assuming_files(files):
@@ -100,6 +105,10 @@ async def refuse_stale_plan(cluster: Cluster, plan: Plan, manifests: ManifestTex
         changes.append(reason)
     if changes:
         raise stale_plan_error(plan, "; ".join(changes))
+    note_strangers(cluster, preflight.findings)
+    masters = (facts_by_host[host.name] for host in cluster.inventory.masters)
+    if snapshot and not all(was_placed_later(facts, snapshot) for facts in masters):
+        await skip_departed(cluster, plan)
 
 
 async def _changed_manifests(cluster: Cluster, plan: Plan) -> list[str]:
@@ -114,7 +123,8 @@ async def _changed_manifests(cluster: Cluster, plan: Plan) -> list[str]:
 
 def _describe_changes(cluster: Cluster, plan: Plan, current_facts: tuple[MasterFacts, ...]) -> list[str]:
     changes = []
-    if _comparable_inventory(plan) != _comparable_inventory(plan.model_copy(update={"inventory": cluster.inventory})):
+    ignored = {host.name for host in cluster.inventory.passed_over}
+    if _comparable_inventory(plan.inventory, ignored) != _comparable_inventory(cluster.inventory, ignored):
         changes.append("the inventory changed")
     for name, key in plan.host_keys.items():
         if name in cluster.remotes and cluster.fingerprint(name) != key:
@@ -130,8 +140,8 @@ def _describe_changes(cluster: Cluster, plan: Plan, current_facts: tuple[MasterF
     return changes
 
 
-def _comparable_inventory(plan: Plan) -> str:
-    """Return the plan's inventory as canonical JSON, without the fields that may vary although nothing has changed.
+def _comparable_inventory(inventory: Inventory, ignored: Collection[str]) -> str:
+    """Return the inventory as canonical JSON, without the fields that may vary although nothing has changed.
 
     The paths of SSH files differ between laptops. The Node name and the kubeconfig are discovered on each host, and may
     differ between two queries.
@@ -139,6 +149,7 @@ def _comparable_inventory(plan: Plan) -> str:
     varying = {"key": None, "known_hosts": (), "config": None, "node": ""}
     hosts = tuple(
         host.model_copy(update={**varying, "paths": host.paths.model_copy(update={"kubeconfig": ""})})
-        for host in plan.inventory.hosts
+        for host in inventory.hosts
+        if host.name not in ignored
     )
-    return canonical_json(plan.inventory.model_copy(update={"hosts": hosts}))
+    return canonical_json(inventory.model_copy(update={"hosts": hosts}))

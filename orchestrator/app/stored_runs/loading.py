@@ -7,15 +7,17 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 
 from orchestrator.adapters.runs.journal import read_journal
-from orchestrator.app.runs.history import RunState, lookup_run, require_run
+from orchestrator.app.runs.history import RunState, lookup_run, newest_run, require_run
 from orchestrator.app.runs.takeover import wait_until_abandoned
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.ids import local_run_directory
+from orchestrator.app.session.old_workers import skip_departed
 from orchestrator.app.session.refusals import refuse_blocked
 from orchestrator.app.session.session import Session
 from orchestrator.core.checks.cluster import check_left_out_masters
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.plans.trust import agreed_plan, credible_records, foreign_policy
+from orchestrator.core.runs.choices import absent_hosts
 from orchestrator.core.runs.late import allows_late_now, with_late_advice
 from orchestrator.core.text import join_names
 from orchestrator.errors import (
@@ -49,8 +51,22 @@ async def connect_for_run(session: Session, run: str | None) -> Cluster:
         if needed and (state := await lookup_run(cluster, run)):
             for name, plan in (await state.read_plans(cluster)).items():
                 if plan and state.plan_hashes[name] in executed_plan_hashes(plan):
-                    needed -= {host.name for host in (*plan.inventory.left_out, *plan.inventory.skipped)}
+                    needed -= {*absent_hosts(plan), *(host.name for host in plan.inventory.passed_over)}
     return await session.cluster(needs=needed)
+
+
+async def connect_after_run(session: Session) -> Cluster:
+    """Connect, without waiting for the silent workers that the newest run has passed over."""
+    cluster = await session.cluster(needs=[host.name for host in session.inventory.hosts_to_stop])
+    plan = None
+    if cluster.silent_workers:
+        with suppress(OrchestratorError):  # there may be no run
+            plan = await (await newest_run(cluster)).read_likely_plan(cluster)
+            cluster.adopt(plan, unless=cluster.remotes)
+    await cluster.wait_for_silent()
+    if plan:
+        await skip_departed(cluster, plan)
+    return cluster
 
 
 async def load_run(cluster: Cluster, run: str | None, *, resumes: bool = False) -> LoadedRun:
@@ -74,6 +90,7 @@ async def load_run(cluster: Cluster, run: str | None, *, resumes: bool = False) 
         cluster, [host.name for host in plan.inventory.left_out if host.name not in already_left_out]
     )
     cluster = cluster.leave_out([host.name for host in plan.inventory.left_out]).skip_workers(plan.inventory.skipped)
+    cluster.adopt(plan, unless=() if resumes else cluster.remotes)  # an undo examines a host that responds
     state = replace(state, records=credible_records(plan, state.records))
     try:
         cluster.require_masters_connected()

@@ -15,8 +15,9 @@ from orchestrator.app.session.ids import laptop_name, new_run_id
 from orchestrator.app.session.live_nodes import read_live_nodes
 from orchestrator.app.session.plan_header import assemble_plan, no_outage_estimate
 from orchestrator.app.session.session import Session
-from orchestrator.app.stored_runs.loading import load_run
+from orchestrator.app.stored_runs.loading import connect_after_run, load_run
 from orchestrator.app.stored_runs.resume import continue_run
+from orchestrator.core.checks.cluster import with_departed_workers
 from orchestrator.core.cost.live_keys import newest_serving_member
 from orchestrator.core.hosts.completion import complete_inventory, is_node_name_known
 from orchestrator.core.hosts.host_facts import HostFacts
@@ -54,7 +55,7 @@ class RestartRequest:
 
 async def restart_workers(request: RestartRequest, session: Session) -> CompletedRun:
     """Resume the run that still has workers to restart, or else restart all workers."""
-    cluster = await session.cluster()
+    cluster = await connect_after_run(session)
     await confirm_destroyed(session, cluster.inventory.left_out)
     unfinished = await find_run_awaiting_workers(cluster, request.policy)
     cluster = with_restart_policy(cluster, request.policy)
@@ -92,7 +93,7 @@ async def plan_workers(cluster: Cluster, overrides: frozenset[str] = frozenset()
         refusals.refuse_blocked(access)
     except RefusedError as error:
         raise RefusedError(with_advice(error.message, KEEP_RUNNING), suggest_command("check")) from None
-    findings = sort_findings((*preflight.findings, *access))
+    findings = sort_findings(with_departed_workers((*preflight.findings, *access), cluster.inventory))
     estimate = no_outage_estimate(CLEAN_UP_S + estimate_workers_s(cluster.inventory, facts_by_host))
     estimate = estimate.model_copy(update={"restart_s": estimate_restart_s(cluster.inventory, facts_by_host)})
     return assemble_plan(cluster, PlanKind.WORKERS, run, facts_by_host, phases, estimate, findings=findings)

@@ -25,13 +25,14 @@ from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.confirm import confirm_plan, preview_plan
 from orchestrator.app.session.host_pods import read_host_pods
 from orchestrator.app.session.ids import laptop_name, new_attempt_name, new_run_id
+from orchestrator.app.session.old_workers import note_strangers, skip_strangers
 from orchestrator.app.session.plan_header import assemble_plan
 from orchestrator.app.session.refusals import refuse_blocked
 from orchestrator.app.session.session import Session
 from orchestrator.app.stored_runs.applications import forecast_rollback, with_services
 from orchestrator.app.stored_runs.edited_rollback import ChosenRollback, choose_rollback
 from orchestrator.app.stored_runs.leftovers import find_leftovers
-from orchestrator.app.stored_runs.loading import LoadedRun, load_run, wait_for_stale_heartbeat
+from orchestrator.app.stored_runs.loading import LoadedRun, connect_after_run, load_run, wait_for_stale_heartbeat
 from orchestrator.core.applications.rollback import has_new_primary
 from orchestrator.core.checks import blockers
 from orchestrator.core.checks.returning_files import (
@@ -126,7 +127,7 @@ class UndoRequest:
 
 
 async def undo_run(request: UndoRequest, session: Session) -> CompletedRun | PlanPreview:
-    cluster = await session.cluster()
+    cluster = await connect_after_run(session)
     planned = await plan_undo(cluster, request.kind, request.run, request.overrides)
     chosen = ChosenRollback(planned.plan)
     if planned.kind is PlanKind.ROLLBACK and planned.target.plan.kind is PlanKind.RESTORE:
@@ -346,7 +347,8 @@ async def _observe_hosts(loaded: LoadedRun) -> dict[str, HostFacts]:
     cluster = loaded.cluster
     undone = loaded.plan
     cluster.reporter.note(f"checking {pluralize(len(cluster.connections.hosts), 'host')}")
-    observation = await cluster.observe(afresh=True)
+    observation, strangers = await skip_strangers(cluster, await cluster.observe(afresh=True))
+    note_strangers(cluster, strangers)
     # These runs write etcd's configuration, so a master may not have one.
     if undone.kind is PlanKind.PUT_BACK or is_replacement(undone):
         return observation.facts_by_host

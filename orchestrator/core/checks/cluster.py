@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 
 from orchestrator.core.checks.manual import RestoreMethod
 from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.hosts.membership import Membership
 from orchestrator.core.hosts.network import (
     is_address,
     is_loopback,
@@ -14,11 +15,11 @@ from orchestrator.core.hosts.network import (
     peer_addresses,
     url_host,
 )
-from orchestrator.core.inventory.inventory import Host, Inventory, Role
+from orchestrator.core.inventory.inventory import UNCONTACTED_ROLES, Host, Inventory, Role
 from orchestrator.core.model.check_name import Check
-from orchestrator.core.model.finding import Finding, block, unchecked, warn
+from orchestrator.core.model.finding import Finding, block, on_hosts, unchecked, warn
 from orchestrator.core.model.outcome import Failure, Output
-from orchestrator.core.text import agree, join_names, pluralize
+from orchestrator.core.text import agree, join_names, pluralize, shell_line
 
 
 def check_policies(inventory: Inventory) -> Iterator[Finding]:
@@ -33,22 +34,53 @@ def check_policies(inventory: Inventory) -> Iterator[Finding]:
 
 
 def check_unlisted_nodes(
-    inventory: Inventory, nodes: Collection[str] | None, unseen: Collection[str]
+    inventory: Inventory, nodes: Collection[str] | None, unseen: Collection[str], new_file: str
 ) -> Iterator[Finding]:
     """Warn about Nodes that the inventory lacks. ``nodes`` is None if they could not be read."""
     hosts = [host for host in inventory.hosts if host.role is not Role.BASTION]
     if nodes is None:
-        if not any(host.role in (Role.WORKER, Role.SKIPPED) for host in hosts):
+        if not any(host.role in (Role.WORKER, *UNCONTACTED_ROLES) for host in hosts):
             what = "whether the cluster has workers: the inventory has none, and the Nodes cannot be read"
             yield unchecked(Check.OTHER_NODES, "", what, "add --snapshot to compare it with a backup's Nodes")
         return
     unlisted = sorted(set(nodes) - {host.node for host in hosts} - set(inventory.gone))
-    # A host that was not examined may have a Node of another name.
-    unmatched = {host.node for host in hosts if host.name in unseen} - set(nodes)
-    if len(unlisted) > len(unmatched):
-        what = f"the inventory lacks these Nodes, so a restore would not restart them: {join_names(unlisted)}"
-        remedy = "add the hosts that still exist to the inventory, or repeat `init` (with --snapshot if etcd is down)"
-        yield warn(Check.OTHER_NODES, "", what, remedy)
+    if not unlisted:
+        return
+    what = f"the inventory lacks these Nodes, so a restore would not restart them: {join_names(unlisted)}"
+    unmatched = [host for host in hosts if host.name in unseen and host.node not in nodes]
+    if names := [host.name for host in unmatched if host not in inventory.passed_over]:
+        what += f" (unless {join_names(names)}, which did not respond, {agree(len(names), 'is', 'are')} among them)"
+    yield warn(Check.OTHER_NODES, "", what, _advise_init(inventory, unseen, new_file))
+
+
+def _advise_init(inventory: Inventory, unseen: Collection[str], new_file: str) -> str:
+    master = next((host for host in inventory.masters if host.name not in unseen), None)
+    if master is None or master.jump or master.config not in (None, "none"):  # `init` has no options for these
+        return "add the hosts that still exist to the inventory, or repeat `init` as you ran it before"
+    login = f"[{master.address}]" if ":" in master.address else master.address
+    if master.user:
+        login = f"{master.user}@{login}"
+    if master.port:
+        login += f":{master.port}"
+    argv = ["orchestrator", "init", login, "--name", inventory.cluster, "-o", new_file]
+    if master.key:
+        argv += ["--key", master.key]
+    return f"write a new inventory, and copy your settings into it: `{shell_line(argv)}`"
+
+
+def stranger_finding(facts: HostFacts) -> Finding:
+    reason = "it has no kubelet" if facts.kubelet.is_absent else "its kubelet trusts none of this cluster's CAs"
+    remedy = "another machine may have got its address: correct or remove its entry in the inventory"
+    return warn(Check.WORKER_SKIPPED, facts.host, f"skipped, because {reason}", remedy)
+
+
+def with_departed_workers(findings: Iterable[Finding], inventory: Inventory) -> Iterator[Finding]:
+    """Replace what the checks have said about these workers, before it was known that their Nodes have left."""
+    departed = [host.name for host in inventory.hosts_with_role(Role.DEPARTED)]
+    yield from (finding for finding in findings if finding.host not in departed)
+    if departed:
+        what = "skipped, because it does not respond and its Node has left the cluster"
+        yield on_hosts(warn(Check.WORKER_SKIPPED, "", what, "remove it from the inventory"), departed)
 
 
 def missing_hook_finding(host: str, program: str) -> Finding:
@@ -117,6 +149,18 @@ def check_unexamined_left_out(inventory: Inventory, failures: Mapping[str, Outpu
             yield block(Check.LEFT_OUT, host.name, f"unknown {what}", "power it off, or add --host-timeout SECONDS")
         else:
             yield unchecked(Check.LEFT_OUT, host.name, what, "make sure that etcd never starts on its disk again")
+
+
+def check_active_members(membership: Membership, active_ids: Collection[str]) -> Iterator[Finding]:
+    """Warn about an excluded master whose member still talks to its peers, but not from the inventory's address."""
+    ids = membership.view.ids if membership.view else {}
+    for host in membership.inventory.left_out:
+        key = membership.keys.get(host.name, "")
+        facts = membership.facts.get(host.name)
+        if ids.get(key) in active_ids and not (facts and facts.member.live):  # that is a blocker already
+            what = f"its etcd member {key} is still active, perhaps at a new address: it would keep the old data"
+            remedy = "correct its address in the inventory and restore it too, or power it off for good first"
+            yield warn(Check.LEFT_OUT, host.name, what, remedy)
 
 
 def presumed_lost_finding(host: str) -> Finding:

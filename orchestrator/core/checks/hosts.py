@@ -66,7 +66,7 @@ def unreachable_host_findings(
             finding = block(Check.SLOW_HOST, host.name, f"the host is reachable, but slow: {reason}", SLOW_HOST_ADVICE)
             yield finding.model_copy(update={"severity": Severity.WARN}) if host.role is Role.WORKER else finding
         elif host.role is Role.WORKER:
-            what = f"unreachable ({reason}): a restore will remain unfinished until this worker is restarted"
+            what = f"unreachable ({reason}): unless its Node has left, a restore stays unfinished until it restarts"
             remedy = f"if it is permanently lost, exclude it: --without {'HOST' if is_shared else host.name}"
             yield warn(Check.WORKER_SILENT, host.name, what, remedy)
         else:

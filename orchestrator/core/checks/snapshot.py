@@ -94,8 +94,8 @@ def check_snapshot_nodes(snapshot: SnapshotFacts, hosts: Iterable[tuple[Host, Ho
     if snapshot.nodes and new:
         what = f"the snapshot has no Node for {join_names(new)}: these machines are newer, or have other names"
         remedy = (
-            "their kubelets register again when they restart; then delete the Nodes that stay NotReady: "
-            "kubectl delete node NAME"
+            "a restore keeps newer Nodes if it can read the live objects, unless `policies.pods.park` is false; "
+            "otherwise their kubelets register again when they restart"
         )
         yield warn(Check.OTHER_NODES, "", what, remedy)
 

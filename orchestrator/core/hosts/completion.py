@@ -48,7 +48,7 @@ def complete_from_plan(inventory: Inventory, planned: Inventory, facts_by_host: 
 
     The values come from ``planned``, which is the inventory of a previous plan.
     """
-    planned_hosts = {host.name: host for host in planned.hosts}
+    planned_hosts = {host.name: host for host in planned.hosts if host.role is not Role.STRANGER}
     hosts = []
     for host in inventory.hosts:
         planned_host, facts = planned_hosts.get(host.name, host), facts_by_host.get(host.name) or HostFacts(host.name)

@@ -33,6 +33,8 @@ class Kubelet:
         certificate: kubelet's client certificate. Its ``path`` is the path of kubelet's kubeconfig.
         version: The version of the program that its unit starts, such as `1.34.3`.
         flags: The flags of the running kubelet; None if it does not run.
+        authorities: The CA certificates in its kubeconfig, as PEM.
+        is_absent: Whether the host certainly has no kubelet, not even a stopped one.
     """
 
     running_on: tuple[str, ...] = ()
@@ -43,6 +45,8 @@ class Kubelet:
     certificate: Certificate | None = None
     version: str = ""
     flags: FlagPairs | None = field(default=None, repr=False)
+    authorities: str = field(default="", repr=False)
+    is_absent: bool = False
 
     @property
     def kubeconfig(self) -> str:
@@ -62,7 +66,8 @@ class Kubelet:
         return self.ran_on[0] if len(self.ran_on) == 1 else ""
 
 
-def parse_kubelet(facts: Mapping[str, str]) -> Kubelet:
+def parse_kubelet(facts: Mapping[str, str], unit_state: str | None = None) -> Kubelet:
+    signs = (facts.get(name, "").strip() for name in ("kubelet_arguments", "kubelet_units", "kubelet_health", "hold"))
     subject = re.search(r"system:node:([^\s,/]+)", facts.get("kubelet_subject", ""))
     return Kubelet(
         running_on=runtimes_in(facts.get("pods_run_on", "")),
@@ -73,6 +78,8 @@ def parse_kubelet(facts: Mapping[str, str]) -> Kubelet:
         certificate=next(iter(parse_certificates(facts.get("kubelet_certificate", ""), 1)), None),
         version=printed_version(facts.get("kubelet_version", "")),
         flags=extract_flags(facts.get("kubelet_arguments", "").splitlines()[:MAX_FLAGS]) or None,
+        authorities=facts.get("kubelet_authorities", "").strip(),
+        is_absent=unit_state == "not-found" and not any(signs),
     )
 
 

@@ -89,7 +89,8 @@ def read_basics(host: Host, facts: Mapping[str, str], clock_offset_s: float) -> 
         bumped_to=parse_bumps(facts.get("bumped_to", "")) if host.role is not Role.WORKER else 0,
         attempts=parse_attempts(facts.get("attempts", "")),
     )
-    kubelet, archivers = parse_kubelet(facts), facts.get("wal_archivers", "")
+    kubelet = parse_kubelet(facts, machine.units.get(f"{host.units.kubelet}.service"))
+    archivers = facts.get("wal_archivers", "")
     return HostFacts(host=host.name, machine=machine, kubelet=kubelet, markers=markers, wal_archivers=archivers)
 
 

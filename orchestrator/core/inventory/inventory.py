@@ -25,6 +25,8 @@ class Role(StrEnum):
 
     A `master` has an etcd member, and an `api` host has an API server but no etcd member. A `bastion` is an SSH jump
     host. If the operator excludes a host with `--without`, a master gets the role `left-out` and a worker `skipped`.
+    A command itself passes over a worker that is `departed` (silent, and its Node has left), or whose address leads to
+    a `stranger` (a machine without a kubelet of this cluster).
     """
 
     MASTER = "master"
@@ -33,13 +35,19 @@ class Role(StrEnum):
     SKIPPED = "skipped"
     BASTION = "bastion"
     API = "api"
+    DEPARTED = "departed"
+    STRANGER = "stranger"
 
+
+UNCONTACTED_ROLES = (Role.SKIPPED, Role.DEPARTED, Role.STRANGER)
+_NO_NODE = "NONE"
+"""A stranger's ``node``. No Node has capitals, so one with the host's name counts as missing from the inventory."""
 
 _ROLE_WHEN_EXCLUDED = {
     Role.MASTER: Role.LEFT_OUT,
     Role.LEFT_OUT: Role.LEFT_OUT,
     Role.WORKER: Role.SKIPPED,
-    Role.SKIPPED: Role.SKIPPED,
+    **{role: role for role in UNCONTACTED_ROLES},
 }
 """Maps a host's role to the role that the host gets if `--without` excludes it."""
 
@@ -113,6 +121,19 @@ class Inventory(_Model):
     def skipped(self) -> tuple[Host, ...]:
         """The permanently lost workers: nothing connects to them or waits for their Nodes."""
         return self.hosts_with_role(Role.SKIPPED)
+
+    @property
+    def passed_over(self) -> tuple[Host, ...]:
+        """The workers that are skipped without `--without`."""
+        return (*self.hosts_with_role(Role.DEPARTED), *self.hosts_with_role(Role.STRANGER))
+
+    def pass_over(self, roles: Mapping[str, Role]) -> Self:
+        """Return a copy in which these workers are `departed` or a `stranger`."""
+        hosts = dict(self._by_name)
+        for name, role in roles.items():
+            node = _NO_NODE if role is Role.STRANGER else hosts[name].node
+            hosts[name] = hosts[name].model_copy(update={"role": role, "node": node})
+        return self.model_copy(update={"hosts": tuple(hosts.values())})
 
     def is_majority(self, count: int) -> bool:
         """Return whether this many masters form a quorum of the original cluster, including its lost masters."""

@@ -144,3 +144,4 @@ class Check(StrEnum):
     WORKER_API = "worker-api"
     WORKER_API_UNKNOWN = "worker-api-unknown"
     WORKER_SILENT = "worker-silent"
+    WORKER_SKIPPED = "worker-skipped"

@@ -19,7 +19,7 @@ import lzma
 from collections.abc import Iterable
 from typing import Any
 
-from orchestrator.core.inventory.inventory import Role
+from orchestrator.core.inventory.inventory import UNCONTACTED_ROLES, Role
 from orchestrator.formats import FormatError
 from orchestrator.frozen import canonical_text
 from orchestrator.parse_limit import estimate_model_memory
@@ -72,7 +72,7 @@ def _readable_parts(plan: dict[str, Any]) -> dict[str, Any]:
 
 
 def _readable_host(host: dict[str, Any]) -> dict[str, Any]:
-    if host["role"] in (Role.WORKER, Role.SKIPPED):
+    if host["role"] in (Role.WORKER, *UNCONTACTED_ROLES):
         return {key: host[key] for key in _READABLE_WORKER_KEYS}
     return host
 

@@ -394,6 +394,7 @@ class Plan(Frozen):
         facts: The facts of each master on which the plan depends.
         overrides: The names of the preflight checks that the operator has overridden.
         host_keys: The SSH host key of each host at planning time.
+        authorities: The cluster's CA bundles, by which a run recognizes a worker that it reaches later.
         findings: The results of the preflight checks.
         lost: What the run will lose, such as data or redundancy, in sentences for the operator.
         cost: The changes to Kubernetes objects since the snapshot, which the restore reverts.
@@ -435,6 +436,7 @@ class Plan(Frozen):
     facts: tuple[MasterFacts, ...] = ()
     overrides: tuple[str, ...] = ()
     host_keys: dict[str, str] = Field(default_factory=dict)
+    authorities: tuple[str, ...] = ()
     findings: tuple[Finding, ...] = ()
     lost: tuple[str, ...] = ()
     cost: Cost | None = None

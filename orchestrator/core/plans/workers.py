@@ -27,7 +27,7 @@ from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.pods import PodListing
 from orchestrator.core.hosts.queries import api_values, client_values
 from orchestrator.core.inventory.declared import Restart
-from orchestrator.core.inventory.inventory import Host, Inventory, Role
+from orchestrator.core.inventory.inventory import UNCONTACTED_ROLES, Host, Inventory, Role
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.parking import Parking
 from orchestrator.core.model.plan import Action, Evaluator, Order, Phase, Plan, PlanKind, Probe, Query, Reboot, Step
@@ -79,7 +79,8 @@ class WorkerRestartPlanner:
         if policy.restart is Restart.NONE:
             note = "your policy does not restart the workers: their watches will be stale until you restart them"
         elif not workers:
-            note = "every worker is skipped" if self.inventory.skipped else "no workers in the inventory"
+            has_skipped = self.inventory.skipped or self.inventory.passed_over
+            note = "every worker is skipped" if has_skipped else "no workers in the inventory"
         steps = () if note else tuple(self._restart_step(worker) for worker in workers)
         return Phase(
             name=PhaseName.WORKERS,
@@ -320,7 +321,7 @@ def plan_worker_restart(
     )
 
 
-_WORKER_ROLES = (Role.WORKER, Role.SKIPPED)
+_WORKER_ROLES = (Role.WORKER, *UNCONTACTED_ROLES)
 
 
 def merge_workers(plan: Plan, current: Inventory) -> Inventory:

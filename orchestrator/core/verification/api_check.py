@@ -269,7 +269,8 @@ def server_failures(
     A newer Node is waited for, but is no failure in the end. One that has left is neither.
     """
     checked = [server for server in responses if server.is_fully_queried]
-    excluded_nodes = {host.node for host in (*plan.inventory.left_out, *plan.inventory.skipped)}
+    inventory = plan.inventory
+    excluded_nodes = {host.node for host in (*inventory.left_out, *inventory.skipped, *inventory.passed_over)}
     excluded_nodes.update(plan.placement.left_nodes if plan.placement else ())
     if is_final:
         excluded_nodes |= _passing_nodes(plan, checked)

@@ -63,3 +63,18 @@ def test_controllers_start_even_if_the_api_server_never_gets_ready(host):
     host.program("curl", "exit 7")
     result = host.act("api/wait.sh", port=6443, seconds=0, addresses=("127.0.0.1",))
     assert (result.returncode, "start anyway" in result.stdout) == (0, True)
+
+
+@pytest.mark.e2e
+def test_ca_bundle_is_read_inline_or_from_its_file_without_a_key(host):
+    bundle = CertificateAuthority.new("old").pem + CertificateAuthority.new("new").pem
+    (host.root / "ca.crt").write_bytes(bundle + b"-----BEGIN PRIVATE KEY-----\nsecret\n")
+    expected = {
+        "certificate-authority: ca.crt": bundle.decode().strip(),
+        f"certificate-authority-data: {base64.b64encode(bundle).decode()}": bundle.decode().strip(),
+        "certificate-authority: missing.crt": "",
+        "certificate-authority: ca.crt\n- cluster:\n    server: https://other": "",
+    }
+    for setting, authorities in expected.items():
+        (host.root / "kubeconfig").write_text(f"clusters:\n- cluster:\n    server: https://api\n    {setting}\n")
+        assert kubelet_of(host, f"--kubeconfig={host.root}/kubeconfig").authorities == authorities

@@ -123,6 +123,13 @@ class ObjectStore:
             return ""
         return http_response(self._range(host, lambda version: version.key >= b64decode(call["first"])))
 
+    def list_nodes(self, host, call):
+        if not host.etcd:
+            return ""
+        return http_response(
+            self._range(host, lambda each: b64decode(call["first"]) <= each.key < b64decode(call["end"]))
+        )
+
     def read_values(self, host, call):
         if not host.etcd:
             return ""

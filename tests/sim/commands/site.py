@@ -28,11 +28,12 @@ from orchestrator.app.snapshots import SnapshotRequest
 from orchestrator.app.sources.remote_snapshot import RemoteSnapshotJob
 from orchestrator.app.stale_runs import aborting_if_stale
 from orchestrator.app.stored_runs.apply import ApplyRequest, apply
+from orchestrator.app.stored_runs.restart_workers import RestartRequest, restart_workers
 from orchestrator.app.stored_runs.resume import ResumeRequest, resume
 from orchestrator.app.stored_runs.undo import UndoRequest, undo_run
 from orchestrator.core.hosts.etcd_tools import RestoreTool, ToolLocation
 from orchestrator.core.inventory.declared import Restart, Volumes
-from orchestrator.core.model.outcome import Output
+from orchestrator.core.model.outcome import Failure, Output
 from orchestrator.core.model.plan import parse_plan
 from orchestrator.core.verification.api_check import ApiCheckResult
 from orchestrator.core.verification.api_queries import ApiServerResponses
@@ -64,11 +65,12 @@ _SILENT_SCRIPTS = (
     "resolve/is_resolved.sh",
 )
 """Their output is empty, which the product treats as unknown."""
+_NO_ROUTE = Output(None, failure=Failure.UNREACHABLE, detail="no route to host")
 
 
-def simulate(story, *, masters=1, park=True, volumes=Volumes.NONE, strategy="manual"):
+def simulate(story, *, masters=1, workers=2, park=True, volumes=Volumes.NONE, strategy="manual"):
     """Return the result of ``story(site)``."""
-    inventory = builders.inventory(masters, volumes=volumes, restart=Restart.SERVICES, batch=2)
+    inventory = builders.inventory(masters, workers, volumes=volumes, restart=Restart.SERVICES, batch=2)
     pods = inventory.policies.pods.model_copy(update={"park": park})
     inventory = inventory.model_copy(update={"policies": inventory.policies.model_copy(update={"pods": pods})})
 
@@ -82,7 +84,8 @@ def simulate(story, *, masters=1, park=True, volumes=Volumes.NONE, strategy="man
 class Site:
     """A cluster and its operator. ``events`` has what happens, once, at the "confirmation" or as a phase begins.
 
-    It may also happen during a "download". ``facts`` replaces facts of every master.
+    It may also happen during a "download". ``facts`` replaces facts of every master, and ``kubelets`` those of a
+    worker. The hosts in ``silent`` do not accept a login.
     """
 
     def __init__(self, inventory, strategy, directory, patch):
@@ -101,6 +104,8 @@ class Site:
         self.downloads = 0
         self.download_s = 0
         self.facts = {}
+        self.kubelets = {}
+        self.silent = set()
         self._published = {}
         self._add_scripts()
         self._add_stand_ins()
@@ -162,6 +167,9 @@ class Site:
     async def undo(self, kind="rollback", run=None, *, dry_run=False):
         return await self._run(undo_run, UndoRequest(kind, run, frozenset(), RunOptions(), dry_run=dry_run))
 
+    async def restart_workers(self):
+        return await self._run(restart_workers, RestartRequest())
+
     async def resume(self):
         return await self._run(aborting_if_stale(resume), ResumeRequest(None, None, RunOptions()))
 
@@ -172,9 +180,15 @@ class Site:
         reporter = QuietReporter()
         reporter.phase = lambda name, *_: self._trigger(name)
         reporter.note = self.notes.append
-        distro = _distro(self.world, self.facts)
+        distro = _distro(self.world, self.facts, self.kubelets)
+
+        async def log_in(hosts, _):
+            failures = dict.fromkeys(self.silent.intersection(hosts), _NO_ROUTE)
+            return Connections({host: remotes[host] for host in hosts if host not in failures}, failures)
+
+        connections = await log_in(list(remotes), True)
         cluster = Cluster(
-            self.world.inventory, distro, builders.scripts(), Connections(remotes), VirtualClock(), reporter
+            self.world.inventory, distro, builders.scripts(), connections, VirtualClock(), reporter, log_in=log_in
         )
         session = replace(Session.on(cluster), confirm=self.confirm)
 
@@ -207,6 +221,7 @@ class Site:
             "observe/list.sh": self.store.list_objects,
             "observe/live_keys.sh": self.store.list_keys,
             "observe/live_values.sh": self.store.read_values,
+            "observe/nodes.sh": self.store.list_nodes,
             "observe/pods_and_transfer.sh": report_host,
             "observe/postgres.sh": lambda *_: facts_text(self.shop.servers()),
             "observe/remains.sh": list_remains,
@@ -277,7 +292,7 @@ class _Remote(SimRemote):
         return await super().query(command)
 
 
-def _distro(world, changed_facts):
+def _distro(world, changed_facts, kubelets):
     views = builders.masters(len(world.masters), quorum=True)
     tools = (RestoreTool(ToolLocation.HOST, "/usr/local/bin/etcdutl", "3.5.21"),)
 
@@ -285,7 +300,8 @@ def _distro(world, changed_facts):
         def read_host(self, host, facts, clock_offset_s):
             reported = super().read_host(host, facts, clock_offset_s)
             if host.name not in views:
-                return replace(reported, machine=replace(views["master-1"].machine, hostname=host.name))
+                machine = replace(views["master-1"].machine, hostname=host.name)
+                return replace(reported, machine=machine, kubelet=kubelets.get(host.name, reported.kubelet))
             view = with_login(builders.self_contained(views[host.name]))
             master = world.hosts[host.name]
             live = None

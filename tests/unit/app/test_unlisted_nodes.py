@@ -13,13 +13,13 @@ from tests.support.observations import observations
 
 
 @pytest.mark.parametrize(
-    ("workers", "unlisted"), [(["worker-1"], []), (["worker-1", "new"], ["new"]), (["name-of-unreachable-worker"], [])]
+    ("workers", "unlisted"), [(["worker-1"], []), (["worker-1", "new"], ["new"]), (["new"], ["new"])]
 )
-async def test_only_surplus_nodes_are_reported(workers, unlisted):
+async def test_every_unlisted_node_is_reported(workers, unlisted):
     keys = [f"/registry/minions/{name}" for name in ("master-1", *workers)] + ["/registry/namespaces/default"]
     pairs = [{"key": b64encode(key.encode()).decode(), "mod_revision": "2"} for key in keys]
     page = json.dumps({"header": {"revision": "2"}, "kvs": pairs, "count": str(len(keys))})
     output = Output(0, f"HTTP/1.1 200 OK\r\n\r\n{page}".encode())
-    cluster = Mock(inventory=inventory(1, 1), query=AsyncMock(return_value=output))
+    cluster = Mock(inventory=inventory(1, 1), inventory_path="", query=AsyncMock(return_value=output))
     findings = await find_unlisted_nodes(cluster, observations(masters(1, quorum=True), cluster.inventory))
-    assert [finding.what.rpartition(": ")[2] for finding in findings] == unlisted
+    assert [finding.what.rpartition(": ")[2].split()[0] for finding in findings] == unlisted

@@ -94,7 +94,7 @@ def subject_lines(plan: Plan) -> Lines:
 
 def _describe_workers(plan: Plan) -> str:
     names = join_names([host.name for host in plan.inventory.workers])
-    if skipped := join_names([host.name for host in plan.inventory.skipped]):
+    if skipped := join_names([host.name for host in (*plan.inventory.skipped, *plan.inventory.passed_over)]):
         return f"{names or 'none'}, excluding {skipped}"
     return names or "none in the inventory"
 

@@ -458,7 +458,7 @@ def _describe_workers(plan: Plan, result: RunResult) -> str:
         return "not restarted, because the API check failed; `restart-workers` requires only /readyz"
     if result.failed_workers:
         return f"failed: {join_names(result.failed_workers)}; workers have stale watches until they are restarted"
-    skipped = join_names([host.name for host in plan.inventory.skipped])
+    skipped = join_names([host.name for host in (*plan.inventory.skipped, *plan.inventory.passed_over)])
     if restarted := restarted_workers(plan):
         verb = "rebooted" if reboots_workers(plan) else "restarted"
         if plan.bump and plan.inventory.policies.workers.restart is Restart.IF_NEEDED:

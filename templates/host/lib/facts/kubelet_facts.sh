@@ -8,6 +8,7 @@ kubelet_facts() {
         settings=$(printf %s "$kubelet_words" | tr '\n' ' ')
     else
         settings=$(kubelet_unit_settings "$1")
+        fact kubelet_units kubelet_unit_files /etc/systemd/system /run/systemd/system /lib/systemd/system /usr/lib/systemd/system
     fi
     [ -n "$settings" ] || return 0
     kubelet_flags | {
@@ -18,7 +19,18 @@ kubelet_facts() {
         pod_path_fact
         image_gc_facts
         kubelet_certificate_facts
+        fact kubelet_authorities kubelet_authorities 2>/dev/null
     }
+}
+kubelet_unit_files() { # DIRECTORY...: prints the units that seem to start a kubelet, whatever the inventory calls it.
+    for directory; do
+        grep -lsE '^ExecStart=[^ ]*(kubelet|kublr)' "$directory"/*.service
+        ls "$directory"/*kubelet*.service 2>/dev/null
+    done
+}
+kubelet_authorities() { # Prints the CAs that kubelet trusts, unless its kubeconfig has several clusters.
+    [ "$(kubeconfig_value server | grep -c .)" -le 1 ] || return 0
+    kubeconfig_file certificate-authority | sed -n '/^-----BEGIN CERTIFICATE-----/,/^-----END CERTIFICATE-----/p'
 }
 print_if_set() { if [ -n "$1" ]; then echo "$1"; fi; }
 kubelet_certificate_facts() {

@@ -19,7 +19,7 @@ from orchestrator.adapters.stores.pki_copy import read_copy
 from orchestrator.app.put_back.command import plan_put_back
 from orchestrator.app.rebuild.derived_archive import derive_archive, open_planned_archive
 from orchestrator.app.rebuild.move import examine_lost_cluster
-from orchestrator.app.restore.authorities import compare_ca
+from orchestrator.app.session.authorities import compare_ca
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.session import Session

@@ -1,0 +1,93 @@
+"""An old inventory lacks Nodes, and lists workers that have left or whose address leads to another machine."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Collection, Iterable
+from contextlib import suppress
+from dataclasses import replace
+from pathlib import Path
+
+from orchestrator.adapters.config.inventory_file import unused_name
+from orchestrator.app.session.authorities import read_present_authorities
+from orchestrator.app.session.cluster import Cluster
+from orchestrator.app.session.live_nodes import read_live_nodes
+from orchestrator.core.checks.cluster import check_unlisted_nodes, stranger_finding
+from orchestrator.core.cost.live_keys import newest_serving_member
+from orchestrator.core.hosts.history import is_of_other_cluster
+from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.inventory.inventory import Role
+from orchestrator.core.model.check_name import Check
+from orchestrator.core.model.finding import Finding
+from orchestrator.core.model.plan import Plan
+from orchestrator.core.option_values import DEFAULT_INVENTORY
+from orchestrator.core.text import join_names
+from orchestrator.engine.observe import Observation
+from orchestrator.etcd.members import ResponseError
+
+
+def compare_with_nodes(cluster: Cluster, nodes: Collection[str] | None, seen: Collection[str]) -> tuple[Finding, ...]:
+    unseen = {host.name for host in cluster.inventory.hosts}.difference(seen)
+    new_file = unused_name(Path(cluster.inventory_path or DEFAULT_INVENTORY).with_suffix(".yml"))
+    return tuple(check_unlisted_nodes(cluster.inventory, nodes, unseen, new_file))
+
+
+async def skip_strangers(cluster: Cluster, observation: Observation) -> tuple[Observation, tuple[Finding, ...]]:
+    """Return the observation without the strangers, and why each is skipped."""
+    observed = observation.facts_by_host
+    control_plane = [observed[host.name] for host in cluster.inventory.hosts_to_stop if host.name in observed]
+    cluster.authorities |= {facts.kubelet.authorities for facts in control_plane if not facts.is_rebuilt} - {""}
+    workers = [observed[host.name] for host in cluster.inventory.workers if host.name in observed]
+    strangers = [facts for facts in workers if facts.kubelet.is_absent] + await _with_foreign_ca(cluster, workers)
+    names = {facts.host for facts in strangers}
+    cluster.pass_over(dict.fromkeys(names, Role.STRANGER))
+    own = {name: facts for name, facts in observed.items() if name not in names}
+    return replace(observation, facts_by_host=own), tuple(map(stranger_finding, strangers))
+
+
+def note_strangers(cluster: Cluster, findings: Iterable[Finding]) -> None:
+    """Say why a worker is skipped, if the plan could not."""
+    for finding in findings:
+        if finding.name == Check.WORKER_SKIPPED:
+            cluster.reporter.note(f"warning: {finding.host}: {finding.what}")
+
+
+async def _with_foreign_ca(cluster: Cluster, workers: list[HostFacts]) -> list[HostFacts]:
+    bundles = {facts.kubelet.authorities for facts in workers} - {"", *cluster.authorities}
+    if not bundles:
+        return []
+    if cluster.present_authorities is None:
+        cluster.present_authorities = asyncio.create_task(read_present_authorities(cluster))
+    present = await asyncio.shield(cluster.present_authorities)
+    if present is None:  # the CA may have been rotated since the snapshot
+        cluster.present_authorities = None
+        cluster.reporter.note("not checked: whether the workers trust this cluster's CA, which cannot be read")
+        return []
+
+    from orchestrator.adapters.certificates import is_foreign_ca
+
+    known = "\n".join((present, *cluster.authorities)).encode()
+    foreign = {bundle for bundle in bundles if is_foreign_ca(bundle.encode(), known)}
+    return [facts for facts in workers if facts.kubelet.authorities in foreign]
+
+
+async def skip_departed(cluster: Cluster, plan: Plan) -> None:
+    """Skip the silent workers whose Nodes have left since the plan. The live data must not be an earlier restore's."""
+    if plan.snapshot is None:
+        return
+    nodes = {*plan.snapshot.nodes, *(plan.placement.kept_nodes if plan.placement else ())}
+    silent = {(host.name, host.address) for host in cluster.silent_workers}
+    suspects = [host for host in plan.inventory.workers if host.node in nodes and (host.name, host.address) in silent]
+    if not suspects:
+        return
+    hosts = [host.name for host in cluster.inventory.hosts_to_stop]
+    member = newest_serving_member((await cluster.observe(hosts, all_must_answer=False, afresh=True)).facts_by_host)
+    if member is None or is_of_other_cluster(member, plan.snapshot):
+        return
+    with suppress(ResponseError):  # the workers are then retried, and reported as unreachable
+        live = await read_live_nodes(cluster, member)
+        in_use = {word for node in live for word in (node.name, node.address)}
+        departed = [host.name for host in suspects if in_use.isdisjoint((host.node, host.address))]
+        if live and departed:  # encrypted Nodes are not listed
+            cluster.reporter.note(f"skipping {join_names(departed)}: no response, and no Node any more")
+            cluster.pass_over(dict.fromkeys(departed, Role.DEPARTED))
