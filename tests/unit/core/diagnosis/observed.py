@@ -9,6 +9,7 @@ from orchestrator.core.diagnosis import queries
 from orchestrator.core.diagnosis.observations.earlier_data import DataCopy, EarlierData
 from orchestrator.core.diagnosis.observations.symptoms import Symptoms, WalFiles, read_symptoms
 from orchestrator.core.diagnosis.observed import Observations
+from orchestrator.core.diagnosis.state import Flaw
 from orchestrator.core.hosts.host_facts import ApiServerFacts, HostFacts, LiveMember, RunLock
 from orchestrator.core.hosts.kubelet import CONTROLLERS, ControlPlaneComponent
 from orchestrator.core.hosts.membership import Membership
@@ -59,6 +60,7 @@ def observe(world):
         symptoms=_symptoms(world, facts),
         earlier={host: _earlier_data(world, host) for host in queries.earlier_data_queries(observations)},
         comparison=_comparison(world),
+        readings={f"{host}:{facts[host].member.config.member_path}": Flaw.DAMAGED for host in world.hosts("damaged")},
         backups={name: _backup(name) for name in AGES_S if name.endswith("backup") and world.has(name)},
     )
     return with_leftovers(observations)
