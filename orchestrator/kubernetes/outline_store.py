@@ -77,7 +77,10 @@ class OutlineStore:
 
     def shares(self, other: OutlineStore, kind: str, name: str) -> bool:
         """Return whether ``with_changes`` left an object unchanged, so that it need not be decoded again."""
-        return self._read_pair is other._read_pair and self._stored[kind].get(name) == other._stored[kind].get(name)
+        return self.has_base_of(other) and self._stored[kind].get(name) == other._stored[kind].get(name)
+
+    def has_base_of(self, other: OutlineStore) -> bool:
+        return self._read_pair is other._read_pair
 
     def get(self, kind: str, name: str, view: str | None = None) -> Outline | None:
         """Return an object, or one of its ``VIEWS``, or None if it is missing or unreadable."""

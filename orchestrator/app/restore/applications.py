@@ -134,7 +134,7 @@ async def _gather_forecast_input(
         rebooted_nodes=worker_nodes if policies.workers.restart is Restart.REBOOT else (),
         restores_volumes=restores_volumes,
         is_saved=request.is_saved,
-        has_member=bool(costing.cost.compared_with),
+        has_member=live is not None and live.has_base_of(scan.outlines),
         is_for_runbook=request.is_for_runbook,
         stops_for_volumes=policies.pods.stop_for_volumes and restores_volumes,
         stopped_s=stopped_at_latest(own, master_count, now_s),

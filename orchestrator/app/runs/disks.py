@@ -38,6 +38,7 @@ class RunDisks:
         self._has_later_moves = False
         self.open = [moved for moved in plan.moved_disks if moved.is_open]
         self.unchecked: list[str] = []
+        self.departed_nodes: list[str] = []
 
     @property
     def stuck_claims(self) -> frozenset[str]:
@@ -54,6 +55,8 @@ class RunDisks:
         if isinstance(placed, Unavailable):
             risk = "a Node that joined after the plan may be missing, and a pod that moved then may have run twice"
             self.unchecked.append(f"{risk}: {placed.reason}")
+        else:
+            self.departed_nodes = placed
         later = await optional(correct_later_moves(self._cluster, self._plan, attempt, late), QUERY_S)
         if isinstance(later, Unavailable):
             self.unchecked.append(f"a disk that moved after the plan may be mounted wrongly: {later.reason}")

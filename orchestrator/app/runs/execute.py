@@ -243,7 +243,7 @@ async def _run_attempt(
             plan = plan.model_copy(update={"inventory": workers.replanned.inventory}).with_stored_bytes(plan.text)
         completed = CompletedRun(plan, coordinator.result, 0.0, served=check.result, error=error)
         if not coordinator.result.are_restarts_withheld:
-            completed = await _with_evidence(cluster, completed)
+            completed = await _with_evidence(cluster, completed, disks.departed_nodes)
         _record_api_failures(journal, completed.served)
         return replace(completed, total_s=cluster.clock.steady_time() - cluster.started_s)
     finally:
@@ -355,7 +355,7 @@ async def run_coordinator(cluster: Cluster, coordinator: Coordinator) -> RunResu
     return coordinator.result
 
 
-async def _with_evidence(cluster: Cluster, completed: CompletedRun) -> CompletedRun:
+async def _with_evidence(cluster: Cluster, completed: CompletedRun, departed: Sequence[str]) -> CompletedRun:
     """Add evidence of what etcd contains, and complete the check of what the API servers serve.
 
     The end of the attempt is already in the journal, and no finding here changes that entry.
@@ -369,6 +369,9 @@ async def _with_evidence(cluster: Cluster, completed: CompletedRun) -> Completed
     # The result lists the failed workers and late masters. Skip their Nodes, so that only other problems are reported.
     unready = {host.name for host in plan.inventory.workers}.intersection(completed.result.failed_workers)
     verified_plan = plan.model_copy(update={"inventory": plan.inventory.leave_out(unready | cluster.late)})
+    if plan.placement and departed:
+        placement = plan.placement.model_copy(update={"left_nodes": (*plan.placement.left_nodes, *departed)})
+        verified_plan = verified_plan.model_copy(update={"placement": placement})
     responses = await query_api_servers(cluster, verified_plan, verified_hash, SERVED_WAIT_S, completed.served)
     # Count etcd's objects after querying the API servers, so that the count includes objects written in the meantime.
     evidence, (old_pods, unresponsive) = await asyncio.gather(

@@ -8,37 +8,47 @@ from collections.abc import Collection
 from orchestrator.app.runs.later_writes import push_run_file, restored_member, write_values
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.live_keys import read_live_values
-from orchestrator.core.applications.later_placement import later_keys, later_values
+from orchestrator.core.applications.later_placement import later_departures, later_keys, later_nodes, later_pods
 from orchestrator.core.hosts.replaced_pods import MAX_PODS, newest_record
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.text import pluralize
 from orchestrator.engine.pod_steps import read_stop_records
 from orchestrator.etcd.members import ResponseError
 from orchestrator.kubernetes.outline_store import OutlineStore
+from orchestrator.kubernetes.registry import parse_key
 
 _DONE_FILE = "later-written"
+_RECORDS = ("replaced", "nodes", "csi-nodes", "node-names")
 
 
-async def keep_later_placement(cluster: Cluster, plan: Plan, attempt: str, late: Collection[str]) -> None:
-    """Raise ResponseError unless every later Node and pod is known to be kept."""
+async def keep_later_placement(cluster: Cluster, plan: Plan, attempt: str, late: Collection[str]) -> list[str]:
+    """Return the Nodes that have left since the plan. Raises ResponseError if a Node or pod may not have been kept."""
     if plan.parking is None or plan.parking.nodes_since is None or plan.cost is None:
-        return
+        return []
     remotes = {host: cluster.remotes[host] for host in plan.masters if host not in late}
-    reads = (read_stop_records(plan, remotes, cluster.deadline, name) for name in ("replaced", "nodes", "csi-nodes"))
-    pods, nodes, csi_nodes = map(newest_record, await asyncio.gather(*reads))
-    if pods is None or nodes is None or csi_nodes is None:
+    reads = (read_stop_records(plan, remotes, cluster.deadline, name) for name in _RECORDS)
+    pods, nodes, csi_nodes, names = map(newest_record, await asyncio.gather(*reads))
+    if pods is None or nodes is None or csi_nodes is None or names is None:
         raise ResponseError("no master has recorded them")
     empty = OutlineStore(plan.cost.prefix.encode())
     recorded = empty.with_changes({pair.key: pair.value for pair in (*pods.kvs, *nodes.kvs, *csi_nodes.kvs)})
-    keys = later_keys(plan, recorded)
+    present = {parse_key(empty.prefix, pair.key).name for pair in names.kvs}
+    departed = later_departures(plan, present)
+    keys = later_keys(plan, recorded, departed)
     # Once the controllers have run, etcd no longer shows what an earlier attempt has written.
     if keys and not any(await read_stop_records(plan, remotes, cluster.deadline, _DONE_FILE)):
         member = await restored_member(cluster, next(iter(remotes)))
         restored = empty.with_changes(await read_live_values(cluster, member, keys))
-        if values := later_values(plan, restored, recorded, cluster.clock.time()):
-            cluster.reporter.note(f"keeping {pluralize(len(values), 'object')} of Nodes and pods newer than the plan")
-            if not await write_values(cluster, plan, attempt, member, values):
-                raise ResponseError("they could not be written before the controllers started")
+        pod_values = later_pods(plan, restored, recorded, cluster.clock.time())
+        node_values = later_nodes(restored, recorded, present)
+        if count := len(pod_values) + len(node_values):
+            cluster.reporter.note(f"writing {pluralize(count, 'change')} of Nodes and pods that the copy lacks")
+        has_pods = await write_values(cluster, plan, attempt, member, pod_values)
+        # An agent starts the controllers together with etcd, and they can take a Node at any time.
+        has_nodes = await write_values(cluster, plan, attempt, member, node_values, is_guarded=False)
+        if not (has_pods and has_nodes):
+            raise ResponseError("they could not be written before the controllers started")
         await asyncio.gather(*(push_run_file(cluster, plan, attempt, host, _DONE_FILE, b"yes") for host in remotes))
     if len(pods.kvs) >= MAX_PODS:
         raise ResponseError(f"over {MAX_PODS:,} pods were created after the plan")
+    return departed

@@ -30,12 +30,17 @@ async def push_run_file(cluster: Cluster, plan: Plan, attempt: str, host: str, n
     return path if outcome.result is ActionResult.DONE else None
 
 
-async def write_values(cluster: Cluster, plan: Plan, attempt: str, member: HostFacts, values: Values) -> bool:
+async def write_values(
+    cluster: Cluster, plan: Plan, attempt: str, member: HostFacts, values: Values, *, is_guarded: bool = True
+) -> bool:
     """Return whether etcd has taken every value. They travel in a file, because a pod may hold secrets."""
     assert plan.restored is not None
     assert plan.cost is not None
     assert member.member.config is not None
-    transactions = guarded_transactions(OutlineStore(plan.cost.prefix.encode()), values, plan.restored.revision)
+    if not values:
+        return True
+    revision = plan.restored.revision if is_guarded else None
+    transactions = guarded_transactions(OutlineStore(plan.cost.prefix.encode()), values, revision)
     text = "".join(f"{transaction}\n" for transaction in transactions).encode()
     path = await push_run_file(cluster, plan, attempt, member.host, "transactions", text)
     if path is None:

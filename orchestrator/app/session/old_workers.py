@@ -71,11 +71,13 @@ async def _with_foreign_ca(cluster: Cluster, workers: list[HostFacts]) -> list[H
     return [facts for facts in workers if facts.kubelet.authorities in foreign]
 
 
-async def skip_departed(cluster: Cluster, plan: Plan) -> None:
-    """Skip the silent workers whose Nodes have left since the plan. The live data must not be an earlier restore's."""
+async def skip_departed(cluster: Cluster, plan: Plan, *, is_restored: bool = True) -> None:
+    """Skip the silent workers whose Nodes have left since the plan. The live data must not be another restore's."""
     if plan.snapshot is None:
         return
-    nodes = {*plan.snapshot.nodes, *(plan.placement.kept_nodes if plan.placement else ())}
+    nodes = set(plan.snapshot.nodes)
+    if plan.placement and not is_restored:  # the restored data may lack these only because their write has failed
+        nodes.update(plan.placement.deferred_nodes)
     silent = {(host.name, host.address) for host in cluster.silent_workers}
     suspects = [host for host in plan.inventory.workers if host.node in nodes and (host.name, host.address) in silent]
     if not suspects:

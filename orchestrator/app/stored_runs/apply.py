@@ -108,7 +108,7 @@ async def refuse_stale_plan(cluster: Cluster, plan: Plan, manifests: ManifestTex
     note_strangers(cluster, preflight.findings)
     masters = (facts_by_host[host.name] for host in cluster.inventory.masters)
     if snapshot and not all(was_placed_later(facts, snapshot) for facts in masters):
-        await skip_departed(cluster, plan)
+        await skip_departed(cluster, plan, is_restored=False)
 
 
 async def _changed_manifests(cluster: Cluster, plan: Plan) -> list[str]:

@@ -56,13 +56,12 @@ async def connect_for_run(session: Session, run: str | None) -> Cluster:
 
 
 async def connect_after_run(session: Session) -> Cluster:
-    """Connect, without waiting for the silent workers that the newest run has passed over."""
+    """Connect, without waiting for the silent workers that the newest run has passed over. It also knows past CAs."""
     cluster = await session.cluster(needs=[host.name for host in session.inventory.hosts_to_stop])
     plan = None
-    if cluster.silent_workers:
-        with suppress(OrchestratorError):  # there may be no run
-            plan = await (await newest_run(cluster)).read_likely_plan(cluster)
-            cluster.adopt(plan, unless=cluster.remotes)
+    with suppress(OrchestratorError):  # there may be no run
+        plan = await (await newest_run(cluster)).read_likely_plan(cluster)
+        cluster.adopt(plan, unless=cluster.remotes)
     await cluster.wait_for_silent()
     if plan:
         await skip_departed(cluster, plan)

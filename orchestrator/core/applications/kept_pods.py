@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterator
 
-from orchestrator.core.applications.configuration import has_same_data, used_sources
+from orchestrator.core.applications.configuration import DataSource, has_same_data, used_sources
 from orchestrator.core.applications.dependencies import reverted_network_plugins
 from orchestrator.core.applications.disk_locations import csi_disk
 from orchestrator.core.applications.forecast_input import ForecastInput
@@ -94,12 +94,12 @@ class _Chooser:
             return False  # what belongs to this pod alone is not in the snapshot
         namespace = name.partition("/")[0]
         pvcs = {source.persistentVolumeClaim.claimName for source in sources} - {""}
-        logins = [("Secret", f"{namespace}/{secret.name}") for secret in pod.spec.imagePullSecrets]
-        logins.append(("ServiceAccount", f"{namespace}/{pod.spec.serviceAccountName}"))
+        used = {DataSource("Secret", f"{namespace}/{secret.name}") for secret in pod.spec.imagePullSecrets}
+        used |= used_sources(self._live, name)
         return (
-            all(self._is_unchanged(*login) for login in logins)
+            self._is_unchanged("ServiceAccount", f"{namespace}/{pod.spec.serviceAccountName}")
             and all(self._has_same_volume(f"{namespace}/{pvc}") for pvc in pvcs)
-            and all(has_same_data(self._snapshot, self._live, source) for source in used_sources(self._live, name))
+            and all(has_same_data(self._snapshot, self._live, source) for source in used)
         )
 
     def _has_same_volume(self, pvc: str) -> bool:

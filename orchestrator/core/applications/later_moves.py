@@ -44,23 +44,26 @@ def forecast_later_moves(
     return Applications(moved_disks=tuple(forecast.moved), unknown=tuple(failures.lines)), forecast.writes
 
 
-def guarded_transactions(store: OutlineStore, values: Values, revision: int) -> Iterator[str]:
-    """Yield writes that fail once a controller-manager leads, because it reads the attachments only when it starts."""
-    lease = store.etcd_key("Lease", "kube-system/kube-controller-manager")
-    guard = {"key": _encode(lease), "target": "MOD", "result": "LESS", "mod_revision": revision + 1}
+def guarded_transactions(store: OutlineStore, values: Values, revision: int | None) -> Iterator[str]:
+    """Yield writes that fail once a controller-manager leads, because it reads the attachments only when it starts.
+
+    Without the restored ``revision``, they have no condition.
+    """
+    lease = _encode(store.etcd_key("Lease", "kube-system/kube-controller-manager"))
+    guards = [{"key": lease, "target": "MOD", "result": "LESS", "mod_revision": revision + 1}] if revision else []
     operations: list[dict[str, object]] = []
     size_bytes = 0
     for key, value in values.items():
         size_bytes += len(value or b"")
         if operations and (len(operations) == _MAX_OPERATIONS or size_bytes > _MAX_TRANSACTION_BYTES):
-            yield canonical_text({"compare": [guard], "success": operations})
+            yield canonical_text({"compare": guards, "success": operations})
             operations = []
             size_bytes = len(value or b"")
         if value is None:
             operations.append({"request_delete_range": {"key": _encode(key)}})
         else:
             operations.append({"request_put": {"key": _encode(key), "value": _encode(value)}})
-    yield canonical_text({"compare": [guard], "success": operations})
+    yield canonical_text({"compare": guards, "success": operations})
 
 
 def _encode(data: bytes) -> str:

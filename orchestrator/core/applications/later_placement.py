@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator, Mapping
 from contextlib import suppress
 
 from orchestrator.core.applications.forecast_input import ForecastInput
@@ -11,17 +11,26 @@ from orchestrator.core.applications.placement import with_placement
 from orchestrator.core.model.placement import Placement
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.text import format_utc
-from orchestrator.kubernetes.fields import ENCRYPTED_PREFIX, ObjectError
+from orchestrator.kubernetes.fields import ObjectError
 from orchestrator.kubernetes.moved_pods import has_same_spec
 from orchestrator.kubernetes.outline_store import OutlineStore
 from orchestrator.kubernetes.outlines import is_terminating, patch_object, read_outline
 from orchestrator.kubernetes.parked_pods import has_identity
 
 
-def later_keys(plan: Plan, recorded: OutlineStore) -> list[bytes]:
-    """Return the keys of the restored objects that ``later_values`` needs. Most runs have none."""
-    nodes = list(recorded.names("Node"))
-    if nodes and plan.placement:
+def later_departures(plan: Plan, present: Collection[str]) -> list[str]:
+    """Return the Nodes that have left since the plan. One whose host has responded is only deleted by mistake."""
+    if plan.placement is None or plan.placement.is_after_restore or plan.snapshot is None:
+        return []
+    reached = {host.node for host in plan.inventory.hosts if host.name in plan.host_keys}
+    reached.difference_update(host.node for host in plan.inventory.passed_over)
+    return sorted(set(plan.snapshot.nodes).difference(present, reached, plan.placement.left_nodes))
+
+
+def later_keys(plan: Plan, recorded: OutlineStore, departed: Collection[str]) -> list[bytes]:
+    """Return the keys of the restored objects that ``later_nodes`` and ``later_pods`` need. Most runs have none."""
+    nodes = [*recorded.names("Node"), *recorded.names("CSINode"), *departed]
+    if recorded.names("Node") and plan.placement:
         nodes += plan.placement.left_nodes  # a new Node may have got the pod CIDR of one
     places = [("Node", name) for name in dict.fromkeys(nodes)]
     places += [("CSINode", name) for name in recorded.names("CSINode")]
@@ -38,25 +47,37 @@ def _successors(plan: Plan, recorded: OutlineStore) -> Iterator[str]:
             yield name
 
 
-def later_values(plan: Plan, restored: OutlineStore, recorded: OutlineStore, now_s: float) -> Values:
-    placed = with_placement(ForecastInput(restored, now_s, recorded, may_edit=True), protects=False).snapshot
+def later_nodes(restored: OutlineStore, recorded: OutlineStore, present: Collection[str]) -> Values:
+    gone = {restored.etcd_key("Node", name): None for name in set(restored.names("Node")).difference(present)}
+    joined = {recorded.etcd_key("Node", name): recorded.value("Node", name) for name in recorded.names("Node")}
+    live = restored.with_changes({**gone, **joined})
+    placed = with_placement(ForecastInput(restored, 0, live, may_edit=True), protects=False).snapshot
     values = {("Node", name): placed.value("Node", name) for name in placed.names("Node")}
-    values |= {("CSINode", name): recorded.value("CSINode", name) for name in recorded.names("CSINode")}
+    for name, csi_node in recorded.items("CSINode"):
+        node = placed.get("Node", name)
+        if node and all(owner.uid == node.metadata.uid for owner in csi_node.metadata.ownerReferences):
+            values["CSINode", name] = recorded.value("CSINode", name)  # one of another owner would be deleted
+    return _changed(restored, values)
+
+
+def later_pods(plan: Plan, restored: OutlineStore, recorded: OutlineStore, now_s: float) -> Values:
     kept = set((plan.placement or Placement()).kept_pods)
+    values = {}
     for name in _successors(plan, recorded):
         with suppress(ObjectError):
             older = restored.value("Pod", name)
             values["Pod", name] = _successor(older, recorded.value("Pod", name), now_s, was_kept=name in kept)
-    changed = {place: value for place, value in values.items() if value != restored.value(*place)}
-    return {
-        restored.etcd_key(*place): value for place, value in changed.items() if not value.startswith(ENCRYPTED_PREFIX)
-    }
+    return _changed(restored, values)
+
+
+def _changed(restored: OutlineStore, values: Mapping[tuple[str, str], bytes]) -> Values:
+    return {restored.etcd_key(*place): value for place, value in values.items() if value != restored.value(*place)}
 
 
 def _successor(older: bytes, newer: bytes, now_s: float, *, was_kept: bool) -> bytes:
     """Unless it has only moved, kubelet terminates the pod, and then the restored StatefulSet recreates it."""
     pod = read_outline("Pod", newer)
-    if not older or read_outline("Pod", older).metadata.uid == pod.metadata.uid:
+    if older and read_outline("Pod", older).metadata.uid == pod.metadata.uid:
         return older
     if is_terminating(pod) or (was_kept and has_same_spec(older, newer)):
         return newer

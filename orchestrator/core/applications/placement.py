@@ -20,6 +20,9 @@ from orchestrator.kubernetes.fields import ENCRYPTED_PREFIX
 from orchestrator.kubernetes.outline_store import OutlineStore
 from orchestrator.kubernetes.outlines import is_terminating
 
+_MAX_DEFERRED_NODES = 250
+"""The run reads them in one response, which is limited to 8 MiB."""
+
 
 def with_placement(forecast_input: ForecastInput, *, protects: bool) -> ForecastInput:
     """Return the input whose snapshot has the live Nodes, and the pods that have only moved."""
@@ -28,7 +31,9 @@ def with_placement(forecast_input: ForecastInput, *, protects: bool) -> Forecast
     deleted = [] if forecast_input.may_be_restored else sorted(forecast_input.deleted("Node"))
     staying = [*_rejoined_nodes(forecast_input), *newer_nodes(forecast_input)]
     may_defer = forecast_input.is_saved and forecast_input.has_member and not forecast_input.is_for_runbook
+    may_defer = may_defer and len(staying) <= _MAX_DEFERRED_NODES
     placement = Placement(
+        is_after_restore=forecast_input.may_be_restored,
         left_nodes=tuple(filter(forecast_input.has_left, deleted)),
         deferred_nodes=tuple(name for name in staying if may_defer and not _is_encrypted(forecast_input, name)),
     )

@@ -20,7 +20,8 @@ def with_cloud_changes(cost: Cost, snapshot: OutlineStore, live: OutlineStore | 
         for resource, kind in MACHINE_KINDS.items():
             rows.setdefault(resource, _compare(resource, kind, snapshot, live, OutlineStore.value))
         rows[SERVICES] = _compare(SERVICES, "Service", snapshot, live, _balancer_uid)
-    elif not cost.compared_with:
+    is_from_disk = live is not None and not live.has_base_of(snapshot)
+    if not (is_from_disk or live is snapshot or (cost.compared_with and cost.one_history)):
         unknown = [resource for resource in MACHINE_KINDS if resource.partition(".")[2] in groups]
     if _has_unknown_balancers(cost, snapshot, live):
         unknown.append(SERVICES)

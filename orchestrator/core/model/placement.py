@@ -16,11 +16,13 @@ class Placement(Frozen):
         writes: The first changes to the copy of the snapshot.
         left_nodes: The snapshot's Nodes that the live objects lack, and whose hosts did not respond.
         deferred_nodes: The newer Nodes of a saved plan. The run adds them before the controllers start.
+        is_after_restore: Whether the live objects may be an earlier restore's, so that a missing Node proves nothing.
     """
 
     writes: tuple[ProtectiveWrite, ...] = ()
     left_nodes: tuple[str, ...] = ()
     deferred_nodes: tuple[str, ...] = ()
+    is_after_restore: bool = False
 
     def written(self, *kinds: WriteKind) -> list[str]:
         return [write.name for write in self.writes if write.kind in kinds]

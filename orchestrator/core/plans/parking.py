@@ -88,6 +88,7 @@ class ParkingPlanner:
             requests["attachments"] = directory_request(prefix, "volumeattachments")
         if parking.nodes_since is not None:
             requests["nodes"] = directory_request(prefix, "minions", min_create_revision=parking.nodes_since + 1)
+            requests["node_names"] = directory_request(prefix, "minions", keys_only=True)
             requests["csi_nodes"] = directory_request(prefix, "csinodes", min_mod_revision=parking.nodes_since + 1)
         for host in self.inventory.masters:
             member = self.facts_by_host[host.name].member

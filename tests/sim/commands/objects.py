@@ -20,7 +20,13 @@ from tests.support.facts_text import facts_text
 """Every database has applied its whole WAL, so a salvage needs no real etcd."""
 DATABASE_BYTES = 217 << 20
 """The size that the hosts list for every database."""
-_RECORDS = {"replaced": "request", "attachments": "attachments", "nodes": "nodes", "csi-nodes": "csi_nodes"}
+_RECORDS = {
+    "replaced": "request",
+    "node-names": "node_names",
+    "attachments": "attachments",
+    "nodes": "nodes",
+    "csi-nodes": "csi_nodes",
+}
 _LISTED = {
     "pods": "Pod",
     "statefulsets": "StatefulSet",

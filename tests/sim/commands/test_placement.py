@@ -108,3 +108,21 @@ def test_a_saved_plan_is_applied_with_the_nodes_of_that_time():
         assert not site.store.live.read("Node", "worker-3")
 
     simulate(story)
+
+
+def test_a_node_that_leaves_after_the_plan_is_vacated_and_its_cidr_goes_to_its_heir():
+    def replace_node(shop):
+        shop.others = [stored("Node", "heir", {"podCIDR": "r1"})]
+
+    async def story(site):
+        site.shop.add(stored("Node", "leaving", {"podCIDR": "r1"}, {"phase": "Running"}))
+        await site.back_up()
+        site.events["confirmation"] = lambda: site.change_now(replace_node)
+
+        await site.restore()
+
+        assert site.store.live.read("Node", "heir")["spec"] == {"podCIDR": "r1"}
+        assert site.store.live.read("Node", "leaving")["spec"] == {}
+        assert "status" not in site.store.live.read("Node", "leaving")
+
+    simulate(story)

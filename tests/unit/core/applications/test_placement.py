@@ -7,12 +7,14 @@ import pytest
 from orchestrator.core.applications.carried import carried_keys, pack_carried, unpack_carried
 from orchestrator.core.applications.forecast import forecast_applications
 from orchestrator.core.applications.forecast_input import ForecastInput
+from orchestrator.core.applications.later_placement import later_nodes, later_pods
 from orchestrator.core.applications.nodes import UNSEEN_WORKERS
 from orchestrator.core.applications.writes import new_values
 from orchestrator.core.model.applications import EffectKind
 from orchestrator.etcd import wire
 from orchestrator.kubernetes.fields import ObjectError
 from orchestrator.kubernetes.moved_pods import has_same_spec
+from tests.support import builders
 from tests.unit.core.applications.objects import DELETING, NOW_S, pod, pvc, running, store, stored, volume, workload
 
 READY = {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}
@@ -126,6 +128,7 @@ OBSTACLES = {
     "a Secret": lambda move: move.live["Secret", "shop/login"].update(data={"password": "Yg=="}),
     "a deleted Secret": lambda move: move.live.pop(("Secret", "shop/login")),
     "a pull Secret": lambda move: move.live["Secret", "shop/pull"].update(data={"a": "Yg=="}),
+    "a newer pull Secret": lambda move: [one.pop(("Secret", "shop/pull")) for one in (move.snapshot, move.live)],
     "a ConfigMap": lambda move: move.live["ConfigMap", "shop/settings"].update(data={}),
     "a newer ConfigMap": lambda move: move.snapshot.pop(("ConfigMap", "shop/settings")),
     "the ServiceAccount": lambda move: move.live["ServiceAccount", "shop/db"]["metadata"].update(uid="other"),
@@ -290,3 +293,17 @@ def test_the_carried_objects_come_back_from_their_file_unless_it_is_damaged():
     assert unpack_carried(packed, keys) == {keys[0]: forecast.live.value("Pod", "shop/db-0")}
     with pytest.raises(ObjectError):
         unpack_carried(packed[:50], keys)
+
+
+def test_a_later_csi_node_is_written_only_for_the_node_that_owns_it():
+    recorded = [node("w1", boot="first", uid="newer"), stored("CSINode", "w1", owner="Node newer")]
+
+    assert later_nodes(store([node("w1", boot="first")]), store(recorded), {"w1"}) == {}
+
+
+def test_a_later_pod_on_an_unlisted_node_terminates_even_if_the_copy_has_no_predecessor():
+    recorded = store([pod("db-0", "StatefulSet db", node="unlisted")])
+
+    (value,) = later_pods(builders.plan(), store([]), recorded, NOW_S).values()
+
+    assert "deletionTimestamp" in json.loads(value)["metadata"]
