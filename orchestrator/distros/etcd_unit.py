@@ -19,6 +19,7 @@ from orchestrator.core.hosts.distro import service_name
 from orchestrator.core.hosts.etcd_config import EtcdConfig
 from orchestrator.core.hosts.flags import extract_flags
 from orchestrator.core.hosts.host_facts import HostFacts, MemberFacts
+from orchestrator.core.hosts.network import local_etcd_urls
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.call import Exec
 from orchestrator.core.model.script_header import ScriptValues
@@ -39,16 +40,11 @@ from orchestrator.distros.settings import (
     environment_settings,
     flag_settings,
     read_configuration,
+    with_defaults,
 )
 from orchestrator.distros.unit import UnitService, read_service
 
 _REMEDY = "make ExecStart start etcd itself, with arguments, environment or --config-file; or set `units.etcd`"
-_DEFAULTS = {
-    "name": "default",
-    "initial-advertise-peer-urls": "http://localhost:2380",
-    "advertise-client-urls": "http://localhost:2379",
-}
-"""etcd's defaults (etcd 3.4 to 3.6, embed/config.go). Debian's and Red Hat's packages use them for a single member."""
 
 
 class SystemdEtcd(WithoutAgent):
@@ -73,7 +69,7 @@ class SystemdEtcd(WithoutAgent):
             ),
         )
         try:
-            etcd = _member_config(host, service, facts, unit)
+            etcd = _member_config(host, service, facts, unit, local_etcd_urls(host_facts))
         except SettingsError as error:
             return replace(host_facts, faults=(*host_facts.faults, common.config_fault(host, str(error), _REMEDY)))
         # The hash covers the API server too: a plan is valid only while neither configuration changes.
@@ -106,7 +102,9 @@ class SystemdEtcd(WithoutAgent):
         return common.start_units_command(service_name(host.units.etcd))
 
 
-def _member_config(host: Host, service: UnitService, facts: Mapping[str, str], unit: str) -> EtcdConfig:
+def _member_config(
+    host: Host, service: UnitService, facts: Mapping[str, str], unit: str, used_urls: list[str]
+) -> EtcdConfig:
     """Return the member's configuration, with paths on the host. Raises SettingsError."""
     container = _container(service, facts, unit)
     settings, source = _settings(service, facts, unit, container)
@@ -123,7 +121,7 @@ def _member_config(host: Host, service: UnitService, facts: Mapping[str, str], u
         )
     data = host.paths.data or to_host_path(data_dir)
     etcd = build_etcd_config(
-        _DEFAULTS | settings,
+        with_defaults(settings),
         source,
         data=posixpath.normpath(data),
         member_path=posixpath.join(posixpath.normpath(data), "member"),
@@ -131,6 +129,7 @@ def _member_config(host: Host, service: UnitService, facts: Mapping[str, str], u
         on_host=to_host_path,
         image=container.image if container else "",
         owner=facts.get("owner", "").strip() or "0:0",
+        used_urls=used_urls,
     )
     # The initial cluster may list only the members that existed when this one joined.
     return replace(etcd, lists_all=False, program="" if container else service.argv[0])

@@ -6,15 +6,17 @@ import hashlib
 import json
 import posixpath
 import re
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from orchestrator.core.hosts.etcd_config import EtcdConfig
 from orchestrator.core.hosts.host_facts import ApiServerFacts, HostFacts, MemberFacts
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent, StaticPod
+from orchestrator.core.hosts.network import local_etcd_urls
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding
+from orchestrator.distros.command import started_executables
 from orchestrator.distros.common import config_fault, missing_etcd_fault, with_port
 from orchestrator.distros.pod import Container, ManifestError, Pod, parse_pod
 from orchestrator.distros.settings import (
@@ -23,6 +25,7 @@ from orchestrator.distros.settings import (
     build_etcd_config,
     certificate_path_mapper,
     data_directory,
+    with_defaults,
 )
 from orchestrator.distros.static_pods import etcd_config_texts
 
@@ -61,7 +64,13 @@ def read_member(
     text, paths, files = etcd_pod.text, host.paths, etcd_config_texts(facts)
     try:
         config = parse_manifest(
-            text, path=etcd_pod.path, certificates=paths.certificates, data=paths.data, volume=volume, files=files
+            text,
+            path=etcd_pod.path,
+            certificates=paths.certificates,
+            data=paths.data,
+            volume=volume,
+            files=files,
+            used_urls=local_etcd_urls(host_facts),
         )
     except ManifestError as error:
         remedy = "correct the file, or set `paths.data` for this host in the inventory"
@@ -98,6 +107,7 @@ def parse_manifest(
     data: str | None = None,
     volume: str | None = "data",
     files: Mapping[str, str] | None = None,
+    used_urls: Sequence[str] = (),
 ) -> EtcdConfig:
     """Parse the manifest of an etcd pod into its configuration, with paths on the host. Raises ManifestError.
 
@@ -109,6 +119,7 @@ def parse_manifest(
         volume: The name of the pod's volume that holds etcd's data. If None, the data is in the host directory that
             --data-dir maps to.
         files: The text of etcd's configuration files, by path.
+        used_urls: As in ``build_etcd_config``.
     """
     pod = parse_pod(text, path)
     container = pod.container(ControlPlaneComponent.ETCD, path)
@@ -135,6 +146,7 @@ def parse_manifest(
         aliases=pod.aliases,
         image=container.image,
         owner=f"{container.context.get('runAsUser', 0)}:{container.context.get('runAsGroup', 0)}",
+        used_urls=used_urls,
     )
     return replace(config, seeks_member=location.is_guess, wrong_mount=location.wrong_mount)
 
@@ -182,7 +194,10 @@ def _settings(container: Container, files: Mapping[str, str], path: str) -> dict
         if re.search(r"\$[\w({]", settings.get(name, "")):
             explanation = "set by `valueFrom` or by a script: write the literal value into the manifest"
             raise ManifestError(f"{path}: etcd's --{name} is {settings[name]}, {explanation}")
-    return settings
+    # A script or an entry point that we cannot read may supply what the manifest omits.
+    started = set(started_executables(container.words))
+    is_complete = "etcd" in started and started.isdisjoint((".", "source"))
+    return with_defaults(settings) if is_complete or container.config_file else settings
 
 
 def read_api(pods: Iterable[StaticPod]) -> ApiServerFacts:

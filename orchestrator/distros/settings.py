@@ -8,16 +8,15 @@ from __future__ import annotations
 
 import posixpath
 import re
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from itertools import islice
 from types import MappingProxyType
 from typing import Any
-from urllib.parse import urlsplit
 
 from orchestrator.core.hosts.etcd_config import DEFAULT_QUOTA_BYTES, NO_QUOTA_BYTES, EtcdConfig, Tls
 from orchestrator.core.hosts.flags import MAX_FLAGS, FlagPairs
 from orchestrator.core.hosts.host_facts import ApiServerFacts
-from orchestrator.core.hosts.network import is_address, url_ports
+from orchestrator.core.hosts.network import is_address, url_host, url_ports
 from orchestrator.core.text import to_int
 from orchestrator.distros.host_yaml import read_documents
 
@@ -38,6 +37,13 @@ USED_ETCD_SETTINGS = (
 """All settings of etcd that a restore uses."""
 
 _WILDCARD_ADDRESSES = ("", "0.0.0.0", "::")  # noqa: S104 - only compared with
+_DEFAULT_CLIENT_URL = "http://localhost:2379"
+_DEFAULTS = {
+    "name": "default",
+    "initial-advertise-peer-urls": "http://localhost:2380",
+    "advertise-client-urls": _DEFAULT_CLIENT_URL,
+}
+"""etcd's defaults (etcd 3.4 to 3.6, embed/config.go). Debian's and Red Hat's packages use them for a single member."""
 
 
 class SettingsError(ValueError):
@@ -59,6 +65,13 @@ def environment_settings(variables: Iterable[tuple[str, str]]) -> dict[str, str]
     }
 
 
+def with_defaults(settings: Mapping[str, str]) -> dict[str, str]:
+    complete = _DEFAULTS | {name: value for name, value in settings.items() if value or name not in _DEFAULTS}
+    if settings.get("advertise-client-urls") and not settings.get("listen-client-urls"):
+        complete["listen-client-urls"] = _DEFAULT_CLIENT_URL  # otherwise the advertised URLs stand in for it
+    return complete
+
+
 def build_etcd_config(
     settings: Mapping[str, str],
     path: str,
@@ -70,6 +83,7 @@ def build_etcd_config(
     aliases: Mapping[str, str] = MappingProxyType({}),
     image: str = "",
     owner: str = "0:0",
+    used_urls: Sequence[str] = (),
 ) -> EtcdConfig:
     """Build a member's configuration from etcd's settings. Raises SettingsError.
 
@@ -83,14 +97,17 @@ def build_etcd_config(
         aliases: The address for each name in the pod's `hostAliases`.
         image: The image of etcd's container, if it runs in one.
         owner: The `UID:GID` that etcd runs as.
+        used_urls: The URLs at which the host's API server calls an etcd on this host.
     """
     http_urls = settings.get("listen-client-http-urls", "")  # with it, the client port speaks gRPC only
     name, (peer_url, *other_peer_urls) = require_setting(settings, "name", path), _peer_urls(settings, path)
     single_member_cluster = ",".join(f"{name}={url}" for url in (peer_url, *other_peer_urls))
     prefixes_with_client_cert = [prefix for prefix in ("", "peer-") if settings.get(f"{prefix}client-cert-file")]
     peer_files = [f"peer-{file}-file" for file in _KEY_FILES] if "peer-" in prefixes_with_client_cert else []
-    client_url = require_setting(settings, "advertise-client-urls", path).split(",")[0]
-    http_url = _http_url(http_urls, client_url)
+    listen_urls = settings.get("listen-client-urls", "")
+    advertised = _split_urls(require_setting(settings, "advertise-client-urls", path))
+    client_url = _client_url(listen_urls, advertised, used_urls, peer_url)
+    http_url = _without_wildcard(http_urls.split(",")[0], client_url)
     return EtcdConfig(
         member=name,
         peer_url=peer_url,
@@ -102,7 +119,7 @@ def build_etcd_config(
         peer_tls=_tls(settings, "peer-", certificate, as_client="peer-" in prefixes_with_client_cert),
         client_tls=_tls(settings, "", certificate, as_client="" in prefixes_with_client_cert),
         address=_listen_address(settings.get("listen-peer-urls", ""), peer_url),
-        client_address=_listen_address(http_urls or settings.get("listen-client-urls", ""), http_url or client_url),
+        client_address=_listen_address(http_urls or listen_urls, http_url or client_url),
         http_url=http_url,
         aliases=dict(aliases),
         image=image,
@@ -269,29 +286,37 @@ def _initial_cluster(text: str, path: str) -> dict[str, str]:
     return members
 
 
+def _split_urls(text: str) -> list[str]:
+    return [url.strip() for url in text.split(",")]
+
+
+def _endpoint(url: str) -> tuple[str, str]:
+    """Return the scheme and the port."""
+    return url.partition(":")[0], url.rstrip("/").rpartition(":")[2]
+
+
+def _client_url(listen_urls: str, advertised: Sequence[str], used_urls: Sequence[str], peer_url: str) -> str:
+    """Return a URL with a listener's scheme and port, and with a name that the member's certificate should have."""
+    named = [url for url in advertised if url != _DEFAULT_CLIENT_URL and url_host(url) not in _WILDCARD_ADDRESSES]
+    listeners = _split_urls(listen_urls) if listen_urls else advertised
+    served = {_endpoint(url) for url in listeners if url.startswith("http")}
+    listener = min(listeners)  # http, which needs no certificate, before https, and unix sockets last
+    matching = [url for url in named if _endpoint(url) in served]
+    matching += [url for url in used_urls if _endpoint(url) == _endpoint(listener)]
+    return matching[0] if matching else _without_wildcard(listener, [*named, peer_url][0])
+
+
 def _listen_address(urls: str, reference_url: str) -> str:
     """Return the address of the listen URL that has the scheme and port of ``reference_url``.
 
     The other listen URLs may be plain HTTP on loopback.
     """
-
-    def scheme_and_port(url: str) -> tuple[str, str]:
-        return url.partition(":")[0], url.rstrip("/").rpartition(":")[2]
-
-    listed = [url.strip() for url in urls.split(",")]
-    host = (
-        urlsplit(
-            next((url for url in listed if scheme_and_port(url) == scheme_and_port(reference_url)), listed[0])
-        ).hostname
-        or ""
-    )
+    listed = _split_urls(urls)
+    host = url_host(next((url for url in listed if _endpoint(url) == _endpoint(reference_url)), listed[0]))
     return "127.0.0.1" if host in (*_WILDCARD_ADDRESSES, "localhost") else host
 
 
-def _http_url(urls: str, client_url: str) -> str:
-    """Return the first of ``urls``, with a wildcard address replaced by the host name in ``client_url``.
-
-    The member's certificate is valid for that host name.
-    """
-    url, name = urls.split(",")[0], client_url.partition("//")[2].rpartition(":")[0]
-    return url.replace("//0.0.0.0:", f"//{name}:").replace("//[::]:", f"//{name}:")
+def _without_wildcard(url: str, named_url: str) -> str:
+    """Replace a wildcard address with the host name in ``named_url``, because no certificate is valid for it."""
+    name = named_url.partition("//")[2].rpartition(":")[0]
+    return re.sub(r"//(0\.0\.0\.0|\[::\])?:", lambda _: f"//{name}:", url)

@@ -45,7 +45,8 @@ async def read_member_files(cluster: Cluster, host: str, etcd: EtcdConfig, wal: 
 def _verify_database(path: Path) -> FileReading:
     if damages := verify_snapshot(path, lambda _: None).damages:
         return FileReading(database_damage=printable(damages[0]))
-    return FileReading(applied_index=open_snapshot(path, allow_unhashed=True).facts.consistent_index or 0)
+    facts = open_snapshot(path, allow_unhashed=True).facts
+    return FileReading(applied_index=facts.consistent_index or 0, revision=facts.revision)
 
 
 async def _read_wal(cluster: Cluster, host: str, paths: list[str], reading: FileReading) -> FileReading:

@@ -112,8 +112,8 @@ async def discover_cluster(
         distribution, facts = await _detect_distribution(cluster, seed, backup)
         topology, unknown = (backup, ()) if backup else await _query_topology(cluster, facts)
         members = topology.members
-        hosts = discover_hosts(facts, login.address, members, topology.nodes)
         is_reinstalled = await _is_empty(cluster, facts)
+        hosts = discover_hosts(facts, login.address, members, topology.nodes, is_empty=is_reinstalled)
     unknown += unstarted_member_notes(members)
     if is_reinstalled:
         _require_recorded_master(first, hosts.masters, members)

@@ -66,8 +66,16 @@ def check_verification_possible(
         what = f"its member runs, but cannot be queried at {facts.member.refusal}"
         remedy = "correct that URL or its certificate: the restored member must respond there, or no API server starts"
         yield block(Check.MEMBER_REFUSES, host.name, what, remedy, can_override=True)
+    elif facts.member.serves_only_api:
+        url = etcd.gateway_url if live else f"{etcd.gateway_url} and {etcd.peer_url}"
+        what = f"its API server is ready, so its member works, but our queries of {url} fail"
+        remedy = "make etcd listen at the URLs that it advertises: a restore must query them, or no API server starts"
+        yield block(Check.MEMBER_REFUSES, host.name, what, remedy, can_override=True)
     for url, tls, flag in ((etcd.peer_url, etcd.peer_tls, "--peer-"), (etcd.gateway_url, etcd.client_tls, "--")):
-        if url.startswith("https:") and not (tls.ca and tls.cert):
+        if not url.startswith("http"):
+            remedy = "add an http or https URL to etcd's listen-client-urls"
+            yield block(Check.NO_PROOF, host.name, f"cannot query the socket {url}", remedy)
+        elif url.startswith("https:") and not (tls.ca and tls.cert):
             remedy = f"give etcd {flag}trusted-ca-file, {flag}cert-file and {flag}key-file"
             yield block(Check.NO_PROOF, host.name, f"cannot query {url}: etcd's settings lack its certificates", remedy)
         elif url.startswith("http:") and "curl" in facts.machine.missing_tools:

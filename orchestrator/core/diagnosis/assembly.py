@@ -37,12 +37,13 @@ def assemble_state(observations: Observations, findings: Sequence[Finding] = ())
     membership = observations.membership
     serving = membership.serving
     members = read_members(observations, membership)
+    writable = {member.host: serving[member.host] for member in members if member.serves and not member.skips_writes}
     copies = [replace(copy, way_back=_way_back(copy, observations)) for copy in copy_sources(observations)]
     # If no master has its settings, the restore rebuilds all that respond.
     restorable = sum(member.can_be_restored for member in members) or len(observations.masters)
     state = ClusterState(
         members,
-        read_services(observations, serving),
+        read_services(observations, writable),
         (*copies, *backup_sources(observations, members)),
         named_source(observations, members),
         observations.open_run,

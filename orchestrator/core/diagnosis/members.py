@@ -89,6 +89,9 @@ def _examined(member: Member, observations: Observations, membership: Membership
     if member.host in membership.copied_from:
         is_heard = links.is_heard(member.host)
         return replace(member, running=is_heard, revision=0, fault=_copied_settings(facts, observations))
+    if facts.member.serves_only_api and not member.serves:
+        fault = Cause("etcd serves its API server, so the fault is in how we call it", outlook=Outlook.UNKNOWN)
+        return replace(member, running=True, serves=None, fault=fault)
     if reason := _why_foreign(facts, membership):
         data = Data.FOREIGN
         fault = _other_installation(facts, membership) or Cause(reason, outlook=Outlook.REJECTED)
@@ -213,9 +216,9 @@ def _while_running(member: Member, observations: Observations, membership: Membe
         summary = "etcd is running on a deleted WAL, and could not restart with its data"
         return Data.ABSENT, Cause(summary, outlook=Outlook.REJECTED)
     symptoms = observations.etcd_symptoms(member.host)
-    if member.serves and symptoms and symptoms.has_new_wal:
-        summary = "etcd has lost its WAL and created a new one, so it ignores every write"
-        return Data.ABSENT, Cause(summary, outlook=Outlook.REJECTED)
+    if member.serves and symptoms and symptoms.reading and symptoms.reading.skips_writes(member.revision):
+        summary = "etcd serves reads, but skips every write, because its database is ahead of its WAL"
+        return Data.DAMAGED, Cause(summary, outlook=Outlook.REJECTED)
     if facts.member.is_learner and facts.member.live and membership.serving:
         voters = [url for url in facts.member.live.client_urls if url != facts.member.config.client_url]
         promote = etcdctl_command(facts, "member", "promote", member.id, endpoints=voters)

@@ -14,7 +14,7 @@ from orchestrator.core.hosts.bare import is_bare, stray_data_query
 from orchestrator.core.hosts.etcdctl import has_etcdctl
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent
 from orchestrator.core.model.call import Script
-from orchestrator.core.timeouts import ADVICE_S
+from orchestrator.core.timeouts import ADVICE_S, QUERY_S
 
 ComponentQueries = dict[tuple[str, ControlPlaneComponent], Script]
 
@@ -115,7 +115,9 @@ def members_to_read(observations: Observations, state: ClusterState) -> list[str
             continue
         is_unexplained = member.fault is not None and member.fault.outlook is Outlook.UNKNOWN
         is_suspect = symptoms.may_have_new_wal or not member.running
-        may_explain = is_suspect and (is_unexplained or member.serves)
+        may_explain = is_suspect and is_unexplained
+        if member.serves and symptoms.wal:  # skipped writes reach only the WAL; a young WAL is cheap to read
+            may_explain = symptoms.wal.is_whole or symptoms.wal.written_s > member.written_s + QUERY_S
         # On a stopped side of a split brain, the WAL may hold writes that the database lacks.
         is_stopped_split_side = not member.running and any(member.host in group for group in state.split_sides)
         if may_explain or is_stopped_split_side:
@@ -128,6 +130,6 @@ def may_need_backup(observations: Observations, state: ClusterState) -> bool:
         return bool(observations.masters)
     if state.data_agrees is False or any(misplaced.needs_backup for misplaced in state.misplacements):
         return True
-    if state.candidates or any(member.data is Data.ABSENT for member in state.serving):
+    if state.candidates or state.takes_no_writes or any(member.data is Data.ABSENT for member in state.serving):
         return True
     return any(may_be_new(facts, observations.now_s) for facts in observations.membership.serving.values())

@@ -136,6 +136,10 @@ class Member:
         return self.is_lost or self.data not in (Data.SOUND, Data.UNKNOWN)
 
     @property
+    def skips_writes(self) -> bool:
+        return bool(self.serves) and self.data is Data.DAMAGED
+
+    @property
     def is_empty(self) -> bool:
         """Whether its machine has neither settings nor data of etcd."""
         return self.configured is False and self.data is Data.ABSENT
@@ -415,6 +419,10 @@ class ClusterState:
     @property
     def serving(self) -> list[Member]:
         return [member for member in self.members if member.serves]
+
+    @property
+    def takes_no_writes(self) -> bool:
+        return bool(self.serving) and all(member.skips_writes for member in self.serving)
 
     @property
     def own_services(self) -> list[Service]:

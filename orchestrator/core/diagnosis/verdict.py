@@ -170,7 +170,7 @@ def decide(state: ClusterState) -> Verdict:
     if state.split_sides:
         return _reunite(state)
     # Every other step may restart a member, which then loses what it serves from deleted files.
-    if _detached(state) and not state.has_fresh_backup:
+    if (_detached(state) or state.takes_no_writes) and not state.has_fresh_backup:
         return Verdict(Remedy.BACK_UP, _detached(state))
     # Expired certificates make intact members look dead, and a restore does not renew them.
     certificates = [service for service in state.own_services if service.kind is ServiceKind.CERTIFICATES]
@@ -192,7 +192,7 @@ def _reunite(state: ClusterState) -> Verdict:
 
 def _steps_with_quorum(state: ClusterState) -> Iterator[Verdict]:
     """Yield what there is to do, most urgent first."""
-    if _detached(state) and len(state.voters) == 1:
+    if state.takes_no_writes or (_detached(state) and len(state.voters) == 1):
         yield _restore(state)
     yield from _undo_loss(state)
     kept = [member for member in state.members if not member.needs_new_data]

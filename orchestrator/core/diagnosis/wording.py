@@ -98,7 +98,9 @@ def conclusion(state: ClusterState, verdict: Verdict) -> str:
         return "etcd's data was replaced, and an unused directory may have writes that it lacks."
     if not state.has_quorum:
         return _conclusion_without_quorum(state, verdict)
-    count = len(state.serving)
+    if state.takes_no_writes:
+        return "etcd takes no writes, and needs a restore."
+    count = sum(not member.skips_writes for member in state.serving)
     share = "" if count == len(state.members) else f"{count} of "
     serving = f"{share}{pluralize(len(state.members), 'member')} {agree(count, 'is', 'are')} healthy"
     may_be_corrupt = state.has_alarm("CORRUPT") and isinstance(verdict.step, Question)
@@ -258,6 +260,8 @@ def instruction(state: ClusterState, verdict: Verdict) -> str:
         return _question(state, verdict)
     if verdict.source:
         return _restore(state, verdict.source)
+    if verdict.step is Remedy.BACK_UP and state.takes_no_writes:
+        return "Take a backup, and check again: restoring that backup loses nothing."
     hosts = join_names(verdict.hosts)
     sentences = {
         Remedy.NONE: "To restore individual objects, use `recover`.",

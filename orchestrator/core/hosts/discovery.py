@@ -132,7 +132,9 @@ class DiscoveredHosts:
     workers: tuple[DraftHost, ...] = ()
 
 
-def discover_hosts(facts: HostFacts, address: str, members: Members, nodes: Iterable[Node]) -> DiscoveredHosts:
+def discover_hosts(
+    facts: HostFacts, address: str, members: Members, nodes: Iterable[Node], *, is_empty: bool = False
+) -> DiscoveredHosts:
     """Assign a role to each host of the cluster.
 
     ``facts`` describes the master that was queried, and ``address`` is where the operator reaches that master.
@@ -143,7 +145,7 @@ def discover_hosts(facts: HostFacts, address: str, members: Members, nodes: Iter
     ]
     if not members:
         drafts = [DraftHost(to_valid_name(facts.machine.hostname or address), address)]
-    drafts = _place_local_member(facts, address, drafts, nodes)
+    drafts = _place_local_member(facts, address, drafts, nodes, is_empty=is_empty)
     masters = tuple(sorted(drafts, key=lambda host: host.name))
     master_names = {host.name for host in masters}
     others = tuple(node for node in nodes if node.name not in master_names)
@@ -157,9 +159,9 @@ def discover_hosts(facts: HostFacts, address: str, members: Members, nodes: Iter
 
 
 def _place_local_member(
-    facts: HostFacts, address: str, drafts: list[DraftHost], nodes: tuple[Node, ...]
+    facts: HostFacts, address: str, drafts: list[DraftHost], nodes: tuple[Node, ...], *, is_empty: bool
 ) -> list[DraftHost]:
-    """Give a member at `localhost` the only control plane Node that has no other member.
+    """Give a member at `localhost` the only control plane Node that has no other member, or else the queried host.
 
     A manual restore leaves that peer URL, and etcd 3.5 may keep it in snapshots even after `member update`.
     """
@@ -172,7 +174,10 @@ def _place_local_member(
     control_plane = [node for node in nodes if node.is_control_plane]
     without_member = [node for node in control_plane if node.name not in names]
     if len(without_member) != 1:
-        return drafts
+        if is_empty or any(draft.address == address for draft in others):  # an empty host may be another cluster's
+            return drafts
+        name = _find_node_name(facts.machine.own_addresses, facts.machine.hostname, nodes)
+        return [*others, DraftHost(name or to_valid_name(facts.machine.hostname or address), address)]
     (node,) = without_member
     is_own = node.name == facts.machine.hostname or node.address in facts.machine.own_addresses
     return [*others, DraftHost(node.name, address) if is_own else _draft_from_node(node)]

@@ -23,6 +23,7 @@ from orchestrator.core.hosts.completion import kubeconfig_candidates, runtime_un
 from orchestrator.core.hosts.etcd_urls import etcd_url_values
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import CRI_RUNTIMES, DOCKER, ControlPlaneComponent, StaticPod
+from orchestrator.core.hosts.network import api_addresses, uses_only_own_member
 from orchestrator.core.hosts.queries import client_values, peer_values
 from orchestrator.core.hosts.start_requirements import format_requirements, hash_lines, qualified_image_name
 from orchestrator.core.inventory.inventory import Host, Role
@@ -289,6 +290,10 @@ class Distro:
             "program": etcd.program,
             "shared": facts.api.shared_files,
         }
+        if uses_only_own_member(facts):
+            values["port"] = str(facts.api.port)
+            values["api_addresses"] = " ".join(api_addresses(host, facts))
+            values["kubeconfigs"] = "\n".join(kubeconfig_candidates(host, facts))
         return Script(file="observe/volume.sh", values=values, timeout_s=timeouts.QUERY_S)
 
     def read_volume(self, host_facts: HostFacts, facts: dict[str, str]) -> HostFacts:

@@ -28,7 +28,7 @@ class EtcdConfig:
 
     Attributes:
         peer_url: The first of the member's peer URLs, in etcd's own sort order.
-        client_url: The first of the member's advertised client URLs.
+        client_url: The URL at which to call the member. It is an advertised one, if a listener matches that.
         initial_cluster: Maps each member's name to its comma-separated peer URLs.
         data: The data volume, which is the directory on the host that contains ``member_path``.
         member_path: etcd's `member` directory, which holds the database.

@@ -276,6 +276,7 @@ class MemberFacts:
         started_new_cluster: Whether the member has started a new, empty cluster. ``live`` is then None.
         is_disputed: Whether another master has another Kubernetes cluster's data, and nothing shows which is older.
         refusal: `URL: ERROR` if the member listens at a URL but the TLS handshake fails; otherwise empty.
+        serves_only_api: Whether our queries fail, although an API server that uses only this member is ready.
         etcdctl: The path of an etcdctl that runs on the host. It is looked for only after an alarm or a gateway error.
     """
 
@@ -291,6 +292,7 @@ class MemberFacts:
     started_new_cluster: bool = False
     is_disputed: bool = False
     refusal: str = ""
+    serves_only_api: bool = False
     etcdctl: str = ""
 
     @property

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import ipaddress
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from urllib.parse import urlsplit
 
 from orchestrator.core.hosts.host_facts import HostFacts
@@ -54,6 +54,40 @@ def needs_resolving(name: str) -> bool:
 
 def is_loopback(text: str) -> bool:
     return is_address(text) and ipaddress.ip_address(text).is_loopback
+
+
+def are_local(urls: Sequence[str], bound_address: str, port: int, facts: HostFacts) -> bool:
+    """Return whether there is at least one URL, and every URL points to the local server on ``port``.
+
+    If the server listens only on ``bound_address``, the host's other addresses do not count: a proxy to other hosts may
+    use the same port there.
+    """
+
+    def is_local(name: str) -> bool:
+        addresses = ("127.0.0.1",) if name == "localhost" else facts.machine.resolves.get(name) or (name,)
+        if bound_address:
+            return all(address == bound_address for address in addresses)
+        return all(is_loopback(address) or address in facts.machine.own_addresses for address in addresses)
+
+    if not urls:
+        return False
+    return all(is_local(url_host(url)) and url_port(url) == port for url in urls)
+
+
+def uses_only_own_member(facts: HostFacts) -> bool:
+    """Return whether the host's API server uses the host's etcd member directly, and no other."""
+    etcd = facts.member.config
+    if etcd is None:
+        return False
+    if etcd.client_url.startswith("unix"):
+        return facts.api.etcd_servers == (etcd.client_url,)
+    member_address = "" if is_loopback(etcd.client_address) else etcd.client_address
+    return are_local(facts.api.etcd_servers, member_address, url_port(etcd.client_url), facts)
+
+
+def local_etcd_urls(facts: HostFacts) -> list[str]:
+    """Return those of the API server's etcd URLs that point to its own host."""
+    return [url for url in facts.api.etcd_servers if are_local([url], "", url_port(url), facts)]
 
 
 def peer_address(host: Host, facts: HostFacts) -> str:

@@ -129,6 +129,7 @@ def read_volume(host_facts: HostFacts, facts: dict[str, str]) -> HostFacts:
         installed=facts.get("etcd_version", "").strip(),
         live=parse_live_member(facts),
         refusal=printable(facts.get("refusal", "")[:300]),
+        serves_only_api="serves_only_api" in facts,
         etcdctl=path if is_host_path(path := facts.get("etcdctl", "").strip()) else "",
     )
     machine = replace(

@@ -22,7 +22,7 @@ from collections.abc import Sequence
 
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import CONTROLLERS, ControlPlaneComponent
-from orchestrator.core.hosts.network import is_loopback, url_host, url_port
+from orchestrator.core.hosts.network import are_local, uses_only_own_member
 from orchestrator.core.inventory.declared import LateMaster
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.plan import Phase
@@ -86,10 +86,8 @@ def _are_self_contained(inventory: Inventory, masters: Sequence[Master]) -> bool
 def _is_self_contained(master: Master) -> bool:
     """Return whether the master's API server uses only the local etcd, and its controllers use only that API server."""
     facts = master.facts
-    etcd = master.etcd
-    member_address = "" if is_loopback(etcd.client_address) else etcd.client_address
-    return _are_local(facts.api.etcd_servers, member_address, url_port(etcd.client_url), facts) and all(
-        _are_local(_api_server_urls(component, facts), facts.api.address, facts.api.port, facts)
+    return uses_only_own_member(facts) and all(
+        are_local(_api_server_urls(component, facts), facts.api.address, facts.api.port, facts)
         for component in CONTROLLERS
     )
 
@@ -99,21 +97,3 @@ def _api_server_urls(component: ControlPlaneComponent, facts: HostFacts) -> Sequ
     if "master" in flags:  # --master overrides the kubeconfig
         return [flags["master"]]
     return [url for path, url in facts.needs.servers if path == flags.get("kubeconfig")]
-
-
-def _are_local(urls: Sequence[str], bound_address: str, port: int, facts: HostFacts) -> bool:
-    """Return whether there is at least one URL, and every URL points to the local server on ``port``.
-
-    If the server listens only on ``bound_address``, the host's other addresses do not count: a proxy to other hosts may
-    use the same port there.
-    """
-
-    def is_local(name: str) -> bool:
-        addresses = ("127.0.0.1",) if name == "localhost" else facts.machine.resolves.get(name) or (name,)
-        if bound_address:
-            return all(address == bound_address for address in addresses)
-        return all(is_loopback(address) or address in facts.machine.own_addresses for address in addresses)
-
-    if not urls:
-        return False
-    return all(is_local(url_host(url)) and url_port(url) == port for url in urls)

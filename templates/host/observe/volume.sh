@@ -1,7 +1,7 @@
 # Gathers facts about one master's data volume and cluster membership, and queries its etcd member. Changes nothing.
 # values: data member [seek] [wal] [image] [full_image] [program] prefix [encryption] [needs] [hung] [runtime] shared...
 # values: client_url client_address peer_url peer_address peer_ca peer_cert peer_key client_ca client_cert client_key
-# values: [etcd_urls] [api_ca] [api_cert] [api_key]
+# values: [etcd_urls] [api_ca] [api_cert] [api_key] [port] [api_addresses] [kubeconfigs]
 #   seek         not empty if the path MEMBER is a guess; if DATA has exactly one member directory, that one is used
 #   wal          the WAL directory, if it is separate from MEMBER
 #   image        the image of etcd's pod; FULL_IMAGE is its name with registry and tag
@@ -10,6 +10,7 @@
 #   encryption   the configuration file for encryption at rest
 #   needs        the files, certificates and images to check; see lib/facts/needs.sh
 #   etcd_urls    the API server's etcd URLs that may not be a member's; API_CA, API_CERT and API_KEY are its files for them
+#   port         the port of the host's API server, if that uses only this member; KUBECONFIGS has one path in each line
 #   hung         container runtimes that do not respond
 #   shared       files that must be identical on all masters
 {% include "host/lib/facts/facts.sh" %}
@@ -23,6 +24,8 @@
 {% include "host/lib/etcd/restore_tools.sh" %}
 {% include "host/lib/facts/needs.sh" %}
 {% include "host/lib/facts/etcd_url_facts.sh" %}
+{% include "host/lib/kubernetes/api_client.sh" %}
+{% include "host/lib/kubernetes/readyz.sh" %}
 resolve_links() { readlink -f "$1" || echo "$1"; }
 
 find_members() {
@@ -130,6 +133,31 @@ connected_clients() { # Prints the address of each open connection to the client
 
 health_fact() { fact client_health query_health; }
 
+is_api_ready() (
+    # shellcheck disable=SC2086 # one argument for each address
+    find_api "$port" $api_addresses
+    needs_login || { [ "$ready" = ok ]; exit; }
+    echo "$kubeconfigs" | while IFS= read -r kubeconfig; do
+        (log_in /run && readyz_with_login && echo) 2>/dev/null
+    done | grep -qx ok
+)
+
+are_versions() { # PEER_RESPONSE CLIENT_RESPONSE
+    case $1 in *etcdserver*) ;; *) return 1 ;; esac
+    case $2 in *etcdserver*) ;; *) return 1 ;; esac
+}
+
+# serves_only_api: succeeds if the member works, although it has not responded to us. A member may have only just started,
+# and an API server stays ready for a moment after its member has failed, so both are queried again after a pause.
+serves_only_api() (
+    if [ -z "$port" ] || [ ! -e "$member/snap/db" ] || flock -n "$member/snap/db" true; then exit 1; fi
+    is_api_ready || exit 1
+    sleep 5
+    fetch_s=3
+    if are_versions "$(query_peer /version)" "$(query_client GET /version)"; then exit 1; fi
+    is_api_ready
+)
+
 member_facts() {
     # A port that does not respond gets no second query, because the timeouts would add up to more than the limit.
     peer_version=$(query_peer /version)
@@ -143,6 +171,7 @@ member_facts() {
         query_client GET /version
     )
     tls_facts
+    if ! are_versions "$peer_version" "$client_version" && serves_only_api; then fact serves_only_api echo yes; fi
     if [ -n "$client_version" ]; then
         side_by_side client_facts health_fact # Without a quorum, the health check takes seconds.
     elif [ -n "$peer_version" ]; then # Hashing blocks a member's writes, but this member serves none.

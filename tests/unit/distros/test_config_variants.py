@@ -48,7 +48,7 @@ def test_relative_paths_resolve_against_working_directory() -> None:
 
 @pytest.mark.parametrize("url", ["https://0.0.0.0:2382", "https://[::]:2382"])
 def test_wildcard_http_listener_is_queried_on_loopback(url: str) -> None:
-    etcd = parse_config(f"listen-client-http-urls: {url}")
+    etcd = parse_config(f"listen-client-urls: https://0.0.0.0:2379\nlisten-client-http-urls: {url}")
     assert (etcd.http_url, etcd.client_address) == ("https://etcd-a:2382", "127.0.0.1")
 
 

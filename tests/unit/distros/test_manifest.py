@@ -210,7 +210,10 @@ def test_container_named_etcd_is_chosen() -> None:
 
 def test_first_client_url_is_chosen() -> None:
     urls = "https://10.20.0.11:2379,https://127.0.0.1:2379"
-    assert parse(pod({"ETCD_ADVERTISE_CLIENT_URLS": urls})).client_url == "https://10.20.0.11:2379"
+    assert (
+        parse(pod({"ETCD_ADVERTISE_CLIENT_URLS": urls, "ETCD_LISTEN_CLIENT_URLS": urls})).client_url
+        == "https://10.20.0.11:2379"
+    )
 
 
 def use_value_from(spec: Any) -> None:
@@ -229,7 +232,7 @@ def use_value_from(spec: Any) -> None:
         (edited(lambda spec: spec["containers"][0].update(volumeMounts=[])), "is not in a `hostPath` volume"),
         (edited(lambda spec: spec.update(volumes=[])), "no volume named `data`"),
         (edited(lambda spec: spec["volumes"][0].update(hostPath=None)), "no volume named `data`"),
-        (pod({"ETCD_NAME": ""}), "etcd's --name is neither"),
+        (pod({"ETCD_NAME": ""}).replace("- etcd\n", "- /start.sh\n"), "etcd's --name is neither"),
         (pod({"ETCD_INITIAL_ADVERTISE_PEER_URLS": "https://a evil:2380"}), "is not the URL of a peer"),
         (pod({"ETCD_INITIAL_CLUSTER": "etcd0"}), "is not NAME=URL"),
     ],

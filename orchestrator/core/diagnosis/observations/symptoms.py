@@ -59,6 +59,11 @@ class FileReading:
     wal_damage: str = ""
     applied_index: int = 0
     wal_index: int = 0
+    revision: int = 0
+
+    def skips_writes(self, earlier_revision: int) -> bool:
+        """Require an unchanged revision: a member that takes writes may have begun a WAL file that was not read."""
+        return not self.wal_damage and self.wal_index < self.applied_index and self.revision <= earlier_revision
 
 
 @dataclass(frozen=True, slots=True)

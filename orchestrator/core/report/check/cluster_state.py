@@ -41,7 +41,7 @@ def _access(member: Member) -> str:
 
 def _etcd(member: Member, state: ClusterState) -> str:
     if member.serves:
-        return "healthy"
+        return "no writes" if member.skips_writes else "healthy"
     if not member.running:
         return {True: "down", False: "not set up", None: _UNKNOWN}[member.configured]
     if member.data is Data.FOREIGN:

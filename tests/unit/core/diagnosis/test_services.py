@@ -6,6 +6,7 @@ from datetime import UTC, datetime
 
 import pytest
 
+from orchestrator.core.diagnosis.advice import diagnose
 from orchestrator.core.diagnosis.assembly import assemble_state
 from orchestrator.core.diagnosis.observations.api_trial import ApiTrial, Renewal, Reply, mirror_name, read_api_trial
 from orchestrator.core.diagnosis.observations.host_health import read_host_health
@@ -13,6 +14,7 @@ from orchestrator.core.diagnosis.observations.self_reports import PodReport
 from orchestrator.core.diagnosis.observations.symptoms import FileReading, Symptoms, WalFiles, read_symptoms
 from orchestrator.core.diagnosis.queries import idle_member_queries, members_to_read, service_queries
 from orchestrator.core.diagnosis.state import ServiceKind
+from orchestrator.core.diagnosis.verdict import Remedy, decide
 from orchestrator.core.hosts.kubelet import CONTROLLERS
 from tests.support.builders import PODS, altered, inventory, masters
 from tests.support.observations import ENDPOINT, NOW_S, TRIAL, host_health, observations
@@ -176,17 +178,25 @@ def test_endpoint_is_dead_only_if_no_master_reaches_it():
     assert faults({"endpoints": (local,)}, endpoints=(replace(local, answers=False),)) == ["endpoint"]
 
 
-@pytest.mark.parametrize(("wal_index", "data"), [(7, "absent"), (500, "sound")])
-def test_member_that_reads_but_stores_nothing_has_its_wal_read(wal_index, data):
-    facts = masters(1, quorum=True)
+@pytest.mark.parametrize("count", [1, 3])
+@pytest.mark.parametrize(("wal_index", "new_revisions", "skips"), [(7, 0, True), (500, 0, False), (7, 1, False)])
+def test_members_that_skip_writes_are_backed_up_and_restored(count, wal_index, new_revisions, skips):
+    facts = masters(count, quorum=True)
     assert not idle_member_queries(observations(facts))
     idle = observations(facts, host_health=host_health(facts, leases=dict.fromkeys(CONTROLLERS, False)))
-    symptoms = Symptoms(has_database=True, database_born_s=1000, wal=WalFiles(True, 2000, 2000))
-    (key,) = idle_member_queries(idle)
-    idle = replace(idle, symptoms={key: symptoms})
-    assert members_to_read(idle, assemble_state(idle)) == ["master-1"]
-    read = replace(symptoms, reading=FileReading(applied_index=500, wal_index=wal_index))
-    assert assemble_state(replace(idle, symptoms={key: read})).members[0].data == data
+    symptoms = Symptoms(has_database=True, database_born_s=2000, wal=WalFiles(True, 2000, 2000))
+    idle = replace(idle, symptoms=dict.fromkeys(idle_member_queries(idle), symptoms))
+    assert members_to_read(idle, assemble_state(idle)) == list(facts)
+    revision = facts["master-1"].member.revision + new_revisions
+    read = replace(symptoms, reading=FileReading(applied_index=500, wal_index=wal_index, revision=revision))
+
+    diagnosis = diagnose(replace(idle, symptoms=dict.fromkeys(idle.symptoms, read), snapshot="backup.db"))
+
+    assert (diagnosis.verdict.step is Remedy.BACK_UP) is skips
+    if skips:
+        assert "healthy" not in diagnosis.text
+        assert not any(service.fault for service in diagnosis.state.services)
+        assert decide(replace(diagnosis.state, has_fresh_backup=True)).restore.overrides == ("quorum-healthy",)
 
 
 def test_member_that_its_disk_keeps_from_serving_has_one_cause():

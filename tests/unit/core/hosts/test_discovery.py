@@ -111,6 +111,17 @@ def test_a_member_that_was_restored_at_localhost_is_on_the_remaining_master(coun
     assert hosts.masters == discover(*MASTERS).masters[:count]
 
 
+@pytest.mark.parametrize("is_empty", [False, True])
+def test_member_at_localhost_is_on_the_queried_host_unless_that_is_empty(is_empty):
+    node = replace(MASTERS[0], name=FACTS.machine.hostname or "cp-1", is_control_plane=False)
+    facts = replace(FACTS, machine=replace(FACTS.machine, hostname=node.name))
+
+    hosts = discover_hosts(facts, "203.0.113.7", {"shop": ("http://localhost:2380",)}, [node], is_empty=is_empty)
+
+    assert (hosts.masters == (DraftHost(node.name, "203.0.113.7"),)) is not is_empty
+    assert bool(hosts.workers) is is_empty
+
+
 @pytest.mark.parametrize(("named", "is_configured"), [((), True), ((), False), (("etcd0", "etcd1"), True)])
 def test_restored_members_that_have_not_reached_a_quorum_are_masters(named, is_configured):
     members = {name if name in named else urls[0]: urls for name, urls in FACTS.member.live.members.items()}
