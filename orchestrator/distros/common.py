@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from orchestrator.core import timeouts
+from orchestrator.core.hosts.bare import unsupported_manager
 from orchestrator.core.hosts.distro import Controllers
 from orchestrator.core.hosts.host_facts import (
     ApiServerFacts,
@@ -39,10 +40,12 @@ def controller_pods(facts: HostFacts) -> Controllers:
 
 def missing_etcd_fault(host: Host, facts: HostFacts, what: str) -> Finding:
     """Return the blocker for a master on which nothing runs etcd."""
+    if manager := unsupported_manager(facts):
+        return config_fault(host, *manager)
     if any(pod.component for pod in facts.pods):
         return config_fault(host, what)
     remedy = (
-        "if the machine is empty, `join` it while the others have a quorum, or restore --with-secrets; "
+        "if the machine is empty, `join` it while the others have a quorum, or use `restore --with-secrets`; "
         "otherwise stop kubelet before you move its manifests back, or set `paths.manifests` in the inventory"
     )
     return config_fault(host, what, remedy)

@@ -23,6 +23,9 @@ from orchestrator.distros import common, host_files
 from orchestrator.distros.manifest import read_api
 from orchestrator.distros.static_pods import with_static_pods
 
+_API_PROXIES = ("nginx-proxy", "haproxy")
+"""The static pods with which kubespray forwards the API server's port on a worker."""
+
 
 class StaticPodControlPlane:
     """The ``ControlPlaneSetup`` for static pods, as kubeadm installs them."""
@@ -38,12 +41,14 @@ class StaticPodControlPlane:
         kubelet = service_name(host.units.kubelet)
         if not host_facts.pods and host.role is not Role.API and not common.has_usable_unit(host_facts, kubelet):
             return replace(host_facts, api=read_api(()), moved_pods=())  # this host runs only etcd
-        missing = common.missing_unit_findings(host, host_facts, kubelet)
-        return replace(
-            host_facts,
-            api=read_api(host_facts.pods),
-            faults=(*host_facts.faults, *missing, *_check_missing_manifests(host, host_facts)),
-        )
+        faults = (*host_facts.faults, *common.missing_unit_findings(host, host_facts, kubelet))
+        api = read_api(host_facts.pods)
+        if host.role is Role.API or facts.get("control_plane_traces") or _may_have_control_plane(host_facts):
+            faults += tuple(_check_missing_manifests(host, host_facts))
+        elif any(pod.name in _API_PROXIES for pod in host_facts.pods):
+            machine = replace(host_facts.machine, listens=host_facts.machine.listens - {api.port})
+            host_facts = replace(host_facts, machine=machine)
+        return replace(host_facts, api=api, faults=faults)
 
     def units_stopped_before_etcd(self, host: Host) -> tuple[tuple[str, ...], ...]:
         """Return nothing: kubelet must stay up at first, because it is what stops the pods."""
@@ -77,6 +82,14 @@ class StaticPodControlPlane:
 
     def controllers(self, host: Host, facts: HostFacts) -> Controllers:
         return common.controller_pods(facts)
+
+
+def _may_have_control_plane(facts: HostFacts) -> bool:
+    """Return False for a member on a worker, or under a kubelet of its own."""
+    if {pod.component for pod in (*facts.pods, *facts.moved_pods)} - {None, ControlPlaneComponent.ETCD}:
+        return True
+    # `kubeadm reset` leaves no trace but a kubelet without credentials or pods.
+    return not (facts.pods or facts.kubelet.certificate or facts.kubelet.flags)
 
 
 def _check_missing_manifests(host: Host, facts: HostFacts) -> Iterator[Finding]:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 
+from orchestrator.core.hosts.bare import unsupported_manager
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent, manifest_names
 from orchestrator.core.hosts.network import is_loopback, url_host
@@ -29,6 +30,8 @@ def detect_distribution(facts_by_distro: Mapping[str, HostFacts], *, was_master:
     if kublr.member.config and _has_unit(kublr, "kublr.service"):
         return "kublr"
     if kubeadm.member.config is None:
+        if manager := unsupported_manager(kubeadm):
+            raise RefusedError(f"{kubeadm.host}: {'; '.join(manager)}")
         if not was_master or _other_etcd_hosts(kubeadm):
             raise RefusedError(_no_member_message(kubeadm))
         if _has_unit(facts_by_distro["systemd"], "kube-apiserver.service"):

@@ -45,6 +45,7 @@ if [ "$place" = running ]; then
     pid=$(etcd_pid "$member") || fail "no etcd runs on $member: $path is in its container"
     path=/proc/$pid/root$path
 fi
+if reason=$(why_refused "$path"); then fail "$reason"; fi
 tool_version "$path" >/dev/null || fail "$path does not run here: run \`orchestrator backup schedule\` again"
 exec 7<"$path" # The binary stays open even if etcd's container exits.
 etcdutl() { ETCDCTL_API=3 /proc/self/fd/7 "$@" 2>>"$work/log"; }

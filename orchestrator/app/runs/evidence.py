@@ -106,5 +106,6 @@ async def _with_object_counts(
         await read_live_keys(cluster, member, "counting", key_statistics.add)
     except ResponseError as error:
         return evidence.model_copy(update={"missing": (f"cannot read the keys of {member.host}: {error}",)})
-    stale = key_statistics.stale_objects(member)
+    reached = {host.node for host in cluster.inventory.hosts if host.name in cluster.remotes}
+    stale = key_statistics.stale_objects(member, reached)
     return evidence.model_copy(update={"resources": key_statistics.resource_counts(cost.counts), "stale": stale})

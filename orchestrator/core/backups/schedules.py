@@ -351,7 +351,8 @@ def _verify_values(facts: HostFacts, settings: ScheduleSettings, offset_s: int) 
     tools = (tool for tool in facts.member.tools if tool.place is not ToolLocation.IMAGE)
     tool = best_tool(tools, facts.member.version)
     if tool is None:
-        raise RefusedError(f"{facts.host} cannot verify backups: neither the host nor etcd's container has etcdutl")
+        reason = facts.member.why_refused("etcdutl", "etcdctl") or "neither the host nor etcd's container has etcdutl"
+        raise RefusedError(f"{facts.host} cannot verify backups: {reason}")
     tool_values = {"place": tool.place.value, "path": tool.path, "member": facts.member.config.member_path}
     when = _timer_value(settings.verify_s, (offset_s + settings.period_s // 2) % settings.verify_s)
     return {"verify_calendar": when, "tool": shell_assignments(tool_values)}

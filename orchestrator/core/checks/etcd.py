@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from orchestrator.core.hosts.etcdctl import etcdctl_advice
+from orchestrator.core.hosts.etcdctl import etcdctl_advice, how_to_get_etcdctl
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.stored_data import StoredData
 from orchestrator.core.inventory.inventory import Host
@@ -56,10 +56,8 @@ def check_verification_possible(
         )
         yield block(Check.NO_PROOF, host.name, what, "install etcd 3.4.4 or newer on every master")
     elif needs_snapshot_for_hash(version) and live and live.lacks_gateway and not facts.member.etcdctl:
-        what = (
-            f"etcd {version} must be verified through a snapshot, but its gateway does not work and there is no etcdctl"
-        )
-        yield block(Check.NO_PROOF, host.name, what, "install etcdctl as /usr/local/bin/etcdctl, writable only by root")
+        what = f"etcd {version} must be verified through a snapshot, but neither its gateway nor an etcdctl works"
+        yield block(Check.NO_PROOF, host.name, what, how_to_get_etcdctl(facts))
     if etcd is None or facts.member.has_quorum:
         return
     if facts.member.refusal:

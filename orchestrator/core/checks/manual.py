@@ -41,6 +41,7 @@ AIDED_METHOD = RestoreMethod()
 """The default options: the distribution's agent restores the data."""
 
 REGROW_BY_RESTORE = "take a backup, and restore it on all masters, with --override quorum-healthy"
+_UPLOAD_TOOL = "upload an etcdutl of etcd's version with `restore --etcdutl FILE`"
 
 
 def check_manual_strategy(
@@ -83,17 +84,19 @@ def _check_restore_tool(name: str, facts: HostFacts, method: RestoreMethod) -> I
     version = facts.member.starting_version
     if method.tool and not can_restore(method.tool, version):
         what = f"{method.tool.description} cannot restore for etcd {version}"
-        yield block(Check.TOOL, name, what, "provide an etcdutl of etcd's version: --etcdutl FILE")
+        yield block(Check.TOOL, name, what, _UPLOAD_TOOL)
     elif not method.brings_tool and best_tool(facts.member.tools, version) is None:
         available = ", ".join(tool.description for tool in facts.member.tools)
-        what = (
-            f"{available} cannot restore for etcd {version}"
-            if available
-            else "no etcdutl (or etcdctl before 3.6) on the host, in etcd's container or in its image"
-        )
-        yield block(Check.TOOL, name, what, "provide one to upload: --etcdutl FILE")
+        what = "no etcdutl (or etcdctl before 3.6) on the host, in etcd's container or in its image"
+        remedy = _UPLOAD_TOOL
+        if facts.member.tool_obstacles:
+            what, _, repair = facts.member.tool_obstacles[0].partition("; ")
+            remedy = f"{repair}; or {_UPLOAD_TOOL}"
+        elif available:
+            what = f"{available} cannot restore for etcd {version}"
+        yield block(Check.TOOL, name, what, remedy)
     elif (
         not method.brings_tool and (tool := best_tool(facts.member.tools, version)) and tool.place is ToolLocation.IMAGE
     ):
         what = f"whether the image {tool.path} has a restore tool; the run will check before it stops anything"
-        yield unchecked(Check.TOOL, name, what, "if it has none, provide one: --etcdutl FILE")
+        yield unchecked(Check.TOOL, name, what, f"if it has none, {_UPLOAD_TOOL}")

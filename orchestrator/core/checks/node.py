@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import shlex
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 
 from orchestrator.core.checks.trust import BAD_CERTIFICATE_REMEDY
 from orchestrator.core.hosts.host_facts import HostFacts
@@ -13,11 +13,11 @@ from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, Severity, block, unchecked, warn
 
 _UNAVAILABLE_STATES = ("", "not-found", "masked")
-"""The states of a missing or masked unit. On control plane hosts, another check reports such a unit."""
+"""The states of a missing or masked unit. If it runs the control plane, another check reports such a unit."""
 
 
-def check_kubelet_and_runtime(host: Host, facts: HostFacts) -> Iterator[Finding]:
-    """Report a kubelet or container runtime that is down or hung.
+def check_kubelet_and_runtime(host: Host, facts: HostFacts, nodes: Collection[str] = ()) -> Iterator[Finding]:
+    """Report a kubelet or container runtime that is down or hung. ``nodes`` are the snapshot's.
 
     On a host that a run holds, a stopped kubelet is expected and causes only a warning.
     """
@@ -25,6 +25,9 @@ def check_kubelet_and_runtime(host: Host, facts: HostFacts) -> Iterator[Finding]
     state = facts.machine.units.get(kubelet, "")
     if state in ("", "not-found"):
         return  # this host runs no pods (for example, only etcd), so it needs no runtime
+    is_needed = host.role is Role.WORKER or _runs_control_plane(facts) or host.node in nodes
+    if facts.kubelet.is_disabled and not is_needed:
+        return
     yield from _check_kubelet_certificate(host, facts)
     if facts.markers.hold:
         if state != "active":
@@ -49,21 +52,20 @@ def _check_kubelet_certificate(host: Host, facts: HostFacts) -> Iterator[Finding
         remedy = "renew it before the restore"
         if host.role is Role.WORKER:
             remedy += f", or exclude this worker: --without {host.name}"
-        yield _soften_on_worker(host, block(Check.CERTIFICATE_EXPIRY, host.name, what, remedy, can_override=True))
+        yield _warn_unless_needed(facts, block(Check.CERTIFICATE_EXPIRY, host.name, what, remedy, can_override=True))
 
 
 def _check_kubelet(host: Host, facts: HostFacts, unit: str, state: str) -> Iterator[Finding]:
-    if state == "masked" and host.role is Role.WORKER:
-        yield warn(
-            Check.KUBELET_DOWN, host.name, f"{unit} is masked: it cannot be restarted", f"systemctl unmask {unit}"
-        )
+    if state == "masked" and not _runs_control_plane(facts):
+        remedy = f"systemctl unmask {unit} && systemctl start {unit}"
+        yield warn(Check.KUBELET_DOWN, host.name, f"{unit} is masked: it cannot be restarted", remedy)
     elif state in ("failed", "activating"):
-        what = f"{unit} keeps exiting ({state}): it would not start the control plane again"
-        remedy = f"check its log: journalctl -u {unit} -n 50"
-        yield _soften_on_worker(host, block(Check.KUBELET_DOWN, host.name, what, remedy, can_override=True))
+        what = f"{unit} keeps exiting ({state}): it would not start the pods of this host again"
+        remedy = f"check its log: journalctl -u {unit} -n 50; then: systemctl start {unit}"
+        yield _warn_unless_needed(facts, block(Check.KUBELET_DOWN, host.name, what, remedy, can_override=True))
     elif state not in ("active", *_UNAVAILABLE_STATES):
         what = f"{unit} is {state}: nothing restarts the containers of this host"
-        has_no_data = host.role is Role.MASTER and facts.member.config and not facts.volume.members_on_disk
+        has_no_data = _runs_control_plane(facts) and facts.member.config and not facts.volume.members_on_disk
         leave_down = "leave it stopped until the restore starts it: without data, etcd would start an empty cluster"
         yield warn(Check.KUBELET_DOWN, host.name, what, leave_down if has_no_data else f"systemctl start {unit}")
     elif state == "active" and facts.machine.kubelet_health not in ("", "ok"):
@@ -75,8 +77,8 @@ def _check_runtime(host: Host, facts: HostFacts) -> Iterator[Finding]:
     """Report a runtime that is down or hung, because kubelet can neither stop nor start containers without it."""
     for name in facts.machine.hung_runtimes:
         what = f"{name} runs, but does not respond: kubelet can neither stop nor start containers"
-        yield _soften_on_worker(
-            host, block(Check.RUNTIME_DOWN, host.name, what, f"systemctl restart {name}", can_override=True)
+        yield _warn_unless_needed(
+            facts, block(Check.RUNTIME_DOWN, host.name, what, f"systemctl restart {name}", can_override=True)
         )
     states = {unit: state for unit, state in facts.machine.runtimes.items() if state != "not-found"}
     own = f"{host.units.runtime}.service"
@@ -91,12 +93,16 @@ def _check_runtime(host: Host, facts: HostFacts) -> Iterator[Finding]:
     elif unit not in facts.machine.units:
         unmask = f"systemctl unmask {unit} && " if states[unit] == "masked" else ""
         remedy = f"{unmask}systemctl start {unit}"
-        yield _soften_on_worker(host, block(Check.RUNTIME_DOWN, host.name, what, remedy, can_override=True))
+        yield _warn_unless_needed(facts, block(Check.RUNTIME_DOWN, host.name, what, remedy, can_override=True))
 
 
-def _soften_on_worker(host: Host, finding: Finding) -> Finding:
-    """Turn the finding into a warning if the host is a worker, because a restore does not depend on workers."""
-    return finding.model_copy(update={"severity": Severity.WARN}) if host.role is Role.WORKER else finding
+def _runs_control_plane(facts: HostFacts) -> bool:
+    return any(pod.component for pod in (*facts.pods, *facts.moved_pods))
+
+
+def _warn_unless_needed(facts: HostFacts, finding: Finding) -> Finding:
+    """Return a warning unless kubelet runs a part of the control plane, because a restore needs no other."""
+    return finding if _runs_control_plane(facts) else finding.model_copy(update={"severity": Severity.WARN})
 
 
 def check_start_requirements(host: Host, facts: HostFacts) -> Iterator[Finding]:

@@ -90,12 +90,13 @@ def lasting_blockers(
 def _check_each_host(
     inventory: Inventory, snapshot: SnapshotFacts | None, facts_by_host: Mapping[str, HostFacts], method: RestoreMethod
 ) -> Iterator[Finding]:
+    nodes = snapshot.nodes if snapshot else ()
     for host in inventory.masters:
         if facts := facts_by_host.get(host.name):
             yield from facts.faults
             yield from check_host_usable(host, facts)
             if not is_empty(facts):  # kubelet cannot stay up before it is configured
-                yield from check_kubelet_and_runtime(host, facts)
+                yield from check_kubelet_and_runtime(host, facts, nodes)
             yield from facts.unmet_prerequisites
             yield from check_unknown_api_server(host, facts)
             yield from check_data_volume(host, facts, method)
@@ -110,7 +111,7 @@ def _check_each_host(
         if facts := facts_by_host.get(host.name):
             yield from facts.faults
             yield from check_host_usable(host, facts)
-            yield from check_kubelet_and_runtime(host, facts)
+            yield from check_kubelet_and_runtime(host, facts, nodes)
             yield from check_start_requirements(host, facts)
             yield from check_api_login(host, facts)
     for host in inventory.workers:

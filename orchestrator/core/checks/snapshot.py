@@ -89,6 +89,7 @@ def check_snapshot_nodes(snapshot: SnapshotFacts, hosts: Iterable[tuple[Host, Ho
         host.node
         for host, facts in hosts
         if host.node not in snapshot.nodes
+        and not facts.kubelet.is_disabled
         and facts.machine.units.get(f"{host.units.kubelet}.service", "not-found") != "not-found"
     ]
     if snapshot.nodes and new:
@@ -184,7 +185,7 @@ def _old_machine_references(inventory: Inventory, contents: Contents) -> Iterato
     yield (
         f"the snapshot's API servers were {join_names(contents.master_leases)}: their leases and endpoints expire, "
         "but the settings of the installer, of kube-proxy and in cluster-info may still refer to them",
-        "if these machines are gone, update those ConfigMaps, or restore empty machines with --with-secrets",
+        "if these machines are gone, update those ConfigMaps, or use `restore --with-secrets` on empty machines",
     )
     if unknown_nodes := sorted(set(contents.nodes) - {host.node for host in inventory.hosts}):
         yield (

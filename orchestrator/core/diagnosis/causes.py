@@ -67,12 +67,6 @@ def find_cause(
     return _from_error_messages(subject) or Cause(summary, remedy, (subject.show_settings,), Outlook.UNKNOWN)
 
 
-def find_stopped_kubelet(host: Host, facts: HostFacts, symptoms: Symptoms) -> Cause | None:
-    """Return why nothing would restart the pods of a host, even if they still run."""
-    component = next(pod.component for pod in facts.pods if pod.component)
-    return not_started(Subject(component, host, facts, symptoms))
-
-
 def _first(subject: Subject, *tests: Callable[[Subject], Cause | None]) -> Cause | None:
     return next(filter(None, (test(subject) for test in tests)), None)
 

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from orchestrator.core.diagnosis.observed import Observations
 from orchestrator.core.diagnosis.state import Cause, Defect, Weight
-from orchestrator.core.hosts.etcdctl import etcdctl_advice, etcdctl_command, has_etcdctl
+from orchestrator.core.hosts.etcdctl import etcdctl_advice, etcdctl_command, has_etcdctl, how_to_get_etcdctl
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent
 from orchestrator.core.model.check_name import Check
@@ -31,7 +31,7 @@ def find_dead_addresses(observations: Observations) -> Iterator[Defect]:
         facts = observations.facts[host]
         remedy = "delete the key, and the Service will be updated within 10 s"
         if not has_etcdctl(facts):
-            remedy = f"install etcdctl; then {remedy}"
+            remedy = f"{how_to_get_etcdctl(facts)}; then {remedy}"
         commands = tuple(etcdctl_command(facts, "del", f"{directory}/{address}") for address in dead)
         finding = warn(Check.MASTER_LEASE, host, what, f"{remedy}: as root, `{' && '.join(commands)}`")
         cause = Cause(what, remedy, commands)

@@ -9,7 +9,7 @@ from orchestrator.core.checks.volume import WAL_BYTES
 from orchestrator.core.diagnosis.observations.symptoms import stopped_runtime
 from orchestrator.core.diagnosis.state import Cause, Outlook
 from orchestrator.core.diagnosis.subject import Subject
-from orchestrator.core.hosts.distro import pod_of
+from orchestrator.core.hosts.distro import pod_of, service_name
 from orchestrator.core.hosts.kubelet import StaticPod
 from orchestrator.core.hosts.network import is_address, is_loopback, url_host
 from orchestrator.core.text import format_size, join_names, shell_line
@@ -110,14 +110,15 @@ def out_of_memory(subject: Subject) -> Cause:
     return subject.repair(f"{subject.component} runs out of memory", remedy, "free -m")
 
 
-def not_started(subject: Subject) -> Cause | None:
-    """Blame the runtime, kubelet or the component's own unit, if that is down."""
-    is_pod = pod_of(subject.facts, subject.component) is not None
+def not_started(subject: Subject, *, any_pod: bool = False) -> Cause | None:
+    """Blame the runtime, kubelet or the component's own unit, if that is down. ``any_pod`` ignores the component."""
+    is_pod = any_pod or pod_of(subject.facts, subject.component) is not None
     if is_pod and (unit := stopped_runtime(subject.host, subject.facts)):
         state, log = subject.facts.machine.runtimes.get(unit, "active"), subject.symptoms.runtime_log
         state = "hung" if state == "active" else state
     else:
-        unit, log = subject.unit, subject.symptoms.kubelet_log if is_pod else subject.log
+        unit = service_name(subject.host.units.kubelet) if is_pod else subject.unit
+        log = subject.symptoms.kubelet_log if is_pod else subject.log
         state = subject.facts.machine.units.get(unit, "active")
     if state in ("active", "not-found"):
         return None

@@ -13,7 +13,7 @@ from orchestrator.core.diagnosis.observations.symptoms import Symptoms
 from orchestrator.core.diagnosis.observed import Observations
 from orchestrator.core.diagnosis.state import Cause, Data, Member, Outlook
 from orchestrator.core.diagnosis.subject import Subject
-from orchestrator.core.hosts.bare import can_sponsor, is_empty
+from orchestrator.core.hosts.bare import can_sponsor, is_empty, unsupported_manager
 from orchestrator.core.hosts.etcdctl import etcdctl_advice, etcdctl_command
 from orchestrator.core.hosts.host_facts import HostFacts, has_started
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent
@@ -149,6 +149,8 @@ def _obstacle_to_first_start(member: Member, observations: Observations) -> Caus
 
 def _without_settings(facts: HostFacts, observations: Observations, *, is_running: bool) -> tuple[Data, Cause]:
     """Distinguish an empty machine from one whose manifest is broken or was moved away."""
+    if manager := unsupported_manager(facts):
+        return Data.UNKNOWN, Cause(*manager, outlook=Outlook.UNKNOWN)
     symptoms = observations.etcd_symptoms(facts.host)
     faults = [fault for fault in facts.faults if fault.name in SETTINGS_CHECKS]
     faults.sort(key=lambda fault: SETTINGS_CHECKS.index(fault.name))

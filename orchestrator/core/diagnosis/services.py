@@ -7,8 +7,8 @@ from dataclasses import replace
 
 from orchestrator.core.checks.trust import expired_certificates, renewal_commands
 from orchestrator.core.diagnosis.api_work import evaluate_reads, evaluate_writes, find_unreadable
-from orchestrator.core.diagnosis.causes import find_cause, find_stopped_kubelet
-from orchestrator.core.diagnosis.host_faults import slow_disk
+from orchestrator.core.diagnosis.causes import find_cause
+from orchestrator.core.diagnosis.host_faults import not_started, slow_disk
 from orchestrator.core.diagnosis.observations.api_trial import mirror_name
 from orchestrator.core.diagnosis.observations.host_health import ApiEndpoint, HostHealth
 from orchestrator.core.diagnosis.observations.self_reports import PodReport, UnavailableApi
@@ -84,7 +84,7 @@ class _HostServices:
         has_etcd = self.host.name in self.serving if self.host.role is Role.MASTER else bool(self.serving)
         certificates = self._certificates()
         yield certificates
-        if self._has_kubelet():
+        if self._has_static_pods() or self.host_health.api.node:
             yield _needing(self._kubelet(), has_etcd, certificates.works)
         is_disk_slow = self.host_health.slow_sync_s > 0
         if is_disk_slow:
@@ -108,12 +108,12 @@ class _HostServices:
 
     def _clients(self) -> Iterator[Service]:
         node = self._node()
-        if not self._has_kubelet():
+        kubelet = self._kubelet()
+        if not self._has_static_pods():
             yield from self._controllers()
             if self.host_health.api.node:
-                yield node
+                yield _needing(node, kubelet.works)
             return
-        kubelet = self._kubelet()
         yield _needing(node, kubelet.works)
         # Without kubelet's updates, the state of its pods is outdated.
         servers = _needing(self._pods(_SERVERS), kubelet.works, node.works)
@@ -136,7 +136,7 @@ class _HostServices:
         symptoms = self.observations.symptoms.get((self.host.name, component), Symptoms())
         return Subject(component, self.host, self.facts, symptoms)
 
-    def _has_kubelet(self) -> bool:
+    def _has_static_pods(self) -> bool:
         return any(pod.component for pod in self.facts.pods)
 
     def _is_expected(self, component: ControlPlaneComponent) -> bool:
@@ -161,7 +161,7 @@ class _HostServices:
         return Service(ServiceKind.CERTIFICATES, self.host.name, False, cause)
 
     def _kubelet(self) -> Service:
-        stopped = find_stopped_kubelet(self.host, self.facts, self._subject(COMPONENTS[ServiceKind.KUBELET]).symptoms)
+        stopped = not_started(self._subject(COMPONENTS[ServiceKind.KUBELET]), any_pod=True)
         return Service(ServiceKind.KUBELET, self.host.name, stopped is None, stopped)
 
     def _api_server(self) -> Service:

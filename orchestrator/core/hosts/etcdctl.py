@@ -42,7 +42,13 @@ def etcdctl_advice(masters: Sequence[HostFacts], *arguments: str) -> str:
         if has_etcdctl(facts):
             return f"run as root on {facts.host}: `{etcdctl_command(facts, *arguments)}`"
     facts = masters[0]
-    return f"install etcdctl on {facts.host}, and run there as root: `{etcdctl_command(facts, *arguments)}`"
+    return f"{how_to_get_etcdctl(facts)}, and run there as root: `{etcdctl_command(facts, *arguments)}`"
+
+
+def how_to_get_etcdctl(facts: HostFacts) -> str:
+    if refusal := facts.member.why_refused("etcdctl"):
+        return f"on {facts.host}, {refusal}"
+    return f"install etcdctl on {facts.host}"
 
 
 def has_etcdctl(facts: HostFacts) -> bool:

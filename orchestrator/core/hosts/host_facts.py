@@ -270,6 +270,7 @@ class MemberFacts:
             was made.
         other_data: The path of the data volume according to a second source, for cross-checking ``config``.
         other_source: The name of that second source, such as the agent's `validate` command; empty if there is none.
+        tool_obstacles: `REASON; REMEDY` for each tool that is refused, and for an image that could not be examined.
         missing_certificates: The paths of etcd's certificate files that cannot be read.
         installed: The version of the etcd binary on the host.
         live: The state that the running member reports; None if it does not respond.
@@ -285,6 +286,7 @@ class MemberFacts:
     other_data: str = ""
     other_source: str = ""
     tools: tuple[RestoreTool, ...] = ()
+    tool_obstacles: tuple[str, ...] = ()
     trust: Trust = field(default_factory=Trust)
     missing_certificates: tuple[str, ...] = ()
     installed: str = ""
@@ -304,6 +306,9 @@ class MemberFacts:
     def is_learner(self) -> bool:
         """Whether the member is a learner, which has no vote but responds like a voter while there is a quorum."""
         return self.live is not None and self.key_in(self.live) in self.live.learners
+
+    def why_refused(self, *tools: str) -> str | None:
+        return next((text for text in self.tool_obstacles for tool in tools if f"/{tool}" in text), None)
 
     def key_in(self, view: LiveMember) -> str | None:
         """Find this member in a list. The peer URL comes first, because names need not be unique."""

@@ -35,6 +35,7 @@ class Kubelet:
         flags: The flags of the running kubelet; None if it does not run.
         authorities: The CA certificates in its kubeconfig, as PEM.
         is_absent: Whether the host certainly has no kubelet, not even a stopped one.
+        is_disabled: Whether its unit is stopped, and also disabled or masked.
     """
 
     running_on: tuple[str, ...] = ()
@@ -47,6 +48,7 @@ class Kubelet:
     flags: FlagPairs | None = field(default=None, repr=False)
     authorities: str = field(default="", repr=False)
     is_absent: bool = False
+    is_disabled: bool = False
 
     @property
     def kubeconfig(self) -> str:
@@ -80,6 +82,7 @@ def parse_kubelet(facts: Mapping[str, str], unit_state: str | None = None) -> Ku
         flags=extract_flags(facts.get("kubelet_arguments", "").splitlines()[:MAX_FLAGS]) or None,
         authorities=facts.get("kubelet_authorities", "").strip(),
         is_absent=unit_state == "not-found" and not any(signs),
+        is_disabled=unit_state != "active" and bool(re.search("=(disabled|masked)", facts.get("kubelet_state", ""))),
     )
 
 

@@ -277,7 +277,7 @@ def server_failures(
     return (
         *_unavailable_servers(responses),
         *_list_failures(checked),
-        *_nodes_down(checked, excluded_nodes),
+        *_nodes_down(plan, checked, excluded_nodes),
         *_stale_watches(checked, excluded_nodes),
     )
 
@@ -292,13 +292,14 @@ def _unavailable_servers(responses: Sequence[ApiServerResponses]) -> Iterator[Ap
             yield ApiFailure(host=server.host, what=problem, remedy=_RESTART_REMEDY, kubectl=_SHOW_READY)
 
 
-def _nodes_down(checked: Sequence[ApiServerResponses], excluded_nodes: set[str]) -> Iterator[ApiFailure]:
+def _nodes_down(plan: Plan, checked: Sequence[ApiServerResponses], excluded_nodes: set[str]) -> Iterator[ApiFailure]:
     """Yield a failure for each Node that is not Ready, or whose Ready status is stale.
 
     The status is stale if no watch delivered a renewal of the Node's lease.
     """
     renewed = {name for server in checked for name in server.renewed}
     listed = {name for server in checked for name in server.nodes}
+    reached = {host.node: host for host in plan.inventory.hosts if host.name in plan.host_keys}
     for name in sorted(listed - excluded_nodes):
         statuses = (server.nodes.get(name, "Ready") for server in checked)
         not_ready = [status for status in statuses if not is_node_ready(status)]
@@ -308,7 +309,10 @@ def _nodes_down(checked: Sequence[ApiServerResponses], excluded_nodes: set[str])
             problem = f"node {name} does not renew its lease"
         else:
             continue
-        yield ApiFailure(host="", what=problem, remedy=_KUBELET_REMEDY, kubectl=("describe", "node", name))
+        remedy = _KUBELET_REMEDY
+        if host := reached.get(name):
+            remedy = f"on {host.name}, run `systemctl start {host.units.kubelet}`; if it is running, read its log"
+        yield ApiFailure(host="", what=problem, remedy=remedy, kubectl=("describe", "node", name))
 
 
 def _stale_watches(checked: Sequence[ApiServerResponses], excluded_nodes: set[str]) -> Iterator[ApiFailure]:

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from contextlib import suppress
 from dataclasses import dataclass, field
 from enum import StrEnum
@@ -242,19 +242,19 @@ class KeyStatistics:
             rows.append(ResourceEvidence(resource=name, before=row.live, snapshot=row.snapshot, now=self._counts[name]))
         return tuple(rows)
 
-    def stale_objects(self, master: HostFacts) -> tuple[StaleObject, ...]:
+    def stale_objects(self, master: HostFacts, reached: Collection[str] = ()) -> tuple[StaleObject, ...]:
         """Return the nodes and API servers that have not renewed their lease since the restore.
 
         The etcdctl commands are for ``master``. If the cluster has no node leases, as before Kubernetes 1.14,
-        no node is reported.
+        no node is reported. Neither are those in ``reached``, whose machines are known to exist.
         """
-        return (*self._stale_nodes(), *self._stale_api_servers(master))
+        return (*self._stale_nodes(reached), *self._stale_api_servers(master))
 
-    def _stale_nodes(self) -> Iterator[StaleObject]:
+    def _stale_nodes(self, reached: Collection[str]) -> Iterator[StaleObject]:
         if not self._node_leases:
             return
         for name in sorted(self._nodes):
-            if self._node_leases.get(name, 0) <= self.snapshot_revision:
+            if name not in reached and self._node_leases.get(name, 0) <= self.snapshot_revision:
                 command = shell_line(("kubectl", "delete", "node", name))
                 yield StaleObject(kind=StaleKind.NODE, name=name, host="", command=command)
 

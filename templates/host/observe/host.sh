@@ -35,7 +35,11 @@ configuration_facts() {
 }
 runtime_facts() {
     node_facts
-    if [ -n "$kubelet" ]; then fact kubelet_version unit_version "$kubelet" kubelet; fi
+    if [ -n "$kubelet" ]; then
+        fact kubelet_version unit_version "$kubelet" kubelet
+        # UNITS has only what a restore stops, and saved plans depend on its checksum.
+        fact kubelet_state systemctl show --property=Id,LoadState,ActiveState,UnitFileState -- "$kubelet" 2>/dev/null
+    fi
     if [ -n "$api_unit" ]; then fact api_program_version unit_version "$api_unit" kube-apiserver; fi
     if [ -n "$agent" ]; then
         fact seeders find_seeders

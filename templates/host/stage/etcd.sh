@@ -9,7 +9,8 @@ if [ -n "$brought" ]; then
     echo "the file in --etcd is not an etcd that runs on $(uname -sm)"
     exit 1
 fi
-place=image path=$image version= copy=$program names=etcd option=--etcd # the inputs of copy_program.sh
+place=image path=$image version= copy=$program names=etcd # the inputs of copy_program.sh
+alternative="\`join\`, \`restore\` and \`salvage\` take another binary with --etcd FILE"
 if pid=$(etcd_pid "$member") && running=$(readlink "/proc/$pid/exe"); then
     place=running path=$running
 fi

@@ -3,6 +3,7 @@
 #   place     host, running (in the container of the etcd that has MEMBER open) or image
 #   path      the tool's path there, or the name of the image
 #   version   the version that the tool must have
-names="etcdutl etcdctl" option=--etcdutl
+names="etcdutl etcdctl"
+alternative="to upload another binary, use \`restore --etcdutl FILE\`"
 {% include "host/lib/etcd/etcd_tools.sh" %}
 {% include "host/lib/etcd/copy_program.sh" %}

@@ -107,7 +107,7 @@ def test_same_inode_on_another_disk_is_not_mistaken_for_etcd(host: FakeHost, tmp
 
 @pytest.mark.parametrize("unsafe_part", ["file", "directory", pytest.param("owner", marks=pytest.mark.e2e), "link"])
 def test_binary_writable_by_others_never_runs(host: FakeHost, tmp_path: Path, unsafe_part: str) -> None:
-    directory, ran = tmp_path / "theirs", tmp_path / "ran"
+    directory, ran = tmp_path / "their's own", tmp_path / "ran"
     directory.mkdir()
     program = directory / "etcdutl"
     program.write_text(f"#!/bin/sh\ntouch {ran}\n{PRINT_VERSION}\n")
@@ -123,9 +123,20 @@ def test_binary_writable_by_others_never_runs(host: FakeHost, tmp_path: Path, un
     copy = host.folder / "etcdutl"
     result = host.act("stage/tool.sh", place="host", path=program, version="9.9.9", copy=copy)
     assert result.returncode == 1
-    assert "other users can change it" in result.stdout
+    assert "others than root can change" in result.stdout
     assert not copy.exists()
     assert not ran.exists()
+    obstacle = next(line for line in discovered_tools(host).splitlines() if line.startswith("obstacle "))
+    subprocess.run(["sh", "-c", obstacle.split("`")[1].replace("-h root", f"-h {os.getuid()}")], check=True)
+    assert "9.9.9" in discovered_tools(host)
+
+
+def test_image_of_a_stopped_runtime_is_unexamined_not_absent(host: FakeHost) -> None:
+    host.program("systemctl", "echo inactive")
+    values = volume_values(host.member.parent, host.member, "http://127.0.0.1:1", "http://127.0.0.1:1")
+    tools = host.facts("observe/volume.sh", **values | {"image": "etcd:1", "runtime": "containerd"})["tools"]
+    assert "obstacle the image etcd:1 was not examined" in tools
+    assert "`systemctl restart containerd`" in tools
 
 
 @pytest.mark.parametrize("runtime", ["containerd", ""])

@@ -209,6 +209,7 @@ def test_only_manifests_that_kubelet_runs_are_read(host: FakeHost) -> None:
     assert list(manifests) == [*(f"{directory}/{name}" for name in names), f"{directory}.kr-run/with a blank"]
     assert manifests[f"{directory}/link~"] == "linked\n"
     assert facts["unread_pods"] == f"{directory}/huge\n"
+    assert facts["control_plane_traces"] == f"{directory}/kube-apiserver.manifest\n"
 
 
 def test_host_without_manifests_is_not_a_master(host: FakeHost) -> None:

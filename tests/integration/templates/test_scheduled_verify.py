@@ -159,7 +159,7 @@ def test_tool_writable_by_others_does_not_run(host: FakeHost, snapshot: Path) ->
     tool.write_text(f"#!/bin/sh\ntouch {host.root}/ran\necho 'etcdutl version: 3.5.1'\n")
     tool.chmod(0o777)
     assert run(host, verify_script(host, snapshot, tool)) == 1
-    assert "does not run here" in read_status(host, ".verify.last")
+    assert "others than root can change" in read_status(host, ".verify.last")
     assert not (host.root / "ran").exists()
 
 

@@ -2,14 +2,13 @@
 # the binary is: at PATH on the `host`, at PATH in etcd's `running` container, or in the `image` named PATH. In an
 # image, the first of the binaries NAMES that exists is used. RUNTIME is kubelet's container runtime, if it is known.
 # A running container is read through /proc, because its image may have neither a shell nor `cp`.
-# Needs etcd_tools.sh. OPTION is the command-line option with which the operator can supply the binary instead.
+# Needs etcd_tools.sh. ALTERNATIVE says how the operator can supply the binary instead.
 rm -rf "$copy.part"
 paths_in_image() {
     for name in $names; do echo "/usr/local/bin/$name" "/usr/bin/$name"; done
 }
 copy_trusted() { # BINARY
-    is_trusted "$1" ||
-        { echo "refusing to run $path as root: other users can change it; pass a binary with $option FILE"; exit 1; }
+    is_trusted "$1" || { echo "$(why_refused "$1" || echo "$path is missing"); $alternative"; exit 1; }
     cp "$1" "$copy.part"
 }
 from_docker() { # Uses a container that is never started.
@@ -48,9 +47,9 @@ case $place in
 host) copy_trusted "$path" ;;
 running) pid=$(etcd_pid "$member") && copy_trusted "/proc/$pid/root$path" ;;
 image) from_image ;;
-esac || { echo "$path cannot be copied from this container runtime: pass a binary with $option FILE"; exit 1; }
+esac || { echo "$path cannot be copied from this container runtime; $alternative"; exit 1; }
 chmod 700 "$copy.part"
 actual_version=$(tool_version "$copy.part") ||
-    { echo "$path does not run here: pass a binary with $option FILE"; exit 1; }
+    { echo "$path does not run here; $alternative"; exit 1; }
 [ "${version:-$actual_version}" = "$actual_version" ] || { echo "$path is now $actual_version, but the plan says $version"; exit 1; }
 sync "$copy.part" && mv "$copy.part" "$copy" && sync "${copy%/*}"

@@ -1,10 +1,14 @@
 {% include "host/lib/services/has_open.sh" %}
-{% include "host/lib/run/is_trusted.sh" %}
-find_etcdctls() { # MEMBER: prints every working etcdctl, on the host or in the container of the etcd that has MEMBER open.
+{% include "host/lib/run/why_refused.sh" %}
+# find_etcdctls MEMBER: prints every working etcdctl, on the host or in the container of the etcd that has MEMBER open.
+find_etcdctls() { for_etcdctls "$1" print_if_working; }
+print_if_working() { if tool_version "$1" >/dev/null; then echo "$1"; fi; }
+why_no_etcdctl() { for_etcdctls "$1" why_refused | head -n 1 | grep .; } # MEMBER: fails if none was refused.
+for_etcdctls() { # MEMBER FUNCTION
     pid=$(etcd_pid "$1") && exe=$(readlink "/proc/$pid/exe")
     # The last candidate is next to the running etcd's binary, in that process's file system.
     for path in "$(command -v etcdctl)" /usr/local/bin/etcdctl "/proc/${pid:-self}/root${exe%/*}/etcdctl"; do
-        if tool_version "$path" >/dev/null; then echo "$path"; fi
+        "$2" "$path"
     done
 }
 

@@ -14,7 +14,10 @@ find_server() {
     for directory in ${exe:+"/proc/$pid/root${exe%/*}"} ${installed:+"${installed%/*}"} /usr/local/bin /opt/bin; do
         if has_server "$directory"; then return 0; fi
     done
-    echo "cannot find etcd and its restore tool on this host: pass them with --etcd DIRECTORY"
+    for directory in ${exe:+"/proc/$pid/root${exe%/*}"} ${installed:+"${installed%/*}"} /usr/local/bin /opt/bin; do
+        for name in etcd etcdutl etcdctl; do why_refused "$directory/$name"; done
+    done | awk '!seen[$0]++'
+    echo "cannot find etcd and its restore tool on this host: pass them with \`rehearse --etcd DIRECTORY\`"
     exit 1
 }
 has_server() { # DIRECTORY: succeeds if it has etcd and a restore tool, which is etcdutl or, up to etcd 3.5, etcdctl.

@@ -14,7 +14,8 @@ case $(gateway list '{}') in
 *)
     etcdctl=$(find_etcdctls "$member" | head -n 1)
     if [ -z "$etcdctl" ]; then
-        echo "the member at $client_url has its gateway off, and there is no etcdctl on the host or in its container"
+        reason=$(why_no_etcdctl "$member") || reason="there is no etcdctl on the host or in its container"
+        echo "the member at $client_url has its gateway off, and $reason"
         exit 1
     fi
     ;;

@@ -6,7 +6,10 @@ try_etcdctls() (
             ${client_ca:+--cacert "$client_ca" --cert "$peer_cert" --key "$peer_key"} "$@" </dev/null
     }
     paths=$(find_etcdctls "$member")
-    [ -n "$paths" ] || exit 1
+    if [ -z "$paths" ]; then
+        why_no_etcdctl "$member" >&2
+        exit 1
+    fi
     printf '%s\n' "$paths" | {
         while IFS= read -r etcdctl; do
             # `snapshot save` has no time limit, and tries to connect for ever. This request has one.

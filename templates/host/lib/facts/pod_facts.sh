@@ -17,6 +17,7 @@ static_pod_facts() {
         fi
     done
     fact unread_pods printf %s "$unread"
+    fact control_plane_traces control_plane_traces
     if [ "$(grep -slE 'data-dir|ETCD_DATA_DIR' "$manifests"/* | wc -l)" -gt 1 ]; then fact open_data open_data; fi
     for component in etcd kube-apiserver kube-controller-manager kube-scheduler; do
         if ! has_manifest "$component"; then
@@ -25,6 +26,14 @@ static_pod_facts() {
         fi
     done
 }
+# control_plane_traces: prints the files that only a control plane has. admin.conf is none of them: people copy it to workers.
+control_plane_traces() (
+    parent=${manifests%/*}
+    for file in "$parent"/controller-manager.conf "$parent"/scheduler.conf "$parent"/pki/apiserver.* \
+        "$parent"/ssl/apiserver.* "$manifests"/kube-apiserver*; do
+        if [ -e "$file" ]; then echo "$file"; fi
+    done
+)
 open_data() { # Prints the data directories in the manifests whose database a running etcd has locked.
     grep -shoE '/[A-Za-z0-9_./@:+-]+' "$manifests"/* | sort -u | head -n 300 | while read -r path; do
         for database in "${path%/}"/member/snap/db "${path%/}"/*/member/snap/db; do

@@ -9,7 +9,7 @@ from orchestrator.core.hosts.host_facts import HostFacts, MachineFacts, RunMarke
 from orchestrator.core.inventory.inventory import Host, Role
 from orchestrator.core.model.finding import Finding, Severity
 from orchestrator.distros.common import missing_unit_findings
-from tests.support.builders import KUBLR_UNITS
+from tests.support.builders import KUBLR_UNITS, PODS
 
 BLOCK, WARN = Severity.BLOCK, Severity.WARN
 HEALTHY_RUNTIMES = {"containerd.service": "active", "docker.service": "not-found"}
@@ -32,7 +32,8 @@ def run_check(
         hung_runtimes=hung,
         kubelet_health=health,
     )
-    return list(check_kubelet_and_runtime(host(role), HostFacts("m1", machine)))
+    facts = HostFacts("m1", machine, pods=() if role is Role.WORKER else PODS)
+    return list(check_kubelet_and_runtime(host(role), facts))
 
 
 def test_healthy_host_has_no_findings() -> None:
@@ -68,7 +69,9 @@ def test_masked_kubelet_is_not_reported_as_missing() -> None:
     assert finding.what == "kubelet.service is masked: systemd refuses to start it"
     assert finding.remedy == "systemctl unmask kubelet.service"
     assert run_check("masked") == []  # not reported twice
-    assert [finding.remedy for finding in run_check("masked", role=Role.WORKER)] == ["systemctl unmask kubelet.service"]
+    assert [finding.remedy for finding in run_check("masked", role=Role.WORKER)] == [
+        "systemctl unmask kubelet.service && systemctl start kubelet.service"
+    ]
 
 
 @pytest.mark.parametrize(

@@ -50,6 +50,14 @@ def test_long_resource_list_is_truncated() -> None:
     assert lines[-1] == ("1 resource with equal counts", "-", "0", "0")
 
 
+def test_node_of_a_connected_host_is_not_stale() -> None:
+    key_statistics = KeyStatistics("/registry/", REVISION)
+    for key in ("minions/w1", "minions/w2", "leases/kube-node-lease/w1"):
+        key_statistics.add(f"/registry/{key}".encode(), 5)
+    (stale,) = key_statistics.stale_objects(builders.masters()["master-1"], {"w1"})
+    assert stale.name == "w2"
+
+
 def test_no_node_is_stale_without_node_leases() -> None:
     key_statistics = KeyStatistics("/registry/", REVISION)
     key_statistics.add(b"/registry/minions/w1", 5)

@@ -79,6 +79,16 @@ def counts(number: int | None) -> dict[str, object]:
     return {"counts": {"/configmaps": number, "apps/deployments": 3, "example.com/widgets": 2}}
 
 
+def test_node_of_a_host_that_was_reached_is_never_to_be_deleted() -> None:
+    reached = plan().model_copy(update={"host_keys": {"master-1": "SHA256:key"}})
+    nodes = NODES | {"master-1": "NotReady", "worker-2": "NotReady"}
+    responses = [api_responses(host, nodes=nodes) for host in HOSTS]
+    master, worker = evaluate_api_servers(reached, responses, VERIFIED_HASH, None).failures
+    assert master.remedy.startswith("on master-1, run `systemctl start ")
+    assert "delete" not in master.remedy
+    assert "delete" in worker.remedy
+
+
 # --- Verdict ------------------------------------------------------------------------------------------
 
 
