@@ -90,6 +90,17 @@ def options_of(command: str) -> dict[str, Any]:
     return {_name(option): option for option in find_command(command).params if option.param_type_name == "option"}
 
 
+def foreign_options(typed: str) -> dict[str, str]:
+    """Map each option that a remedy may suggest, but that the typed command lacks, to a command that takes it."""
+    preferred = "check" if typed == "fleet" else "plan"
+    command_by_option: dict[str, str] = {}
+    for command in (preferred, "plan", "check", "resume", "backup", "rehearse"):
+        for name, option in options_of(command).items():
+            if name not in options_of(typed):
+                command_by_option.setdefault(max(option.opts, key=len), command)
+    return command_by_option
+
+
 def _name(option: Any) -> str:
     name: str = max(option.opts, key=len).lstrip("-").replace("-", "_")
     return "from_" if name == "from" else name

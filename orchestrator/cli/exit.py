@@ -20,10 +20,11 @@ from orchestrator.adapters.screen.layout import print_summary
 from orchestrator.adapters.screen.reporters import stderr_console, stdout_console
 from orchestrator.app.session.optional import OptionalWorkExecutor
 from orchestrator.app.session.session import Session
-from orchestrator.cli.choices import render, render_remedy, typed_choices
+from orchestrator.cli.choices import foreign_options, render, render_remedy, typed_choices
 from orchestrator.cli.startup import resume_garbage_collection
 from orchestrator.core.report.error import ErrorDocument, error_json, with_error_keys
 from orchestrator.core.report.output import Export, Result, Suggesting
+from orchestrator.core.text import ADVISED_OPTION, name_commands
 from orchestrator.engine.stop import interruption_error, record_signal, was_run_interrupted
 from orchestrator.errors import OrchestratorError, suggest_command, suggest_retry
 from orchestrator.frozen import Document
@@ -53,10 +54,10 @@ def run_command(
             try:
                 outcome = await use_case(request, session)
             except OrchestratorError as error:
-                await _add_down_components(error, session)
+                await _complete_error(error, typed.command, session)
                 raise
             if isinstance(outcome, Result) and outcome.error:
-                await _add_down_components(outcome.error, session)
+                await _complete_error(outcome.error, typed.command, session)
             outcomes.append(outcome)
 
     resume_garbage_collection()
@@ -74,7 +75,9 @@ def run_command(
         fail(interruption_error(message, next_step), session.suggested_inventory)
 
 
-async def _add_down_components(error: OrchestratorError, session: Session) -> None:
+async def _complete_error(error: OrchestratorError, command: str, session: Session) -> None:
+    if ADVISED_OPTION.search(error.message):  # commands share their checks, but not their options
+        error.message = name_commands(error.message, foreign_options(command))
     if session.connected and session.connected.remotes:
         from orchestrator.app.runs.outage import record_down_components
 

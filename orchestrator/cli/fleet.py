@@ -64,7 +64,7 @@ def fleet(
     from orchestrator.adapters.screen.backup_tables import print_fleet
     from orchestrator.app.fleet.dispatch import FleetRequest, run_fleet
     from orchestrator.app.session.session import Session
-    from orchestrator.cli.choices import render, typed_choices
+    from orchestrator.cli.choices import foreign_options, render, typed_choices
     from orchestrator.cli.exit import run_command, show
     from orchestrator.core.inventory.fleet import choose_clusters
     from orchestrator.core.report.fleet import FleetAction
@@ -88,22 +88,10 @@ def fleet(
         junit,
         render_step,
         require_healthy,
-        single_cluster_options(),
+        foreign_options("fleet"),
     )
     session = Session(host_timeout=host_timeout, quiet=quiet)
     show(run_command(run_fleet, request, session), session, as_json, print_fleet)
-
-
-def single_cluster_options() -> dict[str, str]:
-    """Map each option that a cluster's result may suggest, but that `fleet` lacks, to a command that takes it."""
-    from orchestrator.cli.choices import options_of
-
-    command_by_option: dict[str, str] = {}
-    for command in ("check", "plan", "backup", "rehearse"):
-        for name, option in options_of(command).items():
-            if name not in options_of("fleet"):
-                command_by_option.setdefault(max(option.opts, key=len), command)
-    return command_by_option
 
 
 def _parse_labels(arguments: Sequence[str]) -> dict[str, str]:

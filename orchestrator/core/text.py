@@ -15,6 +15,13 @@ _UNITS = ("B", "KiB", "MiB", "GiB", "TiB")
 _MAX_NAMES = 6
 _END_OF_9999_S = 253_402_300_799
 _ESCAPES = {"\n": "\\n", "\t": "\\t", "'": "\\x27", "\\": "\\\\"}  # in dash, \' would end the quotation
+ADVISED_OPTION = re.compile(
+    r"(?P<lead>: |\b(?:add|and|needs|omit|or|pass|use|with|without) )"
+    r"(?P<option>--[a-z-]+)"
+    r"(?P<value> [A-Z][A-Z:]*\b| [\w.:-]*\w(?=[;,]|$))?",
+    re.MULTILINE,
+)
+"""Matches an option that a sentence suggests. Options in a command line do not follow any of these words."""
 
 
 def format_size(size_bytes: float) -> str:
@@ -199,3 +206,15 @@ def truncate_list(texts: Sequence[str]) -> tuple[str, ...]:
     if len(texts) <= MAX_LISTED:
         return tuple(texts)
     return (*texts[:MAX_LISTED], f"and {len(texts) - MAX_LISTED:,} more")
+
+
+def name_commands(text: str, command_by_option: Mapping[str, str]) -> str:
+    """Prefix each suggested option that the mapping has with the command that accepts it: `check --without HOST`."""
+
+    def with_command(match: re.Match[str]) -> str:
+        command = command_by_option.get(match["option"])
+        if command is None:
+            return match[0]
+        return f"{match['lead']}`{command} {match['option']}{match['value'] or ''}`"
+
+    return ADVISED_OPTION.sub(with_command, text)

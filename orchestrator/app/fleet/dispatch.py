@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import os
-import re
 import shlex
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
@@ -28,7 +27,7 @@ from orchestrator.core.report.fleet import (
     lacked_worker,
     sort_worst_last,
 )
-from orchestrator.core.text import format_duration, join_names, pluralize
+from orchestrator.core.text import format_duration, join_names, name_commands, pluralize
 from orchestrator.errors import (
     OrchestratorError,
     Render,
@@ -45,14 +44,6 @@ if TYPE_CHECKING:
 
 CONCURRENT_SSH_CLUSTERS = 16
 """How many clusters are queried over SSH at once. This may exceed the CPU count, because such tasks mostly wait."""
-
-_ADVISED_OPTION = re.compile(
-    r"(?P<lead>: |\b(?:add|and|needs|omit|or|pass|use|with|without) )"
-    r"(?P<option>--[a-z-]+)"
-    r"(?P<value> [A-Z][A-Z:]*\b| [\w.:-]*\w(?=[;,]|$))?",
-    re.MULTILINE,
-)
-"""Matches an option that a sentence suggests. Options in a command line do not follow any of these words."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -235,15 +226,3 @@ def fleet_error(results: Sequence[ClusterResult]) -> OrchestratorError | None:
     )
     error.exit_code = worst.exit_code
     return error
-
-
-def name_commands(text: str, command_by_option: Mapping[str, str]) -> str:
-    """Prefix each suggested option that `fleet` lacks with a command that accepts it: `check --without HOST`."""
-
-    def with_command(match: re.Match[str]) -> str:
-        command = command_by_option.get(match["option"])
-        if command is None:
-            return match[0]
-        return f"{match['lead']}`{command} {match['option']}{match['value'] or ''}`"
-
-    return _ADVISED_OPTION.sub(with_command, text)

@@ -256,7 +256,7 @@ class Search:
         request = ReplayRequest(point, (), Confirmation.REQUIRED, self.etcd)
         try:
             if (real_etcd := find_real_etcd(replay.base, self.wal, self.etcd)) is None:
-                raise RefusedError("no etcd is available to confirm the replay: specify a binary with --etcd FILE")
+                raise RefusedError("no etcd can confirm the replay: put one on the PATH, or use `salvage --etcd FILE`")
             written = await write_replayed(base.file, replayed, position, request, real_etcd, self.wal, spool)
         except OrchestratorError as error:
             self.rejected[f"the WAL after {alone.reach.base}, to entry {position.raft_index}"] = error.message
@@ -286,7 +286,7 @@ def _describe_behind(index: int) -> str:
 
 
 def _describe_other_history(other: Salvaged) -> str:
-    advice = f"; `--from {other.base.selector}` selects it" if other.base.selector else ""
+    advice = f"; `salvage --from {other.base.selector}` selects it" if other.base.selector else ""
     return (
         "it is from another cluster, or from before or after a restore or an empty start "
         f"(revision {other.revision}){advice}"

@@ -168,7 +168,7 @@ async def _find(
         if archives:
             best[host] = max(archives, key=lambda archive: rank_fit(archive.about, moment))
     if not best:
-        lack = f"{directory} has no secrets archive for this snapshot; only backups with --with-secrets have one"
+        lack = f"{directory} has no secrets archive for this snapshot; only `backup --with-secrets` makes one"
         if not problems and cluster.inventory.distribution == "kubeadm":
             raise NoArchiveError(lack)
         raise RefusedError("\n  ".join((lack, *problems)))

@@ -57,7 +57,7 @@ def _failure(schedule: MasterSchedule) -> str | None:
 
 def _lack(schedule: MasterSchedule) -> str | None:
     if not schedule.secrets:
-        return "certificates and keys are not saved (see --with-secrets)"
+        return "certificates and keys are not saved (see `backup schedule --with-secrets`)"
     if not schedule.secrets.archive:
         return "no secrets archive yet"
     if schedule.secrets.lacks is None:
@@ -71,6 +71,6 @@ def _lack(schedule: MasterSchedule) -> str | None:
 
 def _missing_backup(schedules: Mapping[str, MasterSchedule]) -> Iterator[str]:
     if schedules and not any(schedule.upload for schedule in schedules.values()):
-        yield "nothing is copied off the masters (see --upload)"
+        yield "nothing is copied off the masters (see `backup schedule --upload`)"
     elif not any(schedule.has_uploaded_backup for schedule in schedules.values()):
         yield "no backup is known to be uploaded"

@@ -62,7 +62,10 @@ def check_changes_since_backup(
         has_newer = any(facts.member.revision > snapshot.revision for facts in facts_by_host.values())
         has_quorum = any(facts.member.has_quorum for facts in facts_by_host.values())
         yield warn(
-            Check.NO_QUORUM, "", what, "--salvage recovers the newest data" if has_newer and not has_quorum else ""
+            Check.NO_QUORUM,
+            "",
+            what,
+            "`restore --salvage` recovers the newest data" if has_newer and not has_quorum else "",
         )
     for host in inventory.hosts_to_stop:
         checksums = facts_by_host[host.name].member.trust.files if host.name in facts_by_host else {}

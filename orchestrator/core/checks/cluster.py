@@ -111,7 +111,7 @@ def check_enough_masters(inventory: Inventory, method: RestoreMethod) -> Iterato
     lost = len(inventory.left_out)
     if remaining and method.strategy == "manual":
         return
-    remedy = "restore with `--strategy manual`: its cluster has only the masters that remain, and one is enough"
+    remedy = "use `restore --strategy manual`: its cluster has only the masters that remain, and one is enough"
     if not remaining:
         remedy = "set up a master again with an empty disk, and restore on it"
     masters = f"{remaining} of {pluralize(remaining + lost, 'master')} {agree(remaining, 'remains', 'remain')}"

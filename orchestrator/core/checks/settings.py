@@ -54,7 +54,7 @@ def check_snapshot_version(
     """Check each API server against the Kubernetes that wrote the snapshot."""
     remedy = distro.settings_instructions
     if snapshot.pods and not remedy:
-        remedy = "restore with --with-settings"
+        remedy = "use `restore --with-settings`"
     servers = {
         host.name: component_version(facts_by_host.get(host.name), API_SERVER) for host in inventory.hosts_to_stop
     }

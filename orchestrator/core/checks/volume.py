@@ -110,7 +110,7 @@ def _check_wal_dir(host: Host, etcd: EtcdConfig, method: RestoreMethod) -> Itera
     """
     if etcd.wal_dir and method.strategy == "aided":
         what = f"etcd's WAL is outside its data, in {etcd.wal_dir}: an old WAL would corrupt the restored data"
-        remedy = "remove --wal-dir from the manifest and move the WAL to the volume, or restore with --strategy manual"
+        remedy = "remove --wal-dir from the manifest and move the WAL to the volume, or use `restore --strategy manual`"
         yield block(Check.WAL_DIR, host.name, what, remedy)
     elif etcd.wal_dir == posixpath.dirname(etcd.member_path) or etcd.wal_dir.startswith(f"{etcd.member_path}/"):
         what = f"etcd's WAL is inside its data directory, in {etcd.wal_dir}: the two cannot be separated"

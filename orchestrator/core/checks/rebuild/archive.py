@@ -25,7 +25,7 @@ from orchestrator.core.settings.snapshot import SnapshotSettings
 from orchestrator.core.text import join_names, printable
 from orchestrator.etcd.snapshot import SnapshotFacts
 
-_NEW_BACKUP = "take a new backup with --with-secrets, or repeat `backup schedule`"
+_NEW_BACKUP = "run `backup --with-secrets` again, or repeat `backup schedule`"
 
 
 def check_archived_cluster(

@@ -224,5 +224,5 @@ class ChangesResult(Result):
         elif changes.unattributed:
             lines.append(("not listed", f"{pluralize(changes.unattributed, 'other write')} by controllers; see --all"))
         if changes.actions and not (self.lists_writes or self.knows_cluster):
-            lines.append(("note", "to run an undo command, specify the cluster with -i or --kubeconfig"))
+            lines.append(("note", "to run an undo command, specify the cluster with -i, or use `recover --kubeconfig`"))
         return tuple(lines)

@@ -2,9 +2,9 @@
 
 import pytest
 
-from orchestrator.app.fleet.dispatch import name_commands
-from orchestrator.cli.fleet import single_cluster_options
+from orchestrator.cli.choices import foreign_options
 from orchestrator.core.checks.hosts import UNREACHABLE_REMEDY
+from orchestrator.core.text import name_commands
 
 
 @pytest.mark.parametrize(
@@ -19,11 +19,11 @@ from orchestrator.core.checks.hosts import UNREACHABLE_REMEDY
     ],
 )
 def test_option_of_another_command_gets_its_name(text: str, advice: str) -> None:
-    assert advice in name_commands(text, single_cluster_options())
+    assert advice in name_commands(text, foreign_options("fleet"))
 
 
 @pytest.mark.parametrize(
     "text", ["add --host-timeout SECONDS", "configured with --force-new-cluster", "join m1 --override member-healthy"]
 )
 def test_other_options_are_left_alone(text: str) -> None:
-    assert name_commands(text, single_cluster_options()) == text
+    assert name_commands(text, foreign_options("fleet")) == text
