@@ -180,7 +180,8 @@ class _Wait:
             self.pages_of_pods = len(pods) // PAGE_SIZE
         now_s = self.api.now_s
         restored_s = now_s - (self.clock.steady_time() - self.restored_s)
-        hosts = Hosts(dict(self.containers), frozenset(self.served.silent_nodes), restored_s, now_s)
+        kept = frozenset(self.plan.placement.kept_pods if self.plan.placement else ())
+        hosts = Hosts(dict(self.containers), frozenset(self.served.silent_nodes), restored_s, now_s, kept_pods=kept)
         await self._query_hosts(unconfirmed_nodes({*expected, *delayed}, pods, hosts))
         warnings = await self._read_warnings(unstarted_namespaces(expected, pods), restored_s)
         self.disks.open = [with_pods(moved, pods) for moved in self.disks.open]

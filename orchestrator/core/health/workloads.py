@@ -1,7 +1,7 @@
 """Decide which workloads are ready, and whether waiting can help the others.
 
 A restored pod has the status from the snapshot until its kubelet reports. So a ready pod counts only if its host runs
-exactly the containers that the status lists, or if they have started since the restore.
+exactly the containers that the status lists, if they have started since the restore, or if the restore has kept it.
 """
 
 from __future__ import annotations
@@ -45,6 +45,7 @@ class Hosts:
         restored_s: When the API servers became ready. Anything newer does not come from the snapshot.
         warnings: The latest warning about each pod that has not started, by its namespace and name.
         stuck_claims: The PVCs whose disks only the operator can repair.
+        kept_pods: The pods, as NAMESPACE/NAME, whose statuses are from the live cluster, and whose kubelets run them.
     """
 
     containers: Mapping[str, Collection[str]]
@@ -53,6 +54,7 @@ class Hosts:
     now_s: float
     warnings: Mapping[tuple[str, str], str] = field(default_factory=dict)
     stuck_claims: frozenset[str] = frozenset()
+    kept_pods: frozenset[str] = frozenset()
 
 
 @dataclass(frozen=True, slots=True)
@@ -222,7 +224,8 @@ def _evaluate_running_pod(pod: LivePod, started_by_id: Mapping[str, float], host
     if pod.ready_s is None:
         return PodOutlook.STARTING, "is running, but not ready"
     started_s = max(started_by_id.values())
-    if on_host is None and max(started_s, pod.ready_s) < hosts.restored_s:
+    is_kept = pod.workload is not None and f"{pod.workload.namespace}/{pod.name}" in hosts.kept_pods
+    if on_host is None and not is_kept and max(started_s, pod.ready_s) < hosts.restored_s:
         return PodOutlook.UNKNOWN, f"may have a stale status, and {pod.node} could not be queried"
     if hosts.now_s - started_s < STEADY_S:
         return PodOutlook.STARTING, "has only just started"

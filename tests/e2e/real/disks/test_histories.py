@@ -67,8 +67,8 @@ def test_a_seeded_history(lab, laptop, seed):
 
     if history.has_lost_node:
         trial.run_printed_commands(result)
-    else:
-        assert result["healthy"], result["applications"]
+    elif not result["healthy"]:
+        trial.assert_only_unlisted_workers_are_unconfirmed(result)
     trial.assert_restored()
     trial.assert_steady()
     slow_apps = trial.slow_apps()

@@ -132,6 +132,15 @@ class Trial:
         (failure,) = result["api"]["failures"]
         assert failure["what"].startswith(f"node {worker} "), error
 
+    def assert_only_unlisted_workers_are_unconfirmed(self, result):
+        """A pod that has not moved has the snapshot's status, which only its host can confirm."""
+        applications = result["applications"]
+        unlisted = self.history.running_workers - self.history.listed_workers
+        endings = tuple(f"{worker} could not be queried" for worker in unlisted)
+        assert applications["unconfirmed"], applications
+        assert not applications["not_back"] + applications["disks"] + applications["unchecked"], applications
+        assert all(workload["reason"].endswith(endings) for workload in applications["unconfirmed"]), applications
+
     def abandon_in(self, phase, *arguments):
         """Kill the command in that phase, and change to a laptop that knows nothing of the run."""
         laptop = self.user.laptop

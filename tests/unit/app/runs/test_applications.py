@@ -28,6 +28,7 @@ from orchestrator.core.model.applications import (
 )
 from orchestrator.core.model.leaders import Leader
 from orchestrator.core.model.outcome import Failure, Output
+from orchestrator.core.model.placement import Placement
 from orchestrator.core.model.plan import PlanKind
 from orchestrator.core.report.runs.health import unhealthy_error
 from orchestrator.core.report.runs.pages import HTML_TEMPLATE, render_report
@@ -269,6 +270,12 @@ def test_pod_on_an_unknown_host_counts_only_with_a_new_status(world):
     assert health.waited_s == 0
     assert unhealthy_error(health)
     assert world.wait(lambda _: [pod(node="foreign", started_s=1)]).is_healthy
+
+
+def test_kept_pod_on_an_unknown_host_counts_with_its_live_status(world):
+    kept = ProtectiveWrite(kind=WriteKind.CARRY_POD, name="shop/web-5d-x", is_from_live=True)
+    plan = PLAN.model_copy(update={"placement": Placement(writes=(kept,))})
+    assert world.wait(lambda _: [pod(node="foreign")], plan).is_healthy
 
 
 @pytest.mark.parametrize(("was_ready", "desired"), [(1, 2), (2, 1)])
