@@ -234,9 +234,11 @@ async def find_unlisted_nodes(cluster: Cluster, observations: Observations) -> t
     nodes: Sequence[str] | None = None
     if member and not (snapshot and is_of_other_cluster(member, snapshot)):  # a restore keeps the live Nodes
         nodes = await _read_node_names(cluster, observations, member)
+    address = ""
     if snapshot and not nodes:
         nodes = snapshot.nodes
-    return compare_with_nodes(cluster, nodes, observations.facts)
+        address = observations.snapshot or (restore.source.address if restore else "")
+    return compare_with_nodes(cluster, nodes, observations.facts, address)
 
 
 async def _read_node_names(cluster: Cluster, observations: Observations, member: HostFacts) -> list[str] | None:

@@ -155,7 +155,8 @@ def _unlisted_nodes(cluster: Cluster, checked: CheckedRestore, live: OutlineStor
     nodes = set(live.names("Node") if live else checked.scan.facts.nodes)
     if checked.prepared.move:
         nodes.difference_update(checked.prepared.move.gone_nodes)
-    return compare_with_nodes(cluster, nodes, checked.preflight.observation.facts_by_host)
+    snapshot = "" if live or checked.source.salvaged_from else checked.source.address
+    return compare_with_nodes(cluster, nodes, checked.preflight.observation.facts_by_host, snapshot)
 
 
 async def _prepare_file(

@@ -26,10 +26,12 @@ from orchestrator.engine.observe import Observation
 from orchestrator.etcd.members import ResponseError
 
 
-def compare_with_nodes(cluster: Cluster, nodes: Collection[str] | None, seen: Collection[str]) -> tuple[Finding, ...]:
+def compare_with_nodes(
+    cluster: Cluster, nodes: Collection[str] | None, seen: Collection[str], snapshot: str
+) -> tuple[Finding, ...]:
     unseen = {host.name for host in cluster.inventory.hosts}.difference(seen)
     new_file = unused_name(Path(cluster.inventory_path or DEFAULT_INVENTORY).with_suffix(".yml"))
-    return tuple(check_unlisted_nodes(cluster.inventory, nodes, unseen, new_file))
+    return tuple(check_unlisted_nodes(cluster.inventory, nodes, unseen, new_file, snapshot))
 
 
 async def skip_strangers(cluster: Cluster, observation: Observation) -> tuple[Observation, tuple[Finding, ...]]:

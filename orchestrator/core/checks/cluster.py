@@ -34,9 +34,12 @@ def check_policies(inventory: Inventory) -> Iterator[Finding]:
 
 
 def check_unlisted_nodes(
-    inventory: Inventory, nodes: Collection[str] | None, unseen: Collection[str], new_file: str
+    inventory: Inventory, nodes: Collection[str] | None, unseen: Collection[str], new_file: str, snapshot: str = ""
 ) -> Iterator[Finding]:
-    """Warn about Nodes that the inventory lacks. ``nodes`` is None if they could not be read."""
+    """Warn about Nodes that the inventory lacks.
+
+    ``nodes`` is None if they could not be read. ``snapshot`` is their source, if etcd's data does not have them.
+    """
     hosts = [host for host in inventory.hosts if host.role is not Role.BASTION]
     if nodes is None:
         if not any(host.role in (Role.WORKER, *UNCONTACTED_ROLES) for host in hosts):
@@ -50,10 +53,10 @@ def check_unlisted_nodes(
     unmatched = [host for host in hosts if host.name in unseen and host.node not in nodes]
     if names := [host.name for host in unmatched if host not in inventory.passed_over]:
         what += f" (unless {join_names(names)}, which did not respond, {agree(len(names), 'is', 'are')} among them)"
-    yield warn(Check.OTHER_NODES, "", what, _advise_init(inventory, unseen, new_file))
+    yield warn(Check.OTHER_NODES, "", what, _advise_init(inventory, unseen, new_file, snapshot))
 
 
-def _advise_init(inventory: Inventory, unseen: Collection[str], new_file: str) -> str:
+def _advise_init(inventory: Inventory, unseen: Collection[str], new_file: str, snapshot: str) -> str:
     master = next((host for host in inventory.masters if host.name not in unseen), None)
     if master is None or master.jump or master.config not in (None, "none"):  # `init` has no options for these
         return "add the hosts that still exist to the inventory, or repeat `init` as you ran it before"
@@ -65,6 +68,8 @@ def _advise_init(inventory: Inventory, unseen: Collection[str], new_file: str) -
     argv = ["orchestrator", "init", login, "--name", inventory.cluster, "-o", new_file]
     if master.key:
         argv += ["--key", master.key]
+    if snapshot:
+        argv += ["--snapshot", snapshot]
     return f"write a new inventory, and copy your settings into it: `{shell_line(argv)}`"
 
 

@@ -30,10 +30,11 @@ def test_a_silent_host_does_not_cancel_an_unlisted_node():
 @pytest.mark.parametrize("address", ["10.0.0.1", "fd00::1", "master.example"])
 def test_the_advised_init_logs_in_as_the_inventory_does(address):
     listed = with_masters(address=address, user="ops", port=2222, key="/my keys/id")
-    (finding,) = check_unlisted_nodes(listed, NODES, (), "new.yml")
+    (finding,) = check_unlisted_nodes(listed, NODES, (), "new.yml", "my backup.db")
     given = get_command(commands).make_context("init", shlex.split(finding.remedy.split("`")[1])[2:]).params
     assert parse_login(given["master"]) == ("ops", address, 2222)
     assert [str(given[name]) for name in ("name", "key", "out")] == ["prod-1", "/my keys/id", "new.yml"]
+    assert given["snapshot"] == "my backup.db"
 
 
 def test_no_init_is_printed_that_would_miss_the_bastion():
