@@ -49,6 +49,7 @@ def describe(state: ClusterState, verdict: Verdict) -> tuple[str, ...]:
         *_causes(state, verdict),
         *(f"Possible cause: {suspect.cause.summary}." for suspect in verdict.suspects),
         *_differences(state, verdict),
+        *_cautions(state),
         instruction(state, verdict),
         *_conditions(state, verdict),
     )
@@ -65,6 +66,12 @@ def candidate_labels(state: ClusterState) -> dict[str, str]:
         else:
             labels[source.address] = source.host
     return labels
+
+
+def _cautions(state: ClusterState) -> Iterator[str]:
+    # Without etcd, only the workers' running pods and mounts tell a restore where each primary and disk is.
+    if not state.has_quorum:
+        yield "Do not reboot the workers before the restore or repair: their pods show which data is current."
 
 
 def _conditions(state: ClusterState, verdict: Verdict) -> Iterator[str]:

@@ -58,3 +58,9 @@ def test_poor_health_fails_only_on_request(situation, word):
     assert verdict == word
     assert fleet_error([ClusterResult(cluster="a", inventory="a.yml", what="", verdict=verdict)]) is None
     assert (health_error(result.diagnosis) is None) == (word == "good")
+
+
+@pytest.mark.parametrize(("situation", "is_warned"), [("fine", False), ("down", True), ("lost", True)])
+def test_warns_against_rebooting_the_workers_while_etcd_is_down(situation, is_warned):
+    diagnosis = checked(situation).document().diagnosis
+    assert ("Do not reboot the workers before the restore" in diagnosis) == is_warned
