@@ -16,7 +16,7 @@ from orchestrator.core.hosts.network import local_etcd_urls
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding
-from orchestrator.distros.command import started_executables
+from orchestrator.distros.command import inline_script_words, started_executables
 from orchestrator.distros.common import config_fault, missing_etcd_fault, with_port
 from orchestrator.distros.pod import Container, ManifestError, Pod, parse_pod
 from orchestrator.distros.settings import (
@@ -147,6 +147,7 @@ def parse_manifest(
         image=container.image,
         owner=f"{container.context.get('runAsUser', 0)}:{container.context.get('runAsGroup', 0)}",
         used_urls=used_urls,
+        published_ports=container.ports,
     )
     return replace(config, seeks_member=location.is_guess, wrong_mount=location.wrong_mount)
 
@@ -196,7 +197,10 @@ def _settings(container: Container, files: Mapping[str, str], path: str) -> dict
             raise ManifestError(f"{path}: etcd's --{name} is {settings[name]}, {explanation}")
     # A script or an entry point that we cannot read may supply what the manifest omits.
     started = set(started_executables(container.words))
-    is_complete = "etcd" in started and started.isdisjoint((".", "source"))
+    words = [word for word in inline_script_words(container.words) or container.words if not word.startswith("--")]
+    words += [value for _, value in container.flags]  # only in these are known variables expanded
+    is_literal = {"$", "`"}.isdisjoint("".join(words))
+    is_complete = is_literal and "etcd" in started and started.isdisjoint((".", "source", "eval"))
     return with_defaults(settings) if is_complete or container.config_file else settings
 
 

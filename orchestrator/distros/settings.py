@@ -37,6 +37,7 @@ USED_ETCD_SETTINGS = (
 """All settings of etcd that a restore uses."""
 
 _WILDCARD_ADDRESSES = ("", "0.0.0.0", "::")  # noqa: S104 - only compared with
+_TLS_WILDCARDS = ("https://0.0.0.0:", "https://[::]:")
 _DEFAULT_CLIENT_URL = "http://localhost:2379"
 _DEFAULTS = {
     "name": "default",
@@ -67,7 +68,8 @@ def environment_settings(variables: Iterable[tuple[str, str]]) -> dict[str, str]
 
 def with_defaults(settings: Mapping[str, str]) -> dict[str, str]:
     complete = _DEFAULTS | {name: value for name, value in settings.items() if value or name not in _DEFAULTS}
-    if settings.get("advertise-client-urls") and not settings.get("listen-client-urls"):
+    advertised = settings.get("advertise-client-urls", "")
+    if advertised and "https:" not in advertised and not settings.get("listen-client-urls"):
         complete["listen-client-urls"] = _DEFAULT_CLIENT_URL  # otherwise the advertised URLs stand in for it
     return complete
 
@@ -84,6 +86,7 @@ def build_etcd_config(
     image: str = "",
     owner: str = "0:0",
     used_urls: Sequence[str] = (),
+    published_ports: frozenset[int] = frozenset(),
 ) -> EtcdConfig:
     """Build a member's configuration from etcd's settings. Raises SettingsError.
 
@@ -98,6 +101,7 @@ def build_etcd_config(
         image: The image of etcd's container, if it runs in one.
         owner: The `UID:GID` that etcd runs as.
         used_urls: The URLs at which the host's API server calls an etcd on this host.
+        published_ports: The ports of the host that lead into etcd's container.
     """
     http_urls = settings.get("listen-client-http-urls", "")  # with it, the client port speaks gRPC only
     name, (peer_url, *other_peer_urls) = require_setting(settings, "name", path), _peer_urls(settings, path)
@@ -106,7 +110,7 @@ def build_etcd_config(
     peer_files = [f"peer-{file}-file" for file in _KEY_FILES] if "peer-" in prefixes_with_client_cert else []
     listen_urls = settings.get("listen-client-urls", "")
     advertised = _split_urls(require_setting(settings, "advertise-client-urls", path))
-    client_url = _client_url(listen_urls, advertised, used_urls, peer_url)
+    client_url = _client_url(listen_urls, advertised, used_urls, peer_url, published_ports)
     http_url = _without_wildcard(http_urls.split(",")[0], client_url)
     return EtcdConfig(
         member=name,
@@ -295,14 +299,23 @@ def _endpoint(url: str) -> tuple[str, str]:
     return url.partition(":")[0], url.rstrip("/").rpartition(":")[2]
 
 
-def _client_url(listen_urls: str, advertised: Sequence[str], used_urls: Sequence[str], peer_url: str) -> str:
+def _client_url(
+    listen_urls: str,
+    advertised: Sequence[str],
+    used_urls: Sequence[str],
+    peer_url: str,
+    published_ports: frozenset[int],
+) -> str:
     """Return a URL with a listener's scheme and port, and with a name that the member's certificate should have."""
     named = [url for url in advertised if url != _DEFAULT_CLIENT_URL and url_host(url) not in _WILDCARD_ADDRESSES]
     listeners = _split_urls(listen_urls) if listen_urls else advertised
     served = {_endpoint(url) for url in listeners if url.startswith("http")}
+    served |= {(scheme, str(port)) for scheme, _ in served for port in published_ports - url_ports(listen_urls)}
     listener = min(listeners)  # http, which needs no certificate, before https, and unix sockets last
     matching = [url for url in named if _endpoint(url) in served]
     matching += [url for url in used_urls if _endpoint(url) == _endpoint(listener)]
+    # A certificate may list an advertised wildcard, and lack the peer URL's name.
+    matching += [url for url in advertised if url.startswith(_TLS_WILDCARDS) and _endpoint(url) in served]
     return matching[0] if matching else _without_wildcard(listener, [*named, peer_url][0])
 
 

@@ -27,6 +27,8 @@ def check_kubelet_and_runtime(host: Host, facts: HostFacts, nodes: Collection[st
         return  # this host runs no pods (for example, only etcd), so it needs no runtime
     is_needed = host.role is Role.WORKER or _runs_control_plane(facts) or host.node in nodes
     if facts.kubelet.is_disabled and not is_needed:
+        if _has_etcd_container(facts) and not facts.markers.hold:
+            yield from _check_runtime(host, facts)
         return
     yield from _check_kubelet_certificate(host, facts)
     if facts.markers.hold:
@@ -100,9 +102,14 @@ def _runs_control_plane(facts: HostFacts) -> bool:
     return any(pod.component for pod in (*facts.pods, *facts.moved_pods))
 
 
+def _has_etcd_container(facts: HostFacts) -> bool:
+    return bool(facts.member.config and facts.member.config.image)
+
+
 def _warn_unless_needed(facts: HostFacts, finding: Finding) -> Finding:
-    """Return a warning unless kubelet runs a part of the control plane, because a restore needs no other."""
-    return finding if _runs_control_plane(facts) else finding.model_copy(update={"severity": Severity.WARN})
+    """Return a warning unless the service runs a part of the control plane, because a restore needs no other."""
+    is_needed = _runs_control_plane(facts) or (finding.name == Check.RUNTIME_DOWN and _has_etcd_container(facts))
+    return finding if is_needed else finding.model_copy(update={"severity": Severity.WARN})
 
 
 def check_start_requirements(host: Host, facts: HostFacts) -> Iterator[Finding]:

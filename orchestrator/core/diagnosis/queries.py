@@ -117,7 +117,7 @@ def members_to_read(observations: Observations, state: ClusterState) -> list[str
         is_suspect = symptoms.may_have_new_wal or not member.running
         may_explain = is_suspect and is_unexplained
         if member.serves and symptoms.wal:  # skipped writes reach only the WAL; a young WAL is cheap to read
-            may_explain = symptoms.wal.is_whole or symptoms.wal.written_s > member.written_s + QUERY_S
+            may_explain = symptoms.wal.is_whole or symptoms.wal.written_s > symptoms.database_written_s + QUERY_S
         # On a stopped side of a split brain, the WAL may hold writes that the database lacks.
         is_stopped_split_side = not member.running and any(member.host in group for group in state.split_sides)
         if may_explain or is_stopped_split_side:

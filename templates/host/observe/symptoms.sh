@@ -19,6 +19,7 @@ database_facts() { # DATABASE
     [ -f "$1" ] || return 0
     fact database_exists echo yes
     fact database_born stat -c %W "$1"
+    fact database_written stat -c %Y "$1"
     fact snap_files ls "${1%/*}"
     if [ -s "$1" ] && command -v od >/dev/null && ! has_database_header "$1"; then fact database_headless echo yes; fi
     if ! flock -n "$1" true; then fact database_locked echo yes; fi

@@ -212,6 +212,14 @@ def test_only_manifests_that_kubelet_runs_are_read(host: FakeHost) -> None:
     assert facts["control_plane_traces"] == f"{directory}/kube-apiserver.manifest\n"
 
 
+@pytest.mark.parametrize(("left", "is_trace"), [("", True), ("kubernetes", True), ("kubernetes/kubelet.conf", False)])
+def test_wiped_configuration_is_a_trace_of_a_control_plane(host: FakeHost, left: str, is_trace: bool) -> None:
+    (host.root / left).mkdir(parents=True, exist_ok=True)
+    query = KUBLR.host_query(inventory_host(host))
+    facts = host.facts(query.file, **{**query.values, "manifests": f"{host.root}/kubernetes/manifests"})
+    assert bool(facts.get("control_plane_traces")) is is_trace
+
+
 def test_host_without_manifests_is_not_a_master(host: FakeHost) -> None:
     query = KUBLR.host_query(inventory_host(host))
     facts = host.facts(query.file, **query.values)

@@ -110,7 +110,9 @@ def test_log_alone_proves_no_damage(host, written):
 def test_deleted_wal_is_found_before_and_after_etcd_begins_a_new_one(host, written):
     shutil.copytree(written, host.member, dirs_exist_ok=True)
     shutil.rmtree(host.member / "wal")
-    assert "/wal is missing" in find_etcd_cause(*examine(host), EarlierData()).summary
+    master, facts, symptoms = examine(host)
+    assert "/wal is missing" in find_etcd_cause(master, facts, symptoms, EarlierData()).summary
+    assert symptoms.database_written_s == int((host.member / "snap/db").stat().st_mtime)
     with snapshots.running(snapshots.members("a")[0], host.member.parent):
         pass
     assert "lost and recreated" in find_unserving_cause(*examine(host, database_born="1000")).summary

@@ -9,6 +9,7 @@ from orchestrator.core.checks.preflight import check_all
 from orchestrator.core.diagnosis.advice import diagnose
 from orchestrator.core.hosts.network import uses_only_own_member
 from orchestrator.distros.manifest import parse_manifest
+from orchestrator.distros.pod import ManifestError
 from orchestrator.distros.settings import build_etcd_config, with_defaults
 from tests.support.builders import altered, etcd_of, inventory, masters
 from tests.support.observations import observations
@@ -27,7 +28,9 @@ def config(listen, advertise="", used=()):
     ("listen", "advertise", "used", "url", "address"),
     [
         ("", "", (), "http://localhost:2379", LOCAL),
-        ("", "https://a:2379", (), "http://localhost:2379", LOCAL),
+        ("", "http://a:4001", (), "http://localhost:2379", LOCAL),
+        ("", "https://a:2379", (), "https://a:2379", LOCAL),
+        (TLS_ON_ALL, TLS_ON_ALL, (), TLS_ON_ALL, LOCAL),
         (TLS_ON_ALL, "", (), "https://localhost:2379", LOCAL),
         ("https://[::]:4001", "", (), "https://localhost:4001", LOCAL),
         (TLS_ON_ALL, "", ("https://a:1", "https://a:2379"), "https://a:2379", LOCAL),
@@ -91,3 +94,37 @@ def test_member_with_only_a_socket_blocks_a_restore():
     facts = altered(master, config=replace(etcd_of(master), client_url=config("unix://a:0").client_url))
     findings = check_all(inventory(1), None, {master.host: facts}, frozenset())
     assert "cannot query the socket unix://a:0" in [finding.what for finding in findings]
+
+
+def pod_config(*command, **fields):
+    container = {"name": "etcd", "command": list(command), "env": [{"name": "KNOWN", "value": "a"}], **fields}
+    manifest = yaml.safe_dump({"kind": "Pod", "spec": {"containers": [container]}})
+    return parse_manifest(manifest, path="/m", data="/data", volume=None)
+
+
+@pytest.mark.parametrize(
+    "script",
+    [
+        "exec etcd $LISTEN",
+        "exec etcd $KNOWN",
+        "exec etcd $(cat /flags)",
+        "exec etcd `cat /flags`",
+        "export $(cat /env | xargs); exec etcd",
+        "eval $(cat /env); exec etcd",
+    ],
+)
+def test_script_that_may_supply_settings_gets_no_defaults(script):
+    with pytest.raises(ManifestError, match="--name is neither"):
+        pod_config("sh", "-c", script)
+    flags = "--name=a --initial-advertise-peer-urls=http://a:2380 --advertise-client-urls=http://a:4001"
+    assert pod_config("sh", "-c", f"{script} {flags}").client_url == "http://a:4001"
+
+
+def test_script_with_only_known_values_gets_defaults():
+    assert pod_config("sh", "-c", "exec etcd --name=$KNOWN").initial_cluster == {"a": "http://localhost:2380"}
+
+
+def test_member_in_a_pod_is_called_at_its_published_port():
+    command = ("etcd", "--data-dir=/d", f"--listen-client-urls={TLS_ON_ALL}", "--advertise-client-urls=https://a:12379")
+    in_pod = pod_config(*command, ports=[{"containerPort": 2379, "hostPort": 12379}])
+    assert in_pod.client_url == "https://a:12379"

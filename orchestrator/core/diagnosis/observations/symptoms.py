@@ -79,6 +79,7 @@ class Symptoms:
         is_headless: Whether the database file lacks a bbolt header.
         is_locked: Whether a process holds the database.
         database_born_s: When the database's file was created; 0 if the filesystem does not say.
+        database_written_s: When it was last written, read at the same moment as the WAL's time.
         snapshot_index: The Raft entry of the newest `.snap` file.
         reading: None unless the files were read.
     """
@@ -95,6 +96,7 @@ class Symptoms:
     is_locked: bool = False
     wal: WalFiles | None = None
     database_born_s: int = 0
+    database_written_s: int = 0
     snapshot_index: int = 0
     reading: FileReading | None = None
 
@@ -167,6 +169,7 @@ def read_symptoms(facts: Mapping[str, str]) -> Symptoms:
         is_locked="database_locked" in facts,
         wal=_read_wal(facts) if "wal_span" in facts else None,
         database_born_s=to_int(facts.get("database_born", "").strip()[:11]),
+        database_written_s=to_int(facts.get("database_written", "").strip()[:11]),
         snapshot_index=int(max(snapshots, default="0"), 16),
     )
 

@@ -29,6 +29,7 @@ static_pod_facts() {
 # control_plane_traces: prints the files that only a control plane has. admin.conf is none of them: people copy it to workers.
 control_plane_traces() (
     parent=${manifests%/*}
+    if [ -z "$(ls -A "$parent" 2>/dev/null)" ]; then echo "$parent"; fi # Wiped: a worker has kubelet.conf there.
     for file in "$parent"/controller-manager.conf "$parent"/scheduler.conf "$parent"/pki/apiserver.* \
         "$parent"/ssl/apiserver.* "$manifests"/kube-apiserver*; do
         if [ -e "$file" ]; then echo "$file"; fi

@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 
 from orchestrator.core.checks.node import check_kubelet_and_runtime
-from orchestrator.core.hosts.host_facts import HostFacts, MachineFacts, RunMarkers
+from orchestrator.core.hosts.host_facts import HostFacts, MachineFacts, MemberFacts, RunMarkers
+from orchestrator.core.hosts.kubelet import Kubelet
 from orchestrator.core.inventory.inventory import Host, Role
 from orchestrator.core.model.finding import Finding, Severity
 from orchestrator.distros.common import missing_unit_findings
-from tests.support.builders import KUBLR_UNITS, PODS
+from tests.support.builders import KUBLR_UNITS, PODS, etcd_of, masters
 
 BLOCK, WARN = Severity.BLOCK, Severity.WARN
 HEALTHY_RUNTIMES = {"containerd.service": "active", "docker.service": "not-found"}
@@ -92,6 +95,17 @@ def test_hung_runtime_blocks() -> None:
     (finding,) = run_check(hung=("containerd",))
     assert (finding.name, finding.severity) == ("runtime-down", BLOCK)
     assert finding.remedy == "systemctl restart containerd"
+
+
+@pytest.mark.parametrize(
+    ("image", "is_disabled", "severity"), [("etcd:3", False, BLOCK), ("etcd:3", True, BLOCK), ("", False, WARN)]
+)
+def test_hung_docker_blocks_without_pods_if_it_runs_etcd(image: str, is_disabled: bool, severity: Severity) -> None:
+    machine = MachineFacts(units={"kubelet.service": "inactive"}, hung_runtimes=("docker",))
+    member = MemberFacts(config=replace(etcd_of(masters()["master-1"]), image=image))
+    facts = HostFacts("m1", machine, member=member, kubelet=Kubelet(is_disabled=is_disabled))
+    *_, finding = check_kubelet_and_runtime(host(), facts)
+    assert (finding.name, finding.severity) == ("runtime-down", severity)
 
 
 def test_stopped_docker_only_warns_on_kublr() -> None:

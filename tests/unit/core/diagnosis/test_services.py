@@ -199,6 +199,16 @@ def test_members_that_skip_writes_are_backed_up_and_restored(count, wal_index, n
         assert decide(replace(diagnosis.state, has_fresh_backup=True)).restore.overrides == ("quorum-healthy",)
 
 
+@pytest.mark.parametrize(("lag_s", "hosts"), [(0, []), (3600, ["master-1"])])
+def test_slow_check_reads_a_healthy_member_only_if_its_database_lags(lag_s, hosts):
+    facts = masters(1, quorum=True)
+    idle = observations(facts, host_health=host_health(facts, leases=dict.fromkeys(CONTROLLERS, False)))
+    late_s = NOW_S + 7200
+    printed = {"database_exists": "yes", "database_written": f"{late_s - lag_s}\n", "wal_span": f"7-9.wal 0 {late_s}"}
+    idle = replace(idle, symptoms=dict.fromkeys(idle_member_queries(idle), read_symptoms(printed)))
+    assert members_to_read(idle, assemble_state(idle)) == hosts
+
+
 def test_member_that_its_disk_keeps_from_serving_has_one_cause():
     (facts,) = masters(1, quorum=True).values()
     stalled = {facts.host: altered(facts, live=replace(facts.member.live, has_quorum=False))}
