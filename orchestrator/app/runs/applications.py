@@ -63,7 +63,9 @@ async def check_applications(cluster: Cluster, run: CompletedRun, disks: RunDisk
     """
     if not run.served or not run.served.fully_queried:
         reason = "workloads and webhooks: no API server could be queried"
-        unchecked = ApplicationHealth(unchecked=(reason, *disks.unchecked), disks=tuple(disks.open))
+        unchecked = ApplicationHealth(
+            unchecked=(reason, *disks.unchecked), disks=tuple(disks.open), later_writes=tuple(disks.written)
+        )
         return unchecked if ready_workloads(run.plan) else None
     title = f"wait up to {format_duration(LIMIT_S)} for ready workloads; Ctrl-C skips the wait"
     cluster.reporter.phase(_LABEL, title, ())
@@ -99,7 +101,7 @@ class _Wait:
         self.clock = cluster.clock
         self.plan = run.plan
         self.served = served
-        self.api = RestoredApi(cluster, run.plan, [server.host for server in served.fully_queried])
+        self.api = RestoredApi(cluster, run.plan, [server.host for server in served.fully_queried], disks.attempt)
         self.began_s = self.clock.monotonic()
         self.restored_s = run.result.up_at_s or self.clock.steady_time()
         self.total = 0
@@ -119,6 +121,7 @@ class _Wait:
             "dead_disk_nodes": tuple(sorted(self.dead_disk_nodes)),
             "disks": tuple(self.disks.open),
             "reset_delays": tuple(self.reset_delays),
+            "later_writes": tuple(self.disks.written),
             "waited_s": self.clock.monotonic() - self.began_s,
         }
         return summarize(self.total, self.shortfalls.values()).model_copy(update=rest)

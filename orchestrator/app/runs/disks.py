@@ -19,6 +19,7 @@ from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.applications import MovedDisk
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.plan import Plan
+from orchestrator.core.report.plan.disks import describe_later_record
 from orchestrator.core.runs.result import RunResult
 from orchestrator.core.timeouts import QUERY_S
 from orchestrator.core.verification.api_queries import api_server_queries
@@ -29,14 +30,19 @@ _POLL_S = 1.0
 
 
 class RunDisks:
-    """``open`` has the disks that the restored data does not record correctly."""
+    """``open`` has the disks that the restored data does not record correctly.
 
-    def __init__(self, cluster: Cluster, plan: Plan) -> None:
+    ``written`` describes what the attempt has changed beyond its plan's steps.
+    """
+
+    def __init__(self, cluster: Cluster, plan: Plan, attempt: str) -> None:
         self._cluster = cluster
         self._plan = plan
         self._detached: set[str] = set()
         self._has_later_moves = False
         self.open = [moved for moved in plan.moved_disks if moved.is_open]
+        self.attempt = attempt
+        self.written: list[str] = []
         self.unchecked: list[str] = []
         self.departed_nodes: list[str] = []
 
@@ -46,28 +52,30 @@ class RunDisks:
         connected = {host.node for host in self._plan.inventory.hosts if host.name in self._cluster.remotes}
         return frozenset(moved.claim for moved in self.open if moved.stale or moved.unrecorded.keys() - connected)
 
-    async def add_later_moves(self, attempt: str, late: Collection[str]) -> None:
+    async def add_later_moves(self, late: Collection[str]) -> None:
         if self._has_later_moves:
             return
         self._has_later_moves = True
         # First, because a disk can only be recorded on a Node that exists.
-        placed = await optional(keep_later_placement(self._cluster, self._plan, attempt, late), QUERY_S)
+        placed = await optional(keep_later_placement(self._cluster, self._plan, self.attempt, late), QUERY_S)
         if isinstance(placed, Unavailable):
             risk = "a Node that joined after the plan may be missing, and a pod that moved then may have run twice"
             self.unchecked.append(f"{risk}: {placed.reason}")
         else:
-            self.departed_nodes = placed
-        later = await optional(correct_later_moves(self._cluster, self._plan, attempt, late), QUERY_S)
+            self.departed_nodes = placed.departed_nodes
+            self.written += placed.written
+        later = await optional(correct_later_moves(self._cluster, self._plan, self.attempt, late), QUERY_S)
         if isinstance(later, Unavailable):
             self.unchecked.append(f"a disk that moved after the plan may be mounted wrongly: {later.reason}")
         else:
             self.open += [moved for moved in later.moved_disks if moved.is_open]
+            self.written += [describe_later_record(moved) for moved in later.moved_disks if moved.recorded is not None]
             self.unchecked += [f"disks moved after the plan; {line}" for line in later.unknown]
 
     async def detach_meanwhile(self, result: RunResult) -> None:
         """Run until cancelled. A batch of workers may wait for the very pod that needs a disk."""
         hosts = [host for host in api_server_queries(self._plan) if host not in self._cluster.late]
-        api = RestoredApi(self._cluster, self._plan, hosts)
+        api = RestoredApi(self._cluster, self._plan, hosts, self.attempt)
         while hosts:
             if result.up_at_s is not None:
                 await self.detach_unmounted(api)
@@ -108,4 +116,5 @@ class RunDisks:
         response = await api.send(creation, ApiRequest("DELETE", f"{ATTACHMENTS_PATH}/{name}"))
         if response.is_success:
             self._detached.add(name)
+            self.written.append(f"the unmounted disk of PV {moved.volume}: detached from {node}")
             self._cluster.reporter.note(f"detaching the unmounted disk of PV {moved.volume} from {node}")

@@ -139,7 +139,7 @@ async def run_plan(cluster: Cluster, plan: Plan, attempt: Attempt | None = None)
         await refuse_changed_leaders(cluster, plan)
     await verify_presumed_lost(cluster, plan)
     extension = attempt.extension(cluster, plan, attempt.snapshot, attempt.options.identity)
-    disks = RunDisks(cluster, plan)
+    disks = RunDisks(cluster, plan, new_attempt_name(attempt.number))
     try:
         completed = await extension.verify(await _run_attempt(cluster, plan, attempt, extension, disks))
         completed = await _with_applications(cluster, completed, attempt.options, disks)
@@ -189,7 +189,7 @@ async def _run_attempt(
 ) -> CompletedRun:
     bytes_per_s = parse_rate(attempt.options.limit_rate)
     answers = attempt.options.answers
-    attempt_name = new_attempt_name(attempt.number)
+    attempt_name = disks.attempt
     stored = attempt.stored or plan
     journal = _start_journal(cluster, stored, attempt_name)
     sources = PushSources(cluster, plan, attempt.snapshot, attempt.number == 1, attempt.options.identity, extension)
@@ -224,7 +224,7 @@ async def _run_attempt(
         verify_api=check.run if attempt.needs_verified_api else None,
         before_outage=attempt.before_outage,
         after_api_stop=lambda: halt_on_changed_leaders(cluster, plan),
-        after_etcd_start=lambda late: disks.add_later_moves(attempt_name, late),
+        after_etcd_start=disks.add_later_moves,
         late=cluster.late,
         overrides=attempt.overrides,
         stop=cluster.stop,
@@ -236,7 +236,7 @@ async def _run_attempt(
     detaching = asyncio.ensure_future(disks.detach_meanwhile(coordinator.result))
     try:
         error = await _execute(cluster, coordinator, journal, extension)
-        await disks.add_later_moves(attempt_name, cluster.late)  # a resumed run may begin after the start phase
+        await disks.add_later_moves(cluster.late)  # a resumed run may begin after the start phase
         if coordinator.may_have_restarted_workers and not was_up:
             await _recount_outage(cluster, coordinator, journal)
         if workers.replanned:  # it has the Node names that the workers have reported

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Collection
+from typing import NamedTuple
 
 from orchestrator.app.runs.later_writes import push_run_file, restored_member, write_values
 from orchestrator.app.session.cluster import Cluster
@@ -21,10 +22,15 @@ _DONE_FILE = "later-written"
 _RECORDS = ("replaced", "nodes", "csi-nodes", "node-names")
 
 
-async def keep_later_placement(cluster: Cluster, plan: Plan, attempt: str, late: Collection[str]) -> list[str]:
-    """Return the Nodes that have left since the plan. Raises ResponseError if a Node or pod may not have been kept."""
+class LaterPlacement(NamedTuple):
+    departed_nodes: list[str]
+    written: list[str]
+
+
+async def keep_later_placement(cluster: Cluster, plan: Plan, attempt: str, late: Collection[str]) -> LaterPlacement:
+    """Write what the copy lacks. Raises ResponseError if a Node or pod may not have been kept."""
     if plan.parking is None or plan.parking.nodes_since is None or plan.cost is None:
-        return []
+        return LaterPlacement([], [])
     remotes = {host: cluster.remotes[host] for host in plan.masters if host not in late}
     reads = (read_stop_records(plan, remotes, cluster.deadline, name) for name in _RECORDS)
     pods, nodes, csi_nodes, names = map(newest_record, await asyncio.gather(*reads))
@@ -35,6 +41,7 @@ async def keep_later_placement(cluster: Cluster, plan: Plan, attempt: str, late:
     present = {parse_key(empty.prefix, pair.key).name for pair in names.kvs}
     departed = later_departures(plan, present)
     keys = later_keys(plan, recorded, departed)
+    written = []
     # Once the controllers have run, etcd no longer shows what an earlier attempt has written.
     if keys and not any(await read_stop_records(plan, remotes, cluster.deadline, _DONE_FILE)):
         member = await restored_member(cluster, next(iter(remotes)))
@@ -48,7 +55,8 @@ async def keep_later_placement(cluster: Cluster, plan: Plan, attempt: str, late:
         has_nodes = await write_values(cluster, plan, attempt, member, node_values, is_guarded=False)
         if not (has_pods and has_nodes):
             raise ResponseError("they could not be written before the controllers started")
+        written = [key.decode(errors="replace") for key in (*node_values, *pod_values)]
         await asyncio.gather(*(push_run_file(cluster, plan, attempt, host, _DONE_FILE, b"yes") for host in remotes))
     if len(pods.kvs) >= MAX_PODS:
         raise ResponseError(f"over {MAX_PODS:,} pods were created after the plan")
-    return departed
+    return LaterPlacement(departed, written)

@@ -16,6 +16,12 @@ from orchestrator.etcd.members import ResponseError
 from orchestrator.kubernetes.outline_store import OutlineStore
 
 
+def with_lock_out(script: Script, plan: Plan, attempt: str, host: str) -> Script:
+    """Return a script that writes nothing once another laptop has taken over."""
+    values = {"state": plan.inventory.host(host).paths.state, "run": plan.run, "attempt": attempt}
+    return script.model_copy(update={"values": script.values | values})
+
+
 async def restored_member(cluster: Cluster, host: str) -> HostFacts:
     member = (await cluster.observe([host], all_must_answer=False)).facts_by_host.get(host)
     if member is None or member.member.config is None:
@@ -46,4 +52,4 @@ async def write_values(
     if path is None:
         return False
     script = Script(file="start/transactions.sh", values={**client_values(member.member.config), "path": path})
-    return (await cluster.query(member.host, script)).exit_code == 0
+    return (await cluster.query(member.host, with_lock_out(script, plan, attempt, member.host))).exit_code == 0

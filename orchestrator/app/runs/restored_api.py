@@ -6,6 +6,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from urllib.parse import urlencode
 
+from orchestrator.app.runs.later_writes import with_lock_out
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.core.health.lists import Item, ListError, ListPage, Object, OversizedPageError, read_page
 from orchestrator.core.hosts.api_calls import ApiRequest, ApiResponse, api_request_script, read_response_batch
@@ -24,12 +25,14 @@ class RestoredApi:
     """A client that queries the first of ``hosts``. Reading raises ListError.
 
     Attributes:
+        attempt: The attempt that sends the requests. They fail once it is locked out.
         now_s: That host's time at the latest response.
     """
 
     cluster: Cluster
     plan: Plan
     hosts: list[str]
+    attempt: str = ""
     now_s: float = 0
 
     def use_next_host(self) -> None:
@@ -71,6 +74,7 @@ class RestoredApi:
     async def send(self, *requests: ApiRequest) -> ApiResponse:
         """Send the requests in one call, in their order, and return the last response."""
         host = self.hosts[0]
-        output = await self.cluster.query(host, api_request_script(api_access(self.plan, host), requests))
+        script = api_request_script(api_access(self.plan, host), requests)
+        output = await self.cluster.query(host, with_lock_out(script, self.plan, self.attempt, host))
         responses = read_response_batch(output.text, len(requests)).responses
         return responses[-1] if responses else ApiResponse(0)

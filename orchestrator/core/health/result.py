@@ -50,6 +50,7 @@ class ApplicationHealth(Frozen):
         reset_delays: The CloudNativePG Clusters whose `spec.failoverDelay` has its usual value again.
         disks: The moved disks that need a repair.
         dead_disk_nodes: The Nodes that have pods with a PVC, and whose kubelets do not renew their leases.
+        later_writes: What this attempt has changed beyond the plan's steps, for people.
     """
 
     back: int = 0
@@ -61,6 +62,7 @@ class ApplicationHealth(Frozen):
     reset_delays: tuple[str, ...] = ()
     disks: tuple[MovedDisk, ...] = ()
     dead_disk_nodes: tuple[str, ...] = ()
+    later_writes: tuple[str, ...] = ()
 
     @property
     def total(self) -> int:

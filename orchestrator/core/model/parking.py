@@ -86,6 +86,10 @@ class Parking(Frozen):
     nodes_since: int | None = None
 
     @property
+    def has_later_writes(self) -> bool:
+        return self.attachments is not None or self.nodes_since is not None
+
+    @property
     def writes(self) -> tuple[ProtectiveWrite, ...]:
         kind = WriteKind.PARK_WITH_STATUS if self.keeps_status else WriteKind.PARK_POD
         if self.keeps_gates:

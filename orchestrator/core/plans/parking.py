@@ -73,8 +73,7 @@ class ParkingPlanner:
         return tuple(self._amend(phase, self.parking) for phase in phases)
 
     def _amend(self, phase: Phase, parking: Parking) -> Phase:
-        has_later_writes = parking.attachments is not None or parking.nodes_since is not None
-        if phase.name is PhaseName.DOWN and (phase.pod_steps or has_later_writes):
+        if phase.name is PhaseName.DOWN and (phase.pod_steps or parking.has_later_writes):
             return phase.model_copy(update={"steps": (*self._record_steps(parking), *phase.steps)})
         if phase.name is PhaseName.API and parking.pods:
             return phase.model_copy(update={"queries": (*self._release_queries(), *self._gone_queries(parking))})

@@ -1,15 +1,17 @@
 # Forwards requests to the API server on this host, and prints the responses. Requests and responses may contain
 # Secrets, so they pass only through pipes and shell variables, never through an argument or a file. Each request is
 # safe to repeat.
-# values: memory port addresses kubeconfig seconds bodies requests
+# values: memory port addresses kubeconfig seconds bodies requests [state] [run] [attempt]
 #   memory       an in-memory directory that holds the client's key while this script runs
 #   addresses    where the API server listens on this host, separated by spaces
 #   kubeconfig   a file on this host with a client certificate or a token, for one user of one cluster
 #   seconds      how long to wait for each response
 #   bodies       `small` if each body fits on a line of curl's configuration, or else `large`
 #   requests     two lines per request: method, media type and path; then the body, which may be empty
+#   attempt      the attempt of a run that sends the requests, if any
 {% include "host/lib/facts/facts.sh" %}
 {% include "host/lib/kubernetes/readyz.sh" %}
+{% include "host/lib/run/exit_if_fenced.sh" %}
 umask 077
 private=$(mktemp -d "$memory/orchestrator.XXXXXX") || exit 1
 folder=$private/client
@@ -52,6 +54,7 @@ send=send_separately
 if [ -n "$requests" ] && [ "$bodies" = small ] && curl -q --connect-to :: --version >/dev/null 2>&1; then
     send=send_together
 fi
+[ -z "$attempt" ] || exit_if_fenced "$state" "$run" "$attempt"
 # Line breaks carry no meaning in JSON, so each response becomes one line: headers that each end with the byte 037,
 # the body, and the three-digit status.
 printf %s "$requests" | "$send" | tr -d '\n' | tr '\r\036' '\037\n' | fact answers

@@ -124,3 +124,30 @@ def test_missing_kubeconfig_and_unresponsive_server_are_reported(
     assert send(host, missing) == ResponseBatch(fault="there is no /absent/admin.conf")
     monkeypatch.setattr(Echo, "ready", "")
     assert send(host, access) == ResponseBatch(fault="its API server does not respond")
+
+
+@pytest.mark.parametrize(
+    ("newest", "claimant", "is_sent"),
+    [("1-a", "ours", True), ("1-a", "", True), ("2-b", "ours", False), ("1-a", "rollback", False)],
+)
+def test_a_run_writes_only_until_it_is_locked_out(host, access, tmp_path, newest, claimant, is_sent):
+    state = tmp_path / "runs"
+    (state / "ours").mkdir(parents=True)
+    (state / "ours/attempt").write_text(f"{newest}\n")
+    if claimant:
+        (state / "claim").write_text(f'{{"run":"{claimant}"}}')
+    lock_out = {"state": state, "run": "ours", "attempt": "1-a"}
+    script = api_request_script(access, REQUESTS)
+
+    result = host.look(script.file, **{**script.values, "memory": host.state, **lock_out})
+
+    assert ('"echo"' in result.stdout) is is_sent
+
+    transactions = state / "ours/transactions"
+    transactions.write_text("")
+    client = dict.fromkeys(("client_address", "client_ca", "client_cert", "client_key", "peer_cert", "peer_key"), "")
+    result = host.look(
+        "start/transactions.sh", client_url="http://127.0.0.1:1", path=transactions, **client, **lock_out
+    )
+    assert (result.returncode == 0) is is_sent
+    assert transactions.exists() is not is_sent

@@ -23,6 +23,11 @@ def describe_correction(moved: MovedDisk) -> str:
     return f"{subject} will lose its stale attachment"
 
 
+def describe_later_record(moved: MovedDisk) -> str:
+    record = f"recorded as attached to {join_names(moved.recorded)}" if moved.recorded else "its attachment was removed"
+    return f"{describe_subject(moved.subject)}: {record}"
+
+
 def disk_advice(applications: Applications, health: ApplicationHealth | None) -> Iterator[tuple[str, str]]:
     disks = applications.moved_disks if health is None else health.disks
     for moved in disks:

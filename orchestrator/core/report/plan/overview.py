@@ -110,6 +110,10 @@ def summary_lines(plan: Plan, *, names_objects: bool = True) -> Lines:
     lines += application_lines(plan, shows_all=not names_objects)
     lines += planned_lines(plan, shows_all=not names_objects)
     lines += [("" if number else "cloud", text) for number, text in enumerate(cloud_lines(plan))]
+    if plan.parking and plan.parking.has_later_writes:
+        lines.append(
+            ("may write", "the Nodes, pods and disk attachments that change after this plan; the result lists them")
+        )
     total = format_duration(plan.estimate.total_s)
     if plan.estimate.outage_s:
         outage = format_duration(plan.estimate.outage_s)

@@ -14,6 +14,7 @@ from orchestrator.core.text import (
     format_duration,
     join_names,
     pluralize,
+    printable,
     shell_line,
     truncate_list,
 )
@@ -76,6 +77,7 @@ def health_lines(health: ApplicationHealth, effects: Mapping[str, str] | None = 
     unconfirmed = (*truncate_list(health.unchecked), *truncate_list([describe(one) for one in health.unconfirmed]))
     lines += [(UNCONFIRMED_LABEL, text) for text in unconfirmed]
     lines += [(NOT_READY_LABEL, text) for text in truncate_list([describe(one) for one in health.not_back])]
+    lines += [("also written", printable(text)) for text in truncate_list(health.later_writes)]
     for webhook in health.failing_webhooks[:MAX_LISTED]:
         change = json.dumps({"webhooks": [{"name": webhook.name, "failurePolicy": "Ignore"}]}, separators=(",", ":"))
         lines.append(

@@ -149,7 +149,7 @@ class World:
     def wait(self, pods_at, plan=PLAN, server=SERVER):
         self.pods_at = pods_at
         run = CompletedRun(plan, RunResult(), 0, served=ApiCheckResult(answers=(server,), ready_nodes=2))
-        return asyncio.run(check_applications(self.cluster, run, RunDisks(self.cluster, plan)))
+        return asyncio.run(check_applications(self.cluster, run, RunDisks(self.cluster, plan, "1-a")))
 
 
 @pytest.fixture
