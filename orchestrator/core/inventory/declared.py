@@ -92,7 +92,7 @@ class Units(_Model):
     """Names of the systemd units."""
 
     kublr: UnitName = Field("kublr", description="Kublr's agent; it starts kubelet and runtime.")
-    kubelet: UnitName = Field("kubelet", description="The kubelet. Default with kublr: kublr-kubelet.")
+    kubelet: UnitName = Field("kubelet", description="The kubelet. Default: kubelet, or kublr-kubelet with kublr.")
     runtime: UnitName = Field(
         "containerd", description="The container runtime. Default: the one that runs the host's pods."
     )

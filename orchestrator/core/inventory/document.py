@@ -208,7 +208,7 @@ def model_faults(
         elif detail["input"] is None and not at_key and _is_required(document, schema, path):
             yield document.fault(path, "is empty; set a value")
         else:
-            yield document.fault(path, _describe_value_error(detail, _schema_at(schema, path)), at_key=at_key)
+            yield document.fault(path, _describe_value_error(detail, path, _schema_at(schema, path)), at_key=at_key)
 
 
 def _is_required(document: MarkedDocument, schema: Mapping[str, Any], path: Path) -> bool:
@@ -227,13 +227,13 @@ def _describe_unknown_key(path: Path, schema: Mapping[str, Any], synonyms: Mappi
     return f"unknown key{did_you_mean(intended_key if intended_key in valid_keys else key, valid_keys)}"
 
 
-def _describe_value_error(detail: ErrorDetails, value_schema: Mapping[str, Any]) -> str:
+def _describe_value_error(detail: ErrorDetails, path: Path, value_schema: Mapping[str, Any]) -> str:
     """Describe one of pydantic's value errors in the operator's words."""
     kind, value, context = detail["type"], detail["input"], detail.get("ctx", {})
     if correction := _suggest_correction(detail):
         return correction
     if value is None:
-        return "is empty; set a value or delete the line"
+        return _describe_empty_value(path, value_schema)
     if kind == "value_error":
         return str(context["error"])
     if kind == "literal_error" and detail["loc"] == ("format",) and str(value).isdecimal() and int(str(value)) > 1:
@@ -255,6 +255,30 @@ def _describe_value_error(detail: ErrorDetails, value_schema: Mapping[str, Any])
     if kind == "too_short":
         return "is empty; at least one entry is required"
     return f"{value} is not valid here"
+
+
+def _describe_empty_value(path: Path, value_schema: Mapping[str, Any]) -> str:
+    """Say what deleting the line would choose, because a default can be drastic, such as a reboot."""
+    advice = "is empty; set a value, or delete the line"
+    default = _describe_default(value_schema)
+    if path[:1] == ("policies",) and "properties" in value_schema:
+        defaults = {key: _describe_default(child) for key, child in value_schema["properties"].items()}
+        default = ", ".join(f"{key}: {text}" for key, text in defaults.items())
+    if default is None:
+        return advice
+    if "settings" in path or "hosts" in path:
+        return f"{advice} to inherit the value (default: {default})"
+    return f"{advice} to use the default ({default})"
+
+
+def _describe_default(value_schema: Mapping[str, Any]) -> str | None:
+    """Prefer the description, which explains the defaults that depend on the host."""
+    if described := re.search(r"Default: (.+)\.$", value_schema.get("description", "")):
+        return described[1]
+    default = value_schema.get("default")
+    if default in (None, "", []):
+        return None
+    return json.dumps(default).strip('"')
 
 
 def _suggest_correction(detail: ErrorDetails) -> str:

@@ -32,6 +32,7 @@ bastions:
     b1: {address: 192.0.2.1}
 """
 
+_DELETE = "is empty; set a value, or delete the line"
 _NAME = "is not a name: a letter or digit, then letters, digits and . _ -"
 _PATH = "is not an absolute path without `.`, `..`, spaces or a trailing slash"
 _PROGRAM = "is not a program (expected an absolute path, or the name of a program on the PATH)"
@@ -140,6 +141,33 @@ STRINGS = (
         "cluster:",
         ("2:9 cluster: is empty; set a value",),
         2,
+    ),
+    Case(
+        "empty policy",
+        "policies: {workers: {restart: }}",
+        (f"4:31 policies.workers.restart: {_DELETE} to use the default (reboot)",),
+        4,
+    ),
+    Case(
+        "empty group of policies",
+        "policies: {workers: }",
+        (
+            f"4:21 policies.workers: {_DELETE} to use the default "
+            "(batch: 1, restart: reboot, max_failures: 0, ready_timeout_s: 600)",
+        ),
+        4,
+    ),
+    Case(
+        "empty setting whose default is detected",
+        "defaults: {units: {runtime: }}",
+        (f"5:29 defaults.units.runtime: {_DELETE} to use the default (the one that runs the host's pods)",),
+        5,
+    ),
+    Case(
+        "empty setting of a host",
+        "    m1: {address: 10.0.0.1, sudo: }",
+        (f"8:35 masters.hosts.m1.sudo: {_DELETE} to inherit the value (default: auto)",),
+        8,
     ),
     Case("space in a name", "cluster: prod 1", (f"2:10 cluster: 'prod 1' {_NAME}",), 2),
     Case("option as a name", "cluster: -rf", (f"2:10 cluster: '-rf' {_NAME}",), 2),
