@@ -19,6 +19,7 @@ can use the same schema: `orchestrator schema inventory` prints it. There is a
 - A host's own settings override its group's, which override `defaults`, key by key.
 - All errors are reported at once, with file, line, column, cause and a suggested correction.
 - Your `~/.ssh/config` and SSH agent are used. Host key checking cannot be disabled.
+- Paths on the laptop (`key`, `known_hosts`, `config`) may use `~` and variables such as `$HOME`.
 - Never put a password in this file.
 - Short forms: `m1: 10.0.0.1` for a host, a list of addresses for `hosts`, one value for `host_key`
   or `known_hosts`, and `false` for `off`. Every group except `masters` may be empty.

@@ -10,7 +10,7 @@ import os
 from collections.abc import Iterator
 from pathlib import Path
 
-from orchestrator.adapters.config.text_file import read_text
+from orchestrator.adapters.config.text_file import expand_path, read_text
 from orchestrator.adapters.config.yaml import read_yaml
 from orchestrator.core.backups.locations import LocalLocation, parse_location
 from orchestrator.core.inventory.document import Fault, MarkedDocument, faults_error
@@ -54,7 +54,7 @@ def _path_faults(fleet: FleetFile, document: MarkedDocument) -> Iterator[Fault]:
 
 def _home_fault(path_text: str) -> str:
     try:
-        Path(path_text).expanduser()
+        expand_path(path_text, Path())
     except RuntimeError:
         return f"the home directory {Path(path_text).parts[0]} does not exist; write the full path"
     return ""
@@ -79,7 +79,7 @@ def _find_inventories(fleet_file: Path, name: str) -> list[Path]:
 
     If nothing matches, return the pattern as the only path.
     """
-    pattern = (fleet_file.parent / Path(name).expanduser()).absolute()
+    pattern = expand_path(name, fleet_file.parent).absolute()
     if pattern.is_dir():
         matches = [path for path in pattern.iterdir() if path.suffix in _SUFFIXES]
         pattern /= "*.yml"
@@ -94,6 +94,6 @@ def _backup_policy(group: ClusterGroup, directory: Path) -> BackupPolicy:
     policy = BackupPolicy.model_validate(group.model_dump(include=set(BackupPolicy.model_fields)))
     location = parse_location(group.backups) if group.backups else None
     if isinstance(location, LocalLocation):
-        path = (directory / Path(location.path).expanduser()).absolute()
+        path = expand_path(location.path, directory).absolute()
         return policy.model_copy(update={"backups": str(path)})
     return policy

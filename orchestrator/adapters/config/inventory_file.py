@@ -25,9 +25,9 @@ def unused_name(path: Path) -> str:
 def load_inventory(path: Path, note: Callable[[str], object] = lambda _: None) -> Inventory:
     """Load an inventory in our own format or in Ansible's.
 
-    The local paths in `key`, `known_hosts` and `config` are made absolute: ``~`` is the home directory, and relative
-    paths start at the inventory's directory. ``note`` is called with a message for each ignored part of an Ansible
-    inventory.
+    The local paths in `key`, `known_hosts` and `config` are made absolute: ``~`` and variables are expanded, and
+    relative paths start at the inventory's directory. ``note`` is called with a message for each ignored part of an
+    Ansible inventory.
 
     Raises UsageError if the file does not exist or is invalid. The message lists all mistakes in the file.
     """

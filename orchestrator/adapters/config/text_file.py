@@ -90,9 +90,20 @@ def read_text(path: Path, description: str = "inventory") -> str:
         raise faults_error(str(path), [Fault(mark, "", "not UTF-8: save the file as UTF-8")]) from error
 
 
+def expand_path(name: str, directory: Path) -> Path:
+    """Expand `~`, `$NAME` and `${NAME}`. A relative path starts at ``directory``.
+
+    An unset variable stays as it is written. Raises RuntimeError for the home directory of an unknown user.
+    """
+    as_written = directory / Path(name).expanduser()
+    if os.path.lexists(as_written):  # a real name may contain `$`, as on a Windows share
+        return as_written
+    return directory / Path(os.path.expandvars(name)).expanduser()
+
+
 def resolve_path(name: str, directory: Path) -> str:
     """Return the path ``name`` as an absolute path. A relative path starts at ``directory``. Raises UsageError."""
     try:
-        return os.path.normpath(directory / Path(name).expanduser())
+        return os.path.normpath(expand_path(name, directory))
     except RuntimeError as error:
         raise UsageError(f"{name}: home directory does not exist; write the full path in the inventory") from error
