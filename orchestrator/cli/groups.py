@@ -101,6 +101,13 @@ def _skip_conversion(parameters: Sequence[Any]) -> None:
         parameter.process_value = lambda _context, value: value
 
 
+def _hide_argument_types(parameters: Sequence[Any]) -> None:
+    """Keep Python's types, such as `<str>`, out of the help. Typer has no setting for that."""
+    for parameter in parameters:
+        if parameter.param_type_name == "argument":
+            parameter.display_type_rich = lambda **_: ""
+
+
 class CommandContext(typer.Context):
     """A context that stays available after an error has left its command, so that a retry can be suggested."""
 
@@ -128,6 +135,7 @@ class CommandGroup(TyperGroup):
         found_name, command, rest = super().resolve_command(ctx, args)
         if command:
             command.context_class = CommandContext
+            _hide_argument_types(command.params)
             if is_completing():
                 _skip_conversion(command.get_params(ctx))
         return found_name, command, rest

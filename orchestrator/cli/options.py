@@ -276,9 +276,5 @@ Wal = Annotated[
 
 Etcd = Annotated[
     Path | None,
-    typer.Option(
-        "--etcd",
-        metavar="FILE",
-        help="etcd binary for a WAL replay (default: from PATH, or a master's) or a new member (default: its own).",
-    ),
+    typer.Option("--etcd", metavar=FILE, help="etcd binary for a WAL replay; default: from PATH, or a master's."),
 ]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from pathlib import Path
 from typing import Annotated
 
 import typer
@@ -118,7 +119,9 @@ def join(
         typer.Option("--gone", metavar="MEMBER", help="Lost etcd member that the new machine replaces."),
     ] = None,
     dry_run: options.DryRun = False,
-    etcd: options.Etcd = None,
+    etcd: Annotated[
+        Path | None, typer.Option(metavar=options.FILE, help="etcd binary for a new member; default: its own.")
+    ] = None,
     override: options.Override = None,
     confirm: options.Confirm = None,
     host_timeout: options.HostTimeout = "",

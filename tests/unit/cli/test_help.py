@@ -35,6 +35,15 @@ def test_no_command_summary_is_truncated(pages: dict[str, str]) -> None:
     assert [line for page in pages.values() for line in page.splitlines() if re.search(r"\w\.\.\.$", line)] == []
 
 
+def test_help_shows_no_python_types(pages: dict[str, str]) -> None:
+    assert [name for name, page in pages.items() if re.search(r"<(str|path|int|list)", page)] == []
+
+
+def test_etcd_option_has_only_the_meaning_of_its_command(pages: dict[str, str]) -> None:
+    assert "new member" not in " ".join(pages["restore --help"].split())
+    assert "WAL replay" not in " ".join(pages["join --help"].split())
+
+
 def test_each_example_can_be_copied_as_one_line(pages: dict[str, str]) -> None:
     for page in pages.values():
         example = [line for line in page.partition("\n  Example: ")[2].partition("\n\n")[0].splitlines() if line]
