@@ -5,13 +5,12 @@ Source: etcd v3.6.14 etcdutl/snapshot/v3_snapshot.go (Status, unsafeBumpBucketsR
 """
 
 from crc32c import crc32c
-from pydantic import BaseModel, ConfigDict
 
 from orchestrator.etcd import bbolt, keyspace
-from orchestrator.frozen import HashNumber
+from orchestrator.frozen import Frozen, HashNumber
 
 
-class SnapshotStats(BaseModel):
+class SnapshotStats(Frozen):
     """Statistics of a snapshot file.
 
     Attributes:
@@ -21,8 +20,6 @@ class SnapshotStats(BaseModel):
         users: The number of users in etcd's authentication.
         leases: The number of etcd leases, which are not Kubernetes Leases.
     """
-
-    model_config = ConfigDict(frozen=True, extra="forbid", defer_build=True)
 
     status_hash: int
     total_size_bytes: int
@@ -57,10 +54,8 @@ def read_stats(database: bbolt.Database, keys: keyspace.Keyspace) -> SnapshotSta
     )
 
 
-class Bump(BaseModel):
+class Bump(Frozen):
     """The predicted revision and HashKV after a restore that raises the revision by ``amount``."""
-
-    model_config = ConfigDict(frozen=True, extra="forbid", defer_build=True)
 
     amount: int
     revision: int

@@ -18,7 +18,6 @@ from typing import Annotated, Any, TypeVar
 
 from pydantic import (
     AliasPath,
-    BaseModel,
     BeforeValidator,
     ConfigDict,
     Field,
@@ -28,6 +27,7 @@ from pydantic import (
 from pydantic_core import from_json
 
 from orchestrator.etcd.ids import hex_id
+from orchestrator.frozen import Frozen
 from orchestrator.reasons import json_fault, model_fault
 
 T = TypeVar("T")
@@ -58,10 +58,10 @@ BoundedList = Annotated[tuple[T, ...], Field(fail_fast=True, max_length=20_000)]
 """A list of limited length, so that a huge response cannot exhaust memory: each item takes about a kilobyte."""
 
 
-class _Response(BaseModel):
+class _Response(Frozen):
     """The base of all responses. Unknown fields are ignored, because later versions of etcd add some."""
 
-    model_config = ConfigDict(frozen=True, extra="ignore", populate_by_name=True, defer_build=True)
+    model_config = ConfigDict(extra="ignore", populate_by_name=True)
 
 
 class ListedMember(_Response):

@@ -15,13 +15,13 @@ from dataclasses import dataclass, replace
 from enum import Enum
 from typing import Any
 
-from pydantic import BaseModel, ConfigDict
+from pydantic import Field
 
 from orchestrator.errors import RefusedError
 from orchestrator.etcd import bbolt, keyspace, live, wire
 from orchestrator.etcd.bbolt import CorruptError, NoMetaError, read_meta
 from orchestrator.etcd.ids import hex_id
-from orchestrator.frozen import HashNumber
+from orchestrator.frozen import Frozen, HashNumber
 
 _TRAILER_BYTES, _BLOCK_BYTES = 32, 512
 _PIECE_BYTES = 4 * 1024 * 1024
@@ -67,11 +67,7 @@ class FileDigest:
     intact: bool  # the trailer is the sha256 of the rest; False without a trailer
 
 
-class _Model(BaseModel):
-    model_config = ConfigDict(frozen=True, extra="forbid", defer_build=True)
-
-
-class SnapshotMember(_Model):
+class SnapshotMember(Frozen):
     """A member of the cluster that the snapshot was taken from.
 
     etcd 3.5.1 to 3.5.19 never update a member in the database (etcd issue 19557). One that was added to a running
@@ -83,7 +79,7 @@ class SnapshotMember(_Model):
     peer_urls: tuple[str, ...]
 
 
-class SnapshotFacts(_Model):
+class SnapshotFacts(Frozen):
     """The properties of a snapshot that a restore plan depends on.
 
     Attributes:
@@ -128,7 +124,7 @@ class SnapshotFacts(_Model):
     api_servers: tuple[str, ...] = ()  # addresses of the API servers that used the cluster
     nodes: tuple[str, ...] = ()  # names of the Kubernetes Nodes
     auth_enabled: bool = False
-    stored_with: dict[str, tuple[str, ...]] = {}
+    stored_with: dict[str, tuple[str, ...]] = Field(default_factory=dict)
     managed_by: tuple[str, ...] = ()  # `NAMESPACE/NAME` of the Cluster API clusters that own its Nodes
 
 

@@ -11,11 +11,12 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from enum import Enum
 
-from pydantic import BaseModel, ConfigDict, computed_field
+from pydantic import computed_field
 
 from orchestrator.etcd import bbolt, keyspace, live
 from orchestrator.etcd.bbolt import Bucket, CorruptError, MetaPage, Page, read_metas
 from orchestrator.etcd.snapshot import FileDigest, SnapshotError, body_bytes, check_size, hash_file, read_body
+from orchestrator.frozen import Frozen
 
 MAX_DESCRIBED = 20
 """The number of faults that are described; the others are only counted."""
@@ -31,7 +32,7 @@ class Trailer(Enum):
     MISSING = "missing"
 
 
-class Verification(BaseModel):
+class Verification(Frozen):
     """The result of verifying a snapshot.
 
     Attributes:
@@ -42,8 +43,6 @@ class Verification(BaseModel):
         readable_entries: The number of key revisions that can be read.
         readable_revision: The newest of those revisions.
     """
-
-    model_config = ConfigDict(frozen=True, extra="forbid", defer_build=True)
 
     size_bytes: int
     sha256: str

@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from enum import StrEnum
 from typing import Annotated, Literal
 
-from pydantic import BaseModel, BeforeValidator, ConfigDict, Discriminator, Field, Tag
+from pydantic import BeforeValidator, Discriminator, Field, Tag
 
 from orchestrator.core.inventory.document import as_whole_number
 from orchestrator.core.inventory.values import (
@@ -30,6 +30,7 @@ from orchestrator.core.inventory.values import (
     UserName,
     WholeNumber,
 )
+from orchestrator.frozen import Frozen
 
 
 class Sudo(StrEnum):
@@ -84,11 +85,7 @@ class Restart(StrEnum):
         return self in (Restart.SERVICES, Restart.IF_NEEDED)
 
 
-class _Model(BaseModel):
-    model_config = ConfigDict(frozen=True, extra="forbid", defer_build=True)
-
-
-class Units(_Model):
+class Units(Frozen):
     """Names of the systemd units."""
 
     kublr: UnitName = Field("kublr", description="Kublr's agent; it starts kubelet and runtime.")
@@ -107,7 +104,7 @@ class Units(_Model):
     scheduler: UnitName = Field("kube-scheduler", description="The scheduler (distribution systemd).")
 
 
-class Paths(_Model):
+class Paths(Frozen):
     """Paths on the hosts. Each must be absolute, without `.`, `..`, spaces or a trailing slash."""
 
     state: HostPath = Field("/var/lib/orchestrator", description="The orchestrator's state directory.")
@@ -128,7 +125,7 @@ class Paths(_Model):
     )
 
 
-class Settings(_Model):
+class Settings(Frozen):
     """How to reach a host, and the names of its units and paths.
 
     A host's own settings override those of its group, which override the defaults.
@@ -166,7 +163,7 @@ class HostDeclaration(Settings):
     )
 
 
-class Group(_Model):
+class Group(Frozen):
     """Hosts of one role, with their shared settings."""
 
     settings: Settings = Field(default_factory=Settings, description="Settings for all hosts of this group.")
@@ -177,7 +174,7 @@ class Group(_Model):
     )
 
 
-class WorkerPolicy(_Model):
+class WorkerPolicy(Frozen):
     """How the workers are restarted after the restore."""
 
     batch: Batch = Field(1, description="Number of workers restarted at the same time, or a percentage such as 25%.")
@@ -198,7 +195,7 @@ class WorkerPolicy(_Model):
         return max(1, workers * int(self.batch.removesuffix("%")) // 100)
 
 
-class PodPolicy(_Model):
+class PodPolicy(Frozen):
     """How pods are stopped, and how long a run waits for them."""
 
     grace_limit_s: Seconds = Field(
@@ -218,7 +215,7 @@ class PodPolicy(_Model):
     )
 
 
-class VolumesHook(_Model):
+class VolumesHook(Frozen):
     """A program that restores the persistent volumes while all masters are down, and one that undoes it."""
 
     hook: Argv = Field(
@@ -241,7 +238,7 @@ def _volumes_kind(value: object) -> str:
     return "[hook]" if isinstance(value, Mapping | VolumesHook) else "[word]"
 
 
-class Policies(_Model):
+class Policies(Frozen):
     """Decisions that the operator makes in advance."""
 
     volumes: (
@@ -275,7 +272,7 @@ class Policies(_Model):
     )
 
 
-class InventoryDocument(_Model):
+class InventoryDocument(Frozen):
     """A cluster and the hosts on which its etcd is restored."""
 
     format: Annotated[Literal[1], BeforeValidator(as_whole_number)] = Field(

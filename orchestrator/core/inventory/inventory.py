@@ -10,7 +10,7 @@ from enum import StrEnum
 from functools import cached_property
 from typing import Any, Literal, Self
 
-from orchestrator.core.inventory.declared import Policies, Restart, Settings, _Model
+from orchestrator.core.inventory.declared import Policies, Restart, Settings
 from orchestrator.core.inventory.document import did_you_mean
 from orchestrator.core.inventory.values import (
     Address,
@@ -18,6 +18,7 @@ from orchestrator.core.inventory.values import (
     Name,
 )
 from orchestrator.errors import UsageError
+from orchestrator.frozen import Frozen
 
 
 class Role(StrEnum):
@@ -65,7 +66,7 @@ class Host(Settings):
     advertise_address: Address | None = None
 
 
-class Inventory(_Model):
+class Inventory(Frozen):
     """A cluster with all settings resolved. The hosts are in the order of the file, masters first.
 
     ``gone`` lists permanently lost etcd members by name or peer URL. The running cluster still knows these members, but
