@@ -60,6 +60,7 @@ class DiskLocator:
     def __init__(self, forecast_input: ForecastInput, groups: PodGroups) -> None:
         self._input = forecast_input
         self._groups = groups
+        # Live objects show the present only if they are complete, and no earlier restore has replaced them.
         self._is_current = forecast_input.has_current_objects and not forecast_input.may_be_restored
         nodes = {*(forecast_input.live or forecast_input.snapshot).names("Node"), *forecast_input.workers}
         self.silent_nodes = nodes.difference(forecast_input.disks_by_node)
@@ -100,6 +101,7 @@ class DiskLocator:
                 listed[node] = _listed_disks(store, node)
             disk = listed[node].get(name) or self._identify(store, name, attachment)
             if disk is None:
+                # The restore deletes only a record that the snapshot lacks, which leaves its disk attached unnoticed.
                 if name not in self._input.snapshot.names(ATTACHMENT):
                     self.unidentified.append(f"PV {volume} (driver {attachment.spec.attacher}) on {node}")
                 continue
@@ -127,6 +129,7 @@ class DiskLocator:
         stored = (csi_disk(self._input.snapshot, name) for name in self._input.snapshot.names(VOLUME))
         for disk in {*self.evidence, *filter(None, stored)}:
             by_node = self.evidence[disk]
+            # If the disk is seen only on Nodes that have its record, it has not moved, so search no other Node.
             has_stayed = bool(by_node) and all(disk.attachment_name(node) in unreadable for node in by_node)
             for node in by_node if has_stayed else self._input.snapshot.names("Node"):
                 name = disk.attachment_name(node)
@@ -164,6 +167,7 @@ class DiskLocator:
 
     def _by_mounts(self, node: str, evidence: DiskEvidence, mounts: Sequence[DiskUse]) -> DiskLocation | None:
         older = [use for use in mounts if not self._is_newer(use)]
+        # The disk has been here since the snapshot if no mount is newer, or if a pod from then still has it.
         has_stayed = len(older) == len(mounts) or any(use.pod for use in older)
         newest = evidence.live if self._is_current else evidence.live or evidence.stored
         if has_stayed and newest is None:
@@ -179,12 +183,14 @@ class DiskLocator:
             is_unchanged = evidence.stored is not None and evidence.stored.names_no_device
             return DiskLocation(False, max(newer_s), is_unchanged, node)
         record = evidence.live if self._input.live else evidence.stored
-        if record is None:
+        if record is None:  # kubelet's files alone may be left over from a forced detach
             return None
         as_recorded = DiskLocation(False, record.created_s, _agree(evidence.stored, record), node)
+        # Nothing can contradict a record that is current, is of an unreachable host, or is being changed.
         if self._is_current or node not in self._input.disks_by_node or record.device is None:
             return as_recorded
         is_recent = self._input.live is not None and not self._input.may_be_restored
+        # kubelet's files confirm an older record, unless other disks have come or gone on that Node since.
         if evidence.uses and (is_recent or node not in self._nodes_with_moves):
             return as_recorded  # its host has only rebooted
         # Without live objects, there may be workers that nothing here knows of.

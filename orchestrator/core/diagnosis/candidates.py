@@ -28,6 +28,7 @@ def with_candidates(state: ClusterState, observations: Observations) -> ClusterS
     ours = [source for source in state.sources if source.is_ours]
     ours.sort(key=lambda source: source.newness, reverse=True)
     members = [source for source in ours if source.is_of_member]
+    # Members that serve, or that have diverged, are compared side by side, whatever their dates are.
     if state.split_sides or (state.serving and not state.loss):
         members = list(_side_members(state, observations))
     members = [_with_origin(source, observations) for source in members]
@@ -36,7 +37,7 @@ def with_candidates(state: ClusterState, observations: Observations) -> ClusterS
     later = _data_in_use(state, members, [*backups, *copies], observations)
     abandoned = [copy for copy in copies if _is_abandoned(copy, later)]
     abandoned += [copy for copy in copies if _is_old_copy_of(copy, members)]
-    if not state.loss:
+    if not state.loss:  # if the restored data was lost too, the copy from before that run is wanted again
         abandoned += [copy for copy in copies if _was_replaced_by_run(copy, observations)]
     sources = tuple(replace(source, is_ours=None) if source in abandoned else source for source in state.sources)
     state = replace(state, sources=sources)
@@ -58,15 +59,16 @@ def with_candidates(state: ClusterState, observations: Observations) -> ClusterS
 
 
 def _needs_comparison(state: ClusterState, copies: list[Source]) -> bool:
-    if state.split_sides or any(copy.is_forked for copy in copies):
+    if state.split_sides or any(copy.is_forked for copy in copies):  # dates cannot order two histories
         return True
     newest = state.newest_source
-    if newest is None or (state.serving and not state.loss):
+    if newest is None or (state.serving and not state.loss):  # nothing to restore, or no need to
         return False
     if state.named:  # other data can add nothing if `--at end` replays the members' WALs
         return bool(copies) or not state.named.wal_until_s
     if newest.doubt:  # the operator chooses between it and the best trusted data
         return True
+    # A copy may be the real data if etcd fails for an unknown reason, or if no member has the newest data.
     return bool(copies) and (_has_unexplained_member(state) or not newest.is_of_member)
 
 
@@ -74,6 +76,7 @@ def _data_in_use(
     state: ClusterState, members: list[Source], others: list[Source], observations: Observations
 ) -> list[Source]:
     """Return the data whose date shows that the cluster was still running then."""
+    # A doubtful file that is dated in the future would make every copy look abandoned.
     found = [source for source in others if not source.doubt or source.written_s <= state.now_s]
     # An etcd that exits at every start keeps touching its files, however old their contents are.
     is_crashing = _has_unexplained_member(state) and not state.serving
@@ -98,6 +101,7 @@ def _is_abandoned(copy: Source, others: list[Source]) -> bool:
         has_run_long = other.written_s - max(other.created_s, left_s) > NEW_CLUSTER_S
         if other.doubt:  # anyone can date a file, so it only rules out a leftover
             has_run_long = False
+        # No outage lasts a month, so data that is so much newer rules out the copy, however briefly it has run.
         if left_s and (has_run_long or other.written_s - left_s > _LONGEST_OUTAGE_S):
             return True
     return False
@@ -113,11 +117,12 @@ def _is_forked(copy: Source, members: list[Source]) -> bool:
     """Return whether a restore has replaced the copy with the members' data."""
     if not (copy.written_s and members):
         return False
+    # A member still has the trace of a restore that is later than the one that created the copy.
     if any(member.restored_s > copy.restored_s and not member.is_of_same_restore(copy) for member in members):
         return True
     # etcd purges the trace of a restore within hours. A new directory is restored while the old one still serves.
     successors = [member for member in members if member.host == copy.host]
-    if len(members) == 1 and successors:
+    if len(members) == 1 and successors:  # a single master cannot have rejoined, so its new directory was restored
         return successors[0].created_s > copy.created_s > 0
     # One new directory among several is only a member that has rejoined.
     return all(member.created_s > copy.written_s for member in members)
@@ -131,7 +136,7 @@ def _side_members(state: ClusterState, observations: Observations) -> Iterator[S
     """Members that run together share one history. Stopped members may not, so each is a separate candidate."""
     for group in state.split_sides or [tuple(member.host for member in state.serving)]:
         masters = [observations.facts[host] for host in group]
-        if masters[0].member.live:
+        if masters[0].member.live:  # the member that lags least represents its side
             masters = [max(masters, key=lambda facts: facts.member.revision)]
         if not state.split_sides:
             # The oldest directory shows when this history began; the other members may have joined.
@@ -140,13 +145,13 @@ def _side_members(state: ClusterState, observations: Observations) -> Iterator[S
             assert facts.member.config is not None
             path = facts.member.config.member_path
             source = Source(SourceKind.MEMBER, f"{facts.host}:{path}", True, facts.volume.data_written_s)
-            if state.loss and state.member(facts.host).serves:
+            if state.loss and state.member(facts.host).serves:  # etcd has started again without the old data
                 yield replace(source, flaw=Flaw.EMPTY if state.loss.at else Flaw.NEW)
-            elif path not in facts.volume.members_on_disk:
+            elif path not in facts.volume.members_on_disk:  # deleted or unmounted, perhaps under a running etcd
                 yield replace(source, flaw=Flaw.DETACHED if facts.member.live else Flaw.ABSENT)
             elif facts.member.live or _has_applied_its_wal(facts.host, observations):
                 yield source
-            else:
+            else:  # etcd has stopped, and its WAL may have writes that its database lacks
                 yield replace(source, may_hold_more=True)
 
 
@@ -188,6 +193,7 @@ def _from_wal(source: Source, copy: DataCopy, state: ClusterState, observations:
     wal = replace(source, written_s=copy.wal_written_s, wal_until_s=copy.wal_written_s, way_back=None)
     for backup, facts in sorted(bases, key=lambda base: base[0].written_s, reverse=True):
         has_gap = facts is not None and (facts.consistent_index or 0) + 1 < copy.wal_first_index
+        # A WAL can continue only a backup that was taken while this copy was in use.
         if copy.restored_s <= backup.written_s <= copy.wal_written_s and copy.wal_written_s and not has_gap:
             return replace(wal, wal_base=backup.address)
     is_whole = copy.wal_first_index == 0 and not copy.restored_s
@@ -199,6 +205,7 @@ def _was_replaced_by_run(copy: Source, observations: Observations) -> bool:
     for facts in observations.membership.serving.values():
         runs_s = [parse_timestamp(run[: len("20261123t030000z")]) or 0 for run in facts.markers.attempts]
         restored_s = observations.earlier.get(facts.host, EarlierData()).created_s
+        # The member serves a run's raised revision, and that run began between the copy's end and the new directory.
         if 0 < facts.markers.bumped_to <= facts.member.revision and any(
             copy.written_s <= run_s <= restored_s for run_s in runs_s
         ):
@@ -239,6 +246,7 @@ def _is_empty(data_summary: DataSummary, observations: Observations) -> bool:
     if data_summary.facts.nodes:
         return False
     others = [other for other in observations.readings.values() if isinstance(other, DataSummary)]
+    # Data without Nodes may be a real cluster, unless other data has Nodes and more objects.
     if any(other.facts.nodes and other.objects > data_summary.objects for other in others):
         return True
     return not data_summary.objects
@@ -250,6 +258,7 @@ def _seems_foreign(source: Source, data_summary: DataSummary | None, observation
         masters = [(observations.inventory.host(name), facts) for name, facts in observations.masters.items()]
         findings = check_snapshot_matches(data_summary.facts, masters, (), is_own=False)
         return any(finding.name == Check.OTHER_CLUSTER for finding in blockers(tuple(findings)))
+    # The data was not read, so only the recorded UID of kube-system can reveal another cluster.
     uids = {side.view.kube_system_uid for side in observations.membership.sides} | {_recorded_uid(source, observations)}
     return len(uids - {None, ""}) > 1
 

@@ -16,7 +16,7 @@ _SAME_TIME_S = 60
 
 def data_to_offer(state: ClusterState) -> list[Source]:
     """Return the data between which a restore must choose. The operator's own snapshot is always part of it."""
-    if not state.candidates:
+    if not state.candidates:  # the dates have settled it, so nothing was compared
         source = state.named or state.newest_source
         return [source] if source else []
     usable = [source for source in state.candidates if not source.flaw]
@@ -43,7 +43,7 @@ def _own_changes_first(offered: Sequence[Source]) -> list[Source]:
         if source.kind is SourceKind.BACKUP and source is not offered[0]:  # its changes are only outdated objects
             return True
         own = source.data_summary
-        if own is None or not own.versions or source.may_hold_more:
+        if own is None or not own.versions or source.may_hold_more:  # what was not read may have changes
             return False
         others = [other.data_summary for other in offered if other is not source]
         return any(other and not own.writes_missing_from(other) for other in others)
@@ -60,6 +60,7 @@ def data_passed_over(state: ClusterState, *, is_unexplained: bool) -> list[Sourc
     forked = [copy for copy in copies if copy.is_forked]
     # If etcd fails for an unknown reason, any copy may be the data that it should have.
     copies = [*forked, *examined] if is_unexplained else forked
+    # Drop a copy only if a member is known to have all its writes. None means that they were not compared.
     for member in members:
         copies = [copy for copy in copies if copy.writes_missing_from(member) != []]
     return _distinct(copies, state)
@@ -71,6 +72,7 @@ def wals_without_base(state: ClusterState) -> list[Source]:
     copies = [source for source in state.candidates if source.kind is SourceKind.COPY]
     wals = [copy for copy in copies if copy.flaw is Flaw.DAMAGED]
     for source in usable:
+        # Usable data of the same restore that reaches as far already has the writes of that WAL.
         behind = [wal for wal in wals if wal.written_s <= source.reach_s + _SAME_TIME_S]
         covered = list(filter(source.is_of_same_restore, behind))
         wals = [wal for wal in wals if wal not in covered]
@@ -120,6 +122,7 @@ def _may_have_more(source: Source, favourite: Source, state: ClusterState) -> bo
 
 
 def _distinct(sources: Sequence[Source], state: ClusterState) -> list[Source]:
+    """Drop the data that other data includes. Of two that include each other, keep the first."""
     kept: list[Source] = []
     for source in sources:
         if not any(_includes(other, source, state) for other in kept):
@@ -134,10 +137,12 @@ def _includes(source: Source, other: Source, state: ClusterState) -> bool:
         return False
     if source.is_of_member and other.is_of_member and not state.split_sides:  # one salvage reads all members
         return True
+    # The same data is in two places, such as a backup and the copy that it was taken from.
     if source.has_same_objects(other) and source.wal_until_s == other.wal_until_s:
         return True
     if other.kind is not SourceKind.COPY:  # the operator may have meant to go back
         return False
     if other.has_only_wal and source.kind is SourceKind.COPY:  # a damaged copy from another master
         return source.is_of_same_restore(other) and source.written_s >= other.written_s
+    # A copy is pointless only if the source is known to have all its writes, as after a restore of that copy.
     return other.writes_missing_from(source) == []
