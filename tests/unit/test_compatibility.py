@@ -21,6 +21,7 @@ from orchestrator.core.model.call import Script
 from orchestrator.core.model.plan import parse_plan
 from orchestrator.core.plans.leave_out import leave_out
 from orchestrator.core.plans.trust import foreign_parts
+from orchestrator.core.report.plan.applications import release_lines
 from orchestrator.core.report.plan.overview import old_data_paths
 from orchestrator.core.report.runs.stored_report import make_report
 from orchestrator.core.runs.past import ObservedRun, past_runs
@@ -62,6 +63,18 @@ def test_released_run_can_be_resumed_without_a_journal(release):
     assert foreign_parts(plan, plan.inventory, builders.scripts()) == ()
     calls = [call for call in host_calls(plan.phases) if isinstance(call, Script)]
     assert {plan.command(call).script for call in calls} == set(plan.files.values())
+
+
+@pytest.mark.parametrize(("commit", "number"), [("6645bc97", 12), ("9131d98a", 13)])
+def test_plan_from_between_two_releases_can_be_resumed(commit, number):
+    """These commits' planners wrote the plans for a made-up cluster with a moved disk, so there is no journal."""
+    text = written_by(commit, "plan.json")
+    plan = parse_plan(text)
+    assert (plan.format, plan.text) == (number, text)
+    assert plan.can_run
+    assert foreign_parts(plan, plan.inventory, builders.scripts()) == ()
+    assert "kubectl create" in release_lines(plan)[0][1]
+    assert leave_out(plan, ["master-2"]).sha256 != plan.sha256
 
 
 @each_release
