@@ -154,7 +154,12 @@ async def run_plan(cluster: Cluster, plan: Plan, attempt: Attempt | None = None)
         raise
     path = write_attempt_report(plan, cluster.clock, completed)
     await notify(cluster, path)
-    return replace(completed, report=str(path or ""))
+    if path is None:
+        return completed
+    from orchestrator.app.runs.reports import write_command_files
+
+    command_files = write_command_files(path.parent, completed.long_commands())
+    return replace(completed, report=str(path), command_files=command_files)
 
 
 def _refuse_unreadable(plan: Plan) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from hashlib import sha256
 from pathlib import Path
 
 from orchestrator.adapters.build import release_label
@@ -79,6 +80,19 @@ def write_report(directory: Path, report: RunReport) -> Path:
     texts = {JSON_REPORT_FILE: report.model_dump_json(indent=2)}
     texts |= {name: render_report(templates, template, report) for name, template in REPORT_TEMPLATES.items()}
     return _write_files(directory, texts)
+
+
+def write_command_files(directory: Path, commands: list[str]) -> dict[str, str]:
+    """Write each command to a file, and return the paths by command. If that fails, return no paths.
+
+    A file is named after its content, so that a later attempt cannot put another command behind a printed name.
+    """
+    names = {command: f"command-{sha256(command.encode()).hexdigest()[:12]}.sh" for command in commands}
+    try:
+        _write_files(directory, {name: f"{command}\n" for command, name in names.items()})
+    except OSError:
+        return {}
+    return {command: str(directory.absolute() / name) for command, name in names.items()}
 
 
 def write_rehearsal_report(directory: Path, address: str, rehearsal: Rehearsal) -> Path:

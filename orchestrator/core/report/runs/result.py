@@ -49,6 +49,7 @@ from orchestrator.core.text import (
     join_names,
     pluralize,
     printable,
+    shell_line,
     truncate_list,
 )
 from orchestrator.core.verification.api_check import ApiCheckResult
@@ -58,6 +59,7 @@ from orchestrator.errors import NextStep, OrchestratorError, suggest_command, su
 
 _SHORTEST_SLEEP_S = 5
 """Sleep looks like a forward jump of the clock. Shorter jumps are not reported, because NTP makes them routinely."""
+_LONGEST_PRINTED_COMMAND = 160
 
 
 @dataclass(frozen=True)
@@ -74,6 +76,7 @@ class CompletedRun(Summary, Suggesting):
         peer_settings: How the settings of a joined master compare with those of the master they were copied from.
         health: Whether the applications are ready after a restore or a rollback.
         static_pods: After a rebuild, which static pods do not run, as a sentence for each such host.
+        command_files: The path of the file that holds each long command. The screen shows it instead of the command.
     """
 
     plan: Plan
@@ -86,6 +89,7 @@ class CompletedRun(Summary, Suggesting):
     peer_settings: str | None = None
     health: ApplicationHealth | None = None
     static_pods: Mapping[str, str] = field(default_factory=dict)
+    command_files: Mapping[str, str] = field(default_factory=dict)
 
     @property
     def late_masters(self) -> tuple[str, ...]:
@@ -107,12 +111,20 @@ class CompletedRun(Summary, Suggesting):
             return f"{verdict}; but {problems}"
         return verdict
 
+    def long_commands(self) -> list[str]:
+        """Return the commands that belong in files. Those with bash's `$'...'` do not, because `sh` may misread it."""
+        commands = [text for _, text in self.summary_lines() if isinstance(text, ShellLine)]
+        portable = [command for command in commands if "$'" not in command]
+        return [command for command in portable if len(command) > _LONGEST_PRINTED_COMMAND]
+
     def lines(self) -> Lines:
+        short_forms = {command: ShellLine(shell_line(("sh", path))) for command, path in self.command_files.items()}
+        lines = tuple((label, short_forms.get(text, text)) for label, text in self.summary_lines())
         if self.error and self.error.next_step:  # the error follows, with its own `next:` line
-            return self.summary_lines()
+            return lines
         command = self.render(next_command(self.plan, self.result, self.served, self.health))
         command = command or self.render(suggest_command("check"))  # a snapshot from a pipe cannot be read again
-        return (*self.summary_lines(), ("next", command))
+        return (*lines, ("next", command))
 
     def _etcd_lines(self) -> Lines:
         """Return ids and hashes only with `-v`. Excluded masters and alarms are always shown."""
