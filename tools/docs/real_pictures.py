@@ -75,7 +75,8 @@ def draw_plan(laptop: Laptop) -> None:
     command = f"plan -i {INVENTORY} --snapshot {BACKUP}"
     lines = type_command(laptop, f"orchestrator {command}")
     (start,) = [number for number, line in enumerate(lines) if line.plain.startswith("Plan: ")]
-    draw_lines(lines[start:], "plan", command)
+    summary = [Text("...") if "listed above" in line.plain else line for line in lines[start:]]
+    draw_lines(summary, "plan", command)
 
 
 def main() -> None:
