@@ -23,6 +23,8 @@ FUNCTION_TEMPLATES = ("host/lib/run/forget.sh", "host/lib/run/is_trusted.sh", "h
 _INCLUDE = re.compile(r'{% include "([^"]+)" %}')
 """The only template syntax that the scripts use. Jinja would need as long as an SSH login to compile the scripts."""
 _COMMENT_LINE = re.compile(r"(?m)^# (?!shellcheck ).*\n")
+_SENT_WITHOUT_COMMENTS = ("_facts.sh", "/restored_pods.sh", "/unready_pods.sh")
+"""Every worker gets these fragments, perhaps over one thin link."""
 
 
 class Scripts(Mapping[str, str]):
@@ -54,7 +56,7 @@ class Scripts(Mapping[str, str]):
 
     def _render(self, name: str) -> str:
         text = self._templates[name]
-        if name.endswith("_facts.sh"):  # Every command sends these to every host, where they are never stored.
+        if name.endswith(_SENT_WITHOUT_COMMENTS):
             text = _COMMENT_LINE.sub("", text)
         return _INCLUDE.sub(lambda match: self._render(match[1]), text)
 
