@@ -28,6 +28,7 @@ from orchestrator.errors import Change, NextStep, suggest_command, suggest_exter
 from orchestrator.etcd.legacy import lacks_cluster_option
 
 _IF_LOST = "if lost for good"
+_AFTER_BLOCKERS = ", after resolving the blockers"
 _IF_TRUSTED = "if you trust it"
 
 
@@ -141,12 +142,14 @@ def _follow_up(verdict: Verdict) -> NextStep | None:
 
 def _choices(verdict: Verdict, state: ClusterState, observations: Observations) -> Iterator[tuple[str, NextStep]]:
     for offer in other_restores(state, verdict):
-        condition = ", after resolving the blockers" if offer.blockers else ""
+        condition = _AFTER_BLOCKERS if offer.blockers else ""
         yield f"{_to_keep(offer.source, state)}{condition}", _restore(offer)
     if stale := (verdict.if_lost or verdict).stale:
         trial = suggest_variant("check", snapshot=stale.source.address)  # it shows what blocks the restore
         is_blocked = stale.source.kind is SourceKind.BACKUP and (stale.blockers or stale.with_secrets)
         condition = _IF_TRUSTED if stale.source.doubt else "if there is nothing newer"
+        if stale.blockers and not is_blocked:
+            condition += _AFTER_BLOCKERS
         yield condition, trial if is_blocked else _restore(stale)
         if verdict.trusted:
             yield "otherwise", suggest_variant("check", snapshot=verdict.trusted.address)

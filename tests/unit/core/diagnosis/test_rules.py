@@ -86,6 +86,9 @@ def advised_commands_pass_their_checks(world, observations, diagnosis):
         assert "Resolve the blockers first" in diagnosis.text
         assert all(refusals(step, observations) for step in steps)
         return
+    blocked = [step for condition, step in diagnosis.choices if condition.endswith("after resolving the blockers")]
+    assert all(refusals(step, observations) for step in blocked), world
+    steps = [step for step in steps if step not in blocked]
     if diagnosis.next_step:
         steps.append(diagnosis.next_step)
     elif isinstance(diagnosis.verdict.step, Remedy):  # only another CA is a reason to resolve blockers first
