@@ -116,5 +116,5 @@ class RunDisks:
         response = await api.send(creation, ApiRequest("DELETE", f"{ATTACHMENTS_PATH}/{name}"))
         if response.is_success:
             self._detached.add(name)
-            self.written.append(f"the unmounted disk of PV {moved.volume}: detached from {node}")
+            self.written.append(f"a request to detach the unmounted disk of PV {moved.volume} from {node}")
             self._cluster.reporter.note(f"detaching the unmounted disk of PV {moved.volume} from {node}")

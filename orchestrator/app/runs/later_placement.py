@@ -55,7 +55,8 @@ async def keep_later_placement(cluster: Cluster, plan: Plan, attempt: str, late:
         has_nodes = await write_values(cluster, plan, attempt, member, node_values, is_guarded=False)
         if not (has_pods and has_nodes):
             raise ResponseError("they could not be written before the controllers started")
-        written = [key.decode(errors="replace") for key in (*node_values, *pod_values)]
+        objects = [parse_key(empty.prefix, key) for key in (*node_values, *pod_values)]
+        written = [f"{one.resource} {one.full_name}" for one in objects]
         await asyncio.gather(*(push_run_file(cluster, plan, attempt, host, _DONE_FILE, b"yes") for host in remotes))
     if len(pods.kvs) >= MAX_PODS:
         raise ResponseError(f"over {MAX_PODS:,} pods were created after the plan")

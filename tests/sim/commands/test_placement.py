@@ -72,7 +72,7 @@ def test_a_kept_pod_that_moves_again_is_replaced_by_its_successor(target, image,
         assert (target, is_terminating) in site.notes
         assert site.store.live.attached_nodes == [target]
         assert not result.health.unchecked
-        assert any("/pods/" in text for text in result.health.later_writes)
+        assert any(text.startswith("pods ") for text in result.health.later_writes)
         assert any(f"recorded as attached to {target}" in text for text in result.health.later_writes)
 
     simulate(story)
