@@ -197,7 +197,8 @@ def _settings(container: Container, files: Mapping[str, str], path: str) -> dict
             raise ManifestError(f"{path}: etcd's --{name} is {settings[name]}, {explanation}")
     # A script or an entry point that we cannot read may supply what the manifest omits.
     started = set(started_executables(container.words))
-    words = [word for word in inline_script_words(container.words) or container.words if not word.startswith("--")]
+    command = inline_script_words(container.words) or container.words
+    words = [word for word in command if not word.startswith("--")]
     words += [value for _, value in container.flags]  # only in these are known variables expanded
     is_literal = {"$", "`"}.isdisjoint("".join(words))
     is_complete = is_literal and "etcd" in started and started.isdisjoint((".", "source", "eval"))

@@ -67,7 +67,9 @@ def environment_settings(variables: Iterable[tuple[str, str]]) -> dict[str, str]
 
 
 def with_defaults(settings: Mapping[str, str]) -> dict[str, str]:
-    complete = _DEFAULTS | {name: value for name, value in settings.items() if value or name not in _DEFAULTS}
+    complete = dict(settings)
+    for name, default in _DEFAULTS.items():
+        complete[name] = settings.get(name) or default
     advertised = settings.get("advertise-client-urls", "")
     if advertised and "https:" not in advertised and not settings.get("listen-client-urls"):
         complete["listen-client-urls"] = _DEFAULT_CLIENT_URL  # otherwise the advertised URLs stand in for it
@@ -307,7 +309,8 @@ def _client_url(
     published_ports: frozenset[int],
 ) -> str:
     """Return a URL with a listener's scheme and port, and with a name that the member's certificate should have."""
-    named = [url for url in advertised if url != _DEFAULT_CLIENT_URL and url_host(url) not in _WILDCARD_ADDRESSES]
+    chosen = [url for url in advertised if url != _DEFAULT_CLIENT_URL]
+    named = [url for url in chosen if url_host(url) not in _WILDCARD_ADDRESSES]
     listeners = _split_urls(listen_urls) if listen_urls else advertised
     served = {_endpoint(url) for url in listeners if url.startswith("http")}
     served |= {(scheme, str(port)) for scheme, _ in served for port in published_ports - url_ports(listen_urls)}
@@ -315,7 +318,8 @@ def _client_url(
     matching = [url for url in named if _endpoint(url) in served]
     matching += [url for url in used_urls if _endpoint(url) == _endpoint(listener)]
     # A certificate may list an advertised wildcard, and lack the peer URL's name.
-    matching += [url for url in advertised if url.startswith(_TLS_WILDCARDS) and _endpoint(url) in served]
+    wildcards = [url for url in advertised if url.startswith(_TLS_WILDCARDS)]
+    matching += [url for url in wildcards if _endpoint(url) in served]
     return matching[0] if matching else _without_wildcard(listener, [*named, peer_url][0])
 
 

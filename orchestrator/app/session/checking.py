@@ -112,11 +112,11 @@ async def _check_active_members(cluster: Cluster, observation: Observation) -> t
     membership = Membership(cluster.inventory, observation.facts_by_host)
     if not (cluster.inventory.left_out and membership.sides):
         return ()
-    queries = (
-        cluster.query(name, Script(file="observe/active_peers.sh", values=client_values(facts.member.config)))
-        for name, facts in membership.sides[0].masters.items()
-        if facts.member.config and facts.member.live and facts.member.live.answers_clients
-    )
+    queries = []
+    for name, facts in membership.sides[0].masters.items():
+        config, live = facts.member.config, facts.member.live
+        if config and live and live.answers_clients:
+            queries.append(cluster.query(name, Script(file="observe/active_peers.sh", values=client_values(config))))
     active_ids = {word for output in await asyncio.gather(*queries) for word in output.text.split()}
     return tuple(check_active_members(membership, active_ids))
 

@@ -96,11 +96,11 @@ class _Chooser:
         pvcs = {source.persistentVolumeClaim.claimName for source in sources} - {""}
         used = {DataSource("Secret", f"{namespace}/{secret.name}") for secret in pod.spec.imagePullSecrets}
         used |= used_sources(self._live, name)
-        return (
-            self._is_unchanged("ServiceAccount", f"{namespace}/{pod.spec.serviceAccountName}")
-            and all(self._has_same_volume(f"{namespace}/{pvc}") for pvc in pvcs)
-            and all(has_same_data(self._snapshot, self._live, source) for source in used)
-        )
+        if not self._is_unchanged("ServiceAccount", f"{namespace}/{pod.spec.serviceAccountName}"):
+            return False
+        if not all(self._has_same_volume(f"{namespace}/{pvc}") for pvc in pvcs):
+            return False
+        return all(has_same_data(self._snapshot, self._live, source) for source in used)
 
     def _has_same_volume(self, pvc: str) -> bool:
         volume = self._volume_by_pvc.get(pvc)

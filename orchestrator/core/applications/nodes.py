@@ -135,7 +135,9 @@ def vanished_pod_harms(forecast_input: ForecastInput, groups: PodGroups, parked:
     on_hosts = {f"{pod.namespace}/{pod.name}" for pod in forecast_input.running_pods()}
     logged = {pod.uid for pods in forecast_input.pods_by_node.values() for pod in pods}
     for workload, group in groups.by_workload.items():
-        names = sorted(set(group.gone).difference(on_hosts, parked)) if workload.is_stateful_set else []
+        if not workload.is_stateful_set:
+            continue
+        names = sorted(set(group.gone).difference(on_hosts, parked))
         pods = {name: forecast_input.snapshot.get("Pod", name) for name in names}
         if vanished := [name for name, pod in pods.items() if pod and pod.metadata.uid not in logged]:
             place = "a worker that the inventory lacks, it will run twice or wait for its disk"

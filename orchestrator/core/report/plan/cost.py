@@ -72,7 +72,8 @@ def cost_warnings(plan: Plan) -> tuple[tuple[str, str], ...]:
     if (total := deleted.total - len(left)) > 0:
         others = Changes(total=total, names=tuple(name for name in deleted.names if name not in left))
         lines.append(("note", f"Nodes that were deleted after the snapshot will reappear: {_format_names(others)}"))
-    lines += [("note", text) for text in _notable([row for row in cost.resources if row.resource == MASTER_LEASES])]
+    master_leases = [row for row in cost.resources if row.resource == MASTER_LEASES]
+    lines += [("note", text) for text in _notable(master_leases)]
     return tuple((label, printable(text)) for label, text in lines)
 
 
