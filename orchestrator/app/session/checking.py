@@ -117,8 +117,11 @@ async def _check_active_members(cluster: Cluster, observation: Observation) -> t
         config, live = facts.member.config, facts.member.live
         if config and live and live.answers_clients:
             queries.append(cluster.query(name, Script(file="observe/active_peers.sh", values=client_values(config))))
-    active_ids = {word for output in await asyncio.gather(*queries) for word in output.text.split()}
-    return tuple(check_active_members(membership, active_ids))
+    if not queries:
+        return ()
+    answers = [output.text for output in await asyncio.gather(*queries) if output.exit_code == 0]
+    active_ids = {word for answer in answers for word in answer.split()}
+    return tuple(check_active_members(membership, active_ids if answers else None))
 
 
 async def _is_of_this_cluster(

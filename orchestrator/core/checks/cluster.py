@@ -156,13 +156,22 @@ def check_unexamined_left_out(inventory: Inventory, failures: Mapping[str, Outpu
             yield unchecked(Check.LEFT_OUT, host.name, what, "make sure that etcd never starts on its disk again")
 
 
-def check_active_members(membership: Membership, active_ids: Collection[str]) -> Iterator[Finding]:
-    """Warn about an excluded master whose member still talks to its peers, but not from the inventory's address."""
+def check_active_members(membership: Membership, active_ids: Collection[str] | None) -> Iterator[Finding]:
+    """Warn about an excluded master whose member still talks to its peers, but not from the inventory's address.
+
+    ``active_ids`` is None if no running member has listed its active peers.
+    """
     ids = membership.view.ids if membership.view else {}
     for host in membership.inventory.left_out:
         key = membership.keys.get(host.name, "")
         facts = membership.facts.get(host.name)
-        if ids.get(key) in active_ids and not (facts and facts.member.live):  # that is a blocker already
+        is_blocker = bool(facts and facts.member.live)
+        if is_blocker or key not in ids:
+            continue
+        if active_ids is None:
+            what = f"whether its etcd member {key} is active at a new address: etcd's metrics do not say"
+            yield unchecked(Check.LEFT_OUT, host.name, what, "make sure that the machine is off")
+        elif ids[key] in active_ids:
             what = f"its etcd member {key} is still active, perhaps at a new address: it would keep the old data"
             remedy = "correct its address in the inventory and restore it too, or power it off for good first"
             yield warn(Check.LEFT_OUT, host.name, what, remedy)

@@ -17,12 +17,17 @@ def test_a_peer_is_active_until_it_stops(host):
     values = dict.fromkeys(("client_ca", "client_cert", "client_key", "peer_cert", "peer_key"), "")
     values |= {"client_url": clients["a"], "client_address": "127.0.0.1"}
 
+    def count_active():
+        result = host.look("observe/active_peers.sh", **values)
+        return None if result.returncode else len(result.stdout.split())
+
     def await_active(count):
         deadline_s = time.monotonic() + 30
-        while len(host.look("observe/active_peers.sh", **values).stdout.split()) != count:
+        while count_active() != count:
             assert time.monotonic() < deadline_s
             time.sleep(0.2)
 
+    assert count_active() is None
     with ExitStack() as stack:
         for name in peers:
             flags = {

@@ -42,13 +42,16 @@ def test_no_init_is_printed_that_would_miss_the_bastion():
     assert "orchestrator init" not in finding.remedy
 
 
-@pytest.mark.parametrize(("active_ids", "hosts"), [({"a", "b", "c"}, ["master-3"]), ({"a", "b"}, [])])
-def test_an_excluded_master_whose_member_is_active_is_reported(active_ids, hosts):
+@pytest.mark.parametrize(
+    ("active_ids", "expected"),
+    [({"a", "b", "c"}, [("master-3", True)]), ({"a", "b"}, []), (None, [("master-3", False)])],
+)
+def test_an_excluded_master_whose_member_is_active_or_unknown_is_reported(active_ids, expected):
     facts = masters(quorum=True)
     live = replace(facts.pop("master-3").member.live, ids={"etcd0": "a", "etcd1": "b", "etcd2": "c"})
     reached = {name: altered(each, live=live) for name, each in facts.items()}
     findings = check_active_members(Membership(inventory().leave_out(["master-3"]), reached), active_ids)
-    assert [finding.host for finding in findings if "still active" in finding.what] == hosts
+    assert [(finding.host, finding.checked) for finding in findings] == expected
 
 
 @pytest.mark.parametrize(
