@@ -19,6 +19,7 @@ from orchestrator.kubernetes.outline_store import OutlineStore
 from orchestrator.kubernetes.registry import parse_key
 
 _DONE_FILE = "later-written"
+"""Has the line `yes`, and then a line for each object."""
 _RECORDS = ("replaced", "nodes", "csi-nodes", "node-names")
 
 
@@ -41,9 +42,10 @@ async def keep_later_placement(cluster: Cluster, plan: Plan, attempt: str, late:
     present = {parse_key(empty.prefix, pair.key).name for pair in names.kvs}
     departed = later_departures(plan, present)
     keys = later_keys(plan, recorded, departed)
-    written = []
     # Once the controllers have run, etcd no longer shows what an earlier attempt has written.
-    if keys and not any(await read_stop_records(plan, remotes, cluster.deadline, _DONE_FILE)):
+    marks = await read_stop_records(plan, remotes, cluster.deadline, _DONE_FILE) if keys else []
+    written = max(marks, default=b"").decode(errors="replace").splitlines()[1:]
+    if keys and not any(marks):
         member = await restored_member(cluster, next(iter(remotes)))
         restored = empty.with_changes(await read_live_values(cluster, member, keys))
         pod_values = later_pods(plan, restored, recorded, cluster.clock.time())
@@ -57,7 +59,8 @@ async def keep_later_placement(cluster: Cluster, plan: Plan, attempt: str, late:
             raise ResponseError("they could not be written before the controllers started")
         objects = [parse_key(empty.prefix, key) for key in (*node_values, *pod_values)]
         written = [f"{one.resource} {one.full_name}" for one in objects]
-        await asyncio.gather(*(push_run_file(cluster, plan, attempt, host, _DONE_FILE, b"yes") for host in remotes))
+        mark = "\n".join(["yes", *written]).encode()
+        await asyncio.gather(*(push_run_file(cluster, plan, attempt, host, _DONE_FILE, mark) for host in remotes))
     if len(pods.kvs) >= MAX_PODS:
         raise ResponseError(f"over {MAX_PODS:,} pods were created after the plan")
     return LaterPlacement(departed, written)

@@ -50,7 +50,7 @@ class ApplicationHealth(Frozen):
         reset_delays: The CloudNativePG Clusters whose `spec.failoverDelay` has its usual value again.
         disks: The moved disks that need a repair.
         dead_disk_nodes: The Nodes that have pods with a PVC, and whose kubelets do not renew their leases.
-        later_writes: What this attempt has changed beyond the plan's steps, for people.
+        later_writes: What the run has changed beyond the plan's steps, for people.
     """
 
     back: int = 0

@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from harness.laptop import with_release
+from harness.real.applications.logs import now_s
 from harness.real.disks.applications import APPS
 from harness.real.disks.install import UNPUBLISHED
 from harness.real.disks.lab import DiskLab
@@ -119,12 +120,18 @@ def test_no_pod_runs_twice_if_it_moves_again_to_a_worker_that_joins_after_the_pl
     else:
         trial.abandon_in("safeguard", "restore", *options)
     trial.play_later_steps()
+    started_s = now_s()
 
-    result = trial.run("apply", saved) if command == "apply" else trial.run("resume", "-i", trial.inventory)
+    if command == "apply":
+        result = trial.run("apply", saved)
+    else:
+        trial.abandon_in("api", "resume", "-i", trial.inventory)  # by then, it has written the Node
+        result = trial.run("resume", "-i", trial.inventory)
 
     assert result["healthy"], result["applications"]
+    assert "nodes worker-3" in result["applications"]["later_writes"]
     trial.assert_restored()
-    assert not lab.double_writers(trial.started_s)
+    assert not lab.double_writers(started_s)
     trial.assert_workers_are_usable()
     assert not lab.contested_disks()
 
