@@ -183,7 +183,7 @@ def test_disks_move_between_plan_and_apply(lab, laptop):
     assert not lab.contested_disks()
 
 
-def test_without_parking_the_workload_is_unconfirmed_and_the_printed_commands_repair_it(lab, laptop):
+def test_without_parking_the_workload_is_unconfirmed_and_the_printed_commands_repair_a_wrong_mount(lab, laptop):
     """Two disks exchange their slots, so their pods start. The slot of the third disk is empty."""
     returning = {"orders": "worker-1", "ledger": "worker-1"}
     at_backup = returning | {"search": "worker-2"}
@@ -194,6 +194,8 @@ def test_without_parking_the_workload_is_unconfirmed_and_the_printed_commands_re
 
     assert {workload["name"] for workload in result["applications"]["unconfirmed"]} == set(returning)
     assert {workload["name"] for workload in result["applications"]["not_back"]} == {"search"}
+    lab.reboot("worker-1")  # kubelet mounts the disks anew, by their records
+    lab.real.wait(lambda: "orders wrote to vol-ledger" in lab.mix_ups(), "write to the wrong disk")
     trial.run_printed_commands(result)
     trial.assert_restored()
 
