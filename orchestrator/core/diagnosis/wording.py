@@ -70,8 +70,10 @@ def candidate_labels(state: ClusterState) -> dict[str, str]:
 
 def _cautions(state: ClusterState) -> Iterator[str]:
     # Without etcd, only the workers' running pods and mounts tell a restore where each primary and disk is.
-    if not state.has_quorum:
+    if state.has_quorum is False:
         yield "Do not reboot the workers before the restore or repair: their pods show which data is current."
+    elif state.has_quorum is None:
+        yield "Do not reboot the workers yet: if etcd is down, their pods show which data is current."
 
 
 def _conditions(state: ClusterState, verdict: Verdict) -> Iterator[str]:
