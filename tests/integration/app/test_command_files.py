@@ -38,6 +38,7 @@ def test_printed_line_does_what_the_command_in_the_json_does(tmp_path):
         assert printed.startswith("sh ")
         assert entry.command.startswith("echo ")
         assert output(printed) == output(entry.command)
+    assert any("runs kubectl in its current context" in text for _, text in run.lines())
     assert [path.stat().st_mode & 0o777 for path in directory.iterdir()] == [0o600, 0o600]
 
 

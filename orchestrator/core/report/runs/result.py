@@ -120,6 +120,8 @@ class CompletedRun(Summary, Suggesting):
     def lines(self) -> Lines:
         short_forms = {command: ShellLine(shell_line(("sh", path))) for command, path in self.command_files.items()}
         lines = tuple((label, short_forms.get(text, text)) for label, text in self.summary_lines())
+        if short_forms:  # a file hides that it runs kubectl, and `sh` has none of the operator's aliases
+            lines += (("", "each `sh` file runs kubectl in its current context; the report has the commands in full"),)
         if self.error and self.error.next_step:  # the error follows, with its own `next:` line
             return lines
         command = self.render(next_command(self.plan, self.result, self.served, self.health))
