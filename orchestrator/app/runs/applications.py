@@ -59,14 +59,14 @@ _POD_WARNINGS = "type=Warning,involvedObject.kind=Pod"
 async def check_applications(cluster: Cluster, run: CompletedRun, disks: RunDisks) -> ApplicationHealth | None:
     """Return the applications' health once waiting no longer helps, times out, or is interrupted.
 
-    Return None if no API server can be queried and the plan does not list any workload.
+    Return None if no API server can be queried, and there is neither a workload nor a later write to report.
     """
     if not run.served or not run.served.fully_queried:
         reason = "workloads and webhooks: no API server could be queried"
         unchecked = ApplicationHealth(
             unchecked=(reason, *disks.unchecked), disks=tuple(disks.open), later_writes=tuple(disks.written)
         )
-        return unchecked if ready_workloads(run.plan) else None
+        return unchecked if ready_workloads(run.plan) or disks.written else None
     title = f"wait up to {format_duration(LIMIT_S)} for ready workloads; Ctrl-C skips the wait"
     cluster.reporter.phase(_LABEL, title, ())
     cluster.reporter.step(_LABEL, _LABEL, "waiting", "reading the pods")

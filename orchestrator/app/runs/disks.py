@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Collection
 
 from orchestrator.app.runs.later_moves import correct_later_moves
-from orchestrator.app.runs.later_placement import keep_later_placement
+from orchestrator.app.runs.later_placement import LaterPlacement, keep_later_placement
 from orchestrator.app.runs.restored_api import RestoredApi
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.optional import Unavailable, optional
@@ -32,7 +32,7 @@ _POLL_S = 1.0
 class RunDisks:
     """``open`` has the disks that the restored data does not record correctly.
 
-    ``written`` describes what the attempt has changed beyond its plan's steps.
+    ``written`` describes what the run has changed beyond its plan's steps.
     """
 
     def __init__(self, cluster: Cluster, plan: Plan, attempt: str) -> None:
@@ -59,11 +59,12 @@ class RunDisks:
         # First, because a disk can only be recorded on a Node that exists.
         placed = await optional(keep_later_placement(self._cluster, self._plan, self.attempt, late), QUERY_S)
         if isinstance(placed, Unavailable):
+            placed = LaterPlacement([], [], placed.reason)
+        self.departed_nodes = placed.departed_nodes
+        self.written += placed.written
+        if placed.doubt:
             risk = "a Node that joined after the plan may be missing, and a pod that moved then may have run twice"
-            self.unchecked.append(f"{risk}: {placed.reason}")
-        else:
-            self.departed_nodes = placed.departed_nodes
-            self.written += placed.written
+            self.unchecked.append(f"{risk}: {placed.doubt}")
         later = await optional(correct_later_moves(self._cluster, self._plan, self.attempt, late), QUERY_S)
         if isinstance(later, Unavailable):
             self.unchecked.append(f"a disk that moved after the plan may be mounted wrongly: {later.reason}")

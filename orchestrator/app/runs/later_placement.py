@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Collection
+from collections.abc import Collection, Iterable
 from typing import NamedTuple
 
 from orchestrator.app.runs.later_writes import push_run_file, restored_member, write_values
@@ -24,12 +24,15 @@ _RECORDS = ("replaced", "nodes", "csi-nodes", "node-names")
 
 
 class LaterPlacement(NamedTuple):
+    """``doubt`` says why a Node or pod may not have been kept."""
+
     departed_nodes: list[str]
     written: list[str]
+    doubt: str | None = None
 
 
 async def keep_later_placement(cluster: Cluster, plan: Plan, attempt: str, late: Collection[str]) -> LaterPlacement:
-    """Write what the copy lacks. Raises ResponseError if a Node or pod may not have been kept."""
+    """Write what the copy lacks. Raises ResponseError if that is unknown."""
     if plan.parking is None or plan.parking.nodes_since is None or plan.cost is None:
         return LaterPlacement([], [])
     remotes = {host: cluster.remotes[host] for host in plan.masters if host not in late}
@@ -55,12 +58,19 @@ async def keep_later_placement(cluster: Cluster, plan: Plan, attempt: str, late:
         has_pods = await write_values(cluster, plan, attempt, member, pod_values)
         # An agent starts the controllers together with etcd, and they can take a Node at any time.
         has_nodes = await write_values(cluster, plan, attempt, member, node_values, is_guarded=False)
+        if has_nodes:
+            written += _describe(empty.prefix, node_values)
+        if has_pods:
+            written += _describe(empty.prefix, pod_values)
         if not (has_pods and has_nodes):
-            raise ResponseError("they could not be written before the controllers started")
-        objects = [parse_key(empty.prefix, key) for key in (*node_values, *pod_values)]
-        written = [f"{one.resource} {one.full_name}" for one in objects]
+            return LaterPlacement(departed, written, "not all could be written before the controllers started")
         mark = "\n".join(["yes", *written]).encode()
         await asyncio.gather(*(push_run_file(cluster, plan, attempt, host, _DONE_FILE, mark) for host in remotes))
     if len(pods.kvs) >= MAX_PODS:
-        raise ResponseError(f"over {MAX_PODS:,} pods were created after the plan")
+        return LaterPlacement(departed, written, f"over {MAX_PODS:,} pods were created after the plan")
     return LaterPlacement(departed, written)
+
+
+def _describe(prefix: bytes, keys: Iterable[bytes]) -> list[str]:
+    objects = [parse_key(prefix, key) for key in keys]
+    return [f"{one.resource} {one.full_name}" for one in objects]
