@@ -155,7 +155,15 @@ class Coordinator:
             self.result,
         )
         self._parked = ParkedPods(
-            self.plan, self.remotes, self.workers, self.late, self.clock, self.reporter, self.stop, self.result
+            self.plan,
+            self.attempt,
+            self.remotes,
+            self.workers,
+            self.late,
+            self.clock,
+            self.reporter,
+            self.stop,
+            self.result,
         )
         self._relists = Relists(
             self.plan,

@@ -17,6 +17,7 @@ from orchestrator.core.inventory.inventory import Role
 from orchestrator.core.model.parking import ParkedPod, ReplacementPod
 from orchestrator.core.model.plan import Phase, Plan, Query
 from orchestrator.core.model.step_name import PhaseName
+from orchestrator.core.runs.lock_out import can_lock_out, with_lock_out
 from orchestrator.core.runs.parked_pods import (
     GONE_SCRIPT,
     PARKED_SCRIPT,
@@ -64,18 +65,21 @@ class ParkedApi:
         self.is_ready = "unready" not in uids
         return [pod for pod in planned_pods(self.plan) if pod.uid in uids]
 
-    async def release(self, pods: list[ParkedPod]) -> dict[str, str]:
+    async def release(self, pods: list[ParkedPod], attempt: str) -> dict[str, str]:
         """Return why a pod stays parked, by UID."""
-        lines = await self._ask([release_item(pod) for pod in pods])
+        lines = await self._ask([release_item(pod) for pod in pods], attempt)
         reasons = refusals(pods, lines or ())
         if reasons:  # another API server may have credentials with more permissions, or reach the webhook
             self._use_next_host()
         return reasons
 
-    async def _ask(self, items: Collection[str]) -> list[str] | None:
+    async def _ask(self, items: Collection[str], attempt: str | None = None) -> list[str] | None:
         for _ in range(len(self._queries)):
             query = self._queries[0]
-            output = await self.remotes[query.host].query(self.plan.command(with_pods(query, items)))
+            script = with_pods(query, items)
+            if attempt and can_lock_out(self.plan, PARKED_SCRIPT):
+                script = with_lock_out(script, self.plan, attempt, query.host)
+            output = await self.remotes[query.host].query(self.plan.command(script))
             lines = complete_lines(output)
             if lines is not None:
                 return lines
@@ -91,6 +95,7 @@ class ParkedPods:
     """The releases of one attempt. ``uncontacted`` are the masters that the operator has named as late."""
 
     plan: Plan
+    attempt: str
     remotes: Mapping[str, Remote]
     workers: Workers
     uncontacted: Collection[str]
@@ -292,7 +297,7 @@ class ParkedPods:
         free.sort(key=lambda pod: pod.uid in self._refusals)  # a pod that a slow webhook refuses must not delay others
         for start in range(0, len(free), RELEASES_PER_CALL):
             pods = free[start : start + RELEASES_PER_CALL]
-            reasons = await self._api.release(pods)
+            reasons = await self._api.release(pods, self.attempt)
             self._refusals |= reasons
             released = [pod for pod in pods if pod.uid not in reasons]
             for pod in released:

@@ -137,6 +137,10 @@ async def list_or_release_parked(world: World, host: SimHost, call: ScriptCall) 
             call.print_line("unready")
             call.print_line("end")
         return 0
+    if call.args and not call["attempt"]:
+        world.checker.report_violation("a release ignores the lock-out")
+    elif call.args and host.actions.newest_attempt(call["run"]) != call["attempt"]:
+        return 1
     records = world.pod_records
     parked = records.parked if host.log == RESTORED else records.parked_before
     if call.args and records.binding_s:

@@ -24,6 +24,8 @@ from orchestrator.core.plans.trust import foreign_parts
 from orchestrator.core.report.plan.applications import release_lines
 from orchestrator.core.report.plan.overview import old_data_paths
 from orchestrator.core.report.runs.stored_report import make_report
+from orchestrator.core.runs.lock_out import can_lock_out
+from orchestrator.core.runs.parked_pods import PARKED_SCRIPT
 from orchestrator.core.runs.past import ObservedRun, past_runs
 from orchestrator.core.scripts import host_calls
 from orchestrator.errors import RefusedError, UsageError, suggest_command
@@ -75,6 +77,12 @@ def test_plan_from_between_two_releases_can_be_resumed(commit, number):
     assert foreign_parts(plan, plan.inventory, builders.scripts()) == ()
     assert "kubectl create" in release_lines(plan)[0][1]
     assert leave_out(plan, ["master-2"]).sha256 != plan.sha256
+
+
+def test_older_plan_releases_its_pods_without_the_lock_out_that_its_script_lacks():
+    plan = parse_plan(written_by("0.10.0", "plan.json"))
+    older = plan.model_copy(update={"files": {PARKED_SCRIPT: "# values: port scheduler pods...\n"}})
+    assert not can_lock_out(older, PARKED_SCRIPT)
 
 
 @each_release

@@ -12,14 +12,9 @@ from orchestrator.core.hosts.queries import client_values
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.outcome import ActionResult
 from orchestrator.core.model.plan import Plan
+from orchestrator.core.runs.lock_out import with_lock_out
 from orchestrator.etcd.members import ResponseError
 from orchestrator.kubernetes.outline_store import OutlineStore
-
-
-def with_lock_out(script: Script, plan: Plan, attempt: str, host: str) -> Script:
-    """Return a script that writes nothing once another laptop has taken over."""
-    values = {"state": plan.inventory.host(host).paths.state, "run": plan.run, "attempt": attempt}
-    return script.model_copy(update={"values": script.values | values})
 
 
 async def restored_member(cluster: Cluster, host: str) -> HostFacts:

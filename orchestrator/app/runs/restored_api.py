@@ -6,12 +6,12 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from urllib.parse import urlencode
 
-from orchestrator.app.runs.later_writes import with_lock_out
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.core.health.lists import Item, ListError, ListPage, Object, OversizedPageError, read_page
 from orchestrator.core.hosts.api_calls import ApiRequest, ApiResponse, api_request_script, read_response_batch
 from orchestrator.core.model.outcome import Failure
 from orchestrator.core.model.plan import Plan
+from orchestrator.core.runs.lock_out import with_lock_out
 from orchestrator.core.verification.api_queries import api_access, list_query
 
 PAGE_SIZE = 250

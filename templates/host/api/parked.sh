@@ -1,14 +1,16 @@
 # Releases PODS through this host's API server, and prints the UID and response for each. Without PODS, it prints the
 # UIDs of the pods that are parked, and `unready` if the API server says so. The last line is `end`, unless the API server
 # cannot be queried.
-# values: port addresses private kubeconfig [scheduler_kubeconfig] scheduler pods...
+# values: port addresses private kubeconfig [scheduler_kubeconfig] scheduler [state] [run] [attempt] pods...
 #   addresses   where the API server listens on this host, separated by spaces
 #   private     a directory that holds the client's key while this script runs
 #   scheduler   the name that parked pods have for their scheduler
+#   attempt     the attempt of a run that releases the pods, if any
 #   pods        each NAMESPACE/NAME/UID/NODE. A pod without a NODE is deleted.
 # Each request names the pod's UID, so it is safe to repeat, and cannot reach another pod of that name.
 {% include "host/lib/kubernetes/readyz.sh" %}
 {% include "host/lib/kubernetes/api_client.sh" %}
+{% include "host/lib/run/exit_if_fenced.sh" %}
 list_parked() (
     log_in "$private" || exit 1
     # resourceVersion=0 is served from the API server's cache, while etcd would have to read every pod.
@@ -57,6 +59,7 @@ release_with_either() {
 find_api "$port" $addresses
 [ -n "$ready" ] || exit 0
 if [ $# -gt 0 ]; then
+    [ -z "$attempt" ] || exit_if_fenced "$state" "$run" "$attempt"
     release_with_either "$@"
 else
     list_parked || exit 0

@@ -143,6 +143,11 @@ def test_a_run_writes_only_until_it_is_locked_out(host, access, tmp_path, newest
 
     assert ('"echo"' in result.stdout) is is_sent
 
+    login = {name: script.values[name] for name in ("port", "addresses", "kubeconfig")}
+    release = {"private": host.state, "scheduler": "parked", "pods": ("shop/db-0/uid/worker-1",)}
+    result = host.look("api/parked.sh", **login, **release, **lock_out)
+    assert result.stdout.startswith("uid ") is is_sent
+
     transactions = state / "ours/transactions"
     transactions.write_text("")
     client = dict.fromkeys(("client_address", "client_ca", "client_cert", "client_key", "peer_cert", "peer_key"), "")
