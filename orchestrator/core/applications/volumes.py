@@ -212,7 +212,13 @@ def is_shared_volume(store: OutlineStore, name: str | None) -> bool:
 
 
 def volumes_by_pvc(store: OutlineStore) -> dict[str, str]:
-    return {pvc_name(volume): name for name, volume in store.items(VOLUME)}
+    """Return each PVC's PV. A released PV still names the earlier PVC of that name, and must not hide the bound one."""
+    volumes: dict[str, str] = {}
+    for name, volume in store.items(VOLUME):
+        pvc = pvc_name(volume)
+        if pvc not in volumes or not _has_lost_pvc(store, volume):
+            volumes[pvc] = name
+    return volumes
 
 
 def pvc_name(volume: Outline) -> str:
