@@ -146,7 +146,7 @@ async def _gather_forecast_input(
 
 
 def _skip_departed(cluster: Cluster, forecast_input: ForecastInput) -> ForecastInput:
-    departed = departed_workers(forecast_input, cluster.silent_workers)
+    departed = departed_workers(forecast_input, cluster.inventory, cluster.silent_workers)
     cluster.pass_over(dict.fromkeys(departed, Role.DEPARTED))
     return replace(forecast_input, workers=[host.node for host in cluster.inventory.workers])
 
