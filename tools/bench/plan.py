@@ -140,7 +140,7 @@ def compare_autoscaled(inventory: Path, snapshot: Path, homes: Path) -> None:
         return name, measure_command([*laptop.program, *plan, "--quiet"], laptop.environment(), laptop.home)
 
     shown = current.run(*plan)
-    print(shown)
+    print(shown.out.partition("\nPlan: ")[2] or shown)
     if f"{2 * TEAMS:,} pods that only moved" not in " ".join(shown.out.split()):
         raise SystemExit("the plan does not keep every moved pod, so its time would mean nothing")
     measure("plan of 0.10.0")  # compiles the bytecode
