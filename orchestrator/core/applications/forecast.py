@@ -92,7 +92,7 @@ def no_forecast(snapshot: OutlineStore, reason: str, *, may_edit: bool = False) 
         known_by_node.setdefault(pod.spec.nodeName, []).append(pod.metadata.uid)
     unknown = f"unknown: how the restore will affect them, because {reason}"
     consequence = "pods will not be parked, and newer pods will be stopped during the control plane outage"
-    failures = ForecastFailures([f"{unknown}; {consequence}"])
+    failures = ForecastFailures([f"{unknown}; {consequence}", UNSEEN_WORKERS])
     if snapshot.names(ATTACHMENT):
         failures.lines.append("unknown: whether a disk has moved; its pod may fail to start, or write to another disk")
     writes: list[ProtectiveWrite] = []

@@ -6,7 +6,7 @@ from collections import defaultdict
 from collections.abc import Collection, Iterator
 
 from orchestrator.core.applications.forecast_input import ForecastInput, Harm
-from orchestrator.core.applications.placement import newer_nodes, placement_of
+from orchestrator.core.applications.placement import newer_nodes, placement_of, rejoined_nodes
 from orchestrator.core.applications.pod_groups import PodGroups
 from orchestrator.core.model.applications import EffectKind, ProtectiveWrite, WriteKind
 from orchestrator.core.text import join_names
@@ -50,6 +50,10 @@ def _newer_node_harms(forecast_input: ForecastInput) -> Iterator[Harm]:
         write = ProtectiveWrite(kind=WriteKind.KEEP_NODE, name=name, is_from_live=True)
         outside = "; it is not in the inventory, and stays outside the cluster until you restart its kubelet"
         yield Harm(EffectKind.NODE_FORGOTTEN, f"Node {name}", what + outside if name in omitted else what, (write,))
+    for name in set(rejoined_nodes(forecast_input)).difference(placement_of(forecast_input).deferred_nodes):
+        write = ProtectiveWrite(kind=WriteKind.KEEP_NODE, name=name, is_from_live=True)
+        reverted = "registered again after the snapshot, and will revert to its old pod CIDR and provider id"
+        yield Harm(EffectKind.NODE_FORGOTTEN, f"Node {name}", reverted, (write,))
 
 
 def _cidr_harms(forecast_input: ForecastInput) -> Iterator[Harm]:
@@ -158,11 +162,12 @@ def unwatched_stateful_sets(forecast_input: ForecastInput, groups: PodGroups) ->
     """Return the StatefulSets that have a pod on an omitted Node, in the snapshot or in the live data."""
     omitted = forecast_input.omitted_nodes()
     stores = list(filter(None, (forecast_input.snapshot, forecast_input.live)))
+    kept = set(placement_of(forecast_input).kept_pods)  # the run follows these to any Node
     subjects = set()
     for workload, group in groups.by_workload.items():
         with forecast_input.failures.examining(workload):
             if omitted and workload.is_stateful_set:
-                pods = (store.get("Pod", name) for name in group.stored for store in stores)
+                pods = (store.get("Pod", name) for name in group.stored if name not in kept for store in stores)
                 if any(pod and pod.spec.nodeName in omitted for pod in pods):
                     subjects.add(str(workload))
     return sorted(subjects)

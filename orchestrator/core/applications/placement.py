@@ -29,7 +29,7 @@ def with_placement(forecast_input: ForecastInput, *, protects: bool) -> Forecast
     if forecast_input.live is None or not (forecast_input.may_edit or protects):
         return forecast_input
     deleted = [] if forecast_input.may_be_restored else sorted(forecast_input.deleted("Node"))
-    staying = [*_rejoined_nodes(forecast_input), *newer_nodes(forecast_input)]
+    staying = [*rejoined_nodes(forecast_input), *newer_nodes(forecast_input)]
     may_defer = forecast_input.is_saved and forecast_input.has_member and not forecast_input.is_for_runbook
     may_defer = may_defer and len(staying) <= _MAX_DEFERRED_NODES
     placement = Placement(
@@ -41,7 +41,8 @@ def with_placement(forecast_input: ForecastInput, *, protects: bool) -> Forecast
     if not forecast_input.is_saved:
         edited = _with_writes(edited, _node_writes(edited, staying, WriteKind.CARRY_NODE))
     elif protects:  # this write drops what keeps changing, and `apply` refuses if the rest has changed
-        edited = _with_writes(edited, _node_writes(edited, newer_nodes(edited), WriteKind.KEEP_NODE))
+        rejoined = [name for name in rejoined_nodes(edited) if name not in placement.deferred_nodes]
+        edited = _with_writes(edited, _node_writes(edited, [*rejoined, *newer_nodes(edited)], WriteKind.KEEP_NODE))
     pods = (ProtectiveWrite(kind=WriteKind.CARRY_POD, name=name, is_from_live=True) for name in pods_to_keep(edited))
     return _with_writes(edited, pods)
 
@@ -71,7 +72,7 @@ def newer_nodes(forecast_input: ForecastInput) -> list[str]:
     return [name for name in sorted(forecast_input.created("Node")) if _has_joined(forecast_input, name)]
 
 
-def _rejoined_nodes(forecast_input: ForecastInput) -> Iterator[str]:
+def rejoined_nodes(forecast_input: ForecastInput) -> Iterator[str]:
     """Yield the Nodes that have registered again under a known name, with another pod CIDR or provider id.
 
     Unless its host has booted since, such a Node's pods still use the snapshot's pod CIDR.
@@ -143,9 +144,12 @@ def without_stranded_pods(forecast_input: ForecastInput, groups: PodGroups, choi
     at_risk = {harm.subject for harm in choice.harms if harm.kind is EffectKind.RUNS_TWICE}
     removals = []
     for workload, group in groups.by_workload.items() if left else ():
+        has_replicas = not workload.is_stateful_set and len(group.stored) > 1  # its pods already run side by side
+        if str(workload) in at_risk and not has_replicas:
+            continue
         for name in sorted(set(group.gone) - parked):
             pod = forecast_input.snapshot.get("Pod", name)
-            if pod is None or pod.spec.nodeName not in left or str(workload) in at_risk:
+            if pod is None or pod.spec.nodeName not in left:
                 continue
             is_vacant = workload.is_stateful_set and _has_no_successor(forecast_input, name)
             if is_vacant or workload.kind in ("Deployment", "ReplicaSet"):
