@@ -227,6 +227,9 @@ class Workers(Protocol):
     def role_of(self, host: str) -> Role | None:
         """Return the host's current role. A worker of the plan may have turned out to be departed, or a stranger."""
 
+    def may_have_left(self, host: str) -> bool:
+        """Return whether the worker's Node was gone when etcd stopped. ``examine`` skips it if it is silent too."""
+
     async def connect(self, host: str, *, again: bool) -> None:
         """Log in to the host, unless that has been tried. With ``again``, retry if it was unreachable."""
 

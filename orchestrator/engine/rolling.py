@@ -80,8 +80,11 @@ class RollingRestart:
                 settle.cancel()
 
     def _comes_last(self, host: str) -> bool:
-        # A worker that an earlier attempt may have broken keeps its place, so that its failure stops the batches.
-        return host in self._unknown or (host not in self.remotes and not self.is_continued)
+        if host in self._unknown:
+            return True
+        if self.is_continued:  # an earlier attempt may have broken the worker, whose failure must stop the batches
+            return False
+        return host not in self.remotes or self.workers.may_have_left(host)
 
     @property
     def _may_go_on(self) -> bool:

@@ -44,6 +44,7 @@ class RunDisks:
         self.attempt = attempt
         self.written: list[str] = []
         self.unchecked: list[str] = []
+        self.absent_nodes: set[str] = set()
         self.departed_nodes: list[str] = []
 
     @property
@@ -59,12 +60,13 @@ class RunDisks:
         # First, because a disk can only be recorded on a Node that exists.
         placed = await optional(keep_later_placement(self._cluster, self._plan, self.attempt, late), QUERY_S)
         if isinstance(placed, Unavailable):
-            placed = LaterPlacement([], [], placed.reason)
-        self.departed_nodes = placed.departed_nodes
+            placed = LaterPlacement(doubt=placed.reason)
+        self.absent_nodes.update(placed.absent_nodes)
+        self.departed_nodes += placed.departed_nodes
         self.written += placed.written
         if placed.doubt:
-            risk = "a Node that joined after the plan may be missing, and a pod that moved then may have run twice"
-            self.unchecked.append(f"{risk}: {placed.doubt}")
+            nodes = "a newer Node may be missing until you restart its kubelet"
+            self.unchecked.append(f"{nodes}, and a pod that moved after the plan may have run twice: {placed.doubt}")
         later = await optional(correct_later_moves(self._cluster, self._plan, self.attempt, late), QUERY_S)
         if isinstance(later, Unavailable):
             self.unchecked.append(f"a disk that moved after the plan may be mounted wrongly: {later.reason}")

@@ -45,6 +45,7 @@ from orchestrator.app.session.ids import laptop_name, local_run_directory, new_a
 from orchestrator.app.session.member_hashes import MemberHasher
 from orchestrator.app.session.terminal import ask
 from orchestrator.core.inventory.declared import VolumesHook
+from orchestrator.core.inventory.inventory import Role
 from orchestrator.core.leaders.wording import first_release_step
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.component import Component
@@ -199,7 +200,7 @@ async def _run_attempt(
     journal = _start_journal(cluster, stored, attempt_name)
     sources = PushSources(cluster, plan, attempt.snapshot, attempt.number == 1, attempt.options.identity, extension)
     transfers = _create_transfers(cluster, plan, attempt_name, bytes_per_s)
-    workers = RunWorkers(cluster, stored, set() if attempt.stored else set(cluster.remotes))
+    workers = RunWorkers(cluster, stored, set() if attempt.stored else set(cluster.remotes), disks.absent_nodes)
     check = ControlPlaneCheck(cluster, plan)
     coordinator = Coordinator(
         plan=plan,
@@ -248,7 +249,8 @@ async def _run_attempt(
             plan = plan.model_copy(update={"inventory": workers.replanned.inventory}).with_stored_bytes(plan.text)
         completed = CompletedRun(plan, coordinator.result, 0.0, served=check.result, error=error)
         if not coordinator.result.are_restarts_withheld:
-            completed = await _with_evidence(cluster, completed, disks.departed_nodes)
+            departed = {host.node for host in plan.inventory.hosts_with_role(Role.DEPARTED)} & disks.absent_nodes
+            completed = await _with_evidence(cluster, completed, sorted(departed.union(disks.departed_nodes)))
         _record_api_failures(journal, completed.served)
         return replace(completed, total_s=cluster.clock.steady_time() - cluster.started_s)
     finally:

@@ -3,13 +3,19 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Sequence
 from typing import NamedTuple
 
 from orchestrator.app.runs.later_writes import push_run_file, restored_member, write_values
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.live_keys import read_live_values
-from orchestrator.core.applications.later_placement import later_departures, later_keys, later_nodes, later_pods
+from orchestrator.core.applications.later_placement import (
+    absent_nodes,
+    later_departures,
+    later_keys,
+    later_nodes,
+    later_pods,
+)
 from orchestrator.core.hosts.replaced_pods import MAX_PODS, newest_record
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.text import pluralize
@@ -26,25 +32,28 @@ _RECORDS = ("replaced", "nodes", "csi-nodes", "node-names")
 class LaterPlacement(NamedTuple):
     """``doubt`` says why a Node or pod may not have been kept."""
 
-    departed_nodes: list[str]
-    written: list[str]
+    absent_nodes: Collection[str] = ()
+    departed_nodes: Sequence[str] = ()
+    written: Sequence[str] = ()
     doubt: str | None = None
 
 
 async def keep_later_placement(cluster: Cluster, plan: Plan, attempt: str, late: Collection[str]) -> LaterPlacement:
     """Write what the copy lacks. Raises ResponseError if that is unknown."""
     if plan.parking is None or plan.parking.nodes_since is None or plan.cost is None:
-        return LaterPlacement([], [])
+        return LaterPlacement()
     remotes = {host: cluster.remotes[host] for host in plan.masters if host not in late}
     reads = (read_stop_records(plan, remotes, cluster.deadline, name) for name in _RECORDS)
     pods, nodes, csi_nodes, names = map(newest_record, await asyncio.gather(*reads))
-    if pods is None or nodes is None or csi_nodes is None or names is None:
+    if nodes is None or csi_nodes is None or names is None:
         raise ResponseError("no master has recorded them")
+    pairs = (*nodes.kvs, *csi_nodes.kvs, *(pods.kvs if pods else ()))
     empty = OutlineStore(plan.cost.prefix.encode())
-    recorded = empty.with_changes({pair.key: pair.value for pair in (*pods.kvs, *nodes.kvs, *csi_nodes.kvs)})
-    present = {parse_key(empty.prefix, pair.key).name for pair in names.kvs}
-    departed = later_departures(plan, present)
-    keys = later_keys(plan, recorded, departed)
+    recorded = empty.with_changes({pair.key: pair.value for pair in pairs})
+    absent = absent_nodes(plan, {parse_key(empty.prefix, pair.key).name for pair in names.kvs})
+    silent = {host.name for host in (*cluster.silent_workers, *cluster.inventory.passed_over)}
+    departed = later_departures(plan, absent, silent)
+    keys = later_keys(plan, recorded, departed, absent)
     # Once the controllers have run, etcd no longer shows what an earlier attempt has written.
     marks = await read_stop_records(plan, remotes, cluster.deadline, _DONE_FILE) if keys else []
     written = max(marks, default=b"").decode(errors="replace").splitlines()[1:]
@@ -52,7 +61,7 @@ async def keep_later_placement(cluster: Cluster, plan: Plan, attempt: str, late:
         member = await restored_member(cluster, next(iter(remotes)))
         restored = empty.with_changes(await read_live_values(cluster, member, keys))
         pod_values = later_pods(plan, restored, recorded, cluster.clock.time())
-        node_values = later_nodes(restored, recorded, present)
+        node_values = later_nodes(restored, recorded, departed, absent)
         if count := len(pod_values) + len(node_values):
             cluster.reporter.note(f"writing {pluralize(count, 'change')} of Nodes and pods that the copy lacks")
         has_pods = await write_values(cluster, plan, attempt, member, pod_values)
@@ -63,12 +72,12 @@ async def keep_later_placement(cluster: Cluster, plan: Plan, attempt: str, late:
         if has_pods:
             written += _describe(empty.prefix, pod_values)
         if not (has_pods and has_nodes):
-            return LaterPlacement(departed, written, "not all could be written before the controllers started")
+            return LaterPlacement(absent, departed, written, "not all could be written before the controllers started")
         mark = "\n".join(["yes", *written]).encode()
         await asyncio.gather(*(push_run_file(cluster, plan, attempt, host, _DONE_FILE, mark) for host in remotes))
-    if len(pods.kvs) >= MAX_PODS:
-        return LaterPlacement(departed, written, f"over {MAX_PODS:,} pods were created after the plan")
-    return LaterPlacement(departed, written)
+    if pods is None or len(pods.kvs) >= MAX_PODS:  # a few hundred large pods exceed the limit of a response
+        return LaterPlacement(absent, departed, written, "not all pods that were created after the plan are recorded")
+    return LaterPlacement(absent, departed, written)
 
 
 def _describe(prefix: bytes, keys: Iterable[bytes]) -> list[str]:

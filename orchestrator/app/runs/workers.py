@@ -7,7 +7,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 
 from orchestrator.app.session.cluster import Cluster
-from orchestrator.app.session.old_workers import note_strangers, skip_departed, skip_strangers
+from orchestrator.app.session.old_workers import note_strangers, pass_over_departed, skip_departed, skip_strangers
 from orchestrator.core.hosts.completion import complete_from_plan, complete_inventory
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.inventory import Inventory, Role
@@ -52,12 +52,14 @@ class RunWorkers:
     Attributes:
         stored: The plan as the hosts have it.
         recognized: The workers that this command has examined, and has not taken for strangers.
+        absent_nodes: The Nodes that the cluster lacked when etcd stopped. It is filled once etcd has started.
         replanned: The plan with what the workers have reported since, if that has changed their steps.
     """
 
     cluster: Cluster
     stored: Plan
     recognized: set[str] = field(default_factory=set)
+    absent_nodes: set[str] = field(default_factory=set)
     replanned: Plan | None = None
     _facts: dict[str, HostFacts] = field(default_factory=dict)
 
@@ -65,6 +67,9 @@ class RunWorkers:
         with suppress(UsageError):  # the inventory may have lost a host of the plan
             return self.cluster.inventory.host(host).role
         return None
+
+    def may_have_left(self, host: str) -> bool:
+        return self.role_of(host) is Role.WORKER and self.cluster.inventory.host(host).node in self.absent_nodes
 
     async def connect(self, host: str, *, again: bool) -> None:
         if self.role_of(host) is not Role.WORKER:
@@ -84,10 +89,17 @@ class RunWorkers:
         self.recognized.update(own.facts_by_host)
         return own
 
+    def _skip_without_node(self, observation: Observation) -> None:
+        """Skip the workers that have left during the confirmation or the staging. The restored data has their Nodes."""
+        failures = (Failure.UNREACHABLE, Failure.TIMEOUT, Failure.HOST_KEY)  # another machine may have its address
+        silent = [name for name, output in observation.unreachable.items() if output.failure in failures]
+        pass_over_departed(self.cluster, list(filter(self.may_have_left, silent)))
+
     async def examine(self, hosts: Collection[str]) -> Plan | None:
         workers = [host for host in hosts if self.role_of(host) is Role.WORKER]
         await self.cluster.connect_again(workers)
-        observation = await self._recognize(await self.cluster.observe(workers, all_must_answer=False))
+        observation = await self._recognize(await self.cluster.observe(workers, all_must_answer=False, afresh=True))
+        self._skip_without_node(observation)
         await skip_departed(self.cluster, self.stored)
         self._facts |= observation.facts_by_host
         merged = _merged_inventory(self.cluster, self.stored, self._facts)

@@ -92,6 +92,11 @@ async def skip_departed(cluster: Cluster, plan: Plan, *, is_restored: bool = Tru
         live = await read_live_nodes(cluster, member)
         in_use = {word for node in live for word in (node.name, node.address)}
         departed = [host.name for host in suspects if in_use.isdisjoint((host.node, host.address))]
-        if live and departed:  # encrypted Nodes are not listed
-            cluster.reporter.note(f"skipping {join_names(departed)}: no response, and no Node any more")
-            cluster.pass_over(dict.fromkeys(departed, Role.DEPARTED))
+        if live:  # encrypted Nodes are not listed
+            pass_over_departed(cluster, departed)
+
+
+def pass_over_departed(cluster: Cluster, hosts: list[str]) -> None:
+    if hosts:
+        cluster.reporter.note(f"skipping {join_names(hosts)}: no response, and no Node any more")
+        cluster.pass_over(dict.fromkeys(hosts, Role.DEPARTED))

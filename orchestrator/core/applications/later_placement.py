@@ -18,20 +18,29 @@ from orchestrator.kubernetes.outlines import is_terminating, patch_object, read_
 from orchestrator.kubernetes.parked_pods import has_identity
 
 
-def later_departures(plan: Plan, present: Collection[str]) -> list[str]:
-    """Return the Nodes that have left since the plan. One whose host has responded is only deleted by mistake."""
-    if plan.placement is None or plan.placement.is_after_restore or plan.snapshot is None:
+def absent_nodes(plan: Plan, present: Collection[str]) -> set[str]:
+    """Return the plan's Nodes that the cluster lacked when etcd stopped."""
+    nodes = set(plan.snapshot.nodes if plan.snapshot else ())
+    nodes.update((plan.placement or Placement()).kept_nodes)
+    return nodes.difference(present)
+
+
+def later_departures(plan: Plan, absent: Collection[str], silent: Collection[str]) -> list[str]:
+    """Return the Nodes that have left since the plan. ``silent`` has the hosts that this attempt has not reached.
+
+    A Node whose host still responds is only deleted by mistake.
+    """
+    if plan.placement is None or plan.placement.is_after_restore:
         return []
-    reached = {host.node for host in plan.inventory.hosts if host.name in plan.host_keys}
-    reached.difference_update(host.node for host in plan.inventory.passed_over)
-    return sorted(set(plan.snapshot.nodes).difference(present, reached, plan.placement.left_nodes))
+    reached = {host.node for host in plan.inventory.hosts if host.name in plan.host_keys and host.name not in silent}
+    return sorted(set(absent).difference(reached, plan.placement.left_nodes))
 
 
-def later_keys(plan: Plan, recorded: OutlineStore, departed: Collection[str]) -> list[bytes]:
+def later_keys(plan: Plan, recorded: OutlineStore, departed: Collection[str], absent: Collection[str]) -> list[bytes]:
     """Return the keys of the restored objects that ``later_nodes`` and ``later_pods`` need. Most runs have none."""
     nodes = [*recorded.names("Node"), *recorded.names("CSINode"), *departed]
-    if recorded.names("Node") and plan.placement:
-        nodes += plan.placement.left_nodes  # a new Node may have got the pod CIDR of one
+    if recorded.names("Node"):
+        nodes += sorted(absent)  # a new Node may have got the pod CIDR of one
     places = [("Node", name) for name in dict.fromkeys(nodes)]
     places += [("CSINode", name) for name in recorded.names("CSINode")]
     places += [("Pod", name) for name in _successors(plan, recorded)]
@@ -47,11 +56,16 @@ def _successors(plan: Plan, recorded: OutlineStore) -> Iterator[str]:
             yield name
 
 
-def later_nodes(restored: OutlineStore, recorded: OutlineStore, present: Collection[str]) -> Values:
-    gone = {restored.etcd_key("Node", name): None for name in set(restored.names("Node")).difference(present)}
+def later_nodes(
+    restored: OutlineStore, recorded: OutlineStore, departed: Collection[str], absent: Collection[str]
+) -> Values:
+    """Return the newer Nodes. A ``departed`` Node loses its status, and any ``absent`` one a CIDR that is taken."""
+    gone = {restored.etcd_key("Node", name): None for name in absent}
     joined = {recorded.etcd_key("Node", name): recorded.value("Node", name) for name in recorded.names("Node")}
     live = restored.with_changes({**gone, **joined})
-    placed = with_placement(ForecastInput(restored, 0, live, may_edit=True), protects=False).snapshot
+    running = dict.fromkeys(set(absent).difference(departed), ())
+    forecast_input = ForecastInput(restored, 0, live, pods_by_node=running, may_edit=True)
+    placed = with_placement(forecast_input, protects=False).snapshot
     values = {("Node", name): placed.value("Node", name) for name in placed.names("Node")}
     for name, csi_node in recorded.items("CSINode"):
         node = placed.get("Node", name)

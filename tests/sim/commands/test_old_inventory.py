@@ -70,6 +70,41 @@ def test_a_worker_that_has_left_is_skipped_by_every_later_command():
     run(story)
 
 
+@pytest.mark.parametrize("has_node_addresses", [True, False])
+def test_a_worker_that_left_before_the_backup_is_skipped_only_if_its_address_shows_that(has_node_addresses):
+    async def story(site):
+        address = site.world.inventory.host("worker-1").address if has_node_addresses else "192.0.2.1"
+        await site.change(lambda shop: shop.add(node("worker-1", address), node("worker-2", "10.20.0.22")))
+        site.silent.add(OLD)
+        site.events["workers"] = site.silent.clear
+
+        result = await site.restore()
+
+        assert (OLD in result.result.restarted_hosts) is not has_node_addresses
+        assert result.error is None
+
+    run(story, is_node=False)
+
+
+@pytest.mark.parametrize("is_running", [True, False])
+def test_a_node_that_is_deleted_during_the_confirmation_is_skipped_unless_its_host_responds(is_running):
+    async def story(site):
+        def delete_node():
+            site.change_now(lambda shop: shop.others.pop())
+            site.world.hosts[OLD].is_reachable = is_running
+
+        site.events["confirmation"] = delete_node
+
+        result = await site.restore()
+
+        if is_running:
+            assert OLD in result.result.restarted_hosts
+        else:
+            assert_skipped(result)
+
+    run(story)
+
+
 @pytest.mark.parametrize("has_left_at_plan", [True, False])
 def test_a_saved_plan_skips_a_worker_that_has_left(has_left_at_plan):
     async def story(site):

@@ -112,6 +112,48 @@ def test_a_saved_plan_is_applied_with_the_nodes_of_that_time():
     simulate(story)
 
 
+def test_a_listed_worker_that_is_replaced_after_the_plan_loses_its_cidr_to_its_heir():
+    def replace_node(shop):
+        shop.others = [stored("Node", "heir", {"podCIDR": "r1"})]
+
+    async def story(site):
+        site.shop.add(stored("Node", "worker-3", {"podCIDR": "r1"}, {"phase": "Running"}))
+        await site.back_up()
+        plan = await site.save_plan()
+        await site.change(replace_node)
+        site.silent.add("worker-3")
+
+        await site.apply(plan)
+
+        assert site.store.live.read("Node", "heir")["spec"] == {"podCIDR": "r1"}
+        assert site.store.live.read("Node", "worker-3")["spec"] == {}
+        assert "status" not in site.store.live.read("Node", "worker-3")
+
+    simulate(story, workers=3)
+
+
+def test_newer_nodes_are_kept_although_the_later_pods_are_not_recorded():
+    async def story(site):
+        await site.back_up()
+        await site.change(join)
+        plan = await site.save_plan()
+
+        def cut_record():
+            for host in site.world.hosts.values():
+                for path in host.disk.files_under(site.world.inventory.masters[0].paths.state):
+                    if path.endswith("/replaced"):
+                        host.disk.write(path, b"")
+
+        site.events["start"] = cut_record
+
+        result = await site.apply(plan)
+
+        assert site.store.live.read("Node", "worker-3")
+        assert any("not all pods" in text for text in result.health.unchecked)
+
+    simulate(story)
+
+
 def test_a_node_that_leaves_after_the_plan_is_vacated_and_its_cidr_goes_to_its_heir():
     def replace_node(shop):
         shop.others = [stored("Node", "heir", {"podCIDR": "r1"})]

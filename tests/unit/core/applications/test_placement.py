@@ -5,7 +5,7 @@ from random import Random
 import pytest
 
 from orchestrator.core.applications.carried import carried_keys, pack_carried, unpack_carried
-from orchestrator.core.applications.forecast import forecast_applications
+from orchestrator.core.applications.forecast import forecast_applications, no_forecast
 from orchestrator.core.applications.forecast_input import ForecastInput
 from orchestrator.core.applications.later_placement import later_nodes, later_pods
 from orchestrator.core.applications.nodes import UNSEEN_WORKERS
@@ -111,12 +111,19 @@ def test_a_pod_that_has_only_moved_stays_with_its_endpoint(is_reached):
     assert read(copy, "EndpointSlice", "shop/db-x")["endpoints"][0]["addresses"] == ["10.0.2.1"]
     assert forecast.parking.pods == ()
     assert forecast.applications.effects == ()
+    assert not any("twice" in text for text in forecast.applications.unknown)
     assert forecast.writes == ()  # so that a rollback needs no copy for this
 
 
 def add_volume(move, **source):
     for objects in (move.snapshot, move.live):
         objects["Pod", "shop/db-0"]["spec"]["volumes"].append({"name": "more", **source})
+
+
+def change_pv_beside_a_released_one(move):
+    for objects in (move.snapshot, move.live):
+        objects.update(_by_name([volume("released", "data", uid="earlier")]))
+    move.live["PersistentVolume", "pv"]["spec"].update(persistentVolumeReclaimPolicy="Retain")
 
 
 OBSTACLES = {
@@ -134,6 +141,7 @@ OBSTACLES = {
     "the ServiceAccount": lambda move: move.live["ServiceAccount", "shop/db"]["metadata"].update(uid="other"),
     "the PVC": lambda move: move.live["PersistentVolumeClaim", "shop/data"].update(spec={"resized": True}),
     "the PV": lambda move: move.live["PersistentVolume", "pv"]["spec"].update(persistentVolumeReclaimPolicy="Retain"),
+    "the PV, beside a released one": change_pv_beside_a_released_one,
     "a ResourceClaim": lambda move: move.edit_both("Pod", "shop/db-0", resourceClaims=[{"name": "gpu"}]),
     "an ephemeral volume": lambda move: add_volume(move, ephemeral={"volumeClaimTemplate": {"spec": ONCE}}),
     "an inline volume": lambda move: add_volume(move, csi={"driver": "secrets-store"}),
@@ -241,6 +249,24 @@ def test_a_newer_node_is_kept_by_the_copy_or_the_run_or_else_reported(fields, is
     assert any("stays outside" in effect.what for effect in forecast.applications.effects) is is_warned
 
 
+@pytest.mark.parametrize(
+    ("fields", "cidr", "is_warned"),
+    [
+        ({"is_saved": True}, "r1", False),
+        ({"is_saved": True, "protects": True}, "r1", False),
+        ({"is_saved": True, "has_member": False}, "r1", True),
+        ({"is_saved": True, "has_member": False, "protects": True}, "r2", False),
+        ({"may_edit": False}, "r1", True),
+        ({"may_edit": False, "protects": True}, "r2", False),
+    ],
+)
+def test_a_node_that_has_registered_again_is_kept_by_the_copy_or_the_run_or_else_reported(fields, cidr, is_warned):
+    forecast, copy = restore([node("w1", "r1", boot="first")], [node("w1", "r2", boot="second", uid="new")], **fields)
+
+    assert copy.get("Node", "w1").spec.podCIDR == cidr
+    assert any("registered again" in effect.what for effect in forecast.applications.effects) is is_warned
+
+
 def test_an_encrypted_node_is_not_carried_over():
     given = ForecastInput(store([]), NOW_S, store([("Node", "new", SEALED + b"{}")]), may_edit=True)
     given.live.decrypt = lambda value, _key: value.removeprefix(SEALED)
@@ -267,6 +293,19 @@ def test_the_pods_of_a_departed_node_are_recreated_unless_one_could_run_twice(su
     assert "web" not in left
 
 
+@pytest.mark.parametrize(("replicas", "remaining"), [(1, 1), (2, 0)])
+def test_replicas_with_a_volume_leave_a_departed_node_although_their_successors_are_unlisted(replicas, remaining):
+    def pods(on):
+        volumes = [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]
+        return [pod(f"web-1-{on}{number}", "ReplicaSet web-1", node=on, volumes=volumes) for number in range(replicas)]
+
+    common = [workload("Deployment", "web"), volume("pv", "data"), pvc("data")]
+
+    _, copy = restore([node("old"), *common, *pods("old")], [node("new"), *common, *pods("new")], listed_nodes=[])
+
+    assert len(copy.names("Pod")) == remaining
+
+
 def test_a_skipped_worker_whose_node_is_ready_has_not_left():
     objects = [node("w1"), pod("db-0", "StatefulSet db")]
 
@@ -285,6 +324,10 @@ def test_without_live_objects_a_vanished_pod_may_be_on_an_unknown_worker():
     assert EffectKind.RUNS_TWICE in kinds(forecast)
 
 
+def test_a_failed_forecast_warns_of_newer_workers():
+    assert UNSEEN_WORKERS in no_forecast(store([]), "it timed out").applications.unknown
+
+
 def test_the_carried_objects_come_back_from_their_file_unless_it_is_damaged():
     forecast, _ = Move().restore()
     keys = carried_keys(forecast.all_writes, forecast.live)
@@ -298,7 +341,7 @@ def test_the_carried_objects_come_back_from_their_file_unless_it_is_damaged():
 def test_a_later_csi_node_is_written_only_for_the_node_that_owns_it():
     recorded = [node("w1", boot="first", uid="newer"), stored("CSINode", "w1", owner="Node newer")]
 
-    assert later_nodes(store([node("w1", boot="first")]), store(recorded), {"w1"}) == {}
+    assert later_nodes(store([node("w1", boot="first")]), store(recorded), (), ()) == {}
 
 
 def test_a_later_pod_on_an_unlisted_node_terminates_even_if_the_copy_has_no_predecessor():
