@@ -14,6 +14,15 @@ from orchestrator.kubernetes.attachments import ATTACHMENT, LONGHORN, has_attach
 from orchestrator.kubernetes.outline_store import OutlineStore
 from orchestrator.kubernetes.outlines import is_terminating
 
+_MIGRATED_DISK_DRIVERS = (
+    "ebs.csi.aws.com",
+    "pd.csi.storage.gke.io",
+    "disk.csi.azure.com",
+    "cinder.csi.openstack.org",
+    "csi.vsphere.vmware.com",
+)
+"""These attach. But a detached in-tree PV may not show it: the attacher removes its finalizer there."""
+
 
 def attaches_by_record(driver: str, stores: Sequence[OutlineStore]) -> bool | None:
     """Return None if no object shows it."""
@@ -30,6 +39,8 @@ def attaches_by_record(driver: str, stores: Sequence[OutlineStore]) -> bool | No
             is_attached_without_finalizer |= record.status.attached
     if is_attached_without_finalizer:
         return False
+    if driver in _MIGRATED_DISK_DRIVERS:
+        return True
     volumes = ((store, name) for store in stores for name in store.names("PersistentVolume"))
     return any(_has_finalizer(store, "PersistentVolume", name, driver) for store, name in volumes) or None
 

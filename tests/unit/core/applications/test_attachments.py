@@ -3,6 +3,7 @@ from random import Random
 
 import pytest
 
+from orchestrator.core.applications.drivers import attaches_by_record
 from orchestrator.core.applications.failures import ForecastFailures
 from orchestrator.core.applications.forecast import forecast_applications
 from orchestrator.core.applications.later_moves import forecast_later_moves
@@ -283,6 +284,11 @@ def test_no_detach_is_advised_unless_an_object_shows_that_the_driver_attaches():
 
     assert not list(disk_advice(applications, None))
     assert any("whether PV ceph must be detached from w4" in line for line in applications.unknown)
+
+
+@pytest.mark.parametrize(("driver", "attaches"), [("ebs.csi.aws.com", True), ("file.csi.azure.com", None)])
+def test_a_clouds_disk_driver_attaches_although_none_of_its_disks_is_in_use(driver, attaches):
+    assert attaches_by_record(driver, [store([])]) is attaches
 
 
 @pytest.mark.parametrize("is_suspected", [False, True])
