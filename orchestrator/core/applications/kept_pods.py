@@ -14,10 +14,13 @@ from orchestrator.core.applications.disk_locations import csi_disk
 from orchestrator.core.applications.forecast_input import ForecastInput
 from orchestrator.core.applications.volumes import CLAIM, VOLUME, volumes_by_pvc
 from orchestrator.kubernetes.attachments import LONGHORN
+from orchestrator.kubernetes.fields import ObjectError
 from orchestrator.kubernetes.moved_pods import has_same_spec
 from orchestrator.kubernetes.outline_store import OutlineStore
-from orchestrator.kubernetes.outlines import as_mapping, is_terminating, true_conditions
+from orchestrator.kubernetes.outlines import as_mapping, is_terminating, patch_object, true_conditions
 from orchestrator.kubernetes.parked_pods import has_identity
+
+_NO_MANAGERS = {"metadata": {"managedFields": None}}
 
 
 def pods_to_keep(forecast_input: ForecastInput) -> Iterator[str]:
@@ -110,4 +113,12 @@ class _Chooser:
         return disk is None or disk.driver != LONGHORN  # its own objects record the Node
 
     def _is_unchanged(self, kind: str, name: str) -> bool:
-        return self._live.value(kind, name) == self._snapshot.value(kind, name)
+        """Ignore `managedFields`: a move renews them in an in-tree PV, whose finalizer the attacher adds again."""
+        live = self._live.value(kind, name)
+        stored = self._snapshot.value(kind, name)
+        if live == stored:
+            return True
+        try:
+            return patch_object(kind, live, _NO_MANAGERS) == patch_object(kind, stored, _NO_MANAGERS)
+        except ObjectError:  # it is encrypted, or missing
+            return False

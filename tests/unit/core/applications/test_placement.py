@@ -102,6 +102,7 @@ def kinds(forecast):
 def test_a_pod_that_has_only_moved_stays_with_its_endpoint(is_reached):
     move = Move()
     move.live["Secret", "shop/login"]["metadata"] = {"annotations": {"seen": "again"}}
+    move.live["PersistentVolume", "pv"]["metadata"]["managedFields"] = [{"manager": "csi-attacher"}]
     if not is_reached:
         move.fields = {"listed_nodes": []}
 
@@ -139,6 +140,8 @@ OBSTACLES = {
     "a ConfigMap": lambda move: move.live["ConfigMap", "shop/settings"].update(data={}),
     "a newer ConfigMap": lambda move: move.snapshot.pop(("ConfigMap", "shop/settings")),
     "the ServiceAccount": lambda move: move.live["ServiceAccount", "shop/db"]["metadata"].update(uid="other"),
+    "a deleted PVC": lambda move: move.live.pop(("PersistentVolumeClaim", "shop/data")),
+    "an encrypted PVC": lambda move: move.live.update({("PersistentVolumeClaim", "shop/data"): SEALED}),
     "the PVC": lambda move: move.live["PersistentVolumeClaim", "shop/data"].update(spec={"resized": True}),
     "the PV": lambda move: move.live["PersistentVolume", "pv"]["spec"].update(persistentVolumeReclaimPolicy="Retain"),
     "the PV, beside a released one": change_pv_beside_a_released_one,
