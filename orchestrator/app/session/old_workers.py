@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Iterator
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
@@ -19,6 +19,7 @@ from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.inventory import Role
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding
+from orchestrator.core.model.placement import Placement
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.option_values import DEFAULT_INVENTORY
 from orchestrator.core.text import join_names
@@ -30,8 +31,22 @@ def compare_with_nodes(
     cluster: Cluster, nodes: Collection[str] | None, seen: Collection[str], snapshot: str
 ) -> tuple[Finding, ...]:
     unseen = {host.name for host in cluster.inventory.hosts}.difference(seen)
-    new_file = unused_name(Path(cluster.inventory_path or DEFAULT_INVENTORY).with_suffix(".yml"))
-    return tuple(check_unlisted_nodes(cluster.inventory, nodes, unseen, new_file, snapshot))
+    return tuple(check_unlisted_nodes(cluster.inventory, nodes, unseen, _new_file(cluster), snapshot))
+
+
+def check_rollback_nodes(cluster: Cluster, restore: Plan, seen: Collection[str]) -> Iterator[Finding]:
+    """Warn of the old data's unlisted Nodes. A plain rollback lowers the revision, so every kubelet must restart."""
+    placement = restore.placement or Placement()
+    nodes = {*(restore.snapshot.nodes if restore.snapshot else ()), *placement.kept_nodes}
+    unseen = {host.name for host in cluster.inventory.hosts}.difference(seen)
+    effect = "they would miss every change after the rollback, until you reboot them"
+    return check_unlisted_nodes(
+        cluster.inventory, nodes - set(placement.left_nodes), unseen, _new_file(cluster), effect=effect
+    )
+
+
+def _new_file(cluster: Cluster) -> str:
+    return unused_name(Path(cluster.inventory_path or DEFAULT_INVENTORY).with_suffix(".yml"))
 
 
 async def skip_strangers(cluster: Cluster, observation: Observation) -> tuple[Observation, tuple[Finding, ...]]:

@@ -25,7 +25,7 @@ from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.confirm import confirm_plan, preview_plan
 from orchestrator.app.session.host_pods import read_host_pods
 from orchestrator.app.session.ids import laptop_name, new_attempt_name, new_run_id
-from orchestrator.app.session.old_workers import note_strangers, skip_strangers
+from orchestrator.app.session.old_workers import check_rollback_nodes, note_strangers, skip_strangers
 from orchestrator.app.session.plan_header import assemble_plan
 from orchestrator.app.session.refusals import refuse_blocked
 from orchestrator.app.session.session import Session
@@ -251,6 +251,8 @@ async def _plan_undo(
     if kind is PlanKind.ROLLBACK and undone.kind is PlanKind.RESTORE:
         require_kept_manifests(loaded.cluster.inventory, undone, manifests)
         findings += rollback.check_rollback(undone, past.superseded_by if past else ())
+        if not plan.leaves_no_quorum:
+            findings += check_rollback_nodes(loaded.cluster, undone, facts_by_host)
     if kind.reverts_a_run:
         findings += await _check_start(plan, loaded, facts_by_host)
     # The advice is to run another command first. That cannot start while the restore still has the masters locked.

@@ -34,7 +34,13 @@ def check_policies(inventory: Inventory) -> Iterator[Finding]:
 
 
 def check_unlisted_nodes(
-    inventory: Inventory, nodes: Collection[str] | None, unseen: Collection[str], new_file: str, snapshot: str = ""
+    inventory: Inventory,
+    nodes: Collection[str] | None,
+    unseen: Collection[str],
+    new_file: str,
+    snapshot: str = "",
+    *,
+    effect: str = "a restore would not restart them",
 ) -> Iterator[Finding]:
     """Warn about Nodes that the inventory lacks.
 
@@ -49,7 +55,7 @@ def check_unlisted_nodes(
     unlisted = sorted(set(nodes) - {host.node for host in hosts} - set(inventory.gone))
     if not unlisted:
         return
-    what = f"the inventory lacks these Nodes, so a restore would not restart them: {join_names(unlisted)}"
+    what = f"the inventory lacks these Nodes, so {effect}: {join_names(unlisted)}"
     unmatched = [host for host in hosts if host.name in unseen and host.node not in nodes]
     if names := [host.name for host in unmatched if host not in inventory.passed_over]:
         what += f" (unless {join_names(names)}, which did not respond, {agree(len(names), 'is', 'are')} among them)"

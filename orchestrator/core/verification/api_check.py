@@ -50,7 +50,7 @@ class ApiCheckResult(Frozen):
         uncounted: The resources that are in the snapshot, but are not served under any known API name.
         unchecked: What could not be checked, and why.
         ready_nodes: The number of Nodes that are Ready and renewed their lease during the check.
-        warnings: The silent Nodes that do not fail the check, because their machines may be gone.
+        warnings: The Nodes that are silent or need a reboot, but do not fail the check.
     """
 
     answers: tuple[ApiServerResponses, ...] = ()
@@ -148,6 +148,11 @@ def _node_warnings(plan: Plan, checked: Sequence[ApiServerResponses]) -> Iterato
         yield f"these Nodes joined or left after the snapshot, and are silent: {join_names(silent)}; {advice}"
     if unready := sorted((listed & renewed) - _ready_nodes(checked)):
         yield f"these Nodes joined or left after the snapshot, and are not Ready yet: {join_names(unready)}"
+    unlisted = sorted(renewed.difference(host.node for host in plan.inventory.hosts))
+    # Such a kubelet stays Ready, but its watches wait for a revision that is far ahead.
+    if unlisted and plan.kind.replaces_data and plan.bump is None:
+        cause = "etcd's revision has decreased, and the inventory lacks them"
+        yield f"reboot these Nodes, or they will miss every change: {join_names(unlisted)}; {cause}"
 
 
 def _served_resources(checked: Sequence[ApiServerResponses]) -> set[str]:

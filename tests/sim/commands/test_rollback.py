@@ -314,3 +314,20 @@ async def test_a_failed_claim_keeps_the_rollback_resumable(site, monkeypatch):
             await site.undo()
 
     assert_rolled_back(site, await site.resume(), is_edited=True)
+
+
+@pytest.mark.parametrize("is_edited", [False, True])
+def test_only_a_plain_rollback_warns_of_the_unlisted_nodes(is_edited):
+    async def story(site):
+        await site.back_up()
+        await site.change(lambda shop: shop.add(stored("Node", "unlisted")))
+        await site.restore()
+        if is_edited:
+            await site.change(Shop.move_disk)
+
+        plan = (await site.undo()).plan
+
+        assert plan.is_edited_rollback is is_edited
+        assert any(finding.what.endswith("reboot them: unlisted") for finding in plan.findings) is not is_edited
+
+    simulate(story)

@@ -46,6 +46,9 @@ def as_rollback(copy: Plan, plain: Plan, scripts: Mapping[str, str]) -> Plan:
     without_advice = {"effects": effects, "needs_protection": False, "ready_before": copy.applications.ready}
     writes, lower_revision, *_ = plain.lost
     lost = (writes,) if copy.bump else (writes, lower_revision)
+    findings = plain.findings
+    if copy.bump:  # every kubelet relists, even an unlisted one
+        findings = tuple(finding for finding in findings if finding.name != Check.OTHER_NODES)
     protection = None
     if plain.protection and copy.original_snapshot:  # a plan's writes are those of its protection, if it has one
         protection = Protection(base_sha256=copy.original_snapshot.sha256, writes=copy.default_writes)
@@ -54,7 +57,7 @@ def as_rollback(copy: Plan, plain: Plan, scripts: Mapping[str, str]) -> Plan:
         "undoes": plain.undoes,
         "phases": phases,
         "files": scripts_used_by(phases, scripts),
-        "findings": plain.findings,
+        "findings": findings,
         "overrides": tuple(name for name in plain.overrides if name != Check.LEADER_CHANGED),
         "settings": plain.settings,
         "rebuild": plain.rebuild,

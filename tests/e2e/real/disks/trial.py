@@ -1,6 +1,7 @@
 """Play a history on the cluster, run the product, and verify the disks."""
 
 import json
+import re
 from contextlib import suppress
 from subprocess import TimeoutExpired
 from uuid import uuid4
@@ -191,14 +192,21 @@ class Trial:
         print("verified: a further disk attaches on every running worker")
 
     def assert_rolled_back(self, result):
-        assert result["healthy"], result["applications"]
+        if not result["healthy"]:
+            self.assert_only_unlisted_workers_are_unconfirmed(result)
         self._assert_on_own_disks(self.history.at_restore)
         assert self._has_last_write(), "the last write before the restore is lost"
         longest_s = max(self.lab.downtime_s(app, self.started_s) for app in self.history.lasting_apps)
         print(f"verified: the rollback, in which an application was down for up to {longest_s:.1f} s")
 
     def roll_back(self):
-        self.assert_rolled_back(self.run("rollback", "-i", self.inventory))
+        result = self.run("rollback", "-i", self.inventory)
+        self.assert_rolled_back(result)
+        for warning in result["api"]["warnings"]:
+            if named := re.match(r"reboot these Nodes, .*: (.*);", warning):
+                for worker in named[1].split(", "):
+                    self.lab.reboot(worker)
+        self.assert_workers_are_usable()
 
     def _has_last_write(self):
         return self.last_write in self.lab.kubectl("get", "configmaps", "--output=name")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Mapping
 
 import pytest
@@ -32,6 +33,7 @@ from orchestrator.core.verification.api_queries import (
     read_api_responses,
 )
 from orchestrator.core.verification.evidence import Evidence, ResourceEvidence, StaleKind, StaleObject
+from orchestrator.etcd.details import Bump
 from orchestrator.kubernetes.registry import api_resource
 from tests.support import builders
 from tests.support.facts_text import facts_text
@@ -155,6 +157,15 @@ def test_count_may_lie_between_snapshot_and_current_etcd(number: int, now: int, 
 )
 def test_harmless_conditions_are_not_failures(harmless: dict[str, object]) -> None:
     assert failure_messages(check_api(harmless, harmless)) == []
+
+
+@pytest.mark.parametrize(("bump", "is_warned"), [(None, True), (Bump(amount=1000, revision=2000, hash_kv=1), False)])
+def test_an_unlisted_node_needs_a_reboot_if_the_revision_has_decreased(bump, is_warned):
+    responses = [api_responses(host, nodes=NODES | {"new": "Ready"}, renewed=(*NODES, "new")) for host in HOSTS]
+
+    result = evaluate_api_servers(plan().model_copy(update={"bump": bump}), responses, VERIFIED_HASH, None)
+
+    assert any(re.match("reboot .*: new;", warning) for warning in result.warnings) is is_warned
 
 
 @pytest.mark.parametrize(("node", "is_awaited"), [("kept", True), ("later", True), ("left", False)])
