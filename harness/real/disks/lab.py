@@ -169,6 +169,10 @@ class DiskLab:
         self.real.machines.exec(worker, ["systemctl", "restart", "kubelet"])
         self._wait_registered(worker)
 
+    def restart_attachers(self) -> None:
+        """Restart these clients of the API. A real cluster runs them in pods, which a rollback restarts."""
+        self.real.machines.exec(self.real.hosts.servers[0].name, ["systemctl", "restart", "csi-attacher@*"])
+
     def join(self, worker: str) -> None:
         """Boot the worker, whose kubelet registers a new Node if there is none."""
         faults.power_on(self.real, worker)

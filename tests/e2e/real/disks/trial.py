@@ -3,11 +3,13 @@
 import json
 import re
 from contextlib import suppress
+from pathlib import Path
 from subprocess import TimeoutExpired
 from uuid import uuid4
 
 import yaml
 
+from harness.commands import each
 from harness.laptop import Laptop
 from harness.real.applications.logs import now_s
 from harness.real.disks.lab import DiskLab
@@ -202,11 +204,16 @@ class Trial:
     def roll_back(self):
         result = self.run("rollback", "-i", self.inventory)
         self.assert_rolled_back(result)
+        self._restart_watchers(result)
+        self.assert_workers_are_usable()
+
+    def _restart_watchers(self, result):
+        """Do what a plain rollback advises."""
+        if "restart any other client" in Path(result["report"]).read_text():
+            self.lab.restart_attachers()
         for warning in result["api"]["warnings"]:
             if named := re.match(r"reboot these Nodes, .*: (.*);", warning):
-                for worker in named[1].split(", "):
-                    self.lab.reboot(worker)
-        self.assert_workers_are_usable()
+                each(named[1].split(", "), self.lab.reboot)
 
     def _has_last_write(self):
         return self.last_write in self.lab.kubectl("get", "configmaps", "--output=name")
