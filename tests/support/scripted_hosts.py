@@ -127,7 +127,9 @@ class ScriptedCluster:
         self.reporter = Mock()
         self.before_outage = None
         self.verify_api = None
-        self.workers = AsyncMock(role_of=lambda _: None, **{"examine.return_value": None})
+        self.workers = AsyncMock(
+            role_of=lambda _: None, may_have_left=lambda _: False, **{"examine.return_value": None}
+        )
         self.result = RunResult()
         self.confirms_pause = True
 
