@@ -32,6 +32,11 @@ _POSITION_SCRIPT = (
     'echo "$POD_NAME $role timeline" $((0x$(ls pg_wal | grep -E "^[0-9A-F]{24}$" | tail -n 1 | cut -c 1-8))) '
     '$(pg_controldata | grep "Minimum recovery ending location")'
 )
+_RESTART_SCRIPT = (
+    'f=$PGDATA/postmaster.pid; [ ! -s "$f" ] || grep -qs postgres "/proc/$(head -n 1 "$f")/comm" || '
+    'mv "$f" "$f.stale"; kill 1'
+)
+"""After a reboot, the old PID may belong to a thread of the instance manager, which would wait 30 minutes for it."""
 
 
 class CloudNativePG(PostgresSystem):
@@ -123,7 +128,7 @@ def _restart_command(leader: Leader) -> str:
     is_stopped = f'running=$({kubectl} get pod "$pod" --ignore-not-found -o {state}) && [ -z "$running" ]'
     advice = f"The database is still fenced: repeat this. If the Node is powered off, first run: {kubectl} delete pod"
     stop = f'{{ {shell_line(("echo", advice))} "$pod" --force; exit 1; }}'
-    loop = _in_each_instance(leader, "kill 1", on_failure=f"{{ {is_stopped}; }} || {stop}")
+    loop = _in_each_instance(leader, _RESTART_SCRIPT, on_failure=f"{{ {is_stopped}; }} || {stop}")
     return f"({loop})"
 
 

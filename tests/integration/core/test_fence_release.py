@@ -34,3 +34,19 @@ def test_the_fence_stays_if_an_instance_may_not_have_restarted(exec_code, runnin
 
     assert ("released" in output) == is_released
     assert output.endswith("0\n" if is_released else "kubectl -n shop delete pod db-2 --force\n1\n")
+
+
+@pytest.mark.parametrize(("program", "name"), [("postgres", "postmaster.pid"), ("manager", "postmaster.pid.stale")])
+def test_the_restart_sets_aside_a_pid_file_that_names_another_process(tmp_path, program, name):
+    leader = Leader.model_construct(name="shop/db", instances=("db-1",))
+    command = SYSTEMS["CloudNativePG"].promote_command(leader, "db-1")
+    # The container's script is the last argument. It must not signal this machine's first process.
+    kubectl = 'kubectl() { if [ "$3" = exec ]; then for script; do :; done; eval "$script"; fi; }'
+    stand_ins = f'{kubectl}; kill() {{ echo "kill $*"; }}'
+    start = f'printf {program} >/proc/self/comm; echo $$ >"$PGDATA/postmaster.pid"'
+    environment = {"PGDATA": str(tmp_path), "PATH": "/usr/bin:/bin"}
+
+    output = subprocess.check_output(["/bin/sh", "-c", f"{stand_ins}; {start}; {command}"], env=environment, text=True)
+
+    assert output == "kill 1\n"
+    assert [path.name for path in tmp_path.iterdir()] == [name]
