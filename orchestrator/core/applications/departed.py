@@ -27,7 +27,8 @@ def departed_workers(forecast_input: ForecastInput, inventory: Inventory, silent
         # By its name, a worker that left before the snapshot looks like one whose Node has another name.
         return host.node in known or (has_node_addresses and is_address(host.address))
 
-    return [host.name for host in suspects if host.address not in in_use and is_identified(host)]
+    without_node = [host for host in suspects if host.address not in in_use]
+    return [host.name for host in without_node if is_identified(host)]
 
 
 def _node_addresses(store: OutlineStore) -> dict[str, str]:
@@ -42,7 +43,9 @@ def _has_node_addresses(inventory: Inventory, silent: Collection[Host], addresse
     """Return whether the inventory lists the Nodes' own addresses, not public ones or those of another network."""
     if not all(addresses.values()):
         return False
-    workers = [host for host in inventory.workers if host not in silent and host.node in addresses]
+    silent_names = {host.name for host in silent}
+    reached = [host for host in inventory.workers if host.name not in silent_names]
+    workers = [host for host in reached if host.node in addresses]
     if workers:
         return all(addresses[host.node] == host.address for host in workers)
     return any(addresses.get(host.node) == host.address for host in inventory.masters)

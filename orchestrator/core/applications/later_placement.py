@@ -32,7 +32,8 @@ def later_departures(plan: Plan, absent: Collection[str], silent: Collection[str
     """
     if plan.placement is None or plan.placement.is_after_restore:
         return []
-    reached = {host.node for host in plan.inventory.hosts if host.name in plan.host_keys and host.name not in silent}
+    responding = set(plan.host_keys).difference(silent)
+    reached = {host.node for host in plan.inventory.hosts if host.name in responding}
     return sorted(set(absent).difference(reached, plan.placement.left_nodes))
 
 

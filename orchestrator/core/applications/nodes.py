@@ -167,7 +167,8 @@ def unwatched_stateful_sets(forecast_input: ForecastInput, groups: PodGroups) ->
     for workload, group in groups.by_workload.items():
         with forecast_input.failures.examining(workload):
             if omitted and workload.is_stateful_set:
-                pods = (store.get("Pod", name) for name in group.stored if name not in kept for store in stores)
+                restored = set(group.stored) - kept
+                pods = (store.get("Pod", name) for name in restored for store in stores)
                 if any(pod and pod.spec.nodeName in omitted for pod in pods):
                     subjects.add(str(workload))
     return sorted(subjects)

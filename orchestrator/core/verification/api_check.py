@@ -151,7 +151,7 @@ def _node_warnings(plan: Plan, checked: Sequence[ApiServerResponses]) -> Iterato
     unlisted = sorted(renewed.difference(host.node for host in plan.inventory.hosts))
     # Such a kubelet stays Ready, but its watches wait for a revision that is far ahead.
     if unlisted and plan.kind.replaces_data and plan.bump is None:
-        cause = "etcd's revision has decreased, and the inventory lacks them"
+        cause = "the inventory lacks them, and etcd's data was replaced without a revision bump"
         yield f"reboot these Nodes, or they will miss every change: {join_names(unlisted)}; {cause}"
 
 

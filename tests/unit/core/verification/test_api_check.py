@@ -160,7 +160,7 @@ def test_harmless_conditions_are_not_failures(harmless: dict[str, object]) -> No
 
 
 @pytest.mark.parametrize(("bump", "is_warned"), [(None, True), (Bump(amount=1000, revision=2000, hash_kv=1), False)])
-def test_an_unlisted_node_needs_a_reboot_if_the_revision_has_decreased(bump, is_warned):
+def test_an_unlisted_node_needs_a_reboot_unless_the_revision_is_bumped(bump, is_warned):
     responses = [api_responses(host, nodes=NODES | {"new": "Ready"}, renewed=(*NODES, "new")) for host in HOSTS]
 
     result = evaluate_api_servers(plan().model_copy(update={"bump": bump}), responses, VERIFIED_HASH, None)
