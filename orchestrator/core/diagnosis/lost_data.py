@@ -74,8 +74,7 @@ def find_data_loss(
     has_served_earlier_data = is_late or any(backup.written_s >= started_s for backup in backups)
     # Without a UID, a plain copy of the live data looks like earlier data.
     has_started_empty = is_new_member and (bool(live.kube_system_uid) or live.revision < _EARLY_REVISION)
-    has_traces = any(earlier.has_replaced_cluster(born_s) for earlier in observations.earlier.values())
-    copies = _our_sources(sources, SourceKind.COPY) if has_started_empty and has_traces else []
+    copies = _earlier_copies(observations, sources, born_s) if has_started_empty else []
     if has_served_earlier_data:
         copies = [copy for copy in copies if copy.written_s > started_s - NEW_CLUSTER_S]
     follows_backups = backups and all(backup.written_s < started_s for backup in backups)
@@ -113,6 +112,13 @@ def _before_deletion(
         return str(deleted_at - 1), current
     # The cluster may have been restored from one of these. A replay finds a named deletion only in the right history.
     return _BEFORE_DELETION, backups
+
+
+def _earlier_copies(observations: Observations, sources: Sequence[Source], born_s: float) -> list[Source]:
+    """Return the cluster's copies from before the loss. Neither the live data's nor another cluster's show one."""
+    found = {f"{host}:{copy.directory}": copy for host, seen in observations.earlier.items() for copy in seen.copies}
+    copies = [source for source in _our_sources(sources, SourceKind.COPY) if not found[source.address].has_live_uid]
+    return copies if any(found[source.address].was_replaced(born_s) for source in copies) else []
 
 
 def _backups_before(

@@ -167,8 +167,9 @@ class _Master:
             return True
         earlier = self.observations.earlier.get(self.host.name)
         born_s = self.facts.member.live.kube_system_created_s if self.facts.member.live else 0
-        may_have_started_empty = earlier is None or earlier.has_replaced_cluster(born_s) or self.etcd.wrong_mount
-        return not may_have_started_empty
+        if earlier is None or self.etcd.wrong_mount:
+            return False
+        return not any(copy.was_replaced(born_s) for copy in earlier.copies)
 
     @property
     def _pod_starters(self) -> list[str]:

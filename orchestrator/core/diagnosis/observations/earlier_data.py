@@ -39,6 +39,10 @@ class DataCopy:
     wal_first_index: int = 0
     is_damaged: bool = False
 
+    def was_replaced(self, born_s: float) -> bool:
+        """Count a damaged copy only if it ends before the live cluster began: the damage may have erased its UID."""
+        return not (self.has_live_uid or (self.is_damaged and 0 < born_s < self.written_s))
+
 
 @dataclass(frozen=True, slots=True)
 class EarlierData:
@@ -63,11 +67,6 @@ class EarlierData:
     files: tuple[ListedFile, ...] = ()
     untrusted: Mapping[str, str] = field(default_factory=dict)
     places: Mapping[str, bool] = field(default_factory=dict)
-
-    def has_replaced_cluster(self, born_s: float) -> bool:
-        """Count a damaged copy only if it ends before the live cluster began: the damage may have erased its UID."""
-        others = [copy for copy in self.copies if not copy.has_live_uid]
-        return not all(copy.is_damaged and 0 < born_s < copy.written_s for copy in others)
 
 
 def earlier_data_query(
