@@ -16,6 +16,7 @@ from orchestrator.etcd.snapshot import SnapshotFacts
 from orchestrator.kubernetes.contents import ContentsReader
 from orchestrator.kubernetes.fields import METADATA, PROTOBUF_PREFIX, SPEC, ObjectError, open_envelope
 from orchestrator.kubernetes.mirror_pods import MIRROR_ANNOTATION
+from orchestrator.kubernetes.nodes import read_creation_time
 
 _SELF_RENEWING = (
     "events/",
@@ -40,12 +41,16 @@ _interned = cache(str)
 
 @dataclass(frozen=True, slots=True)
 class DataSummary:
-    """Databases with the same ``digest`` have the same objects, apart from their status."""
+    """Databases with the same ``digest`` have the same objects, apart from their status.
+
+    ``born_s`` is when kube-system was created; 0 if that is unknown.
+    """
 
     facts: SnapshotFacts
     objects: int
     digest: int
     versions: Mapping[str, bytes] = field(default_factory=dict, compare=False, repr=False)
+    born_s: float = 0
 
     def writes_missing_from(self, other: DataSummary) -> list[str]:
         """Return the objects that this data has written or deleted since the last write that both have.
@@ -98,6 +103,7 @@ class DataSummaryReader:
         self._contents = ContentsReader()
         self._versions: dict[str, bytes] = {}
         self._digest = 0
+        self._born_s = 0.0
 
     def add(self, user_key: bytes, pair: memoryview, mod_revision: int) -> None:
         self._contents.add(user_key, pair, mod_revision)
@@ -105,6 +111,8 @@ class DataSummaryReader:
         if user_key == _COMPACTION_KEY or path.startswith(_SELF_RENEWING):
             return
         value = read_value(pair)
+        if path == "namespaces/kube-system/":
+            self._born_s = _created_s(value)
         if path.startswith("pods/kube-system/") and MIRROR_ANNOTATION.encode() in value:
             return  # kubelet recreates it after each edit of a manifest, so it is no reason to keep a copy
         if path.startswith(_WITH_STATUS):
@@ -115,7 +123,15 @@ class DataSummaryReader:
 
     def result(self, facts: SnapshotFacts) -> DataSummary:
         facts = facts.model_copy(update=self._contents.result().cluster_facts)
-        return DataSummary(facts, len(self._versions), self._digest, self._versions)
+        return DataSummary(facts, len(self._versions), self._digest, self._versions, self._born_s)
+
+
+def _created_s(value: bytes) -> float:
+    try:
+        created = read_creation_time(value)
+    except ObjectError:  # it may be encrypted
+        return 0
+    return created.timestamp() if created else 0
 
 
 def _without_status(value: bytes) -> bytes:

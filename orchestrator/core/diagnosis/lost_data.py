@@ -9,9 +9,10 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from orchestrator.core.backups.catalog import BackupMetadata, cluster_uid
+from orchestrator.core.diagnosis.data_summary import DataSummary
 from orchestrator.core.diagnosis.lineage import has_other_cluster_id, predates_data
 from orchestrator.core.diagnosis.observed import Observations
-from orchestrator.core.diagnosis.state import Cause, DataLoss, Source, SourceKind
+from orchestrator.core.diagnosis.state import Cause, DataLoss, Flaw, Source, SourceKind
 from orchestrator.core.hosts.host_facts import HostFacts, LiveMember
 from orchestrator.core.hosts.new_cluster import NEW_CLUSTER_S, is_established
 from orchestrator.core.model.check_name import Check
@@ -118,7 +119,13 @@ def _earlier_copies(observations: Observations, sources: Sequence[Source], born_
     """Return the cluster's copies from before the loss. Neither the live data's nor another cluster's show one."""
     found = {f"{host}:{copy.directory}": copy for host, seen in observations.earlier.items() for copy in seen.copies}
     copies = [source for source in _our_sources(sources, SourceKind.COPY) if not found[source.address].has_live_uid]
+    copies = [source for source in copies if not _is_no_older(observations.readings.get(source.address), born_s)]
     return copies if any(found[source.address].was_replaced(born_s) for source in copies) else []
+
+
+def _is_no_older(reading: DataSummary | Flaw | None, born_s: float) -> bool:
+    """Judge by the contents: a later empty start has the cluster's CA too, and `cp -r` renews every file's time."""
+    return isinstance(reading, DataSummary) and reading.born_s >= born_s > 0
 
 
 def _backups_before(

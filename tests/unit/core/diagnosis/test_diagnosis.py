@@ -298,22 +298,6 @@ def test_another_clusters_data_is_only_mentioned():
     assert "/tmp/x/member" in result.text
 
 
-LIVE_COPY = DataCopy("/root/live/member", NOW_S - 100, True, has_live_uid=True)
-
-
-@pytest.mark.parametrize("is_ours", [False, None])
-@pytest.mark.parametrize("ours", [LIVE_COPY, DataCopy("/root/torn/member", NOW_S - 100, True, is_damaged=True)])
-def test_another_clusters_data_does_not_make_a_copy_of_the_live_data_an_earlier_one(ours, is_ours):
-    earlier = EarlierData(created_s=NOW_S - 250, copies=(ours, DataCopy("/root/other/member", NOW_S - 300, is_ours)))
-    assert decision(new_cluster(), earlier={"master-1": earlier}, has_past=False).state.loss is None
-
-
-def test_copy_of_the_emptied_cluster_is_not_taken_for_the_lost_data():
-    copies = (LIVE_COPY, DataCopy("/root/old/member", NOW_S - 300, True))
-    command = diagnosis(new_cluster(), earlier={"master-1": EarlierData(created_s=NOW_S - 250, copies=copies)})[1]
-    assert "--from master-1:/root/old/member " in command
-
-
 def test_expired_kubelet_kubeconfig_has_its_own_remedy():
     needs = StartRequirements((Certificate("/etc/kubernetes/kubelet.conf", "expired", "Jan 1", frozenset()),))
     facts = {"master-1": altered(masters(1, quorum=True)["master-1"], needs=needs, renewal=("kubeadm", "certs"))}

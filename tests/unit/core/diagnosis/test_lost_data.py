@@ -1,0 +1,65 @@
+"""A young cluster has lost its data only if a copy on a master precedes it."""
+
+import json
+
+import pytest
+
+from orchestrator.core.diagnosis.data_summary import DataSummaryReader
+from orchestrator.core.diagnosis.observations.earlier_data import DataCopy, EarlierData
+from orchestrator.core.text import format_utc
+from orchestrator.etcd import wire
+from tests.support.builders import masters, snapshot_facts
+from tests.support.observations import NOW_S
+from tests.unit.core.diagnosis.outages import decision, diagnosis, with_live
+
+BORN_S = NOW_S - 240
+YOUNG = {
+    name: with_live(facts, kube_system_uid="new", kube_system_created_s=BORN_S, kube_system_revision=20)
+    for name, facts in masters(quorum=True).items()
+}
+LIVE_COPY = DataCopy("/root/live/member", NOW_S - 100, True, has_live_uid=True)
+TORN_COPY = DataCopy("/root/torn/member", NOW_S - 100, True, is_damaged=True)
+
+
+def on_masters(*copies):
+    """Put one copy on each master, as far as they go."""
+    found = dict(zip(YOUNG, ((copy,) for copy in copies), strict=False))
+    return {name: EarlierData(created_s=NOW_S - 250, copies=found.get(name, ())) for name in YOUNG}
+
+
+def with_kube_system(value):
+    reader = DataSummaryReader("/registry")
+    key = b"/registry/namespaces/kube-system"
+    reader.add(key, memoryview(wire.encode((1, key), (5, value))), 4)
+    return reader.result(snapshot_facts())
+
+
+def namespace(created_s):
+    return json.dumps({"kind": "Namespace", "metadata": {"creationTimestamp": format_utc(created_s)}}).encode()
+
+
+@pytest.mark.parametrize("is_ours", [False, None])
+@pytest.mark.parametrize("ours", [LIVE_COPY, TORN_COPY])
+def test_another_clusters_data_does_not_make_a_copy_of_the_live_data_an_earlier_one(ours, is_ours):
+    earlier = on_masters(ours, DataCopy("/root/other/member", NOW_S - 300, is_ours))
+    assert decision(YOUNG, earlier=earlier, has_past=False).state.loss is None
+
+
+def test_copy_of_the_emptied_cluster_is_not_taken_for_the_lost_data():
+    earlier = on_masters(LIVE_COPY, DataCopy("/root/old/member", NOW_S - 300, True))
+    assert "--from master-2:/root/old/member " in diagnosis(YOUNG, earlier=earlier)[1]
+
+
+@pytest.mark.parametrize(
+    ("kube_system", "is_lost"),
+    [
+        pytest.param(namespace(BORN_S - 60), True, id="earlier cluster"),
+        pytest.param(namespace(BORN_S), False, id="live data, on a host that could not compare the UID"),
+        pytest.param(namespace(BORN_S + 60), False, id="later empty start"),
+        pytest.param(b"k8s:enc:aescbc:v1:key:", True, id="encrypted"),
+    ],
+)
+def test_copy_is_not_the_lost_data_if_its_cluster_is_no_older(kube_system, is_lost):
+    earlier = on_masters(DataCopy("/root/member", NOW_S - 100, True, created_s=NOW_S - 100), LIVE_COPY)
+    readings = {"master-1:/root/member": with_kube_system(kube_system)}
+    assert bool(decision(YOUNG, earlier=earlier, readings=readings, has_past=False).state.loss) == is_lost
