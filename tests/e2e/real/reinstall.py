@@ -30,7 +30,7 @@ def wipe(real: RealCluster, host: Host) -> None:
     lost = (
         *("/etc/kubernetes/*", "/etc/haproxy", "/etc/systemd/system/orchestrator-*", "/var/lib/orchestrator"),
         *("/var/lib/kubelet/*.yaml", "/var/lib/kubelet/*.env", "/var/lib/kubelet/pki"),
-        *("/var/lib/etcd/member", "/var/lib/etcd/.kr-*"),
+        *("/var/lib/etcd/member", "/var/lib/etcd/.kr-*", "/root/etcd.bak", "/srv/backups"),
     )
     real.machines.shell(host.name, f"systemctl stop kubelet && rm -rf {' '.join(lost)}")
     real.machines.kill(host.name)
