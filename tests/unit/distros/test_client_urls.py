@@ -8,6 +8,7 @@ import yaml
 from orchestrator.core.checks.preflight import check_all
 from orchestrator.core.diagnosis.advice import diagnose
 from orchestrator.core.hosts.network import uses_only_own_member
+from orchestrator.core.hosts.parse_host import read_volume
 from orchestrator.distros.manifest import parse_manifest
 from orchestrator.distros.pod import ManifestError
 from orchestrator.distros.settings import build_etcd_config, with_defaults
@@ -87,6 +88,13 @@ def test_member_that_serves_only_its_api_server_blocks_a_restore_and_is_no_outag
     assert [finding.name for finding in diagnosis.state.blockers] == ["member-refuses"]
     assert diagnosis.state.has_quorum is None
     assert "how we call it" in diagnosis.text
+
+
+def test_missing_certificates_explain_why_only_the_api_server_reaches_the_member():
+    (master,) = masters(1).values()
+    facts = read_volume(master, {"serves_only_api": "yes", "missing_certificates": "/etc/kubernetes/pki/etcd/ca.crt"})
+    names = {finding.name for finding in check_all(inventory(1), None, {master.host: facts}, frozenset())}
+    assert names & {"certificates", "member-refuses"} == {"certificates"}
 
 
 def test_member_with_only_a_socket_blocks_a_restore():
