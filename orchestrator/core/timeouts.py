@@ -320,3 +320,5 @@ def parse_host_timeout(text: str) -> float:
 
 STATIC_PODS_WAIT_S = 45
 """How long a rebuild waits at its end for a static pod. One that has exited three times restarts within 40 s."""
+LONGEST_OUTAGE_S = 30 * 86400
+"""Data that is this much older than other data of its cluster is a leftover."""

@@ -15,10 +15,10 @@ from orchestrator.core.diagnosis.state import ClusterState, Flaw, Outlook, Sourc
 from orchestrator.core.hosts.new_cluster import NEW_CLUSTER_S
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.text import join_names
+from orchestrator.core.timeouts import LONGEST_OUTAGE_S
 
 _MAX_COPIES = 9
 """Each candidate is downloaded. This allows for the original and two attempts on each of three masters."""
-_LONGEST_OUTAGE_S = 30 * 86400
 
 
 def with_candidates(state: ClusterState, observations: Observations) -> ClusterState:
@@ -102,7 +102,7 @@ def _is_abandoned(copy: Source, others: list[Source]) -> bool:
         if other.doubt:  # anyone can date a file, so it only rules out a leftover
             has_run_long = False
         # No outage lasts a month, so data that is so much newer rules out the copy, however briefly it has run.
-        if left_s and (has_run_long or other.written_s - left_s > _LONGEST_OUTAGE_S):
+        if left_s and (has_run_long or other.written_s - left_s > LONGEST_OUTAGE_S):
             return True
     return False
 
@@ -110,7 +110,7 @@ def _is_abandoned(copy: Source, others: list[Source]) -> bool:
 def _is_old_copy_of(copy: Source, members: list[Source]) -> bool:
     """Return whether a member has kept its directory since long before, as after `kubeadm upgrade` or `cp -r`."""
     kept = [member for member in members if 0 < member.created_s <= copy.created_s]
-    return bool(copy.written_s) and any(member.written_s - copy.written_s > _LONGEST_OUTAGE_S for member in kept)
+    return bool(copy.written_s) and any(member.written_s - copy.written_s > LONGEST_OUTAGE_S for member in kept)
 
 
 def _is_forked(copy: Source, members: list[Source]) -> bool:

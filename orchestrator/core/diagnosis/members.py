@@ -20,7 +20,9 @@ from orchestrator.core.hosts.kubelet import ControlPlaneComponent
 from orchestrator.core.hosts.membership import Groups, Membership
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.outcome import Failure
+from orchestrator.core.replay.forecast import snapshot_time_s
 from orchestrator.core.text import printable, shell_line
+from orchestrator.core.timeouts import LONGEST_OUTAGE_S
 
 SETTINGS_CHECKS = (Check.STATIC_POD_IGNORED, Check.ETCD_AMBIGUOUS, Check.STATIC_POD_PATH, Check.MANIFEST)
 """The checks that explain why a member's settings cannot be read, starting with the most specific."""
@@ -156,7 +158,7 @@ def _without_settings(facts: HostFacts, observations: Observations, *, is_runnin
     faults.sort(key=lambda fault: SETTINGS_CHECKS.index(fault.name))
     has_unusable_manifest = any(fault.name != Check.MANIFEST for fault in faults)
     has_traces = is_running or has_unusable_manifest or not is_empty(facts)
-    stray = observations.stray_data.get(facts.host)
+    stray = _stray_data(facts.host, observations)
     lacks_data = stray is not None and not stray
     if symptoms:
         lacks_data = not (symptoms.has_database or symptoms.wal)
@@ -171,6 +173,17 @@ def _without_settings(facts: HostFacts, observations: Observations, *, is_runnin
     if not (has_traces or symptoms):
         remedy += "; if the host was reset, `restore --with-secrets` restores its files and data from a backup"
     return Data.UNKNOWN, Cause(f"the settings of etcd cannot be read{reason}", remedy, (command,))
+
+
+def _stray_data(host: str, observations: Observations) -> list[str] | None:
+    """Return the directories that may be a bare master's data. One from long before the given snapshot is not."""
+    if host not in observations.stray_data:
+        return None
+    taken_s = snapshot_time_s(observations.snapshot_facts) if observations.snapshot_facts else None
+    limit_s = (taken_s or 0) - LONGEST_OUTAGE_S
+    copies = observations.earlier.get(host, EarlierData()).copies
+    leftovers = {copy.directory for copy in copies if 0 < max(copy.written_s, copy.wal_written_s) < limit_s}
+    return [directory for directory in observations.stray_data[host] if directory not in leftovers]
 
 
 def _why_foreign(facts: HostFacts, membership: Membership) -> str:

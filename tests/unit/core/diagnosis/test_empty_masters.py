@@ -2,11 +2,16 @@
 
 from __future__ import annotations
 
+import pytest
+
 from harness.next_steps import render_after
 from orchestrator.core.diagnosis.advice import diagnose
+from orchestrator.core.diagnosis.observations.earlier_data import DataCopy, EarlierData
 from orchestrator.core.diagnosis.observed import Observations
 from orchestrator.core.hosts.host_facts import HostFacts
-from tests.support.builders import inventory
+from orchestrator.core.text import format_utc
+from tests.support.builders import inventory, snapshot_facts
+from tests.support.observations import DAY_S, NOW_S
 
 FACTS = {host.name: HostFacts(host.name) for host in inventory().masters}
 NO_DATA = dict.fromkeys(FACTS, ())
@@ -31,3 +36,22 @@ def test_data_that_is_left_or_was_not_looked_for_is_not_replaced():
         assert not diagnose(
             Observations(inventory(), FACTS, stray_data=stray_data, snapshot="backups/")
         ).verdict.restore
+
+
+@pytest.mark.parametrize(
+    ("copy_days", "snapshot_days", "is_rebuilt"),
+    [(300, 1, True), (10, 1, False), (300, 301, False), (300, None, False)],
+)
+def test_only_a_copy_from_long_before_the_snapshot_is_a_leftover(copy_days, snapshot_days, is_rebuilt):
+    copy = DataCopy("/root/etcd.bak/member", NOW_S - copy_days * DAY_S, None)
+    renewed = format_utc(NOW_S - snapshot_days * DAY_S) if snapshot_days else None
+    observations = Observations(
+        inventory(),
+        FACTS,
+        stray_data=NO_DATA | {"master-2": [copy.directory]},
+        earlier={"master-2": EarlierData(copies=(copy,))},
+        snapshot="backups/",
+        snapshot_facts=snapshot_facts().model_copy(update={"newest_renewal_utc": renewed}),
+        now_s=NOW_S,
+    )
+    assert bool(diagnose(observations).verdict.restore) == is_rebuilt
