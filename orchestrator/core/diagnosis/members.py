@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import replace
 
 from orchestrator.core.diagnosis.causes import find_cause, find_etcd_cause, find_unserving_cause
@@ -22,7 +23,7 @@ from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.outcome import Failure
 from orchestrator.core.replay.forecast import snapshot_time_s
 from orchestrator.core.text import printable, shell_line
-from orchestrator.core.timeouts import LONGEST_OUTAGE_S
+from orchestrator.core.timeouts import LONGEST_OUTAGE_S, MAX_CLOCK_AHEAD_S
 
 SETTINGS_CHECKS = (Check.STATIC_POD_IGNORED, Check.ETCD_AMBIGUOUS, Check.STATIC_POD_PATH, Check.MANIFEST)
 """The checks that explain why a member's settings cannot be read, starting with the most specific."""
@@ -175,15 +176,17 @@ def _without_settings(facts: HostFacts, observations: Observations, *, is_runnin
     return Data.UNKNOWN, Cause(f"the settings of etcd cannot be read{reason}", remedy, (command,))
 
 
-def _stray_data(host: str, observations: Observations) -> list[str] | None:
+def _stray_data(host: str, observations: Observations) -> Sequence[str] | None:
     """Return the directories that may be a bare master's data. One from long before the given snapshot is not."""
-    if host not in observations.stray_data:
-        return None
+    stray = observations.stray_data.get(host)
     taken_s = snapshot_time_s(observations.snapshot_facts) if observations.snapshot_facts else None
-    limit_s = (taken_s or 0) - LONGEST_OUTAGE_S
+    if not stray or not taken_s or taken_s > observations.now_s + MAX_CLOCK_AHEAD_S:  # a kubelet's clock may be wrong
+        return stray
     copies = observations.earlier.get(host, EarlierData()).copies
-    leftovers = {copy.directory for copy in copies if 0 < max(copy.written_s, copy.wal_written_s) < limit_s}
-    return [directory for directory in observations.stray_data[host] if directory not in leftovers]
+    dates = {copy.directory: max(copy.written_s, copy.wal_written_s) for copy in copies}
+    if any(date_s > taken_s for date_s in dates.values()):
+        return stray
+    return [directory for directory in stray if not 0 < dates.get(directory, 0) < taken_s - LONGEST_OUTAGE_S]
 
 
 def _why_foreign(facts: HostFacts, membership: Membership) -> str:

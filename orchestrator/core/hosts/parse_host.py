@@ -121,18 +121,16 @@ def read_volume(host_facts: HostFacts, facts: dict[str, str]) -> HostFacts:
         owner=f"{owner[1]} {owner[2] or '?'}" if owner else "",
         mounts_within=tuple(facts.get("mounts_within", "").splitlines()),
     )
-    missing_certificates = tuple(facts.get("missing_certificates", "").split())
     member = replace(
         with_real_paths(host_facts.member, facts.get("real_paths", "")),
-        missing_certificates=missing_certificates,
+        missing_certificates=tuple(facts.get("missing_certificates", "").split()),
         tools=parse_tools(facts.get("tools", "")),
         tool_obstacles=tuple(map(printable, re.findall(r"(?m)^obstacle (.{1,2000})", facts.get("tools", "")))),
         trust=parse_trust(facts),
         installed=facts.get("etcd_version", "").strip(),
         live=parse_live_member(facts),
         refusal=printable(facts.get("refusal", "")[:300]),
-        # An API server outlives the files with which it has connected, and a rebuild puts them back.
-        serves_only_api="serves_only_api" in facts and not missing_certificates,
+        serves_only_api="serves_only_api" in facts,
         etcdctl=path if is_host_path(path := facts.get("etcdctl", "").strip()) else "",
     )
     machine = replace(

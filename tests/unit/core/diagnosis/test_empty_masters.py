@@ -40,18 +40,19 @@ def test_data_that_is_left_or_was_not_looked_for_is_not_replaced():
 
 @pytest.mark.parametrize(
     ("copy_days", "snapshot_days", "is_rebuilt"),
-    [(300, 1, True), (10, 1, False), (300, 301, False), (300, None, False)],
+    [(300, 1, True), (10, 1, False), (300, 301, False), (300, None, False), (0, -60, False)],
 )
-def test_only_a_copy_from_long_before_the_snapshot_is_a_leftover(copy_days, snapshot_days, is_rebuilt):
+@pytest.mark.parametrize("newer", [(), (DataCopy("/root/old/member", NOW_S - 60, None),)])
+def test_only_a_copy_from_long_before_the_snapshot_is_a_leftover(copy_days, snapshot_days, is_rebuilt, newer):
     copy = DataCopy("/root/etcd.bak/member", NOW_S - copy_days * DAY_S, None)
     renewed = format_utc(NOW_S - snapshot_days * DAY_S) if snapshot_days else None
     observations = Observations(
         inventory(),
         FACTS,
         stray_data=NO_DATA | {"master-2": [copy.directory]},
-        earlier={"master-2": EarlierData(copies=(copy,))},
+        earlier={"master-2": EarlierData(copies=(copy, *newer))},
         snapshot="backups/",
         snapshot_facts=snapshot_facts().model_copy(update={"newest_renewal_utc": renewed}),
         now_s=NOW_S,
     )
-    assert bool(diagnose(observations).verdict.restore) == is_rebuilt
+    assert bool(diagnose(observations).verdict.restore) == (is_rebuilt and not newer)
