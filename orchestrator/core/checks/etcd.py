@@ -64,7 +64,7 @@ def check_verification_possible(
         what = f"its member runs, but cannot be queried at {facts.member.refusal}"
         remedy = "correct that URL or its certificate: the restored member must respond there, or no API server starts"
         yield block(Check.MEMBER_REFUSES, host.name, what, remedy, can_override=True)
-    elif facts.member.serves_only_api:
+    elif facts.member.serves_only_api and not facts.member.missing_certificates:
         url = etcd.gateway_url if live else f"{etcd.gateway_url} and {etcd.peer_url}"
         what = f"its API server is ready, so its member works, but our queries of {url} fail"
         remedy = "make etcd listen at the URLs that it advertises: a restore must query them, or no API server starts"

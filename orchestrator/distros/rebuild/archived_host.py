@@ -147,6 +147,8 @@ class ArchivedHost:
                 member = replace(member, other_data=etcd.data)
             if etcd.image in facts.needs.missing_images and runtime_unit(self.host, facts) not in ("crio", "cri-o"):
                 member = replace(member, tools=(*member.tools, *parse_tools(f"image - {etcd.image}")))
+        if member.missing_certificates:  # that is why our queries fail, while the API server keeps its connection
+            member = replace(member, serves_only_api=False)
         return replace(member, trust=trust, missing_certificates=self._lacking(member.missing_certificates))
 
     def _volume(self, facts: HostFacts) -> VolumeFacts:

@@ -112,3 +112,9 @@ def test_endpoint_must_resolve_and_not_respond():
     views = {"a": silent, "b": replace(silent, addresses=frozenset()), "c": replace(silent, answering=frozenset({url}))}
     found = {finding.host: finding.name for finding in check_archived_endpoint(views, ())}
     assert found == {"b": "api-endpoint", "c": "old-cluster"}
+
+
+@pytest.mark.parametrize(("missing", "is_blamed"), [("/etc/a", False), ("", True)])
+def test_member_is_not_blamed_for_queries_that_lack_the_archives_certificates(missing, is_blamed):
+    facts = predict_kubeadm({"/etc/a": ""}, serves_only_api="yes", missing_certificates=missing)
+    assert facts.member.serves_only_api == is_blamed

@@ -95,6 +95,7 @@ def test_missing_certificates_explain_why_only_the_api_server_reaches_the_member
     facts = read_volume(master, {"serves_only_api": "yes", "missing_certificates": "/etc/kubernetes/pki/etcd/ca.crt"})
     names = {finding.name for finding in check_all(inventory(1), None, {master.host: facts}, frozenset())}
     assert names & {"certificates", "member-refuses"} == {"certificates"}
+    assert diagnose(observations({master.host: facts})).state.has_quorum is None
 
 
 def test_member_with_only_a_socket_blocks_a_restore():
