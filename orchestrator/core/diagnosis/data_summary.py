@@ -41,16 +41,14 @@ _interned = cache(str)
 
 @dataclass(frozen=True, slots=True)
 class DataSummary:
-    """Databases with the same ``digest`` have the same objects, apart from their status.
-
-    ``born_s`` is when kube-system was created; 0 if that is unknown.
-    """
+    """Databases with the same ``digest`` have the same objects, apart from their status."""
 
     facts: SnapshotFacts
     objects: int
     digest: int
     versions: Mapping[str, bytes] = field(default_factory=dict, compare=False, repr=False)
-    born_s: float = 0
+    kube_system_created_s: float = 0
+    """In seconds since 1970; 0 if that is unknown."""
 
     def writes_missing_from(self, other: DataSummary) -> list[str]:
         """Return the objects that this data has written or deleted since the last write that both have.
@@ -103,7 +101,7 @@ class DataSummaryReader:
         self._contents = ContentsReader()
         self._versions: dict[str, bytes] = {}
         self._digest = 0
-        self._born_s = 0.0
+        self._kube_system_created_s = 0.0
 
     def add(self, user_key: bytes, pair: memoryview, mod_revision: int) -> None:
         self._contents.add(user_key, pair, mod_revision)
@@ -112,7 +110,7 @@ class DataSummaryReader:
             return
         value = read_value(pair)
         if path == "namespaces/kube-system/":
-            self._born_s = _created_s(value)
+            self._kube_system_created_s = _created_s(value)
         if path.startswith("pods/kube-system/") and MIRROR_ANNOTATION.encode() in value:
             return  # kubelet recreates it after each edit of a manifest, so it is no reason to keep a copy
         if path.startswith(_WITH_STATUS):
@@ -123,7 +121,7 @@ class DataSummaryReader:
 
     def result(self, facts: SnapshotFacts) -> DataSummary:
         facts = facts.model_copy(update=self._contents.result().cluster_facts)
-        return DataSummary(facts, len(self._versions), self._digest, self._versions, self._born_s)
+        return DataSummary(facts, len(self._versions), self._digest, self._versions, self._kube_system_created_s)
 
 
 def _created_s(value: bytes) -> float:

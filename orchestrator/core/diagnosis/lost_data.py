@@ -116,7 +116,7 @@ def _before_deletion(
 
 
 def _earlier_copies(observations: Observations, sources: Sequence[Source], born_s: float) -> list[Source]:
-    """Return the cluster's copies from before the loss. Neither the live data's nor another cluster's show one."""
+    """Return this cluster's copies of the data that it had before etcd started empty."""
     found = {f"{host}:{copy.directory}": copy for host, seen in observations.earlier.items() for copy in seen.copies}
     copies = [source for source in _our_sources(sources, SourceKind.COPY) if not found[source.address].has_live_uid]
     copies = [source for source in copies if not _is_no_older(observations.readings.get(source.address), born_s)]
@@ -124,8 +124,11 @@ def _earlier_copies(observations: Observations, sources: Sequence[Source], born_
 
 
 def _is_no_older(reading: DataSummary | Flaw | None, born_s: float) -> bool:
-    """Judge by the contents: a later empty start has the cluster's CA too, and `cp -r` renews every file's time."""
-    return isinstance(reading, DataSummary) and reading.born_s >= born_s > 0
+    """Return whether the copy's kube-system is as new as the live one, or newer.
+
+    Then it is a copy of the live data, or of an etcd that started empty later. File times cannot tell, after `cp -r`.
+    """
+    return isinstance(reading, DataSummary) and reading.kube_system_created_s >= born_s > 0
 
 
 def _backups_before(

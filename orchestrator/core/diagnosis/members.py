@@ -182,10 +182,11 @@ def _stray_data(host: str, observations: Observations) -> Sequence[str] | None:
     taken_s = snapshot_time_s(observations.snapshot_facts) if observations.snapshot_facts else None
     if not stray or not taken_s or taken_s > observations.now_s + MAX_CLOCK_AHEAD_S:  # a kubelet's clock may be wrong
         return stray
+    all_copies = [copy for earlier in observations.earlier.values() for copy in earlier.copies]
+    if any(max(copy.written_s, copy.wal_written_s) > taken_s for copy in all_copies):  # a rebuild would lose writes
+        return stray
     copies = observations.earlier.get(host, EarlierData()).copies
     dates = {copy.directory: max(copy.written_s, copy.wal_written_s) for copy in copies}
-    if any(date_s > taken_s for date_s in dates.values()):
-        return stray
     return [directory for directory in stray if not 0 < dates.get(directory, 0) < taken_s - LONGEST_OUTAGE_S]
 
 

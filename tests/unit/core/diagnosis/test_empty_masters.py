@@ -50,7 +50,7 @@ def test_only_a_copy_from_long_before_the_snapshot_is_a_leftover(copy_days, snap
         inventory(),
         FACTS,
         stray_data=NO_DATA | {"master-2": [copy.directory]},
-        earlier={"master-2": EarlierData(copies=(copy, *newer))},
+        earlier={"master-1": EarlierData(copies=newer), "master-2": EarlierData(copies=(copy,))},
         snapshot="backups/",
         snapshot_facts=snapshot_facts().model_copy(update={"newest_renewal_utc": renewed}),
         now_s=NOW_S,
