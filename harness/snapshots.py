@@ -247,6 +247,14 @@ def compact(member: Member, revision: int) -> None:
     call(member, "kv/compaction", {"revision": revision, "physical": True})
 
 
+def commit(member: Member) -> None:
+    """Make etcd write its pending changes to the database file, for a test that reads the file.
+
+    By itself it does so every 100 ms. Do not rely on SIGTERM: etcd serves clients before it handles that signal.
+    """
+    call(member, "maintenance/hash", {})
+
+
 def wait_for_cluster_version(member: Member) -> None:
     """Wait until a new cluster has written its version, which happens shortly after it starts serving.
 

@@ -75,7 +75,7 @@ def test_copied_member_db_is_unhashed(tmp_path: Path) -> None:
     (member,) = snapshots.members("m1")
     with snapshots.running(member, tmp_path / "data"):
         snapshots.put(member, "a", b"1")
-        snapshots.compact(member, 2)  # flushes to the file at once instead of after 100 ms
+        snapshots.commit(member)
     data = (tmp_path / "data" / "member" / "snap" / "db").read_bytes()
     assert fault_of(data) is SnapshotFault.UNHASHED
     assert read_facts(data, allow_unhashed=True).live_keys == 1

@@ -114,6 +114,7 @@ class Scene:
             snapshots.restore(self.history.backup, member, data, "etcd-cluster", tools=tools)
         with snapshots.running(member, data, tools=tools):
             write_keys(member, keys, b"again")
+            snapshots.commit(member)
         trim_wal(data)
         (data / "member").rename(self.member())
 
@@ -355,6 +356,7 @@ async def test_database_of_another_cluster_is_not_mixed_with_the_wal(scene: Scen
     (other,) = snapshots.members("other")
     with snapshots.running(other, scene.root / "other", tools=scene.history.tools):
         write_keys(other, 58, b"other")
+        snapshots.commit(other)
     shutil.copy(scene.root / "other/member/snap/db", scene.database)
     scene.assert_complete(await scene.salvage())
 
@@ -383,6 +385,7 @@ async def test_etcd_rebuilds_what_the_replay_does_not_know(scene: Scene, has_dat
     with snapshots.running(member, data, tools=scene.history.tools):
         snapshots.call(member, "auth/user/add", {"name": "someone", "password": "made up"})
         write_keys(member, 2, b"last")
+        snapshots.commit(member)
     trim_wal(data)
     scene.zero_database()
     if has_database:

@@ -242,6 +242,7 @@ async def test_put_back_and_its_undo_refuse_an_etcd_older_than_the_data(
     (member,) = snapshots.members("etcd0")
     with snapshots.running(member, tmp_path / "data"):
         snapshots.wait_for_cluster_version(member)
+        snapshots.commit(member)
     key, recipient = make_age_key(tmp_path / "key.txt")
     monkeypatch.setenv(IDENTITY_FILE_VARIABLE, str(key))
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "laptop"))

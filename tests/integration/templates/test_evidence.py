@@ -73,6 +73,7 @@ def test_last_versions_of_a_mirror_pod_are_read_from_the_database_and_the_wal(ho
         for node, day in (("m1", 1), ("m1", 2), ("m1", 3), ("m1", 4), ("m1", 4), ("m10", 5)):
             pod = pod_bytes("kube-scheduler", node, f"v1.34.{day}", seen=f"2026-01-0{day}T10:00:00.123456789+01:00")
             snapshots.put(member, f"/registry/pods/kube-system/kube-scheduler-{node}", pod)
+        snapshots.commit(member)
     for directory in ("snap", "wal"):
         facts = host.facts("observe/mirror_pods.sh", node="m1", directories=(f"{tmp_path}/etcd/member/{directory}",))
         images = [pod.image for _, pod in read_mirrored_pods(facts)]

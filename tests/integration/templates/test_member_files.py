@@ -3,7 +3,6 @@
 import asyncio
 import shutil
 import subprocess
-import time
 from dataclasses import replace
 from types import SimpleNamespace
 
@@ -50,7 +49,7 @@ def written(tmp_path_factory):
     with snapshots.running(member, data, "--snapshot-count=20"):
         for number in range(50):
             snapshots.put(member, f"/registry/pods/web/{number}", b"x" * 1000)
-        time.sleep(0.2)  # etcd commits its database every 100 ms
+        snapshots.commit(member)
     for segment in data.glob("member/wal/*"):
         cut(segment, 1 << 18)
     return data / "member"

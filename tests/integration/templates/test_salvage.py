@@ -29,7 +29,7 @@ def write_survivor_data(host: FakeHost, tools: Tools, *flags: str, flush: bool =
         for number in range(KEYS):
             snapshots.put(survivor, f"/registry/pods/{number}", b"x" * 100)
         if flush:
-            snapshots.call(survivor, "maintenance/hash", {})  # makes etcd commit, before it is killed
+            snapshots.commit(survivor)
         return int(snapshots.call(survivor, "maintenance/status", {})["header"]["revision"])
 
 

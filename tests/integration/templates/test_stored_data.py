@@ -50,6 +50,7 @@ def test_versions_size_and_keys_are_read(host: FakeHost, tmp_path: Path) -> None
         snapshots.wait_for_cluster_version(member)
         for key, value in OBJECTS.items():
             snapshots.put(member, f"/registry/{key}", value)
+        snapshots.commit(member)
     data = read(host, tmp_path / "etcd")
     assert data is not None
     assert data.etcd_version == minor_version(snapshots.INSTALLED_VERSION)
@@ -83,6 +84,7 @@ def test_older_etcd_is_blocked_and_exits_for_good(host: FakeHost, tmp_path: Path
     with snapshots.running(member, tmp_path / "etcd", tools=snapshots.tools_of(written)):
         snapshots.wait_for_cluster_version(member)
         snapshots.put(member, "/registry/pods/a/b", b"x")
+        snapshots.commit(member)
     data = read(host, tmp_path / "etcd")
     assert data is not None
     assert not list(check_etcd_version(HostFacts("m1", member=MemberFacts(installed=written)), data))

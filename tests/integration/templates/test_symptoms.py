@@ -92,6 +92,7 @@ def test_moved_data_is_found_and_can_be_moved_back(host):
     with snapshots.running(member, host.member.parent):
         fill(member, "old-uid")
         snapshots.put(member, "/registry/configmaps/default/kube-root-ca.crt", ca.read_bytes())
+        snapshots.commit(member)
     host.member.rename(aside)
     with snapshots.running(member, host.member.parent):
         fill(member, "new-uid")
