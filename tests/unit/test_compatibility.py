@@ -68,9 +68,9 @@ def test_released_run_can_be_resumed_without_a_journal(release):
 
 
 @pytest.mark.parametrize(("commit", "number"), [("6645bc97", 12), ("9131d98a", 13)])
-def test_plan_from_between_two_releases_can_be_resumed(commit, number):
-    """These commits' planners wrote the plans for a made-up cluster with a moved disk, so there is no journal."""
-    text = written_by(commit, "plan.json")
+def test_older_plan_with_a_moved_disk_can_be_resumed(commit, number):
+    """The lab has no disks, so these commits' planners wrote the plans for a made-up cluster."""
+    text = written_by(commit, "moved-disk-plan.json")
     plan = parse_plan(text)
     assert (plan.format, plan.text) == (number, text)
     assert plan.can_run
