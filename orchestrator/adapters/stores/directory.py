@@ -139,6 +139,7 @@ def list_local_backups(directory: Path, cluster: str = "") -> tuple[StoredBackup
                 path.name,
                 path.stat().st_size,
                 _read_metadata_file(Path(metadata_path_for(str(path)))),
+                int(path.stat().st_mtime),
             )
             for path in paths
         )

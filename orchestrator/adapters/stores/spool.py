@@ -13,6 +13,7 @@ import shutil
 import stat
 import subprocess
 import tempfile
+import time
 from collections.abc import AsyncIterator, Callable, Iterator
 from contextlib import AbstractContextManager
 from pathlib import Path
@@ -26,6 +27,8 @@ from orchestrator.errors import OrchestratorError, UsageError, suggest_external,
 _PREFIX = "spool-"
 _CLEANUP_SCRIPT = 'read -r _ || command -p rm -rf -- "$1"'
 """Deletes the directory `$1` when the shell's standard input closes, which happens even if this process is killed."""
+_PARTS_CLEANUP_SCRIPT = 'read -r _ || command -p rm -f -- "$1"*.part "$1"*.part.packing'
+_STALE_PART_S = 86400
 
 
 def create_private_file(path: Path, *, in_place: bool = False) -> BinaryIO:
@@ -99,6 +102,31 @@ class Spool:
     def discard(self, name: str) -> None:
         self.part_path(name).unlink(missing_ok=True)
 
+    @contextlib.contextmanager
+    def cleaning_up(self, prefix: str) -> Iterator[None]:
+        """Delete the part files whose names begin with ``prefix`` if this process is killed."""
+        with _cleaner(_PARTS_CLEANUP_SCRIPT, self.path / prefix):
+            yield
+
+    def discard_stale(self, cluster: str) -> None:
+        """Delete the part files of a cluster's backups that a power failure has left. Another backup may be running."""
+        for path in self.path.glob(f"{cluster}-{'[0-9]' * 8}t{'[0-9]' * 6}z*.part*"):
+            with contextlib.suppress(OSError):
+                status = path.lstat()
+                is_ours = status.st_uid == os.geteuid() and path.name.endswith((".part", ".part.packing"))
+                if is_ours and status.st_mtime < time.time() - _STALE_PART_S:
+                    path.unlink()
+
+
+@contextlib.contextmanager
+def _cleaner(script: str, path: Path) -> Iterator[None]:
+    argv = ["/bin/sh", "-c", script, "sh", str(path)]
+    with subprocess.Popen(argv, stdin=subprocess.PIPE, start_new_session=True) as cleaner:
+        try:
+            yield
+        finally:
+            cleaner.kill()
+
 
 @contextlib.contextmanager
 def temporary_spool(parent: Path) -> Iterator[Spool]:
@@ -118,13 +146,11 @@ def temporary_spool(parent: Path) -> Iterator[Spool]:
                         shutil.rmtree(leftover, ignore_errors=True)
             directory = Path(tempfile.mkdtemp(prefix=_PREFIX, dir=parent))
             stack.enter_context(_lock_directory(directory))
-        argv = ["/bin/sh", "-c", _CLEANUP_SCRIPT, "sh", str(directory)]
-        cleaner = stack.enter_context(subprocess.Popen(argv, stdin=subprocess.PIPE, start_new_session=True))
+        stack.enter_context(_cleaner(_CLEANUP_SCRIPT, directory))
         try:
             yield Spool(directory)
         finally:
             shutil.rmtree(directory, ignore_errors=True)
-            cleaner.kill()
 
 
 def _require_private(directory: Path) -> None:

@@ -61,11 +61,12 @@ async def store_secrets_archive(
     facts_by_host: Mapping[str, HostFacts],
     backup: tuple[str, str],
     recipients: tuple[Any, ...],
+    part: str,
 ) -> StoredArchive:
     """Store one archive with the files of all masters next to a backup.
 
     ``backup`` is the name and the time of that backup. The archive is encrypted for the public keys in ``recipients``,
-    and waits in ``spool``, a directory for temporary files, until it is stored. Unreachable masters are left out.
+    and waits as ``part`` in ``spool`` until it is stored. Unreachable masters are left out.
 
     Raises UnverifiedError if no master provides its files, and OrchestratorError if the store rejects the archive.
     """
@@ -92,11 +93,11 @@ async def store_secrets_archive(
             cluster.inventory.cluster, at_utc, facts_by_host.values(), {host: saved[host].roots for host in files}
         )
         file_facts = write_encrypted(
-            write_archive(description, files, specifications), spool.part_path(file_name), recipients
+            write_archive(description, files, specifications), spool.part_path(part), recipients
         )
-        path = await store.store_companion(file_name, spool.part_path(file_name), file_facts, lambda _: None)
+        path = await store.store_companion(file_name, spool.part_path(part), file_facts, lambda _: None)
     finally:
-        spool.discard(file_name)
+        spool.discard(part)
     return StoredArchive(
         path, file_facts.size_bytes, {host: len(host_files) for host, host_files in files.items()}, failed
     )

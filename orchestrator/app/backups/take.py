@@ -10,6 +10,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from orchestrator.adapters.stores.codec import CodecOptions, compress_and_encrypt
+from orchestrator.adapters.stores.directory import BackupDirectory
 from orchestrator.adapters.stores.snapshot_file import open_snapshot
 from orchestrator.adapters.stores.spool import Spool
 from orchestrator.app.backups.secrets import store_secrets_archive
@@ -79,10 +80,16 @@ class BackupRequest:
 
 async def take_backup(request: BackupRequest, session: Session) -> BackupResult:
     async with open_backup_store(request.destination, private=bool(request.packing.recipients)) as (store, spool):
+        cluster = await session.cluster(needs=())
+        run = new_run_id(cluster.clock)
+        if isinstance(store, BackupDirectory):
+            store.spool.discard_stale(cluster.inventory.cluster)
+            session.cleanup.enter_context(store.spool.cleaning_up(f"{cluster.inventory.cluster}-{run}"))
         result = await back_up(
-            await session.cluster(needs=()),
+            cluster,
             store,
             spool,
+            run,
             all_masters=request.all_masters,
             keep_count=request.keep_count,
             keep_days=request.keep_days,
@@ -98,6 +105,7 @@ async def back_up(
     cluster: Cluster,
     store: BackupStore,
     spool: Spool,
+    run: str,
     *,
     all_masters: bool,
     keep_count: int | None,
@@ -119,9 +127,10 @@ async def back_up(
     observation = await _observe_masters(cluster, cluster.inventory.hosts_to_stop)
     at_utc = cluster.clock.now_utc()
     name = make_backup_name(cluster.inventory.cluster, at_utc)
-    parts = {host.name: f"{name}-{host.name}" for host in cluster.inventory.masters}
+    prefix = f"{cluster.inventory.cluster}-{run}"  # another backup of this name may be using the directory
+    parts = {host.name: f"{prefix}-{host.name}" for host in cluster.inventory.masters}
     try:
-        snapshots, failed = await _take_snapshots(cluster, observation, spool, parts, every=all_masters)
+        snapshots, failed = await _take_snapshots(cluster, observation, spool, parts, run, every=all_masters)
         comparison = _compare_snapshots(cluster, spool, snapshots) if all_masters else None
         best = next(spooled for spooled in snapshots if not comparison or spooled.host_facts.host in comparison.equal)
         metadata = describe_backup(
@@ -141,7 +150,13 @@ async def back_up(
     secrets = None
     if with_secrets:
         secrets = await store_secrets_archive(
-            cluster, store, spool, observation.facts_by_host, (name, at_utc), packing.recipients
+            cluster,
+            store,
+            spool,
+            observation.facts_by_host,
+            (name, at_utc),
+            packing.recipients,
+            prefix,
         )
     deletes = (keep_count, keep_days) != (None, None) and not (secrets and secrets.failed)
     retention_error = None
@@ -182,14 +197,13 @@ async def _store_snapshot(
 
 
 async def _take_snapshots(
-    cluster: Cluster, observation: Observation, spool: Spool, parts: Mapping[str, str], *, every: bool
+    cluster: Cluster, observation: Observation, spool: Spool, parts: Mapping[str, str], run: str, *, every: bool
 ) -> tuple[list[_SpooledSnapshot], dict[str, str]]:
     """Try the masters one at a time until one provides an intact snapshot. With ``every``, try all masters.
 
     ``parts`` has the name of each master's temporary file in the spool. Return the snapshots, and for each master that
     failed the reason. Raises OrchestratorError if there is no snapshot.
     """
-    run = new_run_id(cluster.clock)
     snapshots: list[_SpooledSnapshot] = []
     facts_by_host = observation.facts_by_host
     membership = Membership(cluster.inventory, facts_by_host)

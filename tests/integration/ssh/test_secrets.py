@@ -82,7 +82,7 @@ async def save_archive(declared: Inventory, directory: Path, recipient: str) -> 
         open_backup_store(parse_destination(str(directory)), private=True) as (store, spool),
     ):
         views, recipients = builders.masters(len(MASTERS)), read_recipients([recipient])
-        return await store_secrets_archive(cluster, store, spool, views, (NAME, AT_UTC), recipients)
+        return await store_secrets_archive(cluster, store, spool, views, (NAME, AT_UTC), recipients, NAME)
 
 
 async def test_archive_can_be_extracted_with_tar(declared: Inventory, tmp_path: Path) -> None:

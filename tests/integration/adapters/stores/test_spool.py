@@ -20,6 +20,35 @@ with temporary_spool(pathlib.Path(sys.argv[1])) as spool:
     print("there", flush=True)
     time.sleep(60)
 """
+HOLD_PARTS_SCRIPT = """
+import sys, pathlib, time
+from orchestrator.adapters.stores.spool import Spool
+spool = Spool(pathlib.Path(sys.argv[1]))
+with spool.cleaning_up("prod-run"):
+    for name in ("prod-run-a.part", "prod-run-a.part.packing", "prod-run.db", "prod-other.part"):
+        (spool.path / name).touch()
+    print("there", flush=True)
+    time.sleep(60)
+"""
+
+
+def test_killed_backup_leaves_no_part_file(tmp_path: Path) -> None:
+    with started([sys.executable, "-c", HOLD_PARTS_SCRIPT, tmp_path], stdout=subprocess.PIPE) as process:
+        assert process.stdout.readline() == "there\n"
+        process.send_signal(signal.SIGKILL)
+    wait_until(lambda: {path.name for path in tmp_path.iterdir()} == {"prod-run.db", "prod-other.part"})
+
+
+def test_only_old_part_files_of_the_cluster_are_stale(tmp_path: Path) -> None:
+    stale = tmp_path / "prod-20260101t000000z-master-1.part"
+    others = [tmp_path / name for name in ("prod-2-20260101t000000z.part", "prod-20260101t000000z.part.db", "a.part")]
+    for path in (stale, *others):
+        path.touch()
+        os.utime(path, (0, 0))
+    running = tmp_path / "prod-20260101t000001z-master-1.part"
+    running.touch()
+    Spool(tmp_path).discard_stale("prod")
+    assert set(tmp_path.iterdir()) == {running, *others}
 
 
 def test_spool_is_private_and_removed_at_end(tmp_path: Path) -> None:

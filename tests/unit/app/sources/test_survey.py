@@ -74,7 +74,9 @@ async def test_open_directory_is_named_before_a_restore_refuses_it(tmp_path, mon
     cause = f"{tmp_path} has owner uid {os.getuid()}, mode 777"
 
     monkeypatch.setattr(take, "back_up", AsyncMock(return_value=BackupResult(file, Mock(), (), {})))
-    result = await take.take_backup(take.BackupRequest(LocalLocation("b"), CodecOptions()), AsyncMock())
+    monkeypatch.setattr(take, "new_run_id", Mock())
+    session = Mock(cluster=AsyncMock())
+    result = await take.take_backup(take.BackupRequest(LocalLocation("b"), CodecOptions()), session)
     assert cause in result.writer_warning
 
     await listing()
