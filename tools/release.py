@@ -15,9 +15,15 @@ from orchestrator import __version__, errors
 from orchestrator.adapters.templates import read_templates
 from orchestrator.app.schemas import schemas
 from orchestrator.cli.main import load_all_commands
-from orchestrator.core.backups.monitoring import prometheus_metrics
+from orchestrator.core.backups.rebuild_status import evaluate_rebuild
+from orchestrator.core.inventory.declared import Policies
+from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.step_name import PhaseName, StepName
+from orchestrator.core.monitor.state import BackupState
+from orchestrator.core.monitor.verdict import evaluate_backups
 from orchestrator.core.option_values import OVERRIDABLE
+from orchestrator.core.report.backups.monitoring import prometheus_metrics
+from orchestrator.core.report.backups.status import ScheduleStatus
 from orchestrator.core.scripts import RELEASED_DIR, Scripts
 
 ROOT = Path(__file__).parents[1]
@@ -95,7 +101,10 @@ def with_subclasses(base: type) -> list[Any]:
 
 
 def _metrics() -> list[str]:
-    return re.findall(r"^# TYPE (.*)$", prometheus_metrics("cluster", ()), re.MULTILINE)
+    inventory = Inventory(format=1, cluster="any", distribution="kublr", policies=Policies(), hosts=())
+    state = BackupState(inventory, {}, {}, {}, 0)
+    status = ScheduleStatus(state, evaluate_backups(state), evaluate_rebuild({}, {}))
+    return re.findall(r"^# TYPE (.*)$", prometheus_metrics(status), re.MULTILINE)
 
 
 def script_hashes() -> set[str]:

@@ -5,13 +5,36 @@
 groups:
   - name: etcd-backup
     rules:
+      - alert: EtcdBackupNotRestorable
+        expr: etcd_backup_status == 2
+        for: 20m
+        labels: {severity: critical}
+        annotations:
+          summary: A restore of the latest etcd backup of {{ or $labels.exported_cluster $labels.cluster }} would fail.
+          description: "For the cause and its repair, run orchestrator backup status -i INVENTORY"
+
+      - alert: EtcdBackupNeedsAttention
+        expr: etcd_backup_status == 1 or etcd_backup_status == 3
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: The etcd backups of {{ or $labels.exported_cluster $labels.cluster }} have a problem, or cannot be read.
+          description: "For the cause and its repair, run orchestrator backup status -i INVENTORY"
+
+      - alert: EtcdBackupStatusStale
+        expr: time() - max by (cluster, exported_cluster) (max_over_time(etcd_backup_checked_timestamp_seconds[1d])) > 3600
+        labels: {severity: warning}
+        annotations:
+          summary: The etcd backups of {{ or $labels.exported_cluster $labels.cluster }} were last checked {{ $value | humanizeDuration }} ago.
+          description: "Does orchestrator backup status --prometheus FILE still run, and does node_exporter read FILE?"
+
       - alert: EtcdBackupTooOld
         expr: abs(time() - max by (cluster, exported_cluster) (etcd_backup_last_success_timestamp_seconds)) > 86400
         for: 10m
         labels: {severity: critical}
         annotations:
           summary: The newest good etcd backup of {{ or $labels.exported_cluster $labels.cluster }} is {{ $value | humanizeDuration }} old.
-          description: "Run orchestrator backup status -i INVENTORY. Take one now: orchestrator backup -i INVENTORY --to DIRECTORY"
+          description: "For the cause, run orchestrator backup status -i INVENTORY"
 
       - alert: EtcdBackupMissing
         expr: etcd_backup_timer_active unless on (cluster, exported_cluster, host, exported_host) etcd_backup_last_success_timestamp_seconds
@@ -35,7 +58,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The timer for etcd backups on {{ or $labels.exported_host $labels.host }} of {{ or $labels.exported_cluster $labels.cluster }} is not running.
-          description: "Reinstall it: orchestrator backup schedule -i INVENTORY"
+          description: "For the command that starts it with the same options, run orchestrator backup status -i INVENTORY"
 
       - alert: EtcdBackupShrank
         expr: etcd_backup_size_bytes < 0.5 * max_over_time(etcd_backup_size_bytes[7d])
@@ -51,7 +74,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: The newest etcd backup on {{ or $labels.exported_host $labels.host }} of {{ or $labels.exported_cluster $labels.cluster }} failed its test restore.
-          description: "For the cause, run orchestrator backup status -i INVENTORY. Take a backup now: orchestrator backup -i INVENTORY --to DIRECTORY"
+          description: "For the cause, and the command that takes and verifies another, run orchestrator backup status -i INVENTORY"
 
       - alert: EtcdBackupNotVerified
         expr: etcd_backup_verify_overdue == 1
@@ -86,7 +109,7 @@ groups:
           description: "See journalctl -u 'orchestrator-upload-*' on {{ or $labels.exported_host $labels.host }}."
 
       - alert: EtcdBackupCannotRebuild
-        expr: etcd_backup_can_rebuild == 0
+        expr: etcd_backup_can_rebuild == 0 and etcd_backup_rebuild_expected == 1
         for: 1h
         labels: {severity: warning}
         annotations:

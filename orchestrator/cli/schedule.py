@@ -113,24 +113,24 @@ def status(
 ) -> None:
     """Show the scheduled backups of every master.
 
-    Prints the last good backup with its age and size, the WAL archive's recoverable window, and any failures. Shows
-    whether the uploaded files could rebuild the masters.
+    Says whether `restore --snapshot latest` would work, and how to clear each problem. Also shows the WAL archive's
+    recoverable window, and whether the uploaded files could rebuild the masters.
 
     Example: orchestrator backup status -i cluster.yml --nagios --warn-after 12h
     """
     from orchestrator.adapters.screen.layout import print_whole
     from orchestrator.adapters.screen.reporters import stdout_console
-    from orchestrator.app.backups import schedules
+    from orchestrator.app.backups.status import NagiosRequest, evaluate_for_nagios, read_schedule_status
     from orchestrator.app.session.session import Session
     from orchestrator.cli.exit import run_command, show
     from orchestrator.core.text import printable
 
-    session = Session(inventory, host_timeout=host_timeout, quiet=quiet or nagios)
+    session = Session(inventory, host_timeout=host_timeout, quiet=quiet or nagios, workers_later=True)
     if not nagios:
-        show(run_command(schedules.read_schedule_status, prometheus, session), session, as_json)
+        show(run_command(read_schedule_status, prometheus, session), session, as_json)
         return
-    request = schedules.NagiosRequest(warn_after, critical_after, prometheus)
-    result = run_command(schedules.evaluate_for_nagios, request, session)
+    request = NagiosRequest(warn_after, critical_after, prometheus)
+    result = run_command(evaluate_for_nagios, request, session)
     print_whole(stdout_console(), printable(result.line))
     raise typer.Exit(result.code)
 

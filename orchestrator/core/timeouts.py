@@ -296,6 +296,8 @@ DASK_WORKER_WAIT_S = 60.0
 """How long a zone (a group of a fleet's clusters) may have no Dask worker before those clusters count as failed. A
 restarting Dask worker has reconnected by then."""
 
+SCHEDULED_BACKUP_S = 7200
+"""The time limit of `templates/units/backup.service`."""
 MAX_CLOCK_AHEAD_S = 15 * 60
 """How far in the future a backup may be dated, because clocks differ. A later date means that a clock is wrong."""
 

@@ -9,11 +9,11 @@ from dataclasses import dataclass, field
 
 from orchestrator.core.checks.hosts import LOGIN_REFUSED_REMEDY, UNREACHABLE_REMEDY
 from orchestrator.core.hosts.distro import Distro
-from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.membership import Membership
 from orchestrator.core.hosts.new_cluster import mark_new_clusters, suspect_new_clusters
 from orchestrator.core.inventory.inventory import UNCONTACTED_ROLES, Host, Inventory, Role
+from orchestrator.core.model.fact_blocks import parse_facts
 from orchestrator.core.model.outcome import MAX_OUTPUT_BYTES, Failure, Output
 from orchestrator.core.text import group_reasons, one_per_line, with_advice
 from orchestrator.core.timeouts import QUERY_S, SLOW_HOST_ADVICE

@@ -11,7 +11,7 @@ mkdir -p -m 700 "$folder" || exit 1
 exec 8>>"$folder/$lock" || exit 1
 flock -n 8 || { echo "another one is in progress"; exit 0; }
 began=$(date +%s)
-time_for_name() ( # Masters that upload to one place take turns by the second, so that their names never collide.
+time_for_name() ( # Masters that share a directory or a destination take turns by the second, so that their names never collide.
     while now=$(date +%s) && [ $((now % {{ turns }})) != {{ turn }} ]; do sleep 1; done
     echo "$now"
 )

@@ -7,6 +7,20 @@ backup_files() ( # Prints the file names of this cluster's backups, newest first
         case ${file#"$cluster"-*z} in .db | .db.age) echo "$file" ;; esac
     done | sort -r
 )
+peers='{{ peers }}' # the other masters that take backups
+own_backup_files() ( # Like backup_files, but leaves out the backups of the peers that share this directory.
+    cd "$folder" || exit 1
+    theirs=$(for peer in $peers; do
+        if [ -e ".last.$cluster.$peer" ]; then grep -slF "\"host\": \"$peer\"" -- "$cluster"-*.json; fi
+    done | sed 's/json$/db/; p; s/$/.age/')
+    backup_files | match_any "$theirs" -vx
+)
+match_any() { # LINES [GREP_OPTION]: Linux limits an argument to 128 KiB, which a few thousand names exceed.
+    # shellcheck disable=SC2086 # The option may be absent.
+    grep -F ${2-} -f /dev/fd/3 3<<NAMES
+${1:-none}
+NAMES
+}
 backup_time() { # FILE: prints the time in its name, in seconds since 1970.
     date -u -d "$(echo "${1##*-}" | sed -E 's/(....)(..)(..)t(..)(..)(..).*/\1-\2-\3 \4:\5:\6/')" +%s
 }
@@ -27,8 +41,8 @@ backup_origin() ( # FILE: fails unless a schedule wrote its metadata completely,
     sums=$(echo "$metadata" | grep -oE '"/([^"\\]|\\.)*":"[0-9a-f]{64}"' | sed 's/.*:"//' | tr '"' , | tr -d '\n')
     echo "$uid/$sums"
 )
-good_backups() { # Prints `FILE TIME ORIGIN` for each good backup that is not dated in the future, newest first.
-    backup_files | while read -r file; do
+good_backups() { # Prints `FILE TIME ORIGIN` for each own good backup that is not dated in the future, newest first.
+    own_backup_files | while read -r file; do
         taken=$(backup_time "$file") || continue
         [ "$taken" -le "$began" ] || continue
         origin=$(backup_origin "$file") || continue

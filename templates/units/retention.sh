@@ -1,5 +1,5 @@
 # Part of backup.sh: deletes the backups that exceed `keep` or are older than `days`. This is `backups_to_remove` of
-# core/backups/catalog.py, which gives the reasons; a test runs the same directories through both.
+# core/backups/retention.py, which gives the reasons; a test runs the same directories through both.
 # It never waits for uploads: a dead destination would fill a disk that etcd may share.
 {% include "units/catalog.sh" %}
 has_replaced() { # NEWER_ORIGIN OLDER_ORIGIN. An etcd that has started on an empty disk has another UID, or none.

@@ -3,6 +3,7 @@
 #                          time, and FIRST is the number of its first segment. Lost segments start a new series.
 #   wal/SERIES/.next       the name and identity of the segment that comes next
 #   wal/SERIES/.lost       exists if etcd purged all segments that could show how this history went on
+#   wal/SERIES/.hole.SEGMENT  exists if that segment lacks entries, and is dated when the member skipped them
 #   wal/.current.ARCHIVER  the series in use, the name and identity of the open segment, and etcd's WAL directory
 # ARCHIVER names the cluster and the host, because several masters may share one directory on a file server.
 archive=$folder/wal archiver='{{ archiver }}'

@@ -1,15 +1,16 @@
 #!/bin/sh
 # Written by orchestrator: verifies the newest scheduled etcd backup of the cluster {{ cluster }}, by restoring it into a
 # temporary directory with etcd's own tool. A timer starts this self-contained script.
-#   .verify.last  the time and result of the latest attempt, with the reason
-#   .verify.good  the time, duration in seconds, restored revision and backup name of the latest good verification
-#   every         the period in seconds, which `orchestrator backup status` reads
-every='{{ verify_s }}' lock=.verify.lock last=.verify.last
+#   .verify.last.TAKER  the time and result of the latest attempt, with the reason
+#   .verify.good.TAKER  the time, duration in seconds, restored revision and backup name of the latest good verification
+#   every               the period in seconds, which `orchestrator backup status` reads
+every='{{ verify_s }}' taker='{{ archiver }}'
+lock=.verify.lock.$taker last=.verify.last.$taker
 {% include "units/begin.sh" %}
 {% include "host/lib/etcd/etcd_tools.sh" %}
 {% include "host/lib/data/sha256.sh" %}
 {{ tool }}
-work=$folder/.verify
+work=$folder/.verify.$taker
 trap 'rm -rf "$work"' EXIT
 trap 'exit 1' HUP INT TERM
 rm -rf "$work" # A kill or a power failure may have left it.
@@ -23,8 +24,10 @@ fail() {
     echo "the verification failed: $*" >&2
     exit 1
 }
-[ -e "$folder/.good" ] || skip "there is no backup yet"
-read -r _ _ _ name <"$folder/.good"
+record=$folder/.good.$taker
+[ -e "$record" ] || record=$folder/.good # Schedules before format 5 wrote this one.
+[ -e "$record" ] || skip "there is no backup yet"
+read -r _ _ _ name <"$record"
 file=$folder/$name.db
 if [ -e "$file.age" ]; then skip "the newest backup is encrypted"; fi
 size=$(stat -L -c %s "$file") || fail "$name.db does not exist"
@@ -59,5 +62,5 @@ saved=$(revision_of "$copy") || fail "$name.db cannot be read: $(tool_error)"
 restored=$(revision_of "$work/restored/member/snap/db") || fail "$name.db cannot be read: $(tool_error)"
 [ "$saved" = "$restored" ] || fail "$name.db has $saved, but what was restored from it has $restored"
 rm -rf "$work"
-write_status .verify.good "$began $(($(date +%s) - began)) ${restored#*:} $name" || exit
+write_status ".verify.good.$taker" "$began $(($(date +%s) - began)) ${restored#*:} $name" || exit
 write_status "$last" "$began good"

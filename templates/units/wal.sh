@@ -61,7 +61,7 @@ prune() { # CURRENT_SERIES
             prune_series "$1" "$(oldest_expiring_time)"
         elif [ -f "$directory/.next" ] && prune_series "${directory##*/}" "$oldest"; then
             is_older "$directory/.next" "$oldest" || continue
-            rm -f "$directory/.next" "$directory/.lost"
+            rm -f "$directory/.next" "$directory/.lost" "$directory"/.hole.*
             rmdir "$directory" 2>/dev/null
         fi
     done
@@ -127,7 +127,17 @@ find_series() { # Sets `series` and `open`.
     series=${position% *} open=${position#* }
 }
 
-if position=$(current_series); then prune "${position% *}"; fi # first, because it may free the space that is needed
+record_holes() { # SERIES: etcd keeps only five .snap files, so the evidence does not last.
+    since=$(cat "$folder/.wal.good.$archiver" 2>/dev/null)
+    find_holes "$member" "$wal" "${since:-0}" | while read -r holed at; do
+        touch -d "@$at" "$archive/$1/.hole.$holed"
+    done
+}
+
+if position=$(current_series); then
+    prune "${position% *}" # first, because it may free the space that is needed
+    record_holes "${position% *}"
+fi
 misses=0
 while :; do
     if is_held; then

@@ -20,7 +20,7 @@ from orchestrator.core.checks.manual import RestoreMethod
 from orchestrator.core.checks.preflight import check_all
 from orchestrator.core.cost.live_keys import read_key_page
 from orchestrator.core.hosts.api_calls import read_api_response
-from orchestrator.core.hosts.fact_blocks import parse_facts
+from orchestrator.core.model.fact_blocks import parse_facts
 from orchestrator.core.model.outcome import MAX_OUTPUT_BYTES
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.runs.markers import parse_action_records

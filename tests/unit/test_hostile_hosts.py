@@ -37,7 +37,7 @@ def hostile_texts(seed: str, count: int) -> list[str]:
 
 def test_parsers_are_found() -> None:
     assert {
-        "core.hosts.fact_blocks.parse_facts",
+        "core.model.fact_blocks.parse_facts",
         "core.hosts.parse_host.parse_run_lock",
         "core.runs.markers.parse_settle",
     } <= {*PARSERS}

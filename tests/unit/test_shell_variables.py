@@ -6,7 +6,9 @@ from orchestrator.adapters.templates import read_templates
 from orchestrator.core.scripts import FUNCTION_TEMPLATES, SCRIPT_DIR, Scripts
 from tests.support.shell_variables import LeakFinder
 
-SHARED_ON_PURPOSE = re.compile(r"\$fetch_s of .*/fetch.sh|\$ready of .*/readyz.sh|\$code of .*/is_quiet.sh")
+SHARED_ON_PURPOSE = re.compile(
+    r"\$share_limit_s of|\$fetch_s of .*/fetch.sh|\$ready of .*/readyz.sh|\$code of .*/is_quiet.sh"
+)
 
 
 def test_no_file_overwrites_a_variable_of_another() -> None:

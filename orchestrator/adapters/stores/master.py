@@ -21,11 +21,15 @@ from orchestrator.core.backups.catalog import (
 from orchestrator.core.backups.foreign import ListedFile
 from orchestrator.core.backups.writers import read_untrusted
 from orchestrator.core.model.call import Script
+from orchestrator.core.model.fact_blocks import parse_facts
 from orchestrator.core.model.outcome import Command, Output
 from orchestrator.core.text import to_int
 from orchestrator.core.timeouts import HASH_S, QUERY_S
 from orchestrator.errors import OrchestratorError, UsageError, suggest_retry
 from orchestrator.ports import HostReadError, Remote
+
+_HEADER = re.compile(r"(?:^|\n)==> '?\./(.+?)'? <==\n")
+"""What `head -v` prints before each file."""
 
 
 async def list_master_backups(
@@ -37,12 +41,15 @@ async def list_master_backups(
     output = await remote.query(script.command(scripts[script.file]))
     if output.exit_code != 0:
         raise UsageError(f"{remote.name}: cannot list {directory}: {output.reason}")
-    lines = [line.split(b"\t", 2) for line in output.stdout.splitlines() if line.count(b"\t") == 2]
-    backups = (
-        describe_stored_backup(name.decode("utf-8", "replace"), to_int(size.decode("ascii", "replace")), metadata)
-        for size, name, metadata in lines
+    facts = parse_facts(output.text)
+    sizes = re.findall(r"^([0-9]+) (-?[0-9]+) \./(.+)$", facts.get("sizes", ""), re.MULTILINE)
+    _, *parts = _HEADER.split(facts.get("metadata", ""))
+    texts = dict(zip(parts[::2], parts[1::2], strict=True))
+    return tuple(
+        describe_stored_backup(file, to_int(size), texts.get(metadata_path_for(file), "").encode(), to_int(modified))
+        for size, modified, file in sizes
+        if is_backup_of(file, cluster)
     )
-    return tuple(backup for backup in backups if is_backup_of(backup.file, cluster))
 
 
 class MasterDirectory:

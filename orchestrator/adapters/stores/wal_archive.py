@@ -53,4 +53,6 @@ def _describe_file(path: Path) -> str:
         with path.open(encoding="ascii", errors="replace") as file:
             return f"next {series}/{file.read(100).partition(' ')[0]}"
     status = path.stat()
+    if path.name.startswith(".hole."):
+        return f"hole {series}/{path.name} {int(status.st_mtime)}"
     return f"segment {series}/{path.name} {int(status.st_mtime)} {status.st_size}"

@@ -1,11 +1,10 @@
-"""The `backup schedule` and `backup status` commands: install backup timers on masters, and export their metrics."""
+"""The `backup schedule` command, which installs backup timers on the masters."""
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from dataclasses import dataclass, replace
-from pathlib import Path
 
 from orchestrator.adapters.templates import read_templates
 from orchestrator.app.runs.execute import run_plan
@@ -17,23 +16,22 @@ from orchestrator.app.session.ids import laptop_name, new_run_id
 from orchestrator.app.session.plan_header import assemble_plan, no_outage_estimate
 from orchestrator.app.session.session import Session
 from orchestrator.app.sources.catalog import query_schedules
-from orchestrator.core.backups.monitoring import NagiosResult, nagios_result, prometheus_metrics
-from orchestrator.core.backups.rebuild_status import evaluate_rebuild
-from orchestrator.core.backups.schedule_status import MasterSchedule, backup_statuses
+from orchestrator.core.backups.schedule_status import MasterSchedule
 from orchestrator.core.backups.schedules import (
     ScheduleSettings,
     backup_directory,
     diff_schedule_files,
     on_failure_unit,
     render_schedule_files,
+    scheduled_hosts,
 )
+from orchestrator.core.backups.upload_command import find_ignored_refusal
 from orchestrator.core.backups.uploads import upload_program
-from orchestrator.core.checks.rebuild.move import ONLY_KUBEADM_MOVES, find_move_obstacle
-from orchestrator.core.hosts.rebuild.lost_cluster import LostMaster
+from orchestrator.core.inventory.values import is_host_path
 from orchestrator.core.model.plan import PlanKind
 from orchestrator.core.plans.schedule import SchedulePlanner
 from orchestrator.core.plans.steps import query_script
-from orchestrator.core.report.backups.results import ScheduleChange, ScheduleStatus
+from orchestrator.core.report.backups.results import ScheduleChange
 from orchestrator.core.report.backups.schedule import schedule_lines
 from orchestrator.core.report.runs.result import CompletedRun
 from orchestrator.core.text import (
@@ -43,12 +41,9 @@ from orchestrator.core.text import (
     pluralize,
     printable,
 )
-from orchestrator.core.times import parse_period
 from orchestrator.distros.host_files import config_paths
-from orchestrator.distros.join.kubeadm_facts import kubernetes_minor
 from orchestrator.distros.rebuild.mounts import evaluate_mounts
 from orchestrator.errors import (
-    OrchestratorError,
     RefusedError,
     UnreachableError,
     UsageError,
@@ -84,58 +79,6 @@ async def schedule_backups(request: ScheduleRequest, session: Session) -> Comple
     return await run_plan(cluster, change.plan)
 
 
-async def read_schedule_status(metrics_file: Path | None, session: Session) -> ScheduleStatus:
-    cluster = await session.cluster()
-    schedules, unreachable = await query_schedules(cluster)
-    statuses = backup_statuses(schedules.values())
-    rebuild = evaluate_rebuild(schedules, unreachable)
-    if rebuild.is_possible:
-        rebuild = rebuild.model_copy(update={"same_addresses_only": await _find_move_obstacle(cluster, schedules)})
-    if not rebuild.secrets:  # a host with only an API server then has no part in the schedule
-        for host in cluster.inventory.api_hosts:
-            unreachable.pop(host.name, None)
-    if metrics_file:
-        is_up = {host.name: host.name in schedules for host in cluster.inventory.masters}
-        write_metrics(metrics_file, prometheus_metrics(cluster.inventory.cluster, statuses, is_up, rebuild))
-    return ScheduleStatus(statuses, unreachable, rebuild)
-
-
-async def _find_move_obstacle(cluster: Cluster, schedules: Mapping[str, MasterSchedule]) -> str:
-    if cluster.inventory.api_hosts or cluster.distro.etcd.aided:
-        return ONLY_KUBEADM_MOVES
-    observation = await cluster.observe(schedules, all_must_answer=False, with_members=False)
-    if observation.unreachable:
-        return f"it is unknown whether other addresses would work: {'; '.join(group_reasons(observation.reasons))}"
-    masters = []
-    for name, facts in observation.facts_by_host.items():
-        master = LostMaster(name, name, facts.pods, (), schedules[name].saved_paths, "")
-        if not master.is_kubeadms:
-            return ONLY_KUBEADM_MOVES
-        masters.append(master)
-    return find_move_obstacle(masters, kubernetes_minor(masters[0].api_server.image)) or ""
-
-
-@dataclass(frozen=True, slots=True)
-class NagiosRequest:
-    """The periods are passed unparsed, so that an invalid period is also reported to Nagios as UNKNOWN."""
-
-    warn_after: str
-    critical_after: str
-    metrics_file: Path | None
-
-
-async def evaluate_for_nagios(request: NagiosRequest, session: Session) -> NagiosResult:
-    try:
-        warn_s, critical_s = parse_period(request.warn_after), parse_period(request.critical_after)
-        status = await read_schedule_status(request.metrics_file, session)
-    except OrchestratorError as error:
-        reason = error.message.replace("|", "/")  # Nagios treats the text after a `|` as performance data
-        return NagiosResult(code=3, line=f"ETCD BACKUP UNKNOWN - {reason}")
-    return nagios_result(
-        status.statuses, status.unreachable, warn_after_s=warn_s, critical_after_s=critical_s, rebuild=status.rebuild
-    )
-
-
 async def plan_schedule(cluster: Cluster, terms: ScheduleSettings | None) -> ScheduleChange:
     """Plan the installation of a backup schedule, or its removal if ``terms`` is None.
 
@@ -157,23 +100,32 @@ async def plan_schedule(cluster: Cluster, terms: ScheduleSettings | None) -> Sch
     if terms:
         if terms.master_count and terms.master_count > len(masters):
             raise UsageError(f"--on {terms.master_count}: the inventory has {pluralize(len(masters), 'master')}")
+        scheduled = scheduled_hosts(cluster.inventory, terms)
+        _require_systemd(installed, scheduled)
+        mount_points = await _require_ready_hosts(cluster, scheduled, terms)
         hosts = cluster.inventory.hosts_to_stop
         paths = {host.name: config_paths(cluster.distro, host, facts_by_host[host.name]) for host in hosts}
         mounts = {host.name: evaluate_mounts(facts_by_host[host.name].pods) for host in hosts}
         desired = render_schedule_files(
-            cluster.inventory, facts_by_host, cluster.distro, cluster.scripts, templates, terms, paths, mounts
+            cluster.inventory,
+            facts_by_host,
+            cluster.distro,
+            cluster.scripts,
+            templates,
+            terms,
+            paths,
+            mounts,
+            mount_points,
         )
-    _require_systemd(installed, desired)
-    if terms:
-        await _require_ready_hosts(cluster, [name for name, files in desired.items() if files], terms)
     changing = {name: files for name, files in desired.items() if _differs(installed[name], files)}
     diffs = tuple(
         line for name in sorted(changing) for line in diff_schedule_files(installed[name].files, desired[name], name)
     )
     restore_blockers = find_lasting_blockers(cluster, observation, None) if terms else ()
     summary = schedule_lines(cluster.inventory, terms, installed, changing)
+    change = ScheduleChange(diffs, None, restore_blockers, summary, find_ignored_refusal(terms.upload if terms else ""))
     if not changing:
-        return ScheduleChange((), restore_blockers=restore_blockers, summary=summary)
+        return change
     run = new_run_id(cluster.clock)
     phases = SchedulePlanner(cluster.inventory, facts_by_host, changing, run, laptop_name()).phases()
     plan = assemble_plan(
@@ -185,7 +137,7 @@ async def plan_schedule(cluster: Cluster, terms: ScheduleSettings | None) -> Sch
         no_outage_estimate(5),
         inventory_path=cluster.inventory_path,
     )
-    return ScheduleChange(diffs, plan, restore_blockers, summary)
+    return replace(change, plan=plan)
 
 
 def _differs(installed: MasterSchedule, files: dict[str, str]) -> bool:
@@ -193,14 +145,14 @@ def _differs(installed: MasterSchedule, files: dict[str, str]) -> bool:
     return dict(installed.files) != files or (bool(files) and not installed.active)
 
 
-def _require_systemd(installed: dict[str, MasterSchedule], desired: dict[str, dict[str, str]]) -> None:
-    for name, files in desired.items():
-        if files and not installed[name].systemd:
+def _require_systemd(installed: dict[str, MasterSchedule], names: list[str]) -> None:
+    for name in names:
+        if not installed[name].systemd:
             raise RefusedError(f"{name} has no systemd and cannot run timers: run `orchestrator backup` from cron")
 
 
-async def _require_ready_hosts(cluster: Cluster, names: list[str], terms: ScheduleSettings) -> None:
-    """Raise RefusedError unless every named host can take scheduled backups safely.
+async def _require_ready_hosts(cluster: Cluster, names: list[str], terms: ScheduleSettings) -> dict[str, str]:
+    """Return the mount point of each host's backup directory. Raises RefusedError if a host is not ready.
 
     A host is not ready if other users could modify its backups, or if it cannot encrypt the backups. It is also not
     ready if it lacks the systemd unit that should be started when a backup fails, or a program that a job needs.
@@ -215,18 +167,5 @@ async def _require_ready_hosts(cluster: Cluster, names: list[str], terms: Schedu
         if output.failure or output.exit_code != 0:
             reason = join_lines(output.text) or output.reason
             raise RefusedError(f"{name} cannot take these backups: {printable(reason)}")
-
-
-def write_metrics(path: Path, text: str) -> None:
-    """Replace a metrics file atomically, so that a metrics collector never reads a partial file.
-
-    Raises OrchestratorError.
-    """
-    part = path.with_name(f".{path.name}.part")
-    try:
-        part.unlink(missing_ok=True)  # another user may have planted a symlink to one of our files here
-        with part.open("x", encoding="utf-8") as file:
-            file.write(text)
-        part.replace(path)
-    except OSError as error:
-        raise OrchestratorError(f"cannot write {path}: {error.strerror}") from error
+    mount_points = {name: output.text.strip() for name, output in zip(names, outputs, strict=True)}
+    return {name: path for name, path in mount_points.items() if is_host_path(path)}

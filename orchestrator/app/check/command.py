@@ -17,14 +17,14 @@ from orchestrator.app.session.refusals import refuse_locked
 from orchestrator.app.session.session import Session
 from orchestrator.app.session.snapshot_scan import SnapshotScan, scan_snapshot
 from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
-from orchestrator.app.sources.catalog import query_schedules
+from orchestrator.app.sources.catalog import list_directories, query_schedules
 from orchestrator.core.checks.agreement import check_agreement, check_configured_version
 from orchestrator.core.diagnosis.advice import Diagnosis, diagnose
 from orchestrator.core.diagnosis.dead_addresses import check_master_leases
 from orchestrator.core.diagnosis.findings import cause_findings
 from orchestrator.core.diagnosis.observed import Observations
 from orchestrator.core.diagnosis.verdict import FollowUp, is_healthy
-from orchestrator.core.diagnosis.wal_archives import check_wal_archives
+from orchestrator.core.diagnosis.wal_archives import check_wal_archives, find_archivers
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.finding import Finding, sort_findings
 from orchestrator.core.model.outcome import Failure
@@ -73,8 +73,10 @@ async def check_cluster(request: CheckRequest, session: Session) -> CheckResult:
     findings = (*preflight.findings, *(observations.comparison or ()))
     findings += tuple(check_master_leases(observations))
     findings += await report_full_database(cluster, observations.membership.serving)
-    if any(facts.wal_archivers.strip() for facts in observations.facts.values()):
-        findings += tuple(check_wal_archives(cluster.inventory, observations.facts))
+    if archivers := find_archivers(cluster.inventory, observations.facts):
+        directories = {host: archiver.directory for host, archiver in archivers.items() if archiver.directory}
+        listings, _ = await list_directories(cluster, directories)
+        findings += tuple(check_wal_archives(cluster.inventory, observations.facts, listings))
     configured = max((host_health.configured_version for host_health in observations.host_health.values()), default="")
     findings += (
         *check_agreement(cluster.inventory, observations.facts),

@@ -18,7 +18,7 @@ from orchestrator.app.sources.catalog import (
     list_scheduled_backups,
     query_schedules,
 )
-from orchestrator.core.backups.catalog import BackupMetadata, StoredBackup
+from orchestrator.core.backups.catalog import BackupMetadata, StoredBackup, outrun_backups
 from orchestrator.core.checks.preflight import check_all
 from orchestrator.core.cost.live_keys import key_page_query, newest_serving_member, read_key_page
 from orchestrator.core.diagnosis import queries
@@ -31,11 +31,11 @@ from orchestrator.core.diagnosis.observations.earlier_data import read_earlier_d
 from orchestrator.core.diagnosis.observations.host_health import read_host_health
 from orchestrator.core.diagnosis.observations.symptoms import read_symptoms
 from orchestrator.core.diagnosis.observed import Observations
-from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.hosts.history import is_of_other_cluster
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent
 from orchestrator.core.model.call import Script
+from orchestrator.core.model.fact_blocks import parse_facts
 from orchestrator.core.model.finding import Finding
 from orchestrator.core.settings.upgrade import Versions
 from orchestrator.core.timeouts import COMPARE_FILES_S, FIRST_FILE_S, MAX_CLOCK_AHEAD_S
@@ -216,7 +216,8 @@ async def find_backups(
         cluster.reporter.note(f"cannot list the masters' backups: {error.message}")
     latest_s = cluster.clock.time() + MAX_CLOCK_AHEAD_S
     good = {address: backup for address, backup in found.items() if backup.good and backup.taken_at_s <= latest_s}
-    return good, doubts
+    outrun = outrun_backups(backup for address, backup in good.items() if address not in doubts)
+    return {address: backup for address, backup in good.items() if backup not in outrun}, doubts
 
 
 async def find_unlisted_nodes(cluster: Cluster, observations: Observations) -> tuple[Finding, ...]:

@@ -12,6 +12,7 @@ from pathlib import Path
 from orchestrator.adapters.clock import SystemClock
 from orchestrator.adapters.config.inventory_file import load_inventory
 from orchestrator.adapters.stores.codec import make_codec_options
+from orchestrator.app.backups.status import observe_backups
 from orchestrator.app.backups.take import BackupRequest, take_backup
 from orchestrator.app.check.command import CheckRequest, check_cluster
 from orchestrator.app.fleet.task import ClusterOutcome, ClusterTask, find_newest_backup
@@ -31,7 +32,10 @@ from orchestrator.core.checks import blockers
 from orchestrator.core.diagnosis.verdict import Question, is_healthy
 from orchestrator.core.diagnosis.wording import instruction
 from orchestrator.core.inventory.inventory import Inventory
+from orchestrator.core.monitor.latest import check_latest
+from orchestrator.core.monitor.problem import Level
 from orchestrator.core.report.backups.rehearsal import rehearsal_lines
+from orchestrator.core.report.backups.status import describe_problem
 from orchestrator.core.report.check.result import CheckResult
 from orchestrator.core.report.findings import restore_warnings
 from orchestrator.core.report.fleet import ClusterResult, ClusterVerdict, verdict_for_exit_code
@@ -187,5 +191,9 @@ async def _status(task: ClusterTask, session: Session) -> ClusterOutcome:
     location, backup = await find_newest_backup(policy, session)
     if cluster.clock.time() - backup.taken_at_s > policy.max_age:
         error = RefusedError(f"the newest good backup is older than {format_duration(policy.max_age)}: {backup.file}")
+        return ClusterOutcome(error.message, backup.taken_at_s, error)
+    problems = () if policy.backups else check_latest(await observe_backups(cluster))
+    if refusal := next((problem for problem in problems if problem.level is Level.CRITICAL), None):
+        error = RefusedError(describe_problem(refusal), suggest_command("backup status"))
         return ClusterOutcome(error.message, backup.taken_at_s, error)
     return ClusterOutcome(f"no open run; newest backup: {backup.file}", backup.taken_at_s, backup=location)

@@ -29,7 +29,6 @@ from orchestrator.core.hosts.discovery import (
     recorded_members,
     unstarted_member_notes,
 )
-from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.draft import (
     Draft,
@@ -39,6 +38,7 @@ from orchestrator.core.inventory.draft import (
 )
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.inventory.values import Login
+from orchestrator.core.model.fact_blocks import parse_facts
 from orchestrator.core.model.outcome import Failure
 from orchestrator.core.text import join_names, printable, with_alias
 from orchestrator.core.timeouts import reading_s

@@ -18,7 +18,6 @@ from orchestrator.core.checks.join.member import healthy_peers
 from orchestrator.core.checks.join.new_master import check_new_master, expected_settings, remaining_differences
 from orchestrator.core.checks.split import guard_join
 from orchestrator.core.hosts.bare import can_sponsor, is_empty
-from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.join.kubeadm import (
     KubeadmCluster,
@@ -37,6 +36,7 @@ from orchestrator.core.hosts.network import peer_address, url_host
 from orchestrator.core.hosts.start_requirements import format_requirements
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.check_name import Check
+from orchestrator.core.model.fact_blocks import parse_facts
 from orchestrator.core.model.finding import Finding, apply_overrides, sort_findings, unchecked
 from orchestrator.core.model.plan import Plan, PlanKind
 from orchestrator.core.model.script_header import ScriptValues

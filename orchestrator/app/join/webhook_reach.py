@@ -6,8 +6,8 @@ import asyncio
 from collections.abc import Sequence
 
 from orchestrator.app.session.cluster import Cluster
-from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.model.call import Script
+from orchestrator.core.model.fact_blocks import parse_facts
 from orchestrator.core.model.finding import Finding, on_hosts
 from orchestrator.core.plans.join.webhook_pass import WebhookPass
 

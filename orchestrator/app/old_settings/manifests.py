@@ -17,9 +17,9 @@ from orchestrator.app.session.snapshot_settings import SettingsReader, decrypt_s
 from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
 from orchestrator.app.sources.archives import Archive, open_archive
 from orchestrator.core.backups.locations import parse_location
-from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.call import Script
+from orchestrator.core.model.fact_blocks import parse_facts
 from orchestrator.core.model.plan import Plan, Push
 from orchestrator.core.model.settings import ManifestChange, Origin
 from orchestrator.core.settings.describe import describe_origin

@@ -30,7 +30,6 @@ from orchestrator.core.checks.rebuild.move import (
     check_provider_id,
     check_successors,
 )
-from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.join.kubeadm import KubeadmCluster
 from orchestrator.core.hosts.network import https_url, is_address
@@ -38,6 +37,7 @@ from orchestrator.core.hosts.rebuild.lost_cluster import EndpointView, LostClust
 from orchestrator.core.hosts.start_requirements import KUBELET_KUBECONFIG
 from orchestrator.core.inventory.inventory import Host, Role
 from orchestrator.core.model.call import Script
+from orchestrator.core.model.fact_blocks import parse_facts
 from orchestrator.core.model.finding import Finding
 from orchestrator.core.model.rebuild import Move, Successor
 from orchestrator.core.model.script_header import ScriptValues

@@ -31,7 +31,6 @@ from orchestrator.core.checks.rebuild.hosts import (
     has_lost_files,
     needs_rebuilding,
 )
-from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.rebuild.bare_machine import BareMachine, read_bare_machine
 from orchestrator.core.hosts.rebuild.lost_cluster import EndpointView
@@ -39,6 +38,7 @@ from orchestrator.core.hosts.rebuild.opened_paths import HostNeeds
 from orchestrator.core.hosts.start_requirements import qualified_image_name
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.check_name import Check
+from orchestrator.core.model.fact_blocks import parse_facts
 from orchestrator.core.model.finding import Finding, apply_overrides
 from orchestrator.core.model.plan import Phase, Plan
 from orchestrator.core.model.rebuild import Rebuild

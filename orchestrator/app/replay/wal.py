@@ -19,9 +19,9 @@ from orchestrator.app.session.sudo_log import warn_of_sudo_log
 from orchestrator.core import timeouts
 from orchestrator.core.backups.locations import HostLocation, parse_location
 from orchestrator.core.backups.writers import read_untrusted
-from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.call import Script
+from orchestrator.core.model.fact_blocks import parse_facts
 from orchestrator.core.model.outcome import Output
 from orchestrator.core.replay.reading import EntryConsumer, IsEnough, WalSequence
 from orchestrator.core.replay.sources import MAX_LISTING_BYTES, Segment, WalPlace, WalSource, parse_wal_listing

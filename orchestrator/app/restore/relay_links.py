@@ -7,11 +7,11 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.host_pods import read_host_pods
-from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.network import ssh_endpoints
 from orchestrator.core.hosts.pods import HostWorkloads, host_volume_words
 from orchestrator.core.model.call import Script
+from orchestrator.core.model.fact_blocks import parse_facts
 from orchestrator.core.transfer.relay import Relay, keyscan_type, parse_transfer_facts, plan_relay
 from orchestrator.kubernetes.volumes import Volume
 

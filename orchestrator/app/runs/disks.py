@@ -14,10 +14,10 @@ from orchestrator.core.health.disks import ATTACHMENTS_PATH, read_attachment, st
 from orchestrator.core.health.lists import ListError
 from orchestrator.core.hosts.api_calls import ApiRequest
 from orchestrator.core.hosts.disks import parse_disk_uses
-from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.applications import MovedDisk
 from orchestrator.core.model.call import Script
+from orchestrator.core.model.fact_blocks import parse_facts
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.report.plan.disks import describe_later_record
 from orchestrator.core.runs.result import RunResult

@@ -14,11 +14,11 @@ from dataclasses import dataclass, field, replace
 from orchestrator.adapters.runs.journal import is_abandoned
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.ids import local_run_directory
-from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.hosts.host_facts import RunLock
 from orchestrator.core.hosts.parse_host import parse_run_lock
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.call import Script
+from orchestrator.core.model.fact_blocks import parse_facts
 from orchestrator.core.model.outcome import ActionRecord
 from orchestrator.core.model.packed_plan import MAX_PLAN_BYTES
 from orchestrator.core.model.plan import Plan, estimate_plan_memory, fits_in_memory, parse_plan

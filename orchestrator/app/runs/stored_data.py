@@ -6,9 +6,9 @@ import asyncio
 from collections.abc import Mapping
 
 from orchestrator.app.session.cluster import Cluster
-from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.hosts.host_facts import ApiServerFacts, HostFacts
 from orchestrator.core.hosts.stored_data import StoredData, parse_stored_data
+from orchestrator.core.model.fact_blocks import parse_facts
 from orchestrator.core.plans.master import Master
 from orchestrator.core.plans.steps import query_script
 

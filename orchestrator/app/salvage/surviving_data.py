@@ -22,10 +22,10 @@ from orchestrator.core.backups.salvage import (
     require_one_cluster,
     wal_end_query,
 )
-from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.membership import Membership
 from orchestrator.core.model.call import Script
+from orchestrator.core.model.fact_blocks import parse_facts
 from orchestrator.core.replay.salvage_bases import StoredDatabase, parse_databases
 from orchestrator.core.replay.sources import MAX_LISTING_BYTES, WalPlace, WalSource, is_within, parse_wal_listing
 from orchestrator.core.text import to_int

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.core.checks.sudo_log import check_sudo_log
-from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.hosts.sudo_log import parse_sudo_logs
 from orchestrator.core.model.call import Script
+from orchestrator.core.model.fact_blocks import parse_facts
 
 
 async def warn_of_sudo_log(cluster: Cluster, host: str) -> None:

@@ -26,6 +26,7 @@ from orchestrator.app.sources.survey import survey_directory
 from orchestrator.core.backups.catalog import (
     BackupPicker,
     StoredBackup,
+    describe_lacking_quorum,
     newer_faulty_backups,
     newest_good_backup,
 )
@@ -85,7 +86,7 @@ def find_local_doubts(addresses: Iterable[str]) -> dict[str, str]:
     return {address: reason for address in local if (reason := find_other_writer(Path(address)))}
 
 
-async def _find_untrusted(directory: Location, names: Sequence[str], cluster: Cluster | None) -> dict[str, str]:
+async def find_untrusted(directory: Location, names: Sequence[str], cluster: Cluster | None) -> dict[str, str]:
     """Return the reason for each file that an ordinary user could have written. A store has no owners to compare."""
     if isinstance(directory, HostLocation) and cluster and names:
         files = MasterDirectory(master_connection(directory, cluster), directory.path, cluster.scripts)
@@ -104,7 +105,7 @@ async def good_backups(
     doubts: dict[str, str] = {}
     for place, backups in listings.items():
         good = {backup.file: backup for backup in backups if backup.good}
-        reasons = await _find_untrusted(place, list(good), cluster)
+        reasons = await find_untrusted(place, list(good), cluster)
         doubts |= {str(place.child(name)): reason for name, reason in reasons.items()}
         found |= {place.child(name): backup for name, backup in good.items()}
     return found, doubts
@@ -190,6 +191,8 @@ def _pick_from(
     _warn_skipped(
         reporter, (f"{location.child(backup.file)}: {backup.fault}" for backup in newer_faulty_backups(backups, chosen))
     )
+    if pick is newest_good_backup:
+        _warn(reporter, describe_lacking_quorum(backups, chosen))
     return location.child(chosen.file), chosen
 
 
@@ -210,7 +213,7 @@ async def choose_newest(
 async def doubt_about_writer(newest: Location, cluster: Cluster | None) -> str | None:
     """Return why only the operator may choose this backup. An older one must not take its place unnoticed."""
     name = posixpath.basename(str(newest))
-    if reason := (await _find_untrusted(parent_of(newest), [name], cluster)).get(name):
+    if reason := (await find_untrusted(parent_of(newest), [name], cluster)).get(name):
         return f"the newest backup is {printable(str(newest))}, but {reason}; specify it only if you trust that user"
     return None
 
@@ -218,7 +221,7 @@ async def doubt_about_writer(newest: Location, cluster: Cluster | None) -> str |
 async def foresee_refusal(backup: Location, cluster: Cluster | None) -> str | None:
     """Return a warning if a restore would not choose this backup, so that the operator learns it before an outage."""
     name = posixpath.basename(str(backup))
-    if reason := (await _find_untrusted(parent_of(backup), [name], cluster)).get(name):
+    if reason := (await find_untrusted(parent_of(backup), [name], cluster)).get(name):
         return f"a restore will use {printable(name)} only if you specify that file, because {reason}"
     return None
 
@@ -329,6 +332,8 @@ async def newest_scheduled_backup(
             cluster.reporter,
             (f"{location.child(backup.file)}: {backup.fault}" for backup in newer_faulty_backups(backups, best)),
         )
+    if pick is newest_good_backup:
+        _warn(cluster.reporter, describe_lacking_quorum(all_backups, best))
     location = next(location for location, listing in listings.items() if best in listing)
     return location.child(best.file), best
 
@@ -373,30 +378,33 @@ async def list_scheduled_backups(
         schedules.pop(api_host.name, None)
         unreachable.pop(api_host.name, None)
     _warn_skipped(cluster.reporter, (f"the backups on {reason}" for reason in group_reasons(unreachable)))
-    locations = [HostLocation(host, backup_directory(name, schedule.directory)) for host, schedule in schedules.items()]
-    listings = await asyncio.gather(
-        *(
-            _list_scheduled_backups(location, cluster, is_expected=bool(schedules[location.host].name))
-            for location in locations
-        )
-    )
-    return dict(zip(locations, listings, strict=True))
+    directories = {host: backup_directory(name, schedule.directory) for host, schedule in schedules.items()}
+    listings, unlisted = await list_directories(cluster, directories)
+    _warn_skipped(cluster.reporter, (f"the backups on {reason}" for reason in group_reasons(unlisted)))
+    gone = (schedule for host, schedule in schedules.items() if schedule.name and listings.get(host) == ())
+    _warn_skipped(cluster.reporter, (f"{schedule.host}: {schedule.directory} has no backup" for schedule in gone))
+    return {HostLocation(host, directory): listings.get(host, ()) for host, directory in directories.items()}
 
 
-async def _list_scheduled_backups(
-    location: HostLocation, cluster: Cluster, *, is_expected: bool
-) -> tuple[StoredBackup, ...]:
-    """List the cluster's backups on a master, or return none if the directory cannot be read.
+async def list_directories(
+    cluster: Cluster, directories: Mapping[str, str]
+) -> tuple[dict[str, tuple[StoredBackup, ...]], dict[str, str]]:
+    """Return the cluster's backups in a directory of each host, and the reason for each that could not be read."""
+    listings: dict[str, tuple[StoredBackup, ...]] = dict.fromkeys(directories, ())
+    unlisted = {}
 
-    The directory is missing if the master has never taken a backup. A warning is therefore printed only if
-    ``is_expected`` says that the master has a schedule.
-    """
-    try:
-        return await list_backups_at(location, cluster, cluster.inventory.cluster)
-    except UsageError as error:
-        # The error's message starts with the host's name, which completes the phrase.
-        _warn_skipped(cluster.reporter, [f"the backups on {error.message}"] if is_expected else [])
-        return ()
+    async def list_host(host: str) -> None:
+        try:
+            listings[host] = await list_backups_at(
+                HostLocation(host, directories[host]), cluster, cluster.inventory.cluster
+            )
+        except UsageError as error:
+            if "No such file" not in error.message:  # a master that has never taken a backup has no directory
+                del listings[host]
+                unlisted[host] = error.message.removeprefix(f"{host}: ")
+
+    await asyncio.gather(*map(list_host, directories))
+    return listings, unlisted
 
 
 def _warn_skipped(reporter: Reporter | None, skipped: Iterable[str]) -> None:
@@ -405,8 +413,13 @@ def _warn_skipped(reporter: Reporter | None, skipped: Iterable[str]) -> None:
     `--quiet` does not hide these warnings, because the restored data may be older than the operator expects.
     """
     for text in skipped:
+        _warn(reporter, f"skipped {text}")
+
+
+def _warn(reporter: Reporter | None, text: str | None) -> None:
+    if text:
         with reporter.suspended() if reporter else nullcontext():
-            print_warning(stderr_console(), f"skipped {text}")
+            print_warning(stderr_console(), text)
 
 
 async def query_schedules(cluster: Cluster) -> Schedules:

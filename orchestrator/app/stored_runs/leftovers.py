@@ -9,9 +9,9 @@ import asyncio
 from collections.abc import Mapping
 
 from orchestrator.app.session.cluster import Cluster
-from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.call import Script
+from orchestrator.core.model.fact_blocks import parse_facts
 from orchestrator.core.plans.master import Master, build_masters
 from orchestrator.core.plans.undo.target import RunLeftovers
 from orchestrator.core.text import to_int

@@ -10,8 +10,8 @@ from __future__ import annotations
 
 import posixpath
 import re
-from collections.abc import Callable, Iterable
-from dataclasses import dataclass
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import dataclass, field
 from datetime import datetime
 from typing import TYPE_CHECKING
 
@@ -32,6 +32,7 @@ SNAPSHOT_SUFFIX, METADATA_SUFFIX, SECRETS_SUFFIX = ".db", ".json", ".secrets.tar
 """The suffixes of a backup's files: the snapshot, its metadata, and the archive of the masters' secrets."""
 _BACKUP_FILE = re.compile(r"(?P<name>.+?)\.db(\.zst|\.gz)?(\.age)?", re.DOTALL)
 """The name of a backup's file, which may be compressed, encrypted, or both."""
+_COMPACT_TIME = re.compile(r"[0-9]{8}T[0-9]{6}Z")
 MAX_METADATA_BYTES = 1 << 20
 """The size limit for reading a metadata file. The orchestrator never writes a larger one."""
 
@@ -121,6 +122,7 @@ class StoredBackup:
         good: Whether the backup has metadata and its file has the recorded size.
         metadata_error: Why the metadata file cannot be read, if it exists but is invalid.
         is_ours: For another tool's snapshot, whether its content shows that it is this cluster's; None if it may be.
+        modified_s: When its file was last written, or 0 if that is unknown.
     """
 
     name: str
@@ -131,10 +133,15 @@ class StoredBackup:
     metadata: BackupMetadata | ScheduledBackupMetadata | None = None
     metadata_error: str = ""
     is_ours: bool | None = True
+    modified_s: int = field(default=0, compare=False)
 
     @property
     def kubernetes_versions(self) -> tuple[str, ...]:
         return self.metadata.kubernetes_versions if self.metadata else ()
+
+    @property
+    def has_quorum(self) -> bool:
+        return self.metadata is not None and self.metadata.has_quorum
 
     @property
     def has_wal_base(self) -> bool:
@@ -194,7 +201,7 @@ def backup_file_names(file: str, *, with_archive: bool = True) -> tuple[str, ...
     return file, metadata_path_for(file)
 
 
-def describe_stored_backup(file: str, size_bytes: int, metadata_text: bytes) -> StoredBackup:
+def describe_stored_backup(file: str, size_bytes: int, metadata_text: bytes, modified_s: int = 0) -> StoredBackup:
     metadata, metadata_error, name = None, "", strip_backup_suffix(file)
     try:
         metadata = read_backup_metadata(metadata_text) if metadata_text.strip() else None
@@ -204,7 +211,9 @@ def describe_stored_backup(file: str, size_bytes: int, metadata_text: bytes) -> 
         parse_timestamp(metadata.taken_at_utc) if metadata else None
     )
     good = metadata is not None and metadata.file.size_bytes == size_bytes
-    return StoredBackup(name, taken_at_s or 0.0, good, file, size_bytes, metadata, metadata_error)
+    return StoredBackup(
+        name, taken_at_s or 0.0, good, file, size_bytes, metadata, metadata_error, modified_s=modified_s
+    )
 
 
 def cluster_of_backup(file: str, metadata_text: bytes) -> str | None:
@@ -231,15 +240,63 @@ def make_backup_name(cluster: str, at_utc: str) -> str:
 
 def parse_timestamp(text: str) -> float | None:
     """Convert a time from a backup's name or metadata to seconds since 1970, or to None if it is invalid."""
+    compact = text.replace("-", "").replace(":", "").upper()
     try:
-        compact = text.replace("-", "").replace(":", "").lower()
-        return datetime.strptime(f"{compact}+0000", "%Y%m%dt%H%M%Sz%z").timestamp()
+        return datetime.fromisoformat(compact).timestamp() if _COMPACT_TIME.fullmatch(compact) else None
     except ValueError:
         return None
 
 
 def newest_good_backup(
     backups: Iterable[StoredBackup], cluster: str, location: str, list_command: NextStep, now_s: float
+) -> StoredBackup:
+    """Return the newest good backup of a cluster, except for those of ``outrun_backups``. See ``_newest_by_time``."""
+    backups = tuple(backups)
+    _newest_by_time(backups, cluster, location, list_command, now_s)
+    good = good_backups_of(backups, cluster)
+    outrun = set(map(id, outrun_backups(good)))
+    return max((backup for backup in good if id(backup) not in outrun), key=lambda backup: backup.taken_at_s)
+
+
+def good_backups_of(backups: Iterable[StoredBackup], cluster: str) -> list[StoredBackup]:
+    return [backup for backup in backups if backup.good and backup.metadata and backup.metadata.cluster == cluster]
+
+
+def outrun_backups(good: Iterable[StoredBackup]) -> list[StoredBackup]:
+    """Return the scheduled backups of a master that was cut off, if another master has backed up a quorum's data since.
+
+    A member without a quorum gets no writes, so all its backups have the data from before the first of them. Without
+    such another backup they may be the best, as those of the last survivor are.
+    """
+    dated = sorted(good, key=lambda backup: backup.taken_at_s)
+    last_quorum_s = max((backup.taken_at_s for backup in dated if backup.has_quorum), default=0)
+    cut_off_s: dict[tuple[str, str], float] = {}
+    outrun = []
+    for backup in dated:
+        if isinstance(backup.metadata, ScheduledBackupMetadata):
+            member = (backup.metadata.host, backup.metadata.cluster_id)  # a restore changes the id
+            if backup.has_quorum:
+                cut_off_s.pop(member, None)
+            elif cut_off_s.setdefault(member, backup.taken_at_s) < last_quorum_s:
+                outrun.append(backup)
+    return outrun
+
+
+def describe_lacking_quorum(backups: Iterable[StoredBackup], chosen: StoredBackup) -> str | None:
+    """Name the alternative to the chosen backup, if either of them was taken without a quorum."""
+    assert chosen.metadata is not None
+    good = sorted(good_backups_of(backups, chosen.metadata.cluster), key=lambda backup: -backup.taken_at_s)
+    if good[0].taken_at_s > chosen.taken_at_s:
+        return f"{good[0].file} is newer, but its master had no quorum, and {chosen.file} has later writes"
+    alternative = next((backup for backup in good if backup.has_quorum), None)
+    if alternative and alternative.metadata and not chosen.has_quorum:
+        other = f"{alternative.file} from {alternative.metadata.host}"
+        return f"{chosen.file} was taken without a quorum, and may lack writes; the newest with one is {other}"
+    return None
+
+
+def _newest_by_time(
+    backups: Sequence[StoredBackup], cluster: str, location: str, list_command: NextStep, now_s: float
 ) -> StoredBackup:
     """Return the newest good backup of a cluster.
 
@@ -249,8 +306,7 @@ def newest_good_backup(
     RefusedError if it is unclear which backup is the newest. That happens if a newer backup has unreadable metadata. It
     also happens if a backup is dated in the future, because either that date or this machine's clock may be wrong.
     """
-    backups = tuple(backups)
-    good = [backup for backup in backups if backup.good and backup.metadata and backup.metadata.cluster == cluster]
+    good = good_backups_of(backups, cluster)
     newest = max(good, key=lambda backup: backup.taken_at_s, default=None)
     faulty = newer_faulty_backups(backups, newest)
     if newest is None:
@@ -360,7 +416,7 @@ def require_newest_good(
         raise RefusedError(
             f"the newest backup is incomplete: {newest.file} in {location}: {newest.fault}", list_command
         )
-    return newest_good_backup(candidates, cluster, location, list_command, now_s)
+    return _newest_by_time(candidates, cluster, location, list_command, now_s)
 
 
 def snapshot_mismatch_error(backup: StoredBackup, address: str, sha256: str) -> RefusedError | None:

@@ -31,7 +31,7 @@ class RebuildStatus(Frozen):
     def summary(self) -> str:
         if not self.is_possible:
             return f"not assured: {'; '.join(self.missing)}"
-        uploaded = f"a backup and the files of {', '.join(self.secrets)} are uploaded"
+        uploaded = f"a backup and the files of {', '.join(self.secrets)} are uploaded (the copy is not read)"
         if self.same_addresses_only:
             return f"possible on the same addresses only: {uploaded}, but {self.same_addresses_only}"
         return f"possible: {uploaded}"

@@ -1,23 +1,24 @@
-"""The status of scheduled backups, as the masters report it and as text.
+"""What a master reports about its schedule: the installed files, and the records of its jobs.
 
-Timers on the masters run two kinds of job: one takes a backup, and the other verifies the newest backup. A backup or a
-verification is called good if its job succeeded. ``wal_archive`` and ``uploads`` read the status of two more jobs.
+One job takes a backup, and another verifies the newest backup. ``wal_archive``, ``uploads`` and ``secrets_status`` read
+the records of the other jobs. `core.monitor` compares all of them with the files that the jobs have left.
 """
 
 from __future__ import annotations
 
 import posixpath
-import re
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from enum import Enum, auto
 
-from orchestrator.core.backups.schedules import SCHEDULE_FORMAT
+from orchestrator.core.backups.archiver import Archiver, read_archiver
+from orchestrator.core.backups.installed import read_format, read_settings
+from orchestrator.core.backups.schedules import SCHEDULE_FORMAT, ScheduleSettings
 from orchestrator.core.backups.secrets_status import SecretsStatus, read_secrets_status
 from orchestrator.core.backups.uploads import UploadStatus, read_upload_status
-from orchestrator.core.backups.wal_archive import WalStatus, describe_gap, read_wal_status
-from orchestrator.core.hosts.fact_blocks import parse_facts
-from orchestrator.core.text import format_duration, format_size, group_reasons, to_int
+from orchestrator.core.inventory.values import is_host_path
+from orchestrator.core.model.fact_blocks import parse_facts
+from orchestrator.core.text import to_int
 from orchestrator.core.timeouts import MAX_CLOCK_AHEAD_S
 from orchestrator.formats import check_format
 from orchestrator.frozen import Frozen
@@ -71,14 +72,15 @@ class MasterSchedule:
         files: The content of each of the schedule's files, by path.
         active: Whether all of the schedule's timers are running.
         now_s: When the master was queried.
-        good_s: When the last good backup was taken. ``size_bytes``, ``took_s`` and ``name`` describe that backup.
+        good_s: When a job last took a backup. ``size_bytes``, ``took_s`` and ``name`` describe that backup.
         last_s: When the newest backup job ran.
         last: How that job ended: `good`, `failed REASON` or `skipped REASON`.
         verification: The status of the verifications, or None if the master does not verify backups.
-        wal: The status of the WAL archive, or None if the master does not archive its WAL.
+        archiver: None if the master does not archive its WAL.
         upload: The status of the uploads, or None if uploads are not configured.
         secrets: The status of its secrets archives, or None if it does not save its files.
         saved_paths: The files in its newest secrets archive.
+        unmounted: The mount points that are to hold the directory, but are not mounted, outermost first.
     """
 
     host: str
@@ -94,23 +96,28 @@ class MasterSchedule:
     last: str = ""
     directory: str = ""
     verification: VerificationStatus | None = None
-    wal: WalStatus | None = None
+    archiver: Archiver | None = None
     upload: UploadStatus | None = None
     secrets: SecretsStatus | None = None
     saved_paths: frozenset[str] = frozenset()
     has_uploaded_backup: bool = False
+    unmounted: tuple[str, ...] = ()
 
     @property
-    def only_saves_files(self) -> bool:
-        return self.secrets is not None and not self.directory
+    def takes_backups(self) -> bool:
+        only_saves_files = self.secrets is not None and not self.directory
+        return (bool(self.files) or self.last_s is not None) and not only_saves_files
 
     @property
-    def age_s(self) -> int | None:
-        """The age of the last good backup, or None if there is none or it is dated in the future."""
-        return _age_s(self.good_s, self.now_s)
+    def outcome(self) -> JobOutcome:
+        return JobOutcome.parse(self.last)
+
+    @property
+    def settings(self) -> ScheduleSettings:
+        return read_settings(self.files)
 
 
-def _age_s(at_s: int | None, now_s: int) -> int | None:
+def age_at(at_s: int | None, now_s: int) -> int | None:
     """Return the age of a timestamp, or None if it is missing or in the future.
 
     If a future timestamp had an age, it would look fresh until the clock caught up with it.
@@ -122,8 +129,7 @@ def read_schedule(host: str, output: str) -> MasterSchedule:
     """Parse the output of ``templates/host/observe/timer.sh``. Raises FormatError."""
     facts = parse_facts(output)
     files = {name.removeprefix("file:"): text for name, text in facts.items() if name.startswith("file:")}
-    for number in re.findall(r"^# format: ([0-9]{1,9})$", "\n".join(files.values()), re.MULTILINE):
-        check_format(int(number), SCHEDULE_FORMAT)
+    check_format(read_format(files), SCHEDULE_FORMAT)
     timers = {posixpath.basename(path) for path in files if path.endswith(".timer")}
     failed = facts.get("failed", "").split()
     good, now_s = facts.get("good", "").split(), to_int(facts.get("clock", ""))
@@ -148,11 +154,12 @@ def read_schedule(host: str, output: str) -> MasterSchedule:
             _last_attempt(host, facts.get("verify_last", ""), failed, "orchestrator-verify-")[1],
             now_s,
         ),
-        wal=read_wal_status(facts.get("wal_archivers", "")),
+        archiver=read_archiver(facts.get("wal_archivers", "")),
         upload=read_upload_status(facts),
         secrets=read_secrets_status(facts),
         saved_paths=frozenset(facts.get("saved", "").splitlines()),
         has_uploaded_backup=any(file.endswith(".json") for file in facts.get("uploaded", "").split()),
+        unmounted=tuple(filter(is_host_path, facts.get("unmounted", "").splitlines())),
     )
 
 
@@ -179,7 +186,7 @@ def _read_verification(since: list[str], good: list[str], last: str, now_s: int)
         return None
     at_s, _, revision, name = good if len(good) == 4 else ("", "", "", "")
     good_at_s, period_s = to_int(at_s, None), to_int(since[0])
-    idle_s = _age_s(to_int(since[1]) if good_at_s is None else good_at_s, now_s)
+    idle_s = age_at(to_int(since[1]) if good_at_s is None else good_at_s, now_s)
     return VerificationStatus(
         good_at_s=good_at_s,
         age_s=None if good_at_s is None else idle_s,
@@ -188,113 +195,3 @@ def _read_verification(since: list[str], good: list[str], last: str, now_s: int)
         last=last,
         overdue=idle_s is None or idle_s > 2 * period_s,
     )
-
-
-class BackupStatus(Frozen):
-    """The status of one master's scheduled backups, as `--json` prints it.
-
-    Attributes:
-        timer_active: Whether all of the schedule's timers are running.
-        good_at_s: When the last good backup was taken, in seconds since 1970, or null if there is none.
-        age_s: The age of that backup, or null if there is none or it is dated in the future.
-        size_bytes: The size of that backup.
-        took_s: How long it took to make that backup.
-        name: The name of that backup.
-        last: How the newest backup job ended: `good`, `failed REASON` or `skipped REASON`.
-        verification: The status of the verifications, or null if the master does not verify backups.
-        wal: The status of the WAL archive, or null if the master does not archive its WAL.
-        upload: The status of the uploads, or null if uploads are not configured.
-    """
-
-    host: str
-    timer_active: bool
-    good_at_s: int | None
-    age_s: int | None
-    size_bytes: int
-    took_s: int
-    name: str
-    last: str
-    verification: VerificationStatus | None
-    wal: WalStatus | None = None
-    upload: UploadStatus | None = None
-
-    @property
-    def outcome(self) -> JobOutcome:
-        return JobOutcome.parse(self.last)
-
-    @property
-    def missed_backup(self) -> bool:
-        return self.outcome in (JobOutcome.SKIPPED, JobOutcome.FAILED)
-
-    @property
-    def has_problem(self) -> bool:
-        """Whether the master needs attention.
-
-        That is the case if the last backup job made no backup, a timer is not running, a verification has failed or is
-        overdue, the last good backup is dated in the future, or the WAL archive or the uploads have a problem.
-        """
-        if self.upload and self.upload.failure:
-            return True
-        if self.wal and self.wal.has_problem:
-            return True
-        verified = self.verification is None or not (self.verification.failed or self.verification.overdue)
-        return self.missed_backup or not self.timer_active or not verified or self.is_future_dated
-
-    @property
-    def is_future_dated(self) -> bool:
-        return self.good_at_s is not None and self.age_s is None
-
-
-def backup_statuses(schedules: Iterable[MasterSchedule]) -> tuple[BackupStatus, ...]:
-    """Return the status of each master that has a schedule or has attempted a scheduled backup."""
-    return tuple(
-        BackupStatus(
-            host=schedule.host,
-            timer_active=schedule.active,
-            good_at_s=schedule.good_s,
-            age_s=schedule.age_s,
-            size_bytes=schedule.size_bytes,
-            took_s=schedule.took_s,
-            name=schedule.name,
-            last=schedule.last,
-            verification=schedule.verification,
-            wal=schedule.wal,
-            upload=schedule.upload,
-        )
-        for schedule in schedules
-        if (schedule.files or schedule.last_s is not None) and not schedule.only_saves_files
-    )
-
-
-def status_lines(
-    master_statuses: Sequence[BackupStatus], unreachable: Mapping[str, str]
-) -> tuple[tuple[str, str], ...]:
-    """Return a labelled line for each master that has a schedule, and for each reason why masters do not respond."""
-    lines = []
-    for status in master_statuses:
-        good = f"{status.name} is dated in the future" if status.is_future_dated else "no good backup yet"
-        if status.age_s is not None:
-            age, size = format_duration(status.age_s), format_size(status.size_bytes)
-            good = f"{status.name}, {age} old, {size}, took {format_duration(status.took_s)}"
-        timer = "" if status.timer_active else "; its timer is not running"
-        failed = f"; last attempt: {status.last}" if status.missed_backup else ""
-        lines.append((status.host, f"{good}{timer}{failed}{_describe_verification(status.verification)}"))
-        if wal := status.wal:
-            texts = (wal.summary, *map(describe_gap, wal.gaps), wal.failure)
-            lines.append((f"{status.host} WAL", "; ".join(filter(None, texts))))
-        if status.upload:
-            lines.append((f"{status.host} upload", status.upload.summary))
-    lines += [("no response", reason) for reason in group_reasons(unreachable)]
-    return tuple(lines) or (("schedule", "none on any master; create one with `orchestrator backup schedule`"),)
-
-
-def _describe_verification(verification: VerificationStatus | None) -> str:
-    """Describe a master's last verification and any problem. Empty if the master does not verify backups."""
-    if verification is None:
-        return ""
-    when = (
-        "not verified yet" if verification.age_s is None else f"last verified {format_duration(verification.age_s)} ago"
-    )
-    overdue = " (overdue)" if verification.overdue else ""
-    failure = f"; verification {verification.last}" if verification.failed else ""
-    return f"; {when}{overdue}{failure}"

@@ -36,10 +36,11 @@ _UNIT_SUFFIXES = ("timer", "service")
 _UNIT_TYPES = ("service", "target", "socket", "timer", "path", "mount", "automount", "swap", "slice")
 UNIT_TEMPLATE_PREFIX = "units/"
 """The directory of the schedule's templates."""
-SCHEDULE_FORMAT = 4
+SCHEDULE_FORMAT = 5
 """The newest format version of a schedule's files and status files. A script that states no version has version 1.
 
-Version 2 adds the WAL archiver, version 3 the uploader, and version 4 the secrets archives.
+Version 2 adds the WAL archiver, version 3 the uploader, and version 4 the secrets archives. In version 5, each master
+has its own records and retention, and the schedule records its masters, its mount point and the holes in the WAL.
 """
 
 
@@ -71,15 +72,6 @@ class ScheduleSettings:
     wal: bool = False
     upload: str = ""
     with_secrets: bool = False
-
-    @property
-    def format(self) -> int:
-        """The lowest format that has these settings, so that earlier releases can still manage the schedule."""
-        if self.with_secrets:
-            return 4
-        if self.upload:
-            return 3
-        return 2 if self.wal else 1
 
     @property
     def age_options(self) -> tuple[str, ...]:
@@ -186,13 +178,21 @@ def _work_directory(host: Host, cluster: str, settings: ScheduleSettings) -> str
     A snapshot that is not yet encrypted stays outside the backup directory, because others may be able to read that
     directory, for example on a file server.
     """
-    return f"{host.paths.state}/backup-{cluster}.work" if settings.encrypt_to else f"{settings.directory}/.work"
+    if settings.encrypt_to:
+        return f"{host.paths.state}/backup-{cluster}.work"
+    return f"{settings.directory}/.work.{cluster}.{host.name}"
 
 
 def backup_offsets(inventory: Inventory, settings: ScheduleSettings) -> dict[str, int]:
     """Return the masters that take backups, and how many seconds into each period. The times are spread evenly."""
     chosen = inventory.masters[: settings.master_count or _DEFAULT_MASTER_COUNT]
     return {host.name: index * settings.period_s // len(chosen) for index, host in enumerate(chosen)}
+
+
+def scheduled_hosts(inventory: Inventory, settings: ScheduleSettings) -> list[str]:
+    if settings.with_secrets:
+        return [host.name for host in inventory.hosts_to_stop]
+    return list(backup_offsets(inventory, settings))
 
 
 def scheduled_jobs(host: Host, cluster: str, files: Mapping[str, str]) -> tuple[str, ...]:
@@ -210,11 +210,13 @@ def render_schedule_files(
     settings: ScheduleSettings,
     config_paths: Mapping[str, tuple[str, ...]] | None = None,
     mounts: Mapping[str, Mapping[str, bool]] | None = None,
+    mount_points: Mapping[str, str] | None = None,
 ) -> dict[str, dict[str, str]]:
     """Render the schedule's files, and return their content by host and path.
 
     ``config_paths`` has what each host saves for `--with-secrets`. Without that option, a host that takes no backups
     gets no files. ``mounts`` tells whether each path that a host's pods and balancers use is configuration.
+    ``mount_points`` has the one that holds each host's backup directory.
     """
     cluster = inventory.cluster
     offsets_s = backup_offsets(inventory, settings)
@@ -225,8 +227,10 @@ def render_schedule_files(
         values = _common_values(host, cluster, settings) | {
             "upload_calendar": on_calendar(ARCHIVE_PERIOD_S, (archive_offset_s + _UPLOAD_DELAY_S) % ARCHIVE_PERIOD_S),
             "secrets_calendar": on_calendar(ARCHIVE_PERIOD_S, archive_offset_s),
-            "turn": index if settings.upload else 0,
-            "turns": len(offsets_s) if settings.upload else 1,
+            "turn": index,
+            "turns": len(offsets_s),
+            "peers": " ".join(name for name in offsets_s if name != host.name),
+            "mount": (mount_points or {}).get(host.name, "/"),
         }
         if "backup" in jobs:
             values |= _backup_values(host, cluster, facts_by_host[host.name], distro, scripts)
@@ -264,8 +268,10 @@ def _wanted_jobs(settings: ScheduleSettings, *, takes_backups: bool) -> set[str]
 def _backup_values(
     host: Host, cluster: str, facts: HostFacts, distro: Distro, scripts: Mapping[str, str]
 ) -> dict[str, str]:
+    assert facts.member.config is not None
     snapshot_script = distro.etcd.take_snapshot(host, facts)
     return {
+        "client": shell_assignments(client_values(facts.member.config)),
         "values": shell_assignments(snapshot_script.command(scripts[snapshot_script.file]).values),
         "take": scripts[snapshot_script.file],
         "facts": shell_assignments(_metadata_values(cluster, facts) | _api_server_values(host, facts)),
@@ -305,7 +311,7 @@ def _common_values(host: Host, cluster: str, settings: ScheduleSettings) -> dict
     """Return the template values that all of a host's files share."""
     paths = schedule_file_paths(host, cluster)
     return {
-        "format": settings.format,
+        "format": SCHEDULE_FORMAT,
         "prelude": (COMPLETE_PATH + COMMAND_FIXES).rstrip("\n"),
         "cluster": cluster,
         "script": paths["backup.sh"],
@@ -366,8 +372,15 @@ def _metadata_values(cluster: str, facts: HostFacts) -> dict[str, str]:
     assert facts.member.config is not None
     metadata = {"format": 1, "cluster": cluster, "host": facts.host, "member": facts.member.config.member}
     known_fields = json.dumps(metadata)[1:-1]  # without the braces, because the script adds more fields
-    connection = {**peer_values(facts.member.config), **client_values(facts.member.config)}
-    return {**connection, "known": known_fields, "prefix": facts.api.etcd_prefix, "encryption": facts.api.encryption}
+    return {**member_values(facts), "known": known_fields}
+
+
+def member_values(facts: HostFacts) -> dict[str, str]:
+    """Return how a script reaches a host's member, if it has one, and how its API server stores objects."""
+    values = {"prefix": facts.api.etcd_prefix, "encryption": facts.api.encryption}
+    if etcd := facts.member.config:
+        values |= peer_values(etcd) | client_values(etcd)
+    return values
 
 
 def _api_server_values(host: Host, facts: HostFacts) -> dict[str, str]:

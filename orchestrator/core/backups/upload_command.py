@@ -37,6 +37,8 @@ _SECRET_ARGUMENTS = {
 }
 """The option that precedes a secret, for programs where the option's name does not reveal that."""
 _SSHPASS = re.compile(rf"\bsshpass (-v )?-p ?{_LITERAL}")
+_CAREFUL_CURL = re.compile(r" (-[a-zA-Z#]*[fK]|--fail(-with-body)?( |$)|--config )|\b(s?ftps?|scp|smbs?|file)://")
+"""With other protocols than HTTP, curl fails by itself. A configuration file may have the option."""
 _SEPARATORS = frozenset(("|", "||", "&&", ";", "&"))
 _SHELLS = frozenset(("sh", "ash", "dash", "bash", "ksh", "zsh", "su", "runuser", "flock"))
 """The programs that start another shell for the argument of their `-c`."""
@@ -62,6 +64,18 @@ def find_hidden_failure(command: str) -> str | None:
     for simple in _simple_commands(words):
         if _has_inner_pipeline(simple) and "pipefail" not in " ".join(simple):
             return "a pipeline in an inner shell could fail unnoticed; start it with `bash -e -o pipefail -c`"
+    return None
+
+
+def find_ignored_refusal(command: str) -> str | None:
+    """Say which program exits with 0 although the server refuses a file. Scripts use these forms, so it is no error."""
+    for words in _simple_commands(_split(command)):
+        programs = set(map(posixpath.basename, words))
+        text = " ".join(words)
+        if "curl" in programs and not _CAREFUL_CURL.search(text):
+            return "--upload: curl exits with 0 if the server refuses a file, so that would go unnoticed; add -f"
+        if "sftp" in programs and not re.search(r" -[a-zA-Z46]*b", text):
+            return "--upload: sftp exits with 0 if the server refuses a file, so that would go unnoticed; add -b -"
     return None
 
 

@@ -56,12 +56,11 @@ class UploadStatus(Frozen):
 
     @property
     def summary(self) -> str:
-        waiting = f"{pluralize(self.pending_files, 'file')} waiting" if self.pending_files else ""
-        if self.failure:
-            return "; ".join(filter(None, (waiting, self.failure, "retention deletes old files even if not uploaded")))
-        if waiting:
-            return waiting
-        return "not run yet" if self.good_at_s is None else f"complete as of {format_utc(self.good_at_s)}"
+        if self.pending_files:
+            return f"{pluralize(self.pending_files, 'file')} waiting"
+        if self.good_at_s is None:
+            return "never completed" if self.last else "not run yet"
+        return f"complete as of {format_utc(self.good_at_s)}; the copy itself is not read"
 
 
 def read_upload_status(facts: Mapping[str, str]) -> UploadStatus | None:

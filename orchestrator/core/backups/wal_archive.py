@@ -1,8 +1,11 @@
-"""The WAL archive of `backup schedule --wal`: how far it reaches past each backup, and the state of the archiver.
+"""The WAL archive of `backup schedule --wal`: how far it reaches past each backup.
 
 A history is one member's WAL between two restores or rejoins. The archive stores a history as one series of consecutive
 segments, or as several if segments were lost (``templates/units/series.sh``). A backup's metadata records its base: the
 segment that was open before the snapshot began.
+
+A member that was away gets a snapshot from the leader in place of the entries that it has missed. That leaves a hole in
+one segment, which ends a window. It is ordinary, and unlike a gap no fault of the archive.
 
 This module uses only file names and modification times. Damage inside a segment is found only by a replay.
 """
@@ -12,24 +15,21 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
-from datetime import datetime
 
 from orchestrator.core.backups.catalog import ScheduledBackupMetadata, StoredBackup
-from orchestrator.core.text import format_duration, format_size, format_utc, printable, to_int
-from orchestrator.core.timeouts import MAX_CLOCK_AHEAD_S
+from orchestrator.core.text import format_utc, printable
+from orchestrator.core.timeouts import SCHEDULED_BACKUP_S
 from orchestrator.frozen import Frozen
 
 ARCHIVE_DIRECTORY = "wal"
 """The archive's name in a backup directory."""
 ARCHIVE_PERIOD_S = 300
 """The time between two runs of the archiver. In a large cluster, etcd purges a segment after about an hour."""
-_OVERDUE_S = 6 * ARCHIVE_PERIOD_S
-"""The archiver is overdue after this long without a success.
-
-That is long enough for a restore or a reboot, and short enough to act before a large cluster purges a segment.
-"""
+_RENEWAL_S = 4
+"""Enough for the next renewal of a controller's Lease, from which a replay reads the time, and for rounding."""
 _SERIES = r"(?P<history>[0-9]{6}-[0-9]{8}t[0-9]{6}z)-[0-9a-f]{16}"
-_SEGMENT = rf"{_SERIES}/(?P<number>[0-9a-f]{{16}})-[0-9a-f]{{16}}\.wal"
+_FILE = r"(?P<number>[0-9a-f]{16})-[0-9a-f]{16}\.wal"
+_SEGMENT = f"{_SERIES}/{_FILE}"
 
 
 class WalWindow(Frozen):
@@ -37,7 +37,7 @@ class WalWindow(Frozen):
 
     Attributes:
         backup: The name of that backup.
-        from_s: When the backup was taken, in seconds since 1970.
+        from_s: The first moment after that backup, in seconds since 1970.
         until_s: When etcd last wrote to the last segment that follows without a gap.
         is_live: Whether that segment is the one to which the member still writes.
     """
@@ -79,6 +79,7 @@ class _History:
     """What is known of one history. Segments are identified by their sequence numbers."""
 
     written_s: dict[int, int] = field(default_factory=dict)
+    holes_s: dict[int, int] = field(default_factory=dict)  # when the member last skipped entries in a segment
     newest: int = -1  # the highest number that is known to have existed
     open_segment: int | None = None
     has_lost_end: bool = False  # etcd purged the segments that could show how this history continued
@@ -96,22 +97,33 @@ class WalArchive:
     size_bytes: int
     is_uploaded_copy: bool = False
 
-    def coverage(self, backup: str, taken_at_s: int, series: str, segment: str) -> WalCoverage | None:
-        """Return how far the WAL reaches past a backup, or None if ``series`` and ``segment`` are not a valid base."""
-        base = re.fullmatch(_SEGMENT, f"{series}/{segment}")
+    def coverage(self, backup: StoredBackup) -> WalCoverage | None:
+        """Return how far the WAL reaches past a backup, or None unless it is good and has recorded a valid base."""
+        metadata = backup.metadata
+        if not backup.good or not isinstance(metadata, ScheduledBackupMetadata):
+            return None
+        base = re.fullmatch(_SEGMENT, f"{metadata.wal_series}/{metadata.wal_segment}")
         if not base:
             return None
         history = self.histories.get(base["history"], _History(has_lost_end=not self.is_uploaded_copy))
         end = first = int(base["number"], 16)
-        while end in history.written_s:
+        holes = {number for number, at_s in history.holes_s.items() if number > first or at_s >= backup.taken_at_s}
+        while end in history.written_s and end not in holes:
             end += 1
-        until_s = max(taken_at_s, history.written_s[end - 1]) if end > first else taken_at_s
+        from_s = _window_start_s(backup)
+        until_s = max(from_s, history.written_s[end - 1]) if end > first else from_s
         is_live = end > first and end - 1 == history.open_segment
-        window = WalWindow(backup=backup, from_s=taken_at_s, until_s=until_s, is_live=is_live) if end > first else None
+        window = WalWindow(backup=backup.name, from_s=from_s, until_s=until_s, is_live=is_live) if end > first else None
         # The newest segment of a history is still open and so not archived. Its absence is not a gap.
-        has_gap = end < history.newest or history.has_lost_end
+        has_gap = (end < history.newest or history.has_lost_end) and end not in holes
         gap = WalGap(segment=f"{end:016x}", after_s=until_s, history=base["history"]) if has_gap else None
         return WalCoverage(window=window, gap=gap)
+
+
+def _window_start_s(backup: StoredBackup) -> int:
+    """Return the first time that `--at` accepts. A name is dated before the snapshot, and a copy much later."""
+    is_original = 0 < backup.taken_at_s <= backup.modified_s <= backup.taken_at_s + SCHEDULED_BACKUP_S
+    return backup.modified_s + _RENEWAL_S if is_original else int(backup.taken_at_s)
 
 
 def parse_archive(lines: Sequence[str]) -> WalArchive:
@@ -121,6 +133,10 @@ def parse_archive(lines: Sequence[str]) -> WalArchive:
     for line in lines:
         if lost := re.fullmatch(f"lost {_SERIES}", line):
             histories.setdefault(lost["history"], _History()).has_lost_end = True
+        elif hole := re.fullmatch(rf"hole {_SERIES}/\.hole\.{_FILE} (?P<time>[0-9]{{1,12}})", line):
+            holes_s = histories.setdefault(hole["history"], _History()).holes_s
+            number = int(hole["number"], 16)
+            holes_s[number] = max(holes_s.get(number, 0), int(hole["time"]))
         elif match := (
             re.fullmatch(rf"segment {_SEGMENT}\.gz(\.age)? (?P<time>[0-9]{{1,12}}) (?P<size>[1-9][0-9]{{0,17}})", line)
             or re.fullmatch(rf"live {_SEGMENT} (?P<time>[0-9]{{1,12}})", line)
@@ -159,89 +175,6 @@ def describe_gap(gap: WalGap) -> str:
     return f"gap after {format_utc(gap.after_s)}: segment {gap.segment} is missing"
 
 
-class WalStatus(Frozen):
-    """The status of the WAL archive on one master.
-
-    Attributes:
-        windows: The periods that can be recovered from this master's backups, oldest first and the live one last.
-        gaps: The gaps that follow any of this master's backups.
-        size_bytes: The size of the archived segments.
-        good_at_s: When the archiver last stored all closed segments, in seconds since 1970, or null if it never has.
-        last: How the archiver's newest run ended: `good`, `failed REASON` or `skipped REASON`.
-        failure: Why segments are not being archived, or an empty string if the archiver works.
-    """
-
-    windows: tuple[WalWindow, ...]
-    gaps: tuple[WalGap, ...]
-    size_bytes: int
-    good_at_s: int | None
-    last: str
-    failure: str
-
-    @property
-    def has_problem(self) -> bool:
-        """Whether the archive has a gap or the archiver does not work."""
-        return bool(self.gaps or self.failure)
-
-    @property
-    def summary(self) -> str:
-        texts = [describe_window(window) for window in self.windows]
-        if not any(window.is_live for window in self.windows):
-            texts.append("the live WAL does not continue any backup of this master yet")
-        return "; ".join((*texts, f"{format_size(self.size_bytes)} archived"))
-
-
-def read_wal_status(text: str, cluster: str | None = None) -> WalStatus | None:
-    """Parse the fact `wal_archivers`, which has one section for each cluster that archives its WAL on the host.
-
-    Return the status for ``cluster``, or for the first one if that is None. Return None if there is no such archiver.
-    """
-    for section in re.split(r"^cluster ", text, flags=re.MULTILINE)[1:]:
-        name, *lines = section.split("\n")
-        if cluster in (None, name):
-            return _read_section(name, lines)
-    return None
-
-
-def _read_section(cluster: str, lines: list[str]) -> WalStatus:
-    archive, values = parse_archive(lines), dict(line.partition(" ")[::2] for line in lines)
-    coverages = (_base_coverage(archive, cluster, line.split()[1:]) for line in lines if line.startswith("base "))
-    windows, gaps = merge_coverages(coverage for coverage in coverages if coverage)
-    last, good_at_s = printable(values.get("last", "").partition(" ")[2][:300]), to_int(values.get("good", ""), None)
-    idle_s = to_int(values.get("clock", "")) - max(good_at_s or 0, to_int(values.get("installed", "")))
-    failure = ""
-    if last.startswith("failed"):
-        failure = f"the archiver {last}"
-    elif "service" in values:  # a killed run cannot record its own failure
-        failure = f"the archiver failed; see journalctl -u orchestrator-wal-{printable(cluster)}.service"
-    elif "timer" not in values:
-        failure = "the archiver's timer is not running"
-    elif idle_s > _OVERDUE_S:
-        failure = f"the archiver has not succeeded for {format_duration(idle_s)}"
-    elif good_at_s and good_at_s > to_int(values.get("clock", "")) + MAX_CLOCK_AHEAD_S:
-        failure = "the archiver's last success is dated in the future"
-    return WalStatus(
-        windows=windows, gaps=gaps, size_bytes=archive.size_bytes, good_at_s=good_at_s, last=last, failure=failure
-    )
-
-
-def _base_coverage(archive: WalArchive, cluster: str, words: list[str]) -> WalCoverage | None:
-    """Return the coverage for a line of `recorded_bases`, or None if the line is not for a backup of this cluster."""
-    try:
-        backup, series, segment = words
-        taken_at = datetime.strptime(f"{backup.removeprefix(f'{cluster}-')}+0000", "%Y%m%dt%H%M%Sz%z")
-    except ValueError:
-        return None
-    return archive.coverage(backup, int(taken_at.timestamp()), series, segment)
-
-
 def wal_coverages(backups: Iterable[StoredBackup], archive: WalArchive) -> dict[str, WalCoverage]:
     """Return how far the archive continues each good backup that has recorded its WAL segment, by file name."""
-    coverages = {}
-    for backup in backups:
-        metadata = backup.metadata
-        if not backup.good or not isinstance(metadata, ScheduledBackupMetadata):
-            continue
-        if coverage := archive.coverage(backup.name, int(backup.taken_at_s), metadata.wal_series, metadata.wal_segment):
-            coverages[backup.file] = coverage
-    return coverages
+    return {backup.file: coverage for backup in backups if (coverage := archive.coverage(backup))}

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property
 
 from orchestrator.core.backups.catalog import StoredBackup
-from orchestrator.core.backups.schedule_status import JobOutcome, MasterSchedule, backup_statuses
+from orchestrator.core.backups.schedule_status import JobOutcome, MasterSchedule
 from orchestrator.core.diagnosis.data_summary import DataSummary
 from orchestrator.core.diagnosis.observations.earlier_data import EarlierData
 from orchestrator.core.diagnosis.observations.host_health import HostHealth
@@ -92,8 +92,8 @@ class Observations:
 
     @property
     def has_working_schedule(self) -> bool:
-        statuses = backup_statuses((self.schedules or {}).values())
-        return any(status.timer_active and status.outcome is JobOutcome.GOOD for status in statuses)
+        schedules = (self.schedules or {}).values()
+        return any(schedule.active and schedule.outcome is JobOutcome.GOOD for schedule in schedules)
 
     def may_have_backups(self, host: str) -> bool:
         earlier = self.earlier.get(host)

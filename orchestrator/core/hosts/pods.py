@@ -10,9 +10,9 @@ from dataclasses import dataclass, field
 from ipaddress import IPv6Address, ip_address
 
 from orchestrator.core.hosts.disks import DiskUse, parse_disk_uses
-from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.applications import ChangedService
+from orchestrator.core.model.fact_blocks import parse_facts
 from orchestrator.core.model.parking import Parking
 from orchestrator.kubernetes.volumes import Volume
 

@@ -6,7 +6,7 @@ import re
 from dataclasses import dataclass
 from enum import StrEnum
 
-from orchestrator.core.hosts.fact_blocks import parse_facts
+from orchestrator.core.model.fact_blocks import parse_facts
 
 
 class ServerRole(StrEnum):

@@ -8,8 +8,8 @@ from collections.abc import Iterable, Sequence, Set
 from dataclasses import dataclass
 from itertools import takewhile
 
-from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.inventory.values import is_host_path
+from orchestrator.core.model.fact_blocks import parse_facts
 from orchestrator.core.replay.reading import ForeignWalError, GapError, UnreplayableEntryError
 from orchestrator.core.replay.replay import Replay
 from orchestrator.core.replay.sources import WalSource

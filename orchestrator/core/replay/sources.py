@@ -13,9 +13,9 @@ from collections.abc import Callable, Iterable, Sequence, Set
 from dataclasses import dataclass, replace
 from enum import IntEnum
 
-from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.hosts.queries import decompress_output
 from orchestrator.core.inventory.values import is_host_path
+from orchestrator.core.model.fact_blocks import parse_facts
 from orchestrator.core.text import to_int
 from orchestrator.etcd.members import ResponseError
 from orchestrator.etcd.wal import segment_position

@@ -117,6 +117,7 @@ class ResultDocument(Document):
         applications: Which workloads are ready after a restore or a rollback, and which webhooks reject writes.
         to_check: The plan's effects to review after the run, such as a Job that it has interrupted.
         held_back: The commands that release what `--protect` has held back.
+        next_backup: The command that takes a backup, if the WAL archive needs one to begin its next window.
     """
 
     kind: Literal["result"] = "result"
@@ -150,4 +151,5 @@ class ResultDocument(Document):
     applications: ApplicationHealth | None = None
     to_check: tuple[Effect, ...] = ()
     held_back: tuple[SuggestedCommand, ...] = ()
+    next_backup: str = ""
     down: StillDown = Field(default_factory=dict)

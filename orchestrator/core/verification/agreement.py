@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.hosts.queries import parse_http
+from orchestrator.core.model.fact_blocks import parse_facts
 from orchestrator.core.model.outcome import ProbeAnswer, ProbeVerdict
 from orchestrator.core.text import to_int
 from orchestrator.core.verification.restored import (

@@ -12,8 +12,8 @@ from typing import Any
 from pydantic import Field
 
 from orchestrator.core.hosts.api_calls import ApiAccess, read_node_statuses
-from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.model.call import Script
+from orchestrator.core.model.fact_blocks import parse_facts
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.restored_state import VerifiedHash
 from orchestrator.core.model.script_header import ScriptValues

@@ -11,8 +11,8 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 
-from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.hosts.queries import parse_http
+from orchestrator.core.model.fact_blocks import parse_facts
 from orchestrator.core.model.outcome import Failure, Output, ProbeAnswer, ProbeVerdict
 from orchestrator.core.model.plan import Evaluator, Probe
 from orchestrator.core.model.restored_state import RestoredState

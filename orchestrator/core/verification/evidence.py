@@ -16,11 +16,11 @@ from enum import StrEnum
 
 from orchestrator.core.hosts.etcd_config import EtcdConfig
 from orchestrator.core.hosts.etcdctl import etcdctl_command
-from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.queries import NameBudget, client_values, parse_http, peer_values
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.cost import MASTER_LEASES, NODES, ResourceCount
+from orchestrator.core.model.fact_blocks import parse_facts
 from orchestrator.core.model.plan import MasterFacts
 from orchestrator.core.model.restored_state import RestoredState, VerifiedHash
 from orchestrator.core.text import shell_line

@@ -10,8 +10,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.model.call import Script
+from orchestrator.core.model.fact_blocks import parse_facts
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.text import to_int
 from orchestrator.core.timeouts import MAX_QUERY_SKEW_S, QUERY_S

@@ -10,7 +10,7 @@ from __future__ import annotations
 import json
 import re
 
-from orchestrator.core.hosts.fact_blocks import parse_facts
+from orchestrator.core.model.fact_blocks import parse_facts
 from orchestrator.etcd.keyspace import hash_kv_at
 from orchestrator.etcd.snapshot import ParsedSnapshot
 

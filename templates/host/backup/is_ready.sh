@@ -1,5 +1,6 @@
 # Exits 0 if this host can take scheduled backups, and otherwise prints the reason. Only root may be able to change the
 # backup directory FOLDER. If backups are encrypted, `age` must accept the recipients' keys.
+# If it can, it prints the mount point that holds FOLDER.
 # values: folder [on_failure] [wal] [secrets] [upload] [program] recipients...
 #   on_failure   a unit that systemd must be able to load
 #   wal          not empty if the WAL is archived, which needs gzip
@@ -35,6 +36,9 @@ if [ -n "$program" ]; then
     path=$(command -v "$program") || { echo "the program $program is not installed, which --upload needs"; exit 1; }
     case $path in /*) may_run "$path" || exit 1 ;; esac
 fi
-[ "$#" -gt 0 ] || exit 0
-command -v age >/dev/null || { echo "the program age is not installed"; exit 1; }
-error=$(age "$@" </dev/null 2>&1 >/dev/null) || { echo "$error" | head -n 1; exit 1; }
+if [ "$#" -gt 0 ]; then
+    command -v age >/dev/null || { echo "the program age is not installed"; exit 1; }
+    error=$(age "$@" </dev/null 2>&1 >/dev/null) || { echo "$error" | head -n 1; exit 1; }
+fi
+while [ ! -d "$folder" ]; do folder=$(dirname "$folder"); done
+df -P "$folder" | sed -n '$s/.*% //p'

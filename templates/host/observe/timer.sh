@@ -45,11 +45,26 @@ describe_saver() ( # SCRIPT
 saved_files() { # SCRIPT: prints the paths in the newest secrets archive.
     cat "$(schedule_setting state "$1")/secrets-$(schedule_setting cluster "$1").saved/files"
 }
+record() { # NAME: schedules before format 5 have one such file for all masters that share the directory.
+    cat "$folder/$1.$taker" || cat "$folder/$1"
+} 2>/dev/null
+unmounted_paths() ( # RECORDED: prints the mount points that are to hold the directory, but are not mounted.
+    directory=$(readlink -m "$folder")
+    listed=$(findmnt --fstab --options nonoauto --noheadings --list --output TARGET)
+    printf '%s\n' "$listed" "$1" | while read -r target; do
+        case $target in /?*) ;; *) continue ;; esac
+        case $directory/ in "$target"/*) ;; *) continue ;; esac
+        cut -d ' ' -f 5 /proc/self/mountinfo | grep -qxF "$target" || echo "$target"
+    done | sort -u
+) 2>/dev/null
+share_limit_s=10 # Unlike a restore, the status can wait for a slow share.
 folder=
 for path; do
     case ${path##*/} in backup-*.sh) [ -e "$path" ] || continue ;; *) continue ;; esac
     folder=$(schedule_setting folder "$path")
-    if ! responds 10 "$folder"; then
+    taker=$(schedule_setting taker "$path")
+    mount=$(sed -n 's/^# mount: //p' "$path")
+    if ! responds "$share_limit_s" "$folder"; then
         echo "$folder does not respond" >&2
         exit 1
     fi
@@ -77,10 +92,11 @@ for path; do
 done
 if [ -n "$folder" ]; then
     echo "$folder" | fact folder
-    if [ -e "$folder/.last" ]; then fact last <"$folder/.last"; fi
-    if [ -e "$folder/.good" ]; then fact good <"$folder/.good"; fi
-    if [ -e "$folder/.verify.last" ]; then fact verify_last <"$folder/.verify.last"; fi
-    if [ -e "$folder/.verify.good" ]; then fact verify_good <"$folder/.verify.good"; fi
+    fact unmounted unmounted_paths "$mount"
+    record .last | fact last
+    record .good | fact good
+    record .verify.last | fact verify_last
+    record .verify.good | fact verify_good
 fi
 archiver_facts "$@"
 date +%s | fact clock

@@ -80,7 +80,7 @@ def _backup_folder(lab: Lab) -> bytes:
 def _host_files(lab: Lab, run: str) -> dict[str, str]:
     """Read the first master's run state and schedule, by path."""
     find = (
-        f"find {STATE}/claim {STATE}/hold {STATE}/*-lab.sh {STATE}/{run} {BACKUPS}/.good {BACKUPS}/.last "
+        f"find {STATE}/claim {STATE}/hold {STATE}/*-lab.sh {STATE}/{run} {BACKUPS}/.good* {BACKUPS}/.last* "
         "/etc/systemd/system/orchestrator-*-lab.* -type f "
         "! -name '*.db' ! -name plan.json ! -name act ! -name run ! -name reserve ! -name log ! -name 'relay*' "
         f"! -name '*.part*' {truth.WITHOUT_OBJECT_FILES}"

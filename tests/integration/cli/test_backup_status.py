@@ -26,13 +26,15 @@ def run_without_hosts(tmp_path: Path, *words: str) -> subprocess.CompletedProces
     inventory.write_text(yaml.safe_dump({**declared, "policies": {"volumes": "none"}}))
     environment = {"HOME": str(tmp_path), "PATH": os.environ["PATH"]}
     argv = [sys.executable, "-m", "orchestrator", *words, "-i", str(inventory)]
-    return subprocess.run(argv, env=environment, capture_output=True, text=True, check=False)
+    return subprocess.run(argv, env=environment, capture_output=True, text=True, check=False, umask=0o027)
 
 
 def test_unreachable_master_is_reported_to_prometheus_and_nagios(tmp_path: Path) -> None:
     metrics = tmp_path / "prod-1.prom"
     result = run_without_hosts(tmp_path, "backup", "status", "--nagios", "--prometheus", str(metrics))
-    assert (result.returncode, "UNKNOWN - no response from master-1" in result.stdout) == (3, True), result
+    assert result.returncode == 3, result
+    assert "no response from master-1" in result.stdout
+    assert metrics.stat().st_mode & 0o777 == 0o644
     assert 'etcd_backup_master_up{cluster="prod-1",host="master-1"} 0\n' in metrics.read_text()
 
 

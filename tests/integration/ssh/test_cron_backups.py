@@ -15,7 +15,7 @@ from orchestrator.app.session.session import Session
 from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
 from orchestrator.core.diagnosis.advice import diagnose
 from orchestrator.core.diagnosis.observations.earlier_data import earlier_data_query, read_earlier_data
-from orchestrator.core.hosts.fact_blocks import parse_facts
+from orchestrator.core.model.fact_blocks import parse_facts
 from orchestrator.errors import RefusedError, UsageError
 from tests.integration.ssh.conftest import host, inventory
 from tests.support.builders import altered, masters

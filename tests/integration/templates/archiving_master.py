@@ -7,14 +7,15 @@ import time
 from dataclasses import dataclass, replace
 from pathlib import Path
 
+from orchestrator.adapters.stores.directory import list_local_backups
 from orchestrator.adapters.templates import read_templates
+from orchestrator.core.backups.archiver import WalStatus, evaluate_archive
 from orchestrator.core.backups.schedule_status import read_schedule
 from orchestrator.core.backups.schedules import ScheduleSettings, render_schedule_files
-from orchestrator.core.backups.wal_archive import WalStatus
 from orchestrator.core.inventory.declared import Paths
 from orchestrator.distros import KUBLR
 from tests.integration.templates.host import FakeHost
-from tests.integration.templates.scheduled import run, write_backup
+from tests.integration.templates.scheduled import REJECTED, run, write_backup
 from tests.support import builders
 
 GIB_IN_KIB = 1 << 20
@@ -52,7 +53,7 @@ class Master:
         for path, text in files["master-1"].items():
             if path.endswith(".sh"):
                 Path(path).write_text(text)
-        self.host.program("curl", "exit 7")
+        self.host.program("curl", REJECTED)
         self.host.program("systemctl", '[ "$1" = is-active ]')
         (self.host.member / "snap").mkdir(parents=True, exist_ok=True)
         return self
@@ -88,6 +89,5 @@ class Master:
 
     def status(self) -> WalStatus:
         files = [self.host.state / f"{kind}-prod-1.sh" for kind in ("backup", "wal")]
-        status = read_schedule("master-1", self.host.look("observe/timer.sh", files=files).stdout).wal
-        assert status is not None
-        return status
+        archiver = read_schedule("master-1", self.host.look("observe/timer.sh", files=files).stdout).archiver
+        return evaluate_archive(archiver, "master-1", {"master-1": list_local_backups(self.folder, "prod-1")}, {})

@@ -13,8 +13,8 @@ from pathlib import Path
 import pytest
 
 from orchestrator.adapters.ssh.command_text import action_script, query_argv_and_stdin
-from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.model.call import Script
+from orchestrator.core.model.fact_blocks import parse_facts
 from orchestrator.core.model.outcome import Command
 from tests.support.builders import scripts
 

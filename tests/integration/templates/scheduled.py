@@ -26,6 +26,8 @@ keys = [pyrage.x25519.Recipient.from_str(word) for word in sys.argv[1:] if word 
 pyrage.encrypt_io(sys.stdin.buffer, sys.stdout.buffer, keys)
 ' "$@"
 """
+REJECTED = "exit 35"
+"""A curl whose TLS handshake fails. If nothing listened, a failed backup would wait for etcd."""
 
 
 def script(
@@ -40,7 +42,7 @@ def script(
     """Write the first master's script and units, and return the script. A stub agent copies ``snapshot``."""
     host.program("kublr", f'cp {shlex.quote(str(snapshot))} "$4"')
     if all_facts is None and not (host.programs / "curl").exists():
-        host.program("curl", "exit 7")  # The sample facts name ports that no test owns.
+        host.program("curl", REJECTED)  # The sample facts name ports that no test owns.
     cluster = builders.inventory()
     paths = Paths(state=str(host.state), kublr=f"{host.programs}/kublr")
     cluster = cluster.model_copy(
@@ -70,7 +72,7 @@ def backups(host: FakeHost) -> list[str]:
 
 
 def read_status(host: FakeHost, name: str) -> str:
-    path = host.root / "backups" / name
+    path = host.root / "backups" / f"{name}.prod-1.master-1"
     return path.read_text() if path.exists() else ""
 
 

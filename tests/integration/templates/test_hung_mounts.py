@@ -8,8 +8,8 @@ import pytest
 
 from orchestrator.adapters.ssh.command_text import query_argv_and_stdin
 from orchestrator.core.diagnosis.observations.earlier_data import earlier_data_query, read_earlier_data
-from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.model.call import Script
+from orchestrator.core.model.fact_blocks import parse_facts
 from tests.support import builders
 from tests.support.cron_snapshots import confine_search, cron_snapshot
 

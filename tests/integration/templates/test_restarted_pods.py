@@ -8,9 +8,9 @@ import os
 import pytest
 
 from orchestrator.core.hosts.disks import DiskUse, parse_disk_uses
-from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.hosts.pods import HostPod, PodParser, parse_container_ids
 from orchestrator.core.hosts.postgres import PostgresServer, parse_servers
+from orchestrator.core.model.fact_blocks import parse_facts
 from orchestrator.core.verification.old_pods import ContainerAges, read_ages
 from orchestrator.kubernetes.attachments import CsiDisk
 from tests.integration.templates.host import OTHER_RUN, RUN

@@ -60,7 +60,7 @@ def test_backup_is_complete_private_and_recorded(host: FakeHost, snapshot: Path)
         path.stem,
     ]
     assert read_status(host, ".last").split()[1] == "good"
-    assert not (path.parent / ".work").exists()
+    assert not list(path.parent.glob(".work*"))
 
 
 @contextlib.contextmanager
@@ -137,7 +137,7 @@ def test_unavailable_metadata_is_omitted(host: FakeHost, snapshot: Path) -> None
 
 def test_backup_succeeds_without_metadata(host: FakeHost, snapshot: Path) -> None:
     path = script(host, snapshot)
-    host.program("kublr", f'cp {snapshot} "$4"; mkdir {host.root}/backups/.facts')
+    host.program("kublr", f'cp {snapshot} "$4"; mkdir {host.root}/backups/.facts.prod-1.master-1')
     assert run(host, path) == 0
     assert len(backups(host)) == 1
     assert list((host.root / "backups").glob("*.json")) == []
@@ -213,6 +213,48 @@ def test_backup_is_discarded_if_run_claims_host_meanwhile(host: FakeHost, snapsh
     assert run(host, path) == 0
     assert backups(host) == []
     assert "skipped" in read_status(host, ".last")
+
+
+def test_backup_waits_for_an_etcd_that_is_yet_to_start(host: FakeHost, snapshot: Path) -> None:
+    path = script(host, snapshot)
+    path.write_text(f"sleep() {{ touch {host.root}/up; }}\n{path.read_text()}")
+    host.program("curl", "exit 7")
+    host.program("kublr", f'[ -e {host.root}/up ] && cp {snapshot} "$4"')
+    assert run(host, path) == 0
+    assert len(backups(host)) == 1
+    host.program("kublr", "echo refused; exit 1")
+    path.write_text(path.read_text().replace("wait_s=300", "wait_s=1"))
+    assert run(host, path) == 1
+    assert "failed refused" in read_status(host, ".last")
+
+
+@pytest.mark.every_shell
+@pytest.mark.parametrize(("is_sharing", "count"), [(True, 4), (False, 2)])
+def test_retention_leaves_the_backups_of_a_master_that_shares_the_directory(
+    host: FakeHost, snapshot: Path, is_sharing: bool, count: int
+) -> None:
+    """Without the peer's record, its backups are copies that nobody else would delete."""
+    path = script(host, snapshot, keep=2)
+    path.write_text(path.read_text().replace("peers=''", "peers='master-2'"))
+    for hours in range(1, 5):
+        metadata = write_backup(host.root / "backups", time.time() - hours * 3600).with_suffix(".json")
+        metadata.write_text(metadata.read_text().replace('"host":"master-1"', f'"host": "master-{hours % 2 + 1}"'))
+    if is_sharing:
+        (host.root / "backups/.last.prod-1.master-2").touch()
+        for number in range(2500):  # more names than one argument can hold
+            (host.root / f"backups/prod-1-20200101t{number:06}z.json").write_text('"host": "master-2"')
+    assert run(host, path) == 0
+    assert len(backups(host)) == count
+
+
+def test_mount_point_of_the_installation_must_stay_mounted(host: FakeHost, snapshot: Path) -> None:
+    mounted = host.look("backup/is_ready.sh", folder=host.root / "backups").stdout.strip()
+    assert Path(mounted).is_mount()
+    text = script(host, snapshot).read_text()
+    path = host.root / "backup-prod-1.sh"
+    for recorded, unmounted in ((mounted, []), (host.root, [str(host.root)])):
+        path.write_text(text.replace("# mount: /", f"# mount: {recorded}"))
+        assert host.facts("observe/timer.sh", files=[path])["unmounted"].splitlines() == unmounted
 
 
 def test_only_own_files_are_removed(host: FakeHost, snapshot: Path) -> None:

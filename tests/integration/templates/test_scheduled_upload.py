@@ -47,7 +47,6 @@ def files_of(backup: Path) -> list[str]:
 
 @pytest.mark.every_shell
 def test_each_finished_file_is_uploaded_once_for_each_command(master: Master) -> None:
-    assert "# format: 3\n" in (master.host.state / "backup-prod-1.sh").read_text()
     assert upload(master) == []
     master.write(0, 1)
     assert master.archive() == 0
@@ -67,10 +66,53 @@ def test_failed_file_blocks_only_its_metadata_and_is_retried(master: Master) -> 
     old, new = (master.add_backup(None, age_s) for age_s in (60, 30))
     master.host.program("store", f'[ "$1" != {new.name} ] || {{ echo secret; exit 7; }}')
     assert upload(master, 1) == [new.name, *files_of(old)]
-    assert status(master).summary.startswith(f"2 files waiting; the upload failed for {new.name}: exit 7; see ")
+    assert status(master).summary == "2 files waiting"
+    assert status(master).failure.startswith(f"the upload failed for {new.name}: exit 7; see ")
     master.host.program("store", COPY)
     assert upload(master) == files_of(new)
     assert status(master).summary.startswith("complete")
+
+
+@pytest.mark.every_shell
+@pytest.mark.parametrize("is_upgraded", [False, True])
+def test_old_files_that_the_destination_refuses_do_not_block_new_ones(master: Master, is_upgraded: bool) -> None:
+    master.host.program("store", f'[ ! -e "../copy/$1" ] && {COPY}')
+    master.write(0, 1, 2, 3, 4)
+    assert master.archive() == 0
+    master.add_backup(0, 60)
+    upload(master)
+    master.install(upload=f"{STORE} edited")
+    upload(master, 1)  # nothing shows yet that the command works
+    if is_upgraded:
+        for record in (*master.folder.glob(".upload.earlier.*"), *master.folder.glob(".upload.tried.*")):
+            record.unlink()
+        upload(master, 1)
+    master.write(5)
+    assert master.archive() == 0
+    new = master.add_backup(4)
+    assert upload(master)[:3] == [*files_of(new), f"wal/{master.series()[0].name}/{name(4)}.gz"]
+    assert status(master).summary.startswith("complete")
+    assert upload(master) == []
+
+
+def test_upgrade_does_not_excuse_a_destination_that_is_down(master: Master) -> None:
+    master.add_backup(None, 60)
+    upload(master)
+    newest = master.add_backup(None, 30)
+    next(master.folder.glob(".upload.earlier.*")).unlink()
+    master.host.program("store", "exit 1")
+    upload(master, 1)
+    upload(master, 1)
+    master.host.program("store", COPY)
+    assert upload(master) == files_of(newest)
+
+
+def test_files_that_keep_failing_do_not_block_newer_ones(master: Master) -> None:
+    master.host.program("store", f"case $1 in *0000000[012]-*) exit 1 ;; esac; {COPY}")
+    master.write(0, 1, 2, 3, 4)
+    assert master.archive() == 0
+    upload(master, 1)
+    assert upload(master, 1)[0].endswith(f"{name(3)}.gz")
 
 
 def test_copy_has_a_gap_only_if_a_closed_segment_is_missing(master: Master) -> None:

@@ -42,7 +42,7 @@ def verify_script(
 
 def verify_files(host: FakeHost) -> list[str]:
     """Return the names of the verification's files in the backup directory."""
-    return sorted(path.name for path in (host.root / "backups").glob(".verify*"))
+    return sorted(path.name.removesuffix(".prod-1.master-1") for path in (host.root / "backups").glob(".verify*"))
 
 
 def replace_backup(host: FakeHost, content: bytes | bytearray, *, with_metadata: bool) -> None:
@@ -105,8 +105,8 @@ exec {shlex.quote(str(snapshots.ETCDUTL))} "$@"
         time.sleep(0.02)
     os.killpg(process.pid, signal.SIGKILL)
     process.wait()
-    subprocess.run(["flock", "--wait", "30", host.root / "backups/.verify.lock", "true"], check=True)  # all have ended
-    assert (host.root / "backups/.verify/restored/member").exists()
+    subprocess.run(["flock", "--wait", "30", host.root / "backups/.verify.lock.prod-1.master-1", "true"], check=True)
+    assert (host.root / "backups/.verify.prod-1.master-1/restored/member").exists()
     (host.root / "again").touch()
     assert run(host, path) == 0
     assert verify_files(host) == [".verify.good", ".verify.last", ".verify.lock"]
@@ -139,7 +139,7 @@ def test_verification_is_skipped_while_run_holds_host(host: FakeHost, snapshot: 
 
 def test_verification_is_skipped_without_backup(host: FakeHost, snapshot: Path) -> None:
     path = verify_script(host, snapshot)
-    (host.root / "backups/.good").unlink()
+    (host.root / "backups/.good.prod-1.master-1").unlink()
     assert run(host, path) == 0
     assert "skipped there is no backup yet" in read_status(host, ".verify.last")
 

@@ -12,8 +12,11 @@ from pathlib import Path
 
 import pytest
 
-from orchestrator.core.backups.wal_archive import parse_archive, read_wal_status
+from orchestrator.adapters.stores.directory import list_local_backups
+from orchestrator.core.backups.archiver import evaluate_archive, read_archiver
+from orchestrator.core.backups.wal_archive import parse_archive
 from orchestrator.core.times import DAY_S
+from orchestrator.etcd.wire import encode_varint
 from tests.integration.templates.archiving_master import GIB_IN_KIB, Master, disk, name
 from tests.integration.templates.host import WITHOUT_APPLETS, FakeHost, tree
 from tests.integration.templates.scheduled import read_metadata, run
@@ -55,7 +58,7 @@ def test_restore_starts_a_series_and_rollback_continues_the_old_one(host: FakeHo
     assert master.numbers() == [[0], [0, 1]]
     assert [gzip.decompress((path / f"{name(0)}.gz").read_bytes())[-1:] for path in master.series()] == [b"a", b"b"]
     status = master.status()
-    assert ([window.is_live for window in status.windows], status.has_problem) == ([False], False)
+    assert ([window.is_live for window in status.windows], status.gaps) == ([False], ())
     master.wal.rename(host.root / "aside")
     kept.rename(master.wal)
     master.write(2, 3)
@@ -97,8 +100,8 @@ def test_long_outage_of_the_archiver_is_a_gap_that_check_sees(master: Master) ->
     assert master.archive() == 0
     assert master.numbers() == [[0], [5]]
     facts = master.host.facts("observe/host.sh", state=master.host.state, hosts="/dev/null")
-    status = read_wal_status(facts["wal_archivers"], "prod-1")
-    assert status is not None
+    listings = {"master-1": list_local_backups(master.folder)}
+    status = evaluate_archive(read_archiver(facts["wal_archivers"], "prod-1"), "master-1", listings, {})
     assert [gap.segment for gap in status.gaps] == [name(1)[:16]]
 
 
@@ -200,7 +203,7 @@ def test_backup_records_the_segment_that_was_open_and_is_listed(master: Master, 
     assert master.archive() == 0
     assert master.numbers() == [[0, 1]]
     archive = parse_archive(host.look("observe/wal_archive.sh", folder=master.folder).stdout.splitlines())
-    coverage = archive.coverage("a", 0, metadata.wal_series, metadata.wal_segment)
+    coverage = archive.coverage(*list_local_backups(master.folder))
     assert coverage and coverage.window and coverage.window.is_live
 
     copy = shutil.copytree(master.folder, host.root / "copy")
@@ -214,10 +217,29 @@ def test_backup_records_the_segment_that_was_open_and_is_listed(master: Master, 
 
 @WITHOUT_APPLETS
 def test_host_without_gzip_is_not_ready(host: FakeHost) -> None:
-    for program in ("stat", "getent", "cut", "grep", "readlink"):
+    for program in ("stat", "getent", "cut", "grep", "readlink", "dirname", "df", "sed"):
         (host.programs / program).symlink_to(str(shutil.which(program)))
     assert host.look("backup/is_ready.sh", folder=host.root / "backups", wal="yes").returncode == 0
     host.environment["PATH"] = str(host.programs)
     assert host.look("backup/is_ready.sh", folder=host.root / "backups").returncode == 0
     refused = host.look("backup/is_ready.sh", folder=host.root / "backups", wal="yes")
     assert (refused.returncode, "gzip is not installed" in refused.stdout) == (1, True)
+
+
+@pytest.mark.every_shell
+@pytest.mark.parametrize("is_logged", [False, True])
+def test_snapshot_whose_last_entry_is_not_in_the_wal_is_a_hole(master: Master, is_logged: bool) -> None:
+    """The numbers have the bytes that a shell or grep could mistake: a newline, a backslash, and those of dash."""
+    master.write(0, 1)
+    assert master.archive() == 0
+    master.add_backup(1, age_s=60)
+    for term, index in ((10, 0x501), (0x5C, 0x4088), (0x25, 0x2AFF)):
+        (master.host.member / f"snap/{term:016x}-{index:016x}.snap").touch()
+        logged = index if is_logged else index - 1
+        with (master.wal / name(1)).open("ab") as segment:
+            segment.write(b"\0\x08\0\x10" + encode_varint(term) + b"\x18" + encode_varint(logged) + b"\n")
+    assert master.archive() == 0
+    for snap in master.host.member.glob("snap/*.snap"):
+        snap.unlink()
+    status = master.status()
+    assert (status.has_live_window, status.gaps) == (is_logged, ())

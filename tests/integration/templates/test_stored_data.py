@@ -9,9 +9,9 @@ import pytest
 from harness import snapshots
 from orchestrator.core.checks import blockers
 from orchestrator.core.checks.etcd import check_etcd_version
-from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.hosts.host_facts import HostFacts, MemberFacts
 from orchestrator.core.hosts.stored_data import StoredData, parse_stored_data
+from orchestrator.core.model.fact_blocks import parse_facts
 from orchestrator.core.verification.exits import explain_lasting_exit
 from orchestrator.etcd.versions import minor_version
 from tests.integration.templates.host import FakeHost

@@ -18,9 +18,9 @@ from orchestrator.core.diagnosis.advice import diagnose
 from orchestrator.core.diagnosis.observations.earlier_data import earlier_data_query, read_earlier_data
 from orchestrator.core.diagnosis.observations.host_health import Peer, host_health_query, read_host_health
 from orchestrator.core.diagnosis.observations.symptoms import read_symptoms, symptoms_query
-from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent, StaticPod
 from orchestrator.core.hosts.parse_member import parse_live_member
+from orchestrator.core.model.fact_blocks import parse_facts
 from tests.integration.templates.host import WITHOUT_APPLETS, volume_values
 from tests.support import builders
 from tests.support.cron_snapshots import confine_search, cron_snapshot

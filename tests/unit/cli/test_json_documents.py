@@ -17,7 +17,6 @@ from orchestrator.core.backups.consistency import ConsistencyResult
 from orchestrator.core.backups.host_changes import FileState
 from orchestrator.core.backups.inspection import Inspection, SnapshotDetails, verification_json
 from orchestrator.core.backups.salvage import SalvageCandidate
-from orchestrator.core.backups.schedule_status import BackupStatus, VerificationStatus
 from orchestrator.core.changes.changes import ChangeVerb, ObjectChange
 from orchestrator.core.changes.inference import InferredLog
 from orchestrator.core.hosts.host_facts import RunLock
@@ -40,7 +39,6 @@ from orchestrator.core.report.backups.results import (
     PutBackPlan,
     SalvageResult,
     ScheduleChange,
-    ScheduleStatus,
 )
 from orchestrator.core.report.changes.writes import changes_document
 from orchestrator.core.report.error import error_json
@@ -65,23 +63,11 @@ from orchestrator.kubernetes.registry import ObjectKey
 from orchestrator.kubernetes.store import StoredObject
 from tests.support import builders
 from tests.support.observations import check_result
+from tests.unit.core.backups.sample_schedule import VERIFIED, master_schedule, status_of
 from tests.unit.core.report.sample_evidence import evidence
 from tests.unit.core.report.sample_report import report_of
 from tests.unit.source import SOURCES
 
-STATUS = BackupStatus(
-    host="master-1",
-    timer_active=True,
-    good_at_s=96_400,
-    age_s=3600,
-    size_bytes=5,
-    took_s=2,
-    name="prod-1-x",
-    last="good",
-    verification=VerificationStatus(
-        good_at_s=90_000, age_s=10_000, name="prod-1-w", revision=7, last="good", overdue=False
-    ),
-)
 VERIFICATION = Verification(
     size_bytes=4096,
     sha256="ab",
@@ -136,7 +122,7 @@ SAMPLES: dict[str, BaseModel] = {
     ).document(),
     "backup-facts": METADATA,
     "backup-list": BackupList("/backups", (describe_stored_backup("prod-1-20261122t031007z.db", 5, b""),)).document(),
-    "backup-status": ScheduleStatus((STATUS,), {"master-2": "timeout"}).document(),
+    "backup-status": status_of(master_schedule(verification=VERIFIED), unread={"master-2": "timeout"}).document(),
     "changes": changes_document(
         (ObjectChange(ObjectKey("namespaces", "", "shop"), ChangeVerb.DELETED, 7, is_exact=True, time_s=None),),
         InferredLog(lambda: iter(()), 1, 9, RevisionClock()),

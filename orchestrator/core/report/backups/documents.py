@@ -10,10 +10,10 @@ from orchestrator.core.backups.catalog import BackupMetadata
 from orchestrator.core.backups.host_changes import FileState
 from orchestrator.core.backups.host_files import StoredArchive
 from orchestrator.core.backups.rebuild_status import RebuildStatus
-from orchestrator.core.backups.schedule_status import BackupStatus
 from orchestrator.core.backups.wal_archive import WalCoverage
 from orchestrator.core.model.finding import Finding
 from orchestrator.core.model.replay import ReplayFacts
+from orchestrator.core.monitor.state import BackupStatus
 from orchestrator.core.replay.salvage_choice import SalvageLoss
 from orchestrator.frozen import Document, Frozen, HashNumber
 
@@ -159,6 +159,7 @@ class ScheduleDocument(Document):
     kind: Literal["schedule"] = "schedule"
     changes: tuple[str, ...]
     restore_blockers: tuple[Finding, ...] = ()
+    upload_warning: str | None = None
 
 
 class PutBackDocument(Document):
@@ -174,10 +175,34 @@ class PutBackDocument(Document):
     without: tuple[str, ...]
 
 
+class BackupProblem(Frozen):
+    """A problem of the scheduled backups.
+
+    Attributes:
+        level: `ok` for a note, `warning`, `unknown` or `critical`.
+        host: Empty if it concerns the whole cluster.
+        next: The command that clears it. If that is empty, ``what`` says what to repair.
+    """
+
+    level: str
+    host: str
+    what: str
+    next: str
+
+
 class BackupStatusDocument(Document):
-    """The status of each master's scheduled backups. ``silent`` maps each unreachable master to the reason."""
+    """The status of the scheduled backups.
+
+    Attributes:
+        silent: The reason for each master whose status could not be read.
+        verdict: The most severe level of ``problems``, or `ok`.
+        latest: The backup that `--snapshot latest` chooses, or null if it refuses.
+    """
 
     kind: Literal["backup-status"] = "backup-status"
     masters: tuple[BackupStatus, ...]
     silent: dict[str, str]
     rebuild: RebuildStatus | None = None
+    verdict: str
+    latest: str | None
+    problems: tuple[BackupProblem, ...]

@@ -10,9 +10,7 @@ from orchestrator.core.backups.consistency import ConsistencyResult
 from orchestrator.core.backups.foreign import Skipped, promising
 from orchestrator.core.backups.host_changes import FileState
 from orchestrator.core.backups.host_files import StoredArchive
-from orchestrator.core.backups.rebuild_status import RebuildStatus
 from orchestrator.core.backups.salvage import SalvageCandidate
-from orchestrator.core.backups.schedule_status import BackupStatus, status_lines
 from orchestrator.core.backups.wal_archive import WalCoverage, describe_gap, describe_window, merge_coverages
 from orchestrator.core.model.finding import Finding
 from orchestrator.core.model.plan import Plan
@@ -21,7 +19,6 @@ from orchestrator.core.replay.salvage_choice import SalvageLoss
 from orchestrator.core.report.backups.documents import (
     BackupDocument,
     BackupListDocument,
-    BackupStatusDocument,
     ListedBackup,
     PutBackDocument,
     SalvageDocument,
@@ -259,22 +256,6 @@ class BackupList(Result):
 
 
 @dataclass(frozen=True)
-class ScheduleStatus(Summary):
-    statuses: Sequence[BackupStatus]
-    unreachable: Mapping[str, str]
-    rebuild: RebuildStatus | None = None
-
-    def lines(self) -> Lines:
-        lines = status_lines(self.statuses, self.unreachable)
-        if self.rebuild and (self.statuses or self.rebuild.secrets):
-            return (*lines, ("rebuild", self.rebuild.summary))
-        return lines
-
-    def document(self) -> BackupStatusDocument:
-        return BackupStatusDocument(masters=tuple(self.statuses), silent=dict(self.unreachable), rebuild=self.rebuild)
-
-
-@dataclass(frozen=True)
 class ScheduleChange(Result):
     """A change to the schedule, as a diff of its files and in words. ``plan`` is None if nothing changes."""
 
@@ -282,13 +263,17 @@ class ScheduleChange(Result):
     plan: Plan | None = None
     restore_blockers: tuple[Finding, ...] = ()
     summary: Lines = ()
+    upload_warning: str | None = None
 
     @property
     def warnings(self) -> tuple[str, ...]:
-        return tuple(f"warning: {text}" for text in restore_warnings(self.restore_blockers))
+        texts = (*restore_warnings(self.restore_blockers), self.upload_warning)
+        return tuple(f"warning: {text}" for text in texts if text)
 
     def document(self) -> ScheduleDocument:
-        return ScheduleDocument(changes=self.diffs, restore_blockers=self.restore_blockers)
+        return ScheduleDocument(
+            changes=self.diffs, restore_blockers=self.restore_blockers, upload_warning=self.upload_warning
+        )
 
 
 @dataclass(frozen=True)

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator, Mapping
 
+from orchestrator.core.backups.installed import read_settings
 from orchestrator.core.backups.schedule_status import MasterSchedule
 from orchestrator.core.backups.schedules import ScheduleSettings, backup_offsets, on_failure_unit, scheduled_jobs
 from orchestrator.core.backups.wal_archive import ARCHIVE_PERIOD_S
@@ -22,13 +22,6 @@ _JOB_NAMES = {
     "secrets": "saving certificates and keys",
     "upload": "uploads",
 }
-_OPTIONS = {
-    r"^OnFailure=(.+)": "starting {} after a failure",
-    r"^keep='(\d+)'": "using --keep {}",
-    r"^keep='\d*' days='(\d+)'": "using --keep-days {}",
-    r"^state=.* folder='([^']+)'": "using {}",
-}
-"""How an option is written in a schedule's files, and what stops if it changes."""
 
 
 def schedule_lines(
@@ -112,25 +105,21 @@ def _describe_retention(settings: ScheduleSettings) -> str:
     return f"{kept}, for at most {pluralize(settings.keep_days, 'day')}; the newest backup is always kept"
 
 
-def _recipients(scripts: str) -> set[str]:
-    match = re.search(r'\bage -r (.*?) [<>]"', scripts)
-    return set(match[1].split(" -r ")) if match else set()
-
-
-def _ending_options(before: str, after: str) -> Iterator[str]:
-    """Compare the texts of two schedules, which are the only record of their options."""
-    old_keys = _recipients(before)
-    new_keys = _recipients(after)
-    if old_keys and not new_keys:
+def _ending_options(old: ScheduleSettings, new: ScheduleSettings) -> Iterator[str]:
+    if old.encrypt_to and not new.encrypt_to:
         yield "encryption"
-    elif old_keys - new_keys:
-        yield f"encryption for {' '.join(sorted(old_keys - new_keys))}"
-    for pattern, text in _OPTIONS.items():
-        old = re.search(pattern, before, re.MULTILINE)
-        if old and old[1] not in re.findall(pattern, after, re.MULTILINE):
-            yield text.format(old[1])
-    commands = {*re.findall(r"^upload_command=.*", f"{before}\n{after}", re.MULTILINE)}
-    if len(commands) > 1:
+    elif dropped_keys := set(old.encrypt_to) - set(new.encrypt_to):
+        yield f"encryption for {' '.join(sorted(dropped_keys))}"
+    options = {
+        "starting {} after a failure": (old.on_failure, new.on_failure),
+        "using --keep {}": (old.keep, new.keep),
+        "using --keep-days {}": (old.keep_days, new.keep_days),
+        "using {}": (old.directory, new.directory),
+    }
+    for text, (before, after) in options.items():
+        if before and before != after:
+            yield text.format(before)
+    if old.upload and new.upload and old.upload != new.upload:
         yield "uploads with the installed command"
 
 
@@ -142,7 +131,7 @@ def _describe_change(host: Host, cluster: str, installed: MasterSchedule, files:
     remaining = scheduled_jobs(host, cluster, files)
     ending = [_JOB_NAMES[job] for job in scheduled_jobs(host, cluster, installed.files) if job not in remaining]
     if files:
-        ending += _ending_options("\n".join(installed.files.values()), "\n".join(files.values()))
+        ending += _ending_options(installed.settings, read_settings(files))
     effect = f", which STOPS {', '.join(ending)}" if ending else ""
     if files:
         return f"replace the installed schedule and all its options{effect}"

@@ -77,6 +77,7 @@ class CompletedRun(Summary, Suggesting):
         health: Whether the applications are ready after a restore or a rollback.
         static_pods: After a rebuild, which static pods do not run, as a sentence for each such host.
         command_files: The path of the file that holds each long command. The screen shows it instead of the command.
+        next_backup: Takes the backup with which the WAL archive's next window begins.
     """
 
     plan: Plan
@@ -90,6 +91,7 @@ class CompletedRun(Summary, Suggesting):
     health: ApplicationHealth | None = None
     static_pods: Mapping[str, str] = field(default_factory=dict)
     command_files: Mapping[str, str] = field(default_factory=dict)
+    next_backup: NextStep | None = None
 
     @property
     def late_masters(self) -> tuple[str, ...]:
@@ -122,6 +124,9 @@ class CompletedRun(Summary, Suggesting):
         lines = tuple((label, short_forms.get(text, text)) for label, text in self.summary_lines())
         if short_forms:  # a file hides that it runs kubectl, and `sh` has none of the operator's aliases
             lines += (("", "each `sh` file runs kubectl in its current context; the report has the commands in full"),)
+        if self.next_backup:
+            lines += (("WAL archive", "no moment from here on can be recovered until the next backup; to take one:"),)
+            lines += (("", ShellLine(self.render(self.next_backup))),)
         if self.error and self.error.next_step:  # the error follows, with its own `next:` line
             return lines
         command = self.render(next_command(self.plan, self.result, self.served, self.health))
@@ -232,6 +237,7 @@ class CompletedRun(Summary, Suggesting):
             healthy=self.health.is_healthy if self.health else None,
             applications=self.health,
             to_check=effects_to_check(plan, self.served),
+            next_backup=self.render(self.next_backup) if self.next_backup else "",
             held_back=tuple(
                 SuggestedCommand(command=command, meaning=text) for text, command in release_lines(plan, self.health)
             ),

@@ -56,7 +56,7 @@ search_place() { # PLACE -H|-L [-xdev]
             next
         }
         name ~ /\/\.[^\/]*$|\.kr-|\/member[^\/]*\/(snap|wal)\/|\.wal|\/pki\/|\.(key|pem|crt|conf|ya?ml|json|log|txt|sh)$/ { next }
-        name ~ /\/\.(verify|work)\/|\/\.(snapshot|zfs)\/.*\// { next } # the work of a schedule, or a file server
+        name ~ /\/\.(verify|work)(\.[^\/]*)?\/|\/\.(snapshot|zfs)\/.*\// { next } # the work of a schedule, or a file server
         {
             is_hashed = $2 > 16384 && $2 % 4096 == 32 # whole pages and a sha256, under any name
             if (name ~ /\/\./ && !is_hashed && name !~ /etcd|backup/) next # Programs keep their own databases there.

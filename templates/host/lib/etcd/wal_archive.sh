@@ -28,6 +28,40 @@ is_same_segment() { # FILE IDENTITY
     [ -n "$2" ] && [ "$(segment_identity "$1")" = "$2" ]
 }
 
+varint() ( # NUMBER: prints it as protobuf does, in the escapes of printf.
+    rest=$1
+    while [ "$rest" -ge 128 ]; do
+        printf '\\%03o' $((rest % 128 + 128))
+        rest=$((rest / 128))
+    done
+    printf '\\%03o' "$rest"
+)
+as_lines() { tr '\n\000' '\001\n'; } # A pattern for grep cannot contain a newline.
+# find_holes MEMBER WAL FROM [UNTIL]: prints `SEGMENT TIME` for each snapshot that the leader has sent between these times.
+# The WAL lacks the entries that such a snapshot replaces. A .snap file is named after the term and the index of its last
+# entry, so it is the member's own if the WAL has that entry (raftpb.Entry, fields 2 and 3).
+find_holes() (
+    for snap in "$1"/snap/$hex16-$hex16.snap; do
+        at=$(stat -c %Y "$snap" 2>/dev/null) || continue
+        if [ "$at" -lt "$3" ] || [ "$at" -gt "${4:-$at}" ]; then continue; fi
+        name=$(basename "$snap" .snap)
+        term=$((0x${name%-*})) index=$((0x${name#*-})) segments=''
+        for segment in $(live_segments "$2"); do
+            first=${segment#*-}
+            if [ "$((0x${first%.wal}))" -le "$index" ]; then
+                segments=$segment
+            elif [ -n "$segments" ]; then
+                segments="$segments $segment" # A new leader may have replaced the entry there.
+            fi
+        done
+        [ -n "$segments" ] || continue
+        # shellcheck disable=SC2059 # The escapes are in the format.
+        entry=$(printf "\\020$(varint "$term")\\030$(varint "$index")" | as_lines)
+        if (cd "$2" && cat $segments) 2>/dev/null | as_lines | LC_ALL=C grep -qaF "$entry"; then continue; fi
+        if [ -e "$2/${segments%% *}" ]; then echo "${segments%% *} $at"; fi # Otherwise etcd has purged it meanwhile.
+    done
+)
+
 recorded_bases() ( # FOLDER: prints each good backup's name and series, and the segment that was open before its snapshot.
     cd "$1" || exit 1
     grep -sHo '"wal_series":"[0-9a-z-]*", "wal_segment":"[0-9a-f-]*\.wal"' -- *.json |
@@ -43,6 +77,7 @@ list_archive() ( # FOLDER: prints the archived segments, where each series ends,
     for series in $series_pattern; do
         stat -c 'segment %n %Y %s' "$series"/$segment_pattern.gz* 2>/dev/null
         if [ -f "$series/.next" ] && read -r segment _ <"$series/.next"; then echo "next $series/$segment"; fi
+        stat -c 'hole %n %Y' "$series"/.hole.* 2>/dev/null
         if [ -e "$series/.lost" ]; then echo "lost $series"; fi
     done
     for current in .current.*; do
@@ -53,27 +88,4 @@ list_archive() ( # FOLDER: prints the archived segments, where each series ends,
             echo "live $series/$segment $(stat -c %Y "$directory/$segment" 2>/dev/null)"
         done
     done
-)
-
-schedule_setting() { # NAME SCRIPT
-    grep -o "$1='[^']*'" "$2" | head -n 1 | cut -d "'" -f 2
-}
-describe_archiver() ( # SCRIPT: prints the state of the archiver that this installed script belongs to.
-    folder=$(schedule_setting folder "$1") cluster=$(schedule_setting cluster "$1") archiver=$(schedule_setting archiver "$1")
-    echo "cluster $cluster"
-    echo "clock $(date +%s)"
-    echo "installed $(stat -c %Y "$1")"
-    if systemctl is-active --quiet "orchestrator-wal-$cluster.timer" 2>/dev/null; then echo "timer active"; fi
-    if systemctl is-failed --quiet "orchestrator-wal-$cluster.service" 2>/dev/null; then echo "service failed"; fi
-    # The directory may be on a file server that is down, which must not hold up a restore.
-    timeout -s KILL 5 stat -f "$folder" >/dev/null 2>&1
-    if [ $? -gt 1 ]; then
-        echo "last 0 failed $folder does not respond"
-        exit 0
-    fi
-    for kind in last good; do
-        if [ -f "$folder/.wal.$kind.$archiver" ]; then echo "$kind $(head -n 1 "$folder/.wal.$kind.$archiver")"; fi
-    done
-    recorded_bases "$folder" 2>/dev/null | sed 's/^/base /'
-    list_archive "$folder"
 )

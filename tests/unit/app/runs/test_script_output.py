@@ -4,7 +4,7 @@ import json
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
-from unittest.mock import Mock
+from unittest.mock import AsyncMock, Mock
 
 import jsonschema
 import pytest
@@ -56,6 +56,7 @@ def restore(tmp_path, monkeypatch):
         members = {name: VerifiedHash("1", 5, 7) for name in MASTERS if name not in failing}
         result = RunResult(verified_hash=VerifiedHash("1", 5, 7, members=members))
         monkeypatch.setattr("orchestrator.app.runs.execute.Coordinator", partial(Coordinator, result=result))
+        monkeypatch.setattr("orchestrator.app.runs.execute.suggest_backup", AsyncMock(return_value=None))
         cluster = Cluster(plan.inventory, KUBLR, builders.scripts(), Connections(hosts), VirtualClock(), Mock())
         return run_in_virtual_time(run_plan(cluster, plan.model_copy(update={"phases": phases})))
 

@@ -59,7 +59,14 @@ async def test_backup_continues_with_other_masters(tmp_path: Path) -> None:
     store = BackupDirectory(tmp_path)
     with pytest.raises(OrchestratorError, match=r"backup failed: .*I/O error; master-3: no response: login refused"):
         await back_up(
-            cluster(), store, store.spool, all_masters=False, keep_count=None, keep_days=None, packing=CodecOptions()
+            cluster(),
+            store,
+            store.spool,
+            "run",
+            all_masters=False,
+            keep_count=None,
+            keep_days=None,
+            packing=CodecOptions(),
         )
 
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from dataclasses import replace
 from itertools import pairwise
 from typing import Any
@@ -10,13 +9,9 @@ from typing import Any
 import pytest
 
 from orchestrator.adapters.templates import read_templates
-from orchestrator.core.backups.monitoring import nagios_result, prometheus_metrics
 from orchestrator.core.backups.schedule_status import (
-    MasterSchedule,
     VerificationStatus,
-    backup_statuses,
     read_schedule,
-    status_lines,
 )
 from orchestrator.core.backups.schedules import (
     ScheduleSettings,
@@ -37,7 +32,6 @@ from orchestrator.distros import KUBLR
 from orchestrator.errors import RefusedError, UsageError
 from tests.support import builders
 from tests.support.facts_text import facts_text
-from tests.unit.core.backups.sample_schedule import VERIFIED, master_schedule
 
 SETTINGS = ScheduleSettings(period_s=6 * 3600, master_count=2, directory="/var/backups/etcd-prod-1", keep=3)
 HOUR = 3600
@@ -54,7 +48,7 @@ def test_on_failure_unit_is_added_to_the_service() -> None:
         builders.inventory(), builders.masters(), KUBLR, builders.scripts(), read_templates(), settings
     )
     (service,) = (text for path, text in texts["master-1"].items() if path.endswith(".service"))
-    unit = "After=network-online.target\nOnFailure=alert@backup.service\n\n[Service]\n"
+    unit = "After=network-online.target remote-fs.target\nOnFailure=alert@backup.service\n\n[Service]\n"
     assert unit in service
     assert unit.replace("OnFailure=alert@backup.service\n", "") in "".join(files()["master-1"].values())
 
@@ -173,7 +167,7 @@ def test_verification_times_are_staggered_across_masters() -> None:
     assert "ExecStart=/bin/sh /var/lib/orchestrator/verify-prod-1.sh\n" in service
     assert "place=running\n" in rendered["master-1"]["/var/lib/orchestrator/verify-prod-1.sh"]
     assert (
-        "R! /var/backups/etcd-prod-1/.verify\n"
+        "R! /var/backups/etcd-prod-1/.verify.prod-1.master-1\n"
         in rendered["master-1"]["/etc/tmpfiles.d/orchestrator-backup-prod-1.conf"]
     )
 
@@ -215,82 +209,8 @@ def test_diff_names_host_and_path_and_is_empty_without_changes() -> None:
     )
 
 
-FAILED = VERIFIED.model_copy(update={"last": "failed it is damaged"})
-OVERDUE = VERIFIED.model_copy(update={"overdue": True})
-LIMITS = {"warn_after_s": 2 * HOUR, "critical_after_s": 4 * HOUR}
-
-
-@pytest.mark.parametrize(
-    ("schedules", "unreachable", "code", "message"),
-    [
-        ((master_schedule(),), {}, 0, "ETCD BACKUP OK - newest good backup is 1h old | age=3600s;7200;14400"),
-        ((master_schedule(good_s=100_000 - 3 * HOUR),), {}, 1, "WARNING"),
-        ((master_schedule(good_s=100_000 - 5 * HOUR),), {}, 2, "CRITICAL"),
-        ((master_schedule(), master_schedule("master-2", last="failed no space")), {}, 1, "problems on master-2"),
-        ((master_schedule(active=False),), {}, 1, "problems on master-1"),
-        ((master_schedule(verification=VERIFIED),), {}, 0, "OK"),
-        ((master_schedule(), master_schedule("master-2", verification=FAILED)), {}, 1, "problems on master-2"),
-        ((master_schedule(), master_schedule("master-2", verification=OVERDUE)), {}, 1, "problems on master-2"),
-        ((master_schedule(),), {"master-3": "timeout"}, 1, "problems on master-3"),
-        ((master_schedule(good_s=None),), {}, 2, "no master has a good backup"),
-        ((), {}, 3, "no master has a schedule"),
-        ((), {"master-1": "timeout", "master-2": "timeout"}, 3, "UNKNOWN - no response from master-1, master-2"),
-        ((master_schedule(good_s=None),), {"master-2": "timeout"}, 2, "no response from master-2; no other master has"),
-    ],
-)
-def test_nagios_code_and_message(
-    schedules: tuple[MasterSchedule, ...], unreachable: dict[str, str], code: int, message: str
-) -> None:
-    result = nagios_result(backup_statuses(schedules), unreachable, **LIMITS)
-    assert result.code == code
-    assert message in result.line
-
-
-def test_prometheus_metrics_have_help_and_type() -> None:
-    masters = (
-        master_schedule(verification=VERIFIED),
-        master_schedule("master-2", good_s=None, last="failed x", verification=FAILED),
-    )
-    text = prometheus_metrics("prod-1", backup_statuses((*masters, master_schedule("master-3", verification=OVERDUE))))
-    assert 'etcd_backup_last_success_timestamp_seconds{cluster="prod-1",host="master-1"} 96400\n' in text
-    assert 'etcd_backup_last_failed{cluster="prod-1",host="master-2"} 1\n' in text
-    assert 'etcd_backup_last_verified_timestamp_seconds{cluster="prod-1",host="master-1"} 92800\n' in text
-    failed = re.findall(r'etcd_backup_verify_(\w+)\{cluster="prod-1",host="(.*)"\} 1', text)
-    assert failed == [("failed", "master-2"), ("overdue", "master-3")]
-    names = [line.split()[2] for line in text.splitlines() if line.startswith("# TYPE")]
-    assert names == [line.split()[2] for line in text.splitlines() if line.startswith("# HELP")]
-    assert len(set(names)) == len(names) == 15
-
-
-def test_status_lines_show_failures_and_unreachable_masters() -> None:
-    unreachable = {"master-2": "timeout", "master-3": "timeout"}
-    lines = dict(status_lines(backup_statuses((master_schedule(last="failed no space"),)), unreachable))
-    assert lines["master-1"] == "prod-1-x, 1h old, 5 B, took 2s; last attempt: failed no space"
-    assert lines["no response"] == "master-2, master-3: timeout"
-
-
-@pytest.mark.parametrize(
-    ("status", "suffix"),
-    [
-        (VERIFIED, "; last verified 2h ago"),
-        (FAILED, "; last verified 2h ago; verification failed it is damaged"),
-        (OVERDUE, "; last verified 2h ago (overdue)"),
-        (VERIFIED.model_copy(update={"good_at_s": None, "age_s": None, "last": ""}), "; not verified yet"),
-    ],
-)
-def test_status_line_shows_verification(status: VerificationStatus, suffix: str) -> None:
-    ((_, line),) = status_lines(backup_statuses((master_schedule(verification=status),)), {})
-    assert line == f"prod-1-x, 1h old, 5 B, took 2s{suffix}"
-    result = nagios_result(backup_statuses((master_schedule(verification=status),)), {}, **LIMITS)
-    assert ("last verified 2h ago" in result.line) is (status.age_s is not None)
-
-
-def test_future_dated_backup_or_verification_is_not_fresh() -> None:
-    statuses = backup_statuses((master_schedule(good_s=40_000_000),))
-    assert nagios_result(statuses, {}, **LIMITS).code == 2
-    assert "is dated in the future" in status_lines(statuses, {})[0][1]
-    verified = verification(verify_good="40000000 12 777 prod-1-x")
-    assert verified is not None and verified.overdue
+def test_future_dated_verification_is_not_fresh() -> None:
+    assert verification(verify_good="40000000 12 777 prod-1-x").overdue
 
 
 @pytest.mark.parametrize(

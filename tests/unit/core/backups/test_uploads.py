@@ -1,12 +1,13 @@
 """Which upload commands are accepted, and how the uploader's state is reported."""
 
+from dataclasses import replace
+
 import pytest
 
-from orchestrator.core.backups.monitoring import nagios_result, prometheus_metrics
-from orchestrator.core.backups.schedule_status import backup_statuses, status_lines
 from orchestrator.core.backups.uploads import read_upload_status, upload_program, validate_upload_command
+from orchestrator.core.report.backups.monitoring import prometheus_metrics
 from orchestrator.errors import UsageError
-from tests.unit.core.backups.sample_schedule import master_schedule
+from tests.unit.core.backups.sample_schedule import ON_ONE, master_schedule, nagios, schedule_files, status_of
 
 
 @pytest.mark.parametrize(
@@ -80,9 +81,31 @@ def test_refused_command(command: str, words: str) -> None:
 )
 def test_text_nagios_and_metrics_agree(records: str, units: dict[str, str], words: str, failed: int) -> None:
     upload = read_upload_status({"uploader": f"unit up\n{records}", "clock": "10000", "active": "up.timer"} | units)
-    statuses = backup_statuses([master_schedule(upload=upload)])
-    line = dict(status_lines(statuses, {}))["master-1 upload"]
-    assert words in line
-    assert ("retention deletes" in line) == bool(failed)
-    assert nagios_result(statuses, {}, warn_after_s=9000, critical_after_s=9000).code == failed
-    assert f'upload_failed{{cluster="a",host="master-1"}} {failed}' in prometheus_metrics("a", statuses)
+    status = status_of(master_schedule(upload=upload))
+    text = str(status.lines())
+    assert words in text
+    assert ("retention deletes" in text) == bool(failed)
+    assert nagios(status).code == failed
+    assert f'upload_failed{{cluster="prod-1",host="master-1"}} {failed}' in prometheus_metrics(status)
+
+
+@pytest.mark.parametrize(
+    ("command", "advice"),
+    [
+        ('curl -sS -T "$FILE" https://vault/$NAME', "add -f"),
+        ('gzip <$FILE | /usr/bin/curl --fail-early -T - "$URL"', "add -f"),
+        ('echo "put $FILE" | sftp vault', "add -b -"),
+        ('curl -fsS -T "$FILE" https://vault/', None),
+        ('curl -sSf -T "$FILE" https://vault/', None),
+        ('curl -T "$FILE" https://vault/ --fail-with-body', None),
+        ('curl -K /root/curlrc -T "$FILE"', None),
+        ('curl -T "$FILE" sftp://vault/', None),
+        ('echo "put $FILE" | sftp -qb - vault', None),
+        ('rclone copyto "$FILE" sftp:etcd/', None),
+    ],
+)
+def test_program_that_ignores_a_refusal_is_only_a_note(command, advice):
+    assert validate_upload_command(command, with_wal=False) == command
+    status = status_of(master_schedule(files=schedule_files(replace(ON_ONE, upload=command))["master-1"]))
+    assert [problem.what.rpartition("; ")[2] for problem in status.verdict.problems] == ([advice] if advice else [])
+    assert nagios(status).code == 0

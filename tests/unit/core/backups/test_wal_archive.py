@@ -7,18 +7,18 @@ from dataclasses import replace
 import pytest
 
 from orchestrator.adapters.templates import read_templates
-from orchestrator.core.backups.monitoring import nagios_result, prometheus_metrics
-from orchestrator.core.backups.schedule_status import backup_statuses, read_schedule, status_lines
+from orchestrator.core.backups.archiver import WalStatus, evaluate_archive, read_archiver
 from orchestrator.core.backups.schedules import ScheduleSettings, render_schedule_files
-from orchestrator.core.backups.wal_archive import WalGap, WalStatus, read_wal_status
 from orchestrator.core.diagnosis.wal_archives import check_wal_archives
+from orchestrator.core.hosts.trust import Trust
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.finding import Severity
 from orchestrator.core.plans.schedule import SchedulePlanner
+from orchestrator.core.report.backups.monitoring import prometheus_metrics
 from orchestrator.distros import KUBLR
 from tests.support import builders
-from tests.support.facts_text import facts_text
-from tests.unit.core.backups.sample_schedule import ARCHIVED, master_schedule
+from tests.unit.core.backups import sample_schedule
+from tests.unit.core.backups.sample_schedule import backup, master_schedule, nagios, serving
 
 HOUR = 3600
 FIRST, RESTORED = f"000001-19700101t000000z-{0:016x}", f"000002-19700101t050000z-{0:016x}"
@@ -40,15 +40,19 @@ def live(series: str, *numbers: int) -> list[str]:
     return [f"live {series}/{name(number)} {(number + 1) * HOUR}" for number in numbers]
 
 
-def base(series: str, number: int) -> str:
-    """A backup that was taken at hour N, in segment N."""
-    return f"base prod-1-19700101t{number:02}0000z {series} {name(number)}"
+def base(series: str, number: int, hour: int | None = None, **changes):
+    """A backup that was taken in segment N, by default at hour N."""
+    return backup((number if hour is None else hour) * HOUR, wal_series=series, wal_segment=name(number), **changes)
 
 
-def status_of(*lines: str) -> WalStatus:
-    status = read_wal_status("\n".join((*HEALTHY, *lines)))
-    assert status is not None
-    return status
+def hole(number: int, at_s: int) -> str:
+    return f"hole {FIRST}/.hole.{name(number)} {at_s}"
+
+
+def status_of(*parts, facts=None) -> WalStatus:
+    lines = [part for part in parts if isinstance(part, str)]
+    listings = {"master-1": [part for part in parts if part not in lines]}
+    return evaluate_archive(read_archiver("\n".join((*HEALTHY, *lines))), "master-1", listings, facts or {})
 
 
 @pytest.mark.parametrize(
@@ -70,27 +74,49 @@ def status_of(*lines: str) -> WalStatus:
             [1],
         ),
         ([base(FIRST, 0), *stored(FIRST, 0), *stored(RESTORED, 0, 1), *live(RESTORED, 2)], [(0, 1, False)], []),
+        ([base(FIRST, 0), base(FIRST, 3), *live(FIRST, 0, 1, 2, 3), hole(2, 9000)], [(0, 2, False), (3, 4, True)], []),
+        ([base(FIRST, 0), *live(FIRST, 0), hole(0, 60)], [], []),
+        ([base(FIRST, 0), base(FIRST, 0, hour=1), *live(FIRST, 0, 1), hole(0, 60)], [(1, 2, True)], []),
+        ([base(FIRST, 0, hour=9000), *live(FIRST, 0)], [], []),
     ],
     ids=[
         "archive and live WAL",
         "live WAL alone",
         "copy without live WAL",
         "base not closed yet",
-        "live WAL fills a hole",
-        "hole",
+        "live WAL fills a gap",
+        "gap",
         "last file deleted",
         "all evidence purged",
         "archive deleted",
-        "hole before the oldest backup",
+        "gap before the oldest backup",
         "later series of the same history",
         "restore",
+        "leader's snapshot",
+        "leader's snapshot in the first segment",
+        "backup after the leader's snapshot",
+        "backup from the future",
     ],
 )
 def test_windows_and_gaps(lines: list[str], windows: list[tuple[int, int, bool]], gaps: list[int]) -> None:
     status = status_of(*lines)
     assert [(each.from_s // HOUR, each.until_s // HOUR, each.is_live) for each in status.windows] == windows
     assert [int(gap.segment, 16) for gap in status.gaps] == gaps
-    assert status.has_problem == bool(gaps)
+
+
+def test_window_begins_after_a_key_rotation():
+    facts = serving(encryption="/e.yaml", trust=Trust(encryption_keys=("aescbc new",)))
+    rotation = (("aescbc old",), ("aescbc new", "aescbc old"), ("aescbc new",))
+    bases = [base(FIRST, number, encryption_keys=keys) for number, keys in enumerate(rotation)]
+    assert [window.from_s for window in status_of(*bases, *live(FIRST, 0, 1, 2), facts=facts).windows] == [2 * HOUR]
+
+
+def test_unused_directory_counts_only_while_etcd_runs():
+    parts = (base(FIRST, 0), *live(FIRST, 0), "unused /old/wal")
+    assert status_of(*parts).has_live_window
+    moved = status_of(*parts, facts=serving())
+    assert not moved.windows
+    assert "outdated: it archives /old/wal" in moved.failure
 
 
 @pytest.mark.parametrize(
@@ -112,25 +138,25 @@ def test_archiver_failure(line: str, failure: str) -> None:
 
 def test_new_archiver_is_not_overdue_but_needs_its_timer() -> None:
     text = "cluster prod-1\nclock 90000\ninstalled 89000\n"
-    statuses = (read_wal_status(f"{text}timer active"), read_wal_status(text))
-    assert [status and status.failure for status in statuses] == ["", "the archiver's timer is not running"]
+    statuses = [evaluate_archive(read_archiver(text + end), "master-1", {}, {}) for end in ("timer active", "")]
+    assert [status.failure for status in statuses] == ["", "the archiver's timer is not running"]
 
 
 def test_malformed_lines_are_ignored() -> None:
     empty_file = f"segment {FIRST}/{name(0)}.gz 1 0"
-    lines = ("base", "base a b c", f"base prod-10-19700101t000000z {FIRST} {name(0)}", "live x", "good x", empty_file)
+    lines = ("hole", "hole a b", base("x", 0), "live x", "good x", empty_file)
     status = status_of(*lines)
     assert (status.windows, status.gaps, status.size_bytes) == ((), (), 0)
 
 
 def test_check_reports_only_this_clusters_archivers() -> None:
     inventory, masters = builders.inventory(), builders.masters()
-    assert list(check_wal_archives(inventory, masters)) == []
-    lines = ("cluster other", *HEALTHY, "service failed", base(FIRST, 0), *stored(FIRST, 0, 2))
+    assert list(check_wal_archives(inventory, masters, {})) == []
+    lines = ("cluster other", *HEALTHY, "service failed", *stored(FIRST, 0, 2))
     masters["master-1"] = replace(masters["master-1"], wal_archivers="\n".join(lines))
     masters["master-2"] = replace(masters["master-2"], wal_archivers="cluster other\n")
     del masters["master-3"]
-    findings = list(check_wal_archives(inventory, masters))
+    findings = list(check_wal_archives(inventory, masters, {"master-1": [base(FIRST, 0)]}))
     assert [(finding.name, finding.severity, finding.host) for finding in findings] == [
         ("wal-archive", Severity.INFO, "master-1"),
         ("wal-archive", Severity.WARN, "master-1"),
@@ -140,20 +166,20 @@ def test_check_reports_only_this_clusters_archivers() -> None:
 
 
 @pytest.mark.parametrize(
-    ("changes", "text", "nagios", "metric"),
+    ("line", "text", "code", "metric"),
     [
-        ({}, "with the live WAL; 2.0 KiB archived", "OK - ", "wal_window_end_timestamp_seconds 99990"),
-        ({"gaps": (WalGap(segment="0a", after_s=0),)}, "segment 0a is missing", "WAL gap on master-1", "wal_gaps 1"),
-        ({"failure": "the archiver failed"}, "the archiver failed", "archiver failing on master-1", "wal_failed 1"),
+        ("", "recoverable from 1970-01-02T03:00:00Z", 0, "wal_window_start_timestamp_seconds 97200"),
+        (f"next {FIRST}/{name(3)}", "segment 0000000000000001 is missing", 1, "wal_gaps 1"),
+        ("service failed", "the archiver failed", 1, "wal_failed 1"),
     ],
 )
-def test_status_in_every_format(changes: dict[str, object], text: str, nagios: str, metric: str) -> None:
-    statuses = backup_statuses((master_schedule(wal=ARCHIVED.model_copy(update=changes)),))
-    assert dict(status_lines(statuses, {}))["master-1 WAL"].endswith(text)
-    result = nagios_result(statuses, {}, warn_after_s=2 * HOUR, critical_after_s=4 * HOUR)
-    assert (result.code, nagios in result.line) == (int(bool(changes)), True)
-    assert "recoverable from 1970-01-01T01:00:00Z to 1970-01-02T03:46:30Z" in result.line
-    assert metric.replace(" ", '{cluster="prod-1",host="master-1"} ') in prometheus_metrics("prod-1", statuses)
+def test_status_in_every_format(line: str, text: str, code: int, metric: str) -> None:
+    archiver = read_archiver("\n".join((*HEALTHY, "clock 100000", "good 100000", *live(FIRST, 0), line)))
+    status = sample_schedule.status_of(master_schedule(archiver=archiver), backups=[base(FIRST, 0, hour=27)])
+    assert text in str(status.lines())
+    assert text in nagios(status).line
+    assert nagios(status).code == code
+    assert metric.replace(" ", '{cluster="prod-1",host="master-1"} ') in prometheus_metrics(status)
 
 
 def rendered(*, wal: bool) -> dict[str, dict[str, str]]:
@@ -167,14 +193,6 @@ def test_masters_that_take_backups_archive_every_five_minutes() -> None:
     assert [len(texts) for texts in files.values()] == [7, 7, 0]
     assert "OnCalendar=*-*-* *:00/5:00\n" in files["master-1"][timer]
     assert "OnCalendar=*-*-* *:02/5:30\n" in files["master-2"][timer]
-
-
-@pytest.mark.parametrize(("wal", "number"), [(False, 1), (True, 2)])
-def test_only_a_schedule_with_an_archiver_has_the_new_format(wal: bool, number: int) -> None:
-    script = rendered(wal=wal)["master-1"]["/var/lib/orchestrator/backup-prod-1.sh"]
-    assert f"\n# format: {number}\n" in script
-    assert "\nstate='/var/lib/orchestrator' folder='/backups' cluster='prod-1'\n" in script
-    assert read_schedule("master-1", facts_text({"file:/backup-prod-1.sh": script})).files
 
 
 @pytest.mark.parametrize("remove", [False, True])
@@ -191,5 +209,5 @@ def test_schedule_without_wal_and_removal_delete_the_archiver(remove: bool) -> N
 
 def test_same_segment_missing_before_and_after_a_restore_is_two_gaps() -> None:
     before = (*stored(FIRST, 0, 2), base(FIRST, 0))
-    after = (*stored(RESTORED, 0, 2), *live(RESTORED, 3), f"base prod-1-19700101t060000z {RESTORED} {name(0)}")
+    after = (*stored(RESTORED, 0, 2), *live(RESTORED, 3), base(RESTORED, 0, hour=6))
     assert [int(gap.segment, 16) for gap in status_of(*before, *after).gaps] == [1, 1]

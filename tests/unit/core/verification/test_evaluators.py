@@ -9,9 +9,9 @@ from datetime import UTC, datetime
 import pytest
 
 from harness.kubernetes_objects import lease_bytes, node_bytes
-from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.hosts.queries import RawHttpResponse, parse_http
 from orchestrator.core.model.call import Exec
+from orchestrator.core.model.fact_blocks import parse_facts
 from orchestrator.core.model.outcome import Failure, Output, ProbeAnswer, ProbeVerdict
 from orchestrator.core.model.plan import Evaluator, Probe, Query
 from orchestrator.core.verification.evaluators import evaluate_probe, needs_snapshots, read_restore_output

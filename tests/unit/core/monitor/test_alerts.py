@@ -9,10 +9,8 @@ from typing import Any
 import pytest
 import yaml
 
-from orchestrator.core.backups.monitoring import prometheus_metrics
-from orchestrator.core.backups.rebuild_status import evaluate_rebuild
-from orchestrator.core.backups.schedule_status import backup_statuses
-from tests.unit.core.backups.sample_schedule import ARCHIVED, UPLOADED, VERIFIED, master_schedule
+from orchestrator.core.report.backups.monitoring import prometheus_metrics
+from tests.unit.core.backups.sample_schedule import UPLOADED, VERIFIED, master_schedule, status_of
 from tools.docs.markdown import ROOT, read
 
 ALERTS: list[dict[str, Any]] = [
@@ -23,17 +21,12 @@ QUERIES = [rule["expr"] for rule in ALERTS] + [
     target["expr"] for panel in DASHBOARD["panels"] for target in panel["targets"]
 ]
 QUERIES += [variable["query"] for variable in DASHBOARD["templating"]["list"] if variable["type"] == "query"]
-METRICS = prometheus_metrics(
-    "prod-1",
-    backup_statuses((master_schedule(verification=VERIFIED, wal=ARCHIVED, upload=UPLOADED),)),
-    {"master-1": True},
-    evaluate_rebuild({}, {}),
-)
+METRICS = prometheus_metrics(status_of(master_schedule(verification=VERIFIED, upload=UPLOADED)))
 
 
 def test_queries_use_exactly_the_exported_metrics() -> None:
     used = {name for query in QUERIES for name in re.findall(r"\betcd_\w+", query)}
-    assert used == set(re.findall(r"^(etcd_\w+)\{", METRICS, re.MULTILINE))
+    assert used == set(re.findall(r"^# TYPE (etcd_\w+)", METRICS, re.MULTILINE))
 
 
 @pytest.mark.parametrize("query", QUERIES)

@@ -5,12 +5,14 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
-from orchestrator.core.backups.rebuild_status import RebuildStatus
-from orchestrator.core.backups.schedule_status import BackupStatus, JobOutcome
+from orchestrator.core.backups.schedule_status import JobOutcome
+from orchestrator.core.monitor.problem import Level
+from orchestrator.core.monitor.state import BackupStatus
+from orchestrator.core.report.backups.status import ScheduleStatus, describe_problem
 from orchestrator.core.text import format_duration, format_utc
 
 _Metric = tuple[str, str, Mapping[str, int]]
-"""A metric's name, its help text, and its values by host."""
+"""A metric's name, its help text, and its values by host. The host of a cluster's value is empty."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -20,96 +22,76 @@ class NagiosResult:
     line: str
     code: int
 
-
-def nagios_result(
-    master_statuses: Sequence[BackupStatus],
-    unreachable: Mapping[str, str],
-    *,
-    warn_after_s: int,
-    critical_after_s: int,
-    rebuild: RebuildStatus | None = None,
-) -> NagiosResult:
-    """Return the Nagios result, based on the age of the newest good backup on any master.
-
-    If one master has a problem while another has a fresh backup, the result is a warning.
-    """
-    ages = [status.age_s for status in master_statuses if status.age_s is not None]
-    no_answer = f"no response from {', '.join(unreachable)}"
-    if not master_statuses:
-        reason = f"{no_answer}; no schedule was found elsewhere" if unreachable else "no master has a schedule"
-        return NagiosResult(f"ETCD BACKUP UNKNOWN - {reason}", 3)
-    if not ages:
-        reason = f"{no_answer}; no other master has a good backup" if unreachable else "no master has a good backup"
-        return NagiosResult(f"ETCD BACKUP CRITICAL - {reason}", 2)
-    newest_age_s = min(ages)
-    problem_hosts = [status.host for status in master_statuses if status.has_problem]
-    problem_hosts += [f"{host} (no response)" for host in unreachable]
-    if rebuild:
-        problem_hosts += [f"{host} (secrets archive)" for host in rebuild.failing]
-    if newest_age_s > critical_after_s:
-        code = 2
-    elif newest_age_s > warn_after_s or problem_hosts:
-        code = 1
-    else:
-        code = 0
-    trouble = f"; problems on {', '.join(problem_hosts)}" if problem_hosts else ""
-    uploads = {status.host: status.upload for status in master_statuses if status.upload}
-    failing = [host for host, upload in uploads.items() if upload.failure]
-    if failing:
-        trouble += f"; upload failing on {', '.join(failing)}"
-    verifications = [status.verification for status in master_statuses if status.verification]
-    verified = [verification.age_s for verification in verifications if verification.age_s is not None]
-    last = f"; last verified {format_duration(min(verified))} ago" if verified else ""
-    window = _describe_wal(master_statuses)
-    level = ("OK", "WARNING", "CRITICAL")[code]
-    text = f"ETCD BACKUP {level} - newest good backup is {format_duration(newest_age_s)} old{last}{window}{trouble}"
-    return NagiosResult(f"{text} | age={newest_age_s}s;{warn_after_s};{critical_after_s}", code)
+    @classmethod
+    def of(cls, level: Level, text: str, performance: str = "") -> NagiosResult:
+        """Nagios takes whatever follows a `|` for performance data."""
+        return cls(f"ETCD BACKUP {level.name} - {text.replace('|', '/')}{performance}", level.code)
 
 
-def _describe_wal(master_statuses: Sequence[BackupStatus]) -> str:
-    """Describe the longest window that reaches a live WAL, and any archive problems. Empty without WAL archiving."""
-    archives = {status.host: status.wal for status in master_statuses if status.wal}
-    windows = [window for wal in archives.values() for window in wal.windows]
-    live = [window for window in windows if window.is_live]
+def nagios_result(status: ScheduleStatus, *, warn_after_s: int, critical_after_s: int) -> NagiosResult:
+    """Return the verdict, or a worse level if the backup that `latest` chooses is too old."""
+    verdict = status.verdict
+    level = verdict.level
     texts = []
+    performance = ""
+    if verdict.age_s is not None:
+        if verdict.age_s > critical_after_s:
+            level = Level.CRITICAL
+        elif verdict.age_s > warn_after_s:
+            level = max(level, Level.WARNING)
+        texts.append(f"newest good backup is {format_duration(verdict.age_s)} old")
+        texts += _describe_jobs(list(status.state.statuses.values()))
+        performance = f" | age={verdict.age_s}s;{warn_after_s};{critical_after_s}"
+    problems = [describe_problem(problem) for problem in verdict.problems if problem.level]
+    return NagiosResult.of(level, "; ".join((*problems, *texts)), performance)
+
+
+def _describe_jobs(master_statuses: Sequence[BackupStatus]) -> Iterator[str]:
+    """Describe the last verification, and the longest window that reaches a live WAL."""
+    verifications = [status.verification for status in master_statuses if status.verification]
+    if verified := [verification.age_s for verification in verifications if verification.age_s is not None]:
+        yield f"last verified {format_duration(min(verified))} ago"
+    archives = [status.wal for status in master_statuses if status.wal]
+    live = [window for wal in archives for window in wal.windows if window.is_live]
     if longest := min(live, key=lambda window: window.from_s, default=None):
-        texts.append(f"recoverable from {format_utc(longest.from_s)} to {format_utc(longest.until_s)}")
+        yield f"recoverable from {format_utc(longest.from_s)} to {format_utc(longest.until_s)}"
     elif archives:
-        texts.append("the live WAL does not continue any backup")
-    texts += [f"WAL gap on {host}" for host, wal in archives.items() if wal.gaps]
-    texts += [f"WAL archiver failing on {host}" for host, wal in archives.items() if wal.failure]
-    return "".join(f"; {text}" for text in texts)
+        yield "the live WAL does not continue any backup"
 
 
-def prometheus_metrics(
-    cluster: str,
-    master_statuses: Sequence[BackupStatus],
-    is_up: Mapping[str, bool] | None = None,
-    rebuild: RebuildStatus | None = None,
-) -> str:
+def prometheus_metrics(status: ScheduleStatus) -> str:
     """Format the status as a file for node_exporter's textfile collector (Prometheus, "Exposition formats").
 
-    ``is_up`` says for every master whether its status could be read, and becomes the metric `etcd_backup_master_up`.
-    The other metrics omit the unreachable masters.
+    Only `etcd_backup_master_up` has the masters whose status could not be read.
     """
-    responded = {host: int(has_responded) for host, has_responded in (is_up or {}).items()}
+    state = status.state
+    master_statuses = list(state.statuses.values())
+    responded = {host.name: int(host.name in state.schedules) for host in state.inventory.masters}
     metrics = (
         ("master_up", "Whether the master's backup status could be read.", responded),
         *_backup_metrics(master_statuses),
         *_verification_metrics(master_statuses),
         *_wal_metrics(master_statuses),
         *_upload_metrics(master_statuses),
+        *_cluster_metrics(status),
     )
     lines = []
     for name, help_text, values in metrics:
         metric = f"etcd_backup_{name}"
         lines += [f"# HELP {metric} {help_text}", f"# TYPE {metric} gauge"]
-        lines += [f'{metric}{{cluster="{cluster}",host="{host}"}} {value}' for host, value in values.items()]
-    if rebuild:
-        metric = "etcd_backup_can_rebuild"
-        lines += [f"# HELP {metric} Whether the uploaded files could rebuild the masters.", f"# TYPE {metric} gauge"]
-        lines.append(f'{metric}{{cluster="{cluster}"}} {int(rebuild.is_possible)}')
+        for host, value in values.items():
+            host_label = f',host="{host}"' if host else ""
+            lines.append(f'{metric}{{cluster="{state.inventory.cluster}"{host_label}}} {value}')
     return "".join(f"{line}\n" for line in lines)
+
+
+def _cluster_metrics(status: ScheduleStatus) -> Iterator[_Metric]:
+    schedules = status.state.schedules.values()
+    is_promised = any(schedule.secrets and schedule.upload for schedule in schedules)
+    yield "can_rebuild", "Whether the uploaded files could rebuild the masters.", {"": int(status.rebuild.is_possible)}
+    yield "rebuild_expected", "Whether the schedule uploads the masters' files.", {"": int(is_promised)}
+    yield "status", "The verdict: 0 OK, 1 warning, 2 critical, 3 unknown.", {"": status.verdict.level.code}
+    yield "checked_timestamp_seconds", "Time of this check.", {"": int(status.state.now_s)}
 
 
 def _backup_metrics(master_statuses: Sequence[BackupStatus]) -> Iterator[_Metric]:

@@ -1,0 +1,46 @@
+"""Which scheduled backups belong to a master, and which of them today's API servers could read."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+
+from orchestrator.core.backups.catalog import StoredBackup
+from orchestrator.core.hosts.encryption import IDENTITY
+from orchestrator.core.hosts.host_facts import HostFacts
+
+Listings = Mapping[str, Sequence[StoredBackup]]
+"""The cluster's backups in each master's directory, by host."""
+
+
+def own_backups(listings: Listings, host: str) -> list[StoredBackup]:
+    """Return a master's backups, oldest first, without those that another master has put into a shared directory."""
+    theirs = {
+        backup.file
+        for other, backups in listings.items()
+        for backup in backups
+        if other != host and backup.metadata and backup.metadata.host == other
+    }
+    own = (
+        backup
+        for backup in listings.get(host, ())
+        if backup.file not in theirs or (backup.metadata and backup.metadata.host == host)
+    )
+    return sorted(own, key=lambda backup: backup.taken_at_s)
+
+
+def configured_keys(facts: HostFacts) -> tuple[str, ...] | None:
+    """Return the encryption keys of a host's API server, or None if it has no such server or they are unknown."""
+    if facts.api.encryption:
+        return facts.member.trust.encryption_keys or None
+    return (IDENTITY,) if facts.api.client_ca else None
+
+
+def missing_keys(backup: StoredBackup, hosts: Iterable[HostFacts]) -> list[str]:
+    """Return the keys that were configured when a backup was taken, and that an API server lacks."""
+    if backup.metadata is None:
+        return []
+    recorded = backup.metadata.encryption_keys
+    if not recorded and backup.metadata.shared_files:  # a master without an API server records neither
+        recorded = (IDENTITY,)
+    configured = list(filter(None, map(configured_keys, hosts)))
+    return [key for key in recorded if any(key not in keys for keys in configured)]

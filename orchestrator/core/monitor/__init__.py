@@ -1,0 +1,1 @@
+"""`backup status`: whether `restore --snapshot latest` would work, and whether the schedule keeps it so."""

@@ -1,0 +1,63 @@
+"""The one verdict that the screen, the JSON, Nagios and Prometheus print."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from orchestrator.core.backups.catalog import StoredBackup
+from orchestrator.core.backups.schedule_status import age_at
+from orchestrator.core.monitor.jobs import check_jobs
+from orchestrator.core.monitor.latest import check_latest
+from orchestrator.core.monitor.problem import CHECK, Level, Problem
+from orchestrator.core.monitor.state import BackupState
+from orchestrator.core.text import hosts_by_cause
+from orchestrator.errors import suggest_command
+
+
+@dataclass(frozen=True, slots=True)
+class BackupVerdict:
+    """Whether a restore of the scheduled backups would work.
+
+    Attributes:
+        problems: The most severe first.
+        latest: The address of the backup that `--snapshot latest` chooses.
+        age_s: The age of that backup, by its master's clock unless that has gone back.
+    """
+
+    problems: tuple[Problem, ...]
+    latest: str | None = None
+    age_s: int | None = None
+
+    @property
+    def level(self) -> Level:
+        return self.problems[0].level if self.problems else Level.OK
+
+
+def evaluate_backups(state: BackupState) -> BackupVerdict:
+    problems = list(_check_access(state))
+    if state.scheduled:
+        problems += (*check_latest(state), *check_jobs(state))
+    elif state.unread:
+        problems.append(Problem(Level.UNKNOWN, "", "no schedule was found elsewhere"))
+    else:
+        problems.append(Problem(Level.UNKNOWN, "", "no master has a schedule", (suggest_command("backup schedule"),)))
+    ranked = tuple(sorted(problems, key=lambda problem: -problem.level))
+    latest = state.latest
+    if not isinstance(latest, StoredBackup):
+        return BackupVerdict(ranked)
+    host = state.holder(latest)
+    ages_s = (age_at(int(latest.taken_at_s), int(now_s)) for now_s in (state.schedules[host].now_s, state.now_s))
+    age_s = next((age_s for age_s in ages_s if age_s is not None), None)
+    return BackupVerdict(ranked, f"{host}:{state.directory(host)}/{latest.file}", age_s)
+
+
+def _check_access(state: BackupState) -> Iterator[Problem]:
+    unreachable = {host: reason for host, reason in state.unread.items() if host not in state.facts}
+    for cause, hosts in hosts_by_cause(unreachable).items():
+        yield Problem(Level.WARNING, "", f"no response from {hosts}: {cause}", CHECK)
+    for host, reason in {**state.unread, **state.unlisted}.items():
+        if host not in unreachable:
+            yield Problem(Level.UNKNOWN, host, f"its backups cannot be read: {reason}")
+    for host in state.schedules.keys() - state.facts.keys():
+        yield Problem(Level.UNKNOWN, host, "it could not be compared with the backup", CHECK)

@@ -1,0 +1,84 @@
+"""The result of `backup status`. ``monitoring`` formats it for Nagios and Prometheus."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from orchestrator.core.backups.rebuild_status import RebuildStatus
+from orchestrator.core.monitor.problem import Problem
+from orchestrator.core.monitor.state import BackupState, BackupStatus
+from orchestrator.core.monitor.verdict import BackupVerdict
+from orchestrator.core.report.backups.documents import BackupProblem, BackupStatusDocument
+from orchestrator.core.report.output import Lines, Suggesting, Summary
+from orchestrator.core.text import ShellLine, format_duration, format_size, printable
+
+
+@dataclass(frozen=True)
+class ScheduleStatus(Summary, Suggesting):
+    state: BackupState
+    verdict: BackupVerdict
+    rebuild: RebuildStatus
+
+    def lines(self) -> Lines:
+        lines = [line for status in self.state.statuses.values() for line in _master_lines(status)]
+        if lines or self.rebuild.secrets:
+            lines.append(("rebuild", self.rebuild.summary))
+        if self.verdict.latest:
+            lines.append(("latest", self.verdict.latest))
+        problems = self.verdict.problems
+        commands = [self._command(problem) for problem in problems]
+        first = next(filter(None, commands), None) if self.verdict.level else None
+        for problem, command in reversed(list(zip(problems, commands, strict=True))):
+            lines.append((problem.level.name.lower() if problem.level else "note", describe_problem(problem)))
+            if command and command != first:
+                lines.append(("", ShellLine(command)))
+        lines.append(("status", self.verdict.level.name))
+        if first:
+            lines.append(("next", first))
+        return tuple(lines)
+
+    def _command(self, problem: Problem) -> str:
+        return " && ".join(map(self.render, problem.steps))
+
+    def document(self) -> BackupStatusDocument:
+        problems = (
+            BackupProblem(
+                level=problem.level.name.lower(),
+                host=problem.host,
+                what=printable(problem.what),
+                next=self._command(problem),
+            )
+            for problem in self.verdict.problems
+        )
+        return BackupStatusDocument(
+            masters=tuple(self.state.statuses.values()),
+            silent=dict(self.state.unread),
+            rebuild=self.rebuild,
+            verdict=self.verdict.level.name.lower(),
+            latest=self.verdict.latest,
+            problems=tuple(problems),
+        )
+
+
+def describe_problem(problem: Problem) -> str:
+    return f"{problem.host}: {problem.what}" if problem.host else problem.what
+
+
+def _master_lines(status: BackupStatus) -> Iterator[tuple[str, str]]:
+    text = "no good backup"
+    if status.age_s is not None:
+        text = f"{status.name}, {format_duration(status.age_s)} old, {format_size(status.size_bytes)}"
+    elif status.name:
+        text = f"{status.name} is dated in the future"
+    if status.took_s:
+        text += f", took {format_duration(status.took_s)}"
+    if status.verification and status.verification.age_s is None:
+        text += "; not verified yet"
+    elif status.verification:
+        text += f"; last verified {format_duration(status.verification.age_s or 0)} ago"
+    yield status.host, text
+    if status.wal:
+        yield f"{status.host} WAL", status.wal.summary
+    if status.upload:
+        yield f"{status.host} upload", status.upload.summary

@@ -1,0 +1,16 @@
+# Reports what a backup must fit: the cluster that this host's member serves, and its API server's encryption keys.
+# Unlike observe/volume.sh, it is cheap enough for a monitor. Changes nothing.
+# values: prefix [encryption] [client_url] [client_address] [client_ca] [client_cert] [client_key]
+# values: [peer_url] [peer_address] [peer_ca] [peer_cert] [peer_key]
+{% include "host/lib/facts/facts.sh" %}
+{% include "host/lib/etcd/query_peer.sh" %}
+{% include "host/lib/etcd/query_client.sh" %}
+{% include "host/lib/kubernetes/encryption_keys.sh" %}
+if [ -r "$encryption" ]; then fact encryption_keys encryption_keys "$encryption"; fi
+[ -n "$peer_url" ] || exit 0
+version=$(query_peer /version)
+[ -n "$version" ] || exit 0
+fact peer_version printf %s "$version"
+fact peer_members query_peer /members
+fact client_health query_health
+fact kube_system query_kube_system "$prefix"
