@@ -80,7 +80,7 @@ types: $(VENV_READY)
 	.venv/bin/mypy
 
 # Two halves are faster than xdist, whose workers each collect all tests and report every one.
-FIRST_HALF := $(addprefix tests/unit/core/,backups changes checks diagnosis hosts inventory objects plans replay report)
+FIRST_HALF := $(addprefix tests/unit/core/,backups changes checks diagnosis hosts inventory monitor objects plans replay report)
 unit: unit-first unit-second
 
 unit-first: $(VENV_READY)
@@ -139,10 +139,10 @@ e2e-kublr e2e-kubeadm: $(VENV_READY)
 	LAYOUT=$(@:e2e-%=%) LAPTOP_PROGRAM="$(WHEEL)/venv/bin/orchestrator" \
 		$(PYTEST) $(SLOWEST) tests/e2e/real/stories/test_$(@:e2e-%=%).py
 
-.PHONY: e2e-full full-other-linux full-loopback full-manual-restores full-lab full-newest
+.PHONY: e2e-full full-other-linux full-loopback full-backup-years full-manual-restores full-lab full-newest
 .PHONY: full-addons full-disks full-kubeadm full-upgrade full-kublr full-external-etcd
 STAGES := full-lab full-newest full-kubeadm full-addons full-disks full-upgrade full-kublr full-external-etcd
-STAGES += full-loopback full-manual-restores full-other-linux release
+STAGES += full-loopback full-backup-years full-manual-restores full-other-linux release
 e2e-full:
 	@sh tests/e2e/prepare.sh full
 	@sh .ci/stages e2e-images $(STAGES)
@@ -158,6 +158,9 @@ full-loopback: $(PUBLISH_READY) programs
 		tests/e2e/loopback tests/integration tests/unit/core/diagnosis tests/sim
 	$(PYTEST) -n 2 $(SLOWEST) tests/integration/demo
 	$(PYTEST) $(SLOWEST) tests/e2e/test_*.py
+
+full-backup-years: programs
+	$(PYTEST) $(SLOWEST) tests/e2e/backup_years
 
 full-manual-restores: programs
 	$(PYTEST) -n 3 $(SLOWEST) tests/e2e/manual_restores

@@ -44,6 +44,17 @@ def _lacks_libraries(program: Path) -> bool:
     return "not found" in subprocess.run(["ldd", program], capture_output=True, text=True, check=False).stdout
 
 
+def provide_promtool() -> Path:
+    """Return Prometheus' tool for testing alert rules. Raises MissingProgramError."""
+    root = CACHE / "debian/prometheus"
+    program = Path(shutil.which("promtool") or root / "usr/bin/promtool")
+    with locked("prometheus"):
+        if not program.exists():
+            root.mkdir(parents=True, exist_ok=True)
+            _unpack(["prometheus"], root)
+    return program
+
+
 def debian_etcd_directory(version: str) -> Path:
     """Return where `debian_etcd` puts this version."""
     return CACHE / "debian" / f"etcd-{version}"

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from orchestrator.core.hosts.fact_blocks import parse_facts
+from orchestrator.core.model.fact_blocks import parse_facts
 from tests.integration.templates.host import OTHER_RUN, RUN
 from tests.sim.script_parity import (
     BLOCK,

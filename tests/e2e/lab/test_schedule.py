@@ -124,16 +124,16 @@ def test_scheduled_verification_reports_damaged_backup(fresh: Lab, laptop: Lapto
     with scheduled(fresh, laptop, "--verify", "7d"):
         for unit in (BACKUP, VERIFY):
             fresh.exec(HEAD, ["systemctl", "start", unit])
-        assert fresh.exec(HEAD, ["cat", f"{FOLDER}/.verify.last"]).split()[1:] == ["good"]
+        assert fresh.exec(HEAD, ["cat", f"{FOLDER}/.verify.last.lab.{HEAD}"]).split()[1:] == ["good"]
         assert laptop.run(*nagios).code == 0
         fresh.exec(HEAD, ["sh", "-c", f"truncate -s -512 {FOLDER}/*.db"])
         assert not fresh.succeeds(HEAD, ["systemctl", "start", VERIFY])
         warned = laptop.run(*nagios)
-        assert (warned.code, f"problems on {HEAD}" in warned.out) == (1, True), warned
+        assert (warned.code, "the verification failed" in warned.out) == (2, True), warned
 
 
 def test_encrypted_backup_leaves_no_plaintext_after_power_cut(fresh: Lab, laptop: Laptop, tmp_path: Path) -> None:
-    """The plaintext snapshot that a power cut leaves behind is removed when the host boots."""
+    """The plaintext snapshot that a power cut leaves behind is removed at boot, and a missed backup is made up for."""
     key, age = tmp_path / "key.txt", "/usr/local/bin/age"
     find_plaintext = ["find", FOLDER, truth.STATE, "-type", "f", "-size", "+1M", "!", "-name", "*.age"]
     run(["age-keygen", "-o", str(key)])
@@ -144,10 +144,11 @@ def test_encrypted_backup_leaves_no_plaintext_after_power_cut(fresh: Lab, laptop
         fresh.exec(HEAD, ["sh", "-c", f"touch /run/hold-age && systemctl start --no-block {BACKUP}"])
         wait(lambda: fresh.succeeds(HEAD, ["pgrep", "-fx", "sleep 600"]), "the encryption")
         assert {path.startswith(truth.STATE) for path in fresh.exec(HEAD, find_plaintext).split()} == {True}
+        fresh.exec(HEAD, ["touch", "-d", "2 days ago", "/var/lib/systemd/timers/stamp-orchestrator-backup-lab.timer"])
         fresh.reboot(HEAD)
         fresh.wait_healthy()
-        assert fresh.exec(HEAD, find_plaintext) == ""
-        fresh.exec(HEAD, ["systemctl", "start", BACKUP])
+        wait(lambda: status(fresh, laptop)[0]["last"], "the backup that was due")
+        assert status(fresh, laptop)[0]["last"] == "good"
         assert fresh.exec(HEAD, find_plaintext) == ""
         (path,) = fresh.exec(HEAD, ["find", FOLDER, "-name", "*.age"]).split()
         verified = laptop.run("snapshot", "verify", f"{HEAD}:{path}", "-i", fresh.inventory, "--identity", key)

@@ -10,7 +10,7 @@ import pytest
 
 from harness.real.build import Versions, build_kubernetes
 from harness.real.loopback import ControlPlane
-from orchestrator.core.hosts.fact_blocks import parse_facts
+from orchestrator.core.model.fact_blocks import parse_facts
 from orchestrator.core.verification.api_queries import read_api_responses, single_object
 from tests.integration.templates.host import RUN, SHELLS, FakeHost, client_values
 
