@@ -41,7 +41,9 @@ copy=$work/backup.db # Retention may delete the original meanwhile.
 ln "$file" "$copy" 2>/dev/null || ln -s "$file" "$copy"
 sum=$(grep -o '"snapshot":{[^}]*}' "$folder/$name.json" 2>/dev/null | grep -o '"sha256":"[0-9a-f]*"' | cut -d '"' -f 4)
 if [ -n "$sum" ] && [ "$(sha256 <"$copy")" != "$sum" ]; then
-    fail "$name.db has changed since it was written: its sha256 differs"
+    # Otherwise a restore would choose it, and the status, which reads no snapshot, would count on it.
+    (cd "$folder" && mkdir -p set-aside && mv "$name.db" "$name.json" set-aside)
+    fail "$name.db has changed since it was written: its sha256 differs, so it was moved to set-aside/"
 fi
 
 if [ "$place" = running ]; then

@@ -188,12 +188,13 @@ async def _status(task: ClusterTask, session: Session) -> ClusterOutcome:
             plan, state.records, state.run_locks, state.undone_by, find_outage(plan, state.events), now_s
         )
         raise HaltedError(f"run {state.run}: {assessment.sentence}", suggest_command("status"))
+    if not policy.backups and (stored := await observe_backups(cluster)).good():
+        for problem in check_latest(stored):
+            if problem.level is Level.CRITICAL:
+                error = RefusedError(describe_problem(problem), suggest_command("backup status"))
+                return ClusterOutcome(error.message, stored.good()[-1].taken_at_s, error)
     location, backup = await find_newest_backup(policy, session)
     if cluster.clock.time() - backup.taken_at_s > policy.max_age:
         error = RefusedError(f"the newest good backup is older than {format_duration(policy.max_age)}: {backup.file}")
-        return ClusterOutcome(error.message, backup.taken_at_s, error)
-    problems = () if policy.backups else check_latest(await observe_backups(cluster))
-    if refusal := next((problem for problem in problems if problem.level is Level.CRITICAL), None):
-        error = RefusedError(describe_problem(refusal), suggest_command("backup status"))
         return ClusterOutcome(error.message, backup.taken_at_s, error)
     return ClusterOutcome(f"no open run; newest backup: {backup.file}", backup.taken_at_s, backup=location)

@@ -69,6 +69,8 @@ def test_backup_changed_on_disk_is_detected(host: FakeHost, snapshot: Path) -> N
     replace_backup(host, content, with_metadata=True)
     assert run(host, path) == 1
     assert "its sha256 differs" in read_status(host, ".verify.last")
+    for file in (host.root / "backups/set-aside").iterdir():
+        file.rename(host.root / "backups" / file.name)
     replace_backup(host, content, with_metadata=False)
     assert run(host, path) == 1
     assert "failed" in read_status(host, ".verify.last")
