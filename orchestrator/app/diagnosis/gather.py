@@ -25,7 +25,6 @@ from orchestrator.core.diagnosis import queries
 from orchestrator.core.diagnosis.advice import Diagnosis, diagnose
 from orchestrator.core.diagnosis.assembly import assemble_state
 from orchestrator.core.diagnosis.defects import MEANINGS
-from orchestrator.core.diagnosis.findings import unused_copies, verdict_findings
 from orchestrator.core.diagnosis.foreign_search import files_to_read, needs_foreign_backups
 from orchestrator.core.diagnosis.observations.earlier_data import read_earlier_data
 from orchestrator.core.diagnosis.observations.host_health import read_host_health
@@ -158,21 +157,15 @@ async def diagnose_control_plane(cluster: Cluster) -> Diagnosis:
 
 
 async def diagnose_for_plan(
-    cluster: Cluster,
-    observation: Observation,
-    findings: Sequence[Finding],
-    snapshot: str,
-    versions: Versions,
-    snapshot_s: float,
-    salvaged_from: str = "",
-) -> tuple[tuple[Finding, ...], list[str]]:
-    """Return what `check` would say about an outage, as findings for the plan, and the copies that it passes over."""
+    cluster: Cluster, observations: Observations, findings: Sequence[Finding], *, seeks_cause: bool = True
+) -> Diagnosis:
+    """Return what `check` would say about an outage. Without ``seeks_cause``, only search for data."""
     # Waiting for an API server without its etcd, or for a download, would lengthen the outage.
-    observations = await examine(cluster, first_observations(cluster, observation, snapshot, versions), tests_api=False)
-    observations = await investigate(cluster, observations, reads_files=False)
-    diagnosis = diagnose(observations, findings)
-    unused = list(unused_copies(diagnosis.state, snapshot_s, salvaged_from))
-    return tuple(verdict_findings(diagnosis, snapshot_s, salvaged_from)), unused
+    if seeks_cause:
+        examined = await investigate(cluster, await examine(cluster, observations, tests_api=False), reads_files=False)
+        return diagnose(examined, findings)
+    earlier = await ask(cluster, queries.earlier_data_queries(observations, is_brief=True), read_earlier_data)
+    return diagnose(replace(observations, earlier=earlier), findings)
 
 
 async def _with_files_read(cluster: Cluster, observations: Observations, host: str) -> Observations:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from orchestrator.app.replay.hint import describe_at_end, list_own_wals
 from orchestrator.app.restore.checks import CheckedRestore
@@ -19,7 +19,6 @@ from orchestrator.core.hosts.history import doubt_about_history, revisions_since
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, unchecked
 from orchestrator.core.model.plan import Plan
-from orchestrator.core.replay.forecast import snapshot_time_s
 from orchestrator.core.runs.timeline import event_time
 from orchestrator.core.settings.upgrade import has_upgrade_begun
 from orchestrator.core.text import join_names, pluralize
@@ -85,7 +84,7 @@ def _print_advice(advice: Advice, session: Session) -> None:
 
 
 async def _advise_on_outage(checked: CheckedRestore, cluster: Cluster) -> Advice:
-    if not checked.prepared.needs_diagnosis or not needs_diagnosis(checked.preflight.findings):
+    if checked.prepared.needs_diagnosis and not needs_diagnosis(checked.preflight.findings):
         return Advice()
     advice = await optional(_diagnose(checked, cluster), timeouts.ADVICE_S)
     if isinstance(advice, Unavailable):
@@ -94,16 +93,18 @@ async def _advise_on_outage(checked: CheckedRestore, cluster: Cluster) -> Advice
 
 
 async def _diagnose(checked: CheckedRestore, cluster: Cluster) -> Advice:
-    from orchestrator.app.diagnosis.gather import diagnose_for_plan
+    from orchestrator.app.diagnosis.gather import diagnose_for_plan, first_observations
+    from orchestrator.core.diagnosis.findings import unused_copies, verdict_findings, warn_of_unused
 
     preflight = checked.preflight
-    versions = checked.scan.versions(checked.source.metadata)
-    taken_s = snapshot_time_s(checked.scan.facts) or 0
     source = checked.source
-    findings, unused = await diagnose_for_plan(
-        cluster, preflight.observation, preflight.findings, source.address, versions, taken_s, source.salvaged_from
-    )
-    return Advice(findings, unused_copies=tuple(unused))
+    seeks_cause = checked.prepared.needs_diagnosis
+    first = first_observations(cluster, preflight.observation, source.address, checked.scan.versions(source.metadata))
+    observations = replace(first, snapshot_facts=checked.scan.facts)
+    diagnosis = await diagnose_for_plan(cluster, observations, preflight.findings, seeks_cause=seeks_cause)
+    unused = tuple(unused_copies(diagnosis.state, source.salvaged_from))
+    causes = verdict_findings(diagnosis) if seeks_cause else ()
+    return Advice((*warn_of_unused(unused), *causes), unused_copies=unused)
 
 
 async def _advise_on_wals(checked: CheckedRestore, cluster: Cluster) -> Advice:

@@ -33,7 +33,7 @@ async def read_from_disks(
             raise LargeDatabaseError(f"only --protect reads the database on {facts.host} ({format_size(size_bytes)})")
         if size_bytes and (objects := await _read_database(cluster, facts, snapshot)):
             return objects, facts.host
-    raise ResponseError("no master has readable data that is newer than the snapshot")
+    raise ResponseError("no member's own database is readable and newer than the snapshot")
 
 
 async def _read_database(cluster: Cluster, facts: HostFacts, snapshot: SnapshotFacts) -> OutlineStore | None:

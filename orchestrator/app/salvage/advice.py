@@ -6,8 +6,11 @@ from orchestrator.app.diagnosis.gather import find_backups
 from orchestrator.app.salvage.request import SalvageRequest
 from orchestrator.app.salvage.search import Salvaged, Search
 from orchestrator.app.salvage.surviving_data import SurvivingData
+from orchestrator.app.session.authorities import find_foreign
 from orchestrator.app.session.cluster import Cluster
+from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.check_name import Check
+from orchestrator.core.replay.salvage_choice import Standing
 from orchestrator.core.replay.sources import in_order_of_preference
 from orchestrator.core.text import format_utc, group_reasons, printable
 from orchestrator.engine.observe import Observation
@@ -46,6 +49,17 @@ async def refuse_if_newer_data_is_in_doubt(search: Search, surviving_data: Survi
             f"the newest data is {printable(newest)}, from {format_utc(dates[newest])}, but another user could have "
             "written it: specify the data to use with --from or --snapshot",
             suggest_command("check"),
+        )
+
+
+async def refuse_other_installation(best: Salvaged, ca_bundle: bytes, facts: HostFacts, cluster: Cluster) -> None:
+    """Raise RefusedError if the search has found data that only the operator can know to be this cluster's."""
+    is_found = best.base.selector and best.reach.standing is not Standing.WANTED
+    if is_found and ca_bundle and await find_foreign(cluster, {"found": ca_bundle}, facts):
+        raise RefusedError(
+            f"the best data, {printable(best.base.selector)}, has another CA than the masters, and may be an earlier "
+            "installation's: specify it with --from if it is the right one, or else restore a backup",
+            suggest_retry(from_=best.base.selector),
         )
 
 

@@ -15,6 +15,7 @@ from orchestrator.app.salvage.advice import (
     nothing_salvaged_error,
     refuse_if_newer_data_is_in_doubt,
     refuse_if_started_empty,
+    refuse_other_installation,
     suggest_plan,
 )
 from orchestrator.app.salvage.bases import Bases
@@ -77,6 +78,8 @@ async def salvage(request: SalvageRequest, session: Session) -> SalvageResult:
         root_ca = RootCaReader()
         snapshot = verify_download(part, settings, root_ca)
         facts = surviving_data.masters.get(best.base.host) or next(iter(surviving_data.masters.values()))
+        if not request.directory:
+            await refuse_other_installation(best, root_ca.bundle, facts, cluster)
         cluster_id = next((source.owner.cluster_id for source in search.wanted_wals if source.owner), "")
         versions = settings.result().kubernetes_versions
         metadata = describe_backup(cluster.inventory.cluster, at_utc, facts, snapshot, cluster_id, versions)

@@ -57,7 +57,7 @@ async def compare_ca(
 ) -> tuple[Finding, ...]:
     bundles = read_authorities(objects)
     hosts = [host.name for host in cluster.inventory.hosts_to_stop if host.name in facts_by_host]
-    foreign = await asyncio.gather(*(_find_foreign(cluster, bundles, facts_by_host[host]) for host in hosts))
+    foreign = await asyncio.gather(*(find_foreign(cluster, bundles, facts_by_host[host]) for host in hosts))
     return tuple(check_published_ca(dict(zip(hosts, foreign, strict=True)), is_live=is_live))
 
 
@@ -76,7 +76,7 @@ async def _read_live_configmaps(cluster: Cluster, member: HostFacts) -> OutlineS
         return objects
 
 
-async def _find_foreign(cluster: Cluster, bundles: Mapping[str, bytes], facts: HostFacts) -> list[str]:
+async def find_foreign(cluster: Cluster, bundles: Mapping[str, bytes], facts: HostFacts) -> list[str]:
     own_sha256 = facts.member.trust.files.get(facts.api.client_ca)
     differing = [name for name, bundle in bundles.items() if hashlib.sha256(bundle).hexdigest() != own_sha256]
     if facts.is_rebuilt or not own_sha256 or not differing:

@@ -14,9 +14,10 @@ _KEY = b"/configmaps/kube-system/kube-root-ca.crt"
 
 
 class RootCaReader:
-    """Receives a snapshot's live keys. ``sha256`` stays empty if the ConfigMap is missing, encrypted or damaged."""
+    """Receives a snapshot's live keys. Its results are empty if the ConfigMap is missing, encrypted or damaged."""
 
     def __init__(self) -> None:
+        self.bundle = b""
         self.sha256 = ""
 
     def add(self, user_key: bytes, pair: memoryview, _mod_revision: int) -> None:
@@ -25,4 +26,5 @@ class RootCaReader:
         with suppress(ObjectError, ValueError):
             match read_schema().decode(read_value(pair)).value:
                 case {"data": {"ca.crt": str(certificate)}}:
-                    self.sha256 = hashlib.sha256(certificate.encode()).hexdigest()
+                    self.bundle = certificate.encode()
+                    self.sha256 = hashlib.sha256(self.bundle).hexdigest()

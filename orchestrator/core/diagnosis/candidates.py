@@ -78,12 +78,15 @@ def _data_in_use(
     """Return the data whose date shows that the cluster was still running then."""
     # A doubtful file that is dated in the future would make every copy look abandoned.
     found = [source for source in others if not source.doubt or source.written_s <= state.now_s]
+    facts = observations.snapshot_facts
+    live_uids = {side.view.kube_system_uid for side in observations.membership.sides}
+    # A cluster that was emptied or reinstalled since the typed snapshot says nothing about that snapshot's.
+    possible = {None, "", facts.kube_system_uid} if facts and facts.kube_system_uid else None
+    found = [source for source in found if not possible or _recorded_uid(source, observations) in possible]
     # An etcd that exits at every start keeps touching its files, however old their contents are.
     is_crashing = _has_unexplained_member(state) and not state.serving
-    if not (state.loss or is_crashing):
+    if not (state.loss or is_crashing or (possible and live_uids - possible)):
         found += members
-    live_uids = {side.view.kube_system_uid for side in observations.membership.sides}
-    facts = observations.snapshot_facts
     if state.named and facts and not (state.loss and facts.kube_system_uid in live_uids):  # not of the emptied cluster
         found.append(state.named)
     return found

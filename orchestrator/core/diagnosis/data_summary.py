@@ -64,17 +64,20 @@ class DataSummary:
         absent = other.versions.keys() - self.versions.keys()
         return keys + sorted(f"{key} (deleted)" for key in absent if _VERSION.unpack(other.versions[key])[0] <= fork)
 
-    def leads_to(self, other: DataSummary) -> bool:
+    def leads_to(self, other: DataSummary, *, by_deletion: bool) -> bool:
         """Return whether the other data looks like a later state of this history, which has seen all of its writes.
 
-        A restore either uses the revisions after its snapshot again for other writes, or jumps over them.
+        A restore either uses the revisions after its snapshot again for other writes, or jumps over them. With
+        ``by_deletion``, an object that the other data lacks counts as deleted there.
         """
         rise = other.facts.revision - self.facts.revision
         if not (self.date_s and 0 < rise < (other.date_s - self.date_s) * _MAX_REVISIONS_PER_S):
             return False
         fork = self._last_shared_revision(other)
-        revisions = (_VERSION.unpack(version)[0] for version in other.versions.values())
-        return fork > 0 and not any(fork < revision <= self.facts.revision for revision in revisions)
+        if not (fork and (by_deletion or self.versions.keys() <= other.versions.keys())):
+            return False
+        differing = (version for key, version in other.versions.items() if self.versions.get(key) != version)
+        return all(_VERSION.unpack(version)[0] > self.facts.revision for version in differing)
 
     def _last_shared_revision(self, other: DataSummary) -> int:
         shared = (version for key, version in self.versions.items() if other.versions.get(key) == version)

@@ -2,13 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 from orchestrator.core.diagnosis.advice import Diagnosis
-from orchestrator.core.diagnosis.state import Cause, ClusterState, Data, Member, Service, ServiceKind, SourceKind
+from orchestrator.core.diagnosis.state import (
+    Cause,
+    ClusterState,
+    Data,
+    Member,
+    Service,
+    ServiceKind,
+    SourceKind,
+    may_have_more,
+)
 from orchestrator.core.diagnosis.verdict import Remedy, other_restores
 from orchestrator.core.diagnosis.wording import instruction, told_causes
-from orchestrator.core.hosts.new_cluster import NEW_CLUSTER_S
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, warn
 from orchestrator.core.replay.sources import is_within
@@ -18,33 +26,36 @@ _STOPPING_S = 10
 """Members that were stopped together have their last writes within this time."""
 
 
-def verdict_findings(diagnosis: Diagnosis, snapshot_s: float = 0, salvaged_from: str = "") -> Iterator[Finding]:
+def verdict_findings(diagnosis: Diagnosis) -> Iterator[Finding]:
     """Yield the verdict as a finding, for a plan that is made during an outage."""
     state = diagnosis.state
     if state.open_run:
         return
     verdict = diagnosis.verdict
-    if state.named and (unused := list(unused_copies(state, snapshot_s, salvaged_from))):
-        what = f"{join_names(unused)} may have writes that this restore lacks"
-        yield warn(Check.DIAGNOSIS, "", what, "`check` compares the data, and shows how to keep it")
     has_offers = verdict.offers or other_restores(state, verdict)
     is_being_followed = state.named and (verdict.step is Remedy.RESTORE or has_offers)
     yield warn(Check.DIAGNOSIS, "", diagnosis.summary, "" if is_being_followed else instruction(state, verdict))
 
 
-def unused_copies(state: ClusterState, snapshot_s: float, salvaged_from: str) -> Iterator[str]:
+def warn_of_unused(copies: Sequence[str]) -> Iterator[Finding]:
+    if copies:
+        what = f"{join_names(copies)} may have writes that this restore lacks"
+        yield warn(Check.DIAGNOSIS, "", what, "`check` compares the data, and shows how to keep it")
+
+
+def unused_copies(state: ClusterState, salvaged_from: str = "") -> Iterator[str]:
     """Go by the times of the copies, because a plan does not wait for downloads."""
+    if state.named is None:
+        return
     sources = {source.address: source for source in (*state.sources, *state.candidates)}.values()
     origin = next((source for source in sources if is_within(f"{source.address}/snap/db", salvaged_from)), None)
     for copy in sources:
-        if copy.kind is not SourceKind.COPY or not (copy.is_ours and copy.written_s):
+        if copy.kind is not SourceKind.COPY or not ((copy.is_ours or copy.is_stranded) and copy.written_s):
             continue
         if origin:
-            may_have_more = copy.written_s > origin.written_s + _STOPPING_S or not copy.is_of_same_restore(origin)
-        else:
-            is_recent = snapshot_s - copy.written_s < NEW_CLUSTER_S
-            may_have_more = copy.written_s > snapshot_s or (copy.is_forked and is_recent)
-        if may_have_more:
+            if copy.written_s > origin.written_s + _STOPPING_S or not copy.is_of_same_restore(origin):
+                yield copy.address
+        elif may_have_more(copy.address, copy.written_s, state.named.written_s, state.now_s):
             yield copy.address
 
 

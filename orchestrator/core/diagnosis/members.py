@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from dataclasses import replace
 
+from orchestrator.core.checks.trust import expired_certificates
 from orchestrator.core.diagnosis.causes import find_cause, find_etcd_cause, find_unserving_cause
 from orchestrator.core.diagnosis.links import Links, is_running
 from orchestrator.core.diagnosis.lost_data import may_be_new
@@ -12,6 +12,7 @@ from orchestrator.core.diagnosis.observations.earlier_data import EarlierData
 from orchestrator.core.diagnosis.observations.host_health import HostHealth
 from orchestrator.core.diagnosis.observations.symptoms import Symptoms
 from orchestrator.core.diagnosis.observed import Observations
+from orchestrator.core.diagnosis.sources import data_on_bare_master
 from orchestrator.core.diagnosis.state import Cause, Data, Member, Outlook
 from orchestrator.core.diagnosis.subject import Subject
 from orchestrator.core.hosts.bare import can_sponsor, is_empty, unsupported_manager
@@ -21,9 +22,7 @@ from orchestrator.core.hosts.kubelet import ControlPlaneComponent
 from orchestrator.core.hosts.membership import Groups, Membership
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.outcome import Failure
-from orchestrator.core.replay.forecast import snapshot_time_s
 from orchestrator.core.text import printable, shell_line
-from orchestrator.core.timeouts import LONGEST_OUTAGE_S, MAX_CLOCK_AHEAD_S
 
 SETTINGS_CHECKS = (Check.STATIC_POD_IGNORED, Check.ETCD_AMBIGUOUS, Check.STATIC_POD_PATH, Check.MANIFEST)
 """The checks that explain why a member's settings cannot be read, starting with the most specific."""
@@ -93,7 +92,9 @@ def _examined(member: Member, observations: Observations, membership: Membership
         is_heard = links.is_heard(member.host)
         return replace(member, running=is_heard, revision=0, fault=_copied_settings(facts, observations))
     if facts.member.serves_only_api and not member.serves:
-        fault = Cause("etcd serves its API server, so the fault is in how we call it", outlook=Outlook.UNKNOWN)
+        # An open connection outlives its certificate.
+        reason = "a certificate has expired" if expired_certificates(facts) else "the fault is in how we call it"
+        fault = Cause(f"etcd still serves its API server, but not our queries: {reason}", outlook=Outlook.UNKNOWN)
         return replace(member, running=True, serves=None, fault=fault)
     if reason := _why_foreign(facts, membership):
         data = Data.FOREIGN
@@ -159,7 +160,7 @@ def _without_settings(facts: HostFacts, observations: Observations, *, is_runnin
     faults.sort(key=lambda fault: SETTINGS_CHECKS.index(fault.name))
     has_unusable_manifest = any(fault.name != Check.MANIFEST for fault in faults)
     has_traces = is_running or has_unusable_manifest or not is_empty(facts)
-    stray = _stray_data(facts.host, observations)
+    stray = data_on_bare_master(facts.host, observations)
     lacks_data = stray is not None and not stray
     if symptoms:
         lacks_data = not (symptoms.has_database or symptoms.wal)
@@ -174,20 +175,6 @@ def _without_settings(facts: HostFacts, observations: Observations, *, is_runnin
     if not (has_traces or symptoms):
         remedy += "; if the host was reset, `restore --with-secrets` restores its files and data from a backup"
     return Data.UNKNOWN, Cause(f"the settings of etcd cannot be read{reason}", remedy, (command,))
-
-
-def _stray_data(host: str, observations: Observations) -> Sequence[str] | None:
-    """Return the directories that may be a bare master's data. One from long before the given snapshot is not."""
-    stray = observations.stray_data.get(host)
-    taken_s = snapshot_time_s(observations.snapshot_facts) if observations.snapshot_facts else None
-    if not stray or not taken_s or taken_s > observations.now_s + MAX_CLOCK_AHEAD_S:  # a kubelet's clock may be wrong
-        return stray
-    all_copies = [copy for earlier in observations.earlier.values() for copy in earlier.copies]
-    if any(max(copy.written_s, copy.wal_written_s) > taken_s for copy in all_copies):  # a rebuild would lose writes
-        return stray
-    copies = observations.earlier.get(host, EarlierData()).copies
-    dates = {copy.directory: max(copy.written_s, copy.wal_written_s) for copy in copies}
-    return [directory for directory in stray if not 0 < dates.get(directory, 0) < taken_s - LONGEST_OUTAGE_S]
 
 
 def _why_foreign(facts: HostFacts, membership: Membership) -> str:

@@ -19,7 +19,9 @@ from orchestrator.core.hosts.membership import Membership
 from orchestrator.core.inventory.inventory import Host, Inventory
 from orchestrator.core.model.finding import Finding
 from orchestrator.core.model.outcome import Output
+from orchestrator.core.replay.forecast import snapshot_time_s
 from orchestrator.core.settings.upgrade import Versions
+from orchestrator.core.timeouts import MAX_CLOCK_AHEAD_S
 from orchestrator.etcd.snapshot import SnapshotFacts
 
 
@@ -73,6 +75,12 @@ class Observations:
             doubts |= {f"{host}:{path}": reason for path, reason in earlier.untrusted.items()}
         doubts.pop(self.snapshot, None)
         return doubts
+
+    @property
+    def snapshot_s(self) -> float:
+        """When the typed snapshot was taken; 0 if that is unknown, or the clock of a kubelet has dated it ahead."""
+        taken_s = (self.snapshot_facts and snapshot_time_s(self.snapshot_facts)) or 0
+        return taken_s if taken_s <= self.now_s + MAX_CLOCK_AHEAD_S else 0
 
     @property
     def trusted_backups(self) -> list[StoredBackup]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+import re
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
@@ -12,13 +13,15 @@ from orchestrator.core.backups.retention import has_replaced
 from orchestrator.core.checks.origin import is_data_of_master
 from orchestrator.core.checks.settings import should_restore_settings
 from orchestrator.core.diagnosis.lineage import may_continue
+from orchestrator.core.diagnosis.observations.earlier_data import DataCopy, EarlierData
 from orchestrator.core.diagnosis.observations.symptoms import Symptoms, WalFiles
 from orchestrator.core.diagnosis.observed import Observations
-from orchestrator.core.diagnosis.state import Answer, Data, Member, Outlook, Source, SourceKind
+from orchestrator.core.diagnosis.state import Answer, Data, Member, Outlook, Source, SourceKind, may_have_more
 from orchestrator.core.hosts.new_cluster import NEW_CLUSTER_S
-from orchestrator.core.replay.forecast import began_later, snapshot_time_s
+from orchestrator.core.replay.forecast import began_later
 from orchestrator.core.settings.upgrade import Versions, has_newer_manifests, has_upgrade_begun
-from orchestrator.core.text import format_utc, join_names
+from orchestrator.core.text import format_utc, join_names, shell_line
+from orchestrator.core.timeouts import LONGEST_OUTAGE_S
 from orchestrator.etcd.snapshot import SnapshotFacts
 
 
@@ -54,30 +57,78 @@ def _written_s(member: Member, observations: Observations) -> float:
 
 def copy_sources(observations: Observations) -> Iterator[Source]:
     for host, earlier in observations.earlier.items():
+        has_settings = observations.facts[host].member.config is not None
         for copy in earlier.copies:
-            # Data that a run replaced belongs to an abandoned history, and may be damaged.
-            is_ours = None if ".kr-" in copy.directory else copy.is_ours
+            is_ours = _is_our_copy(copy, observations)
+            doubt = earlier.untrusted.get(copy.directory)
+            if is_ours and not (copy.is_ours or copy.kube_system_uid in _wanted_clusters(observations)):
+                doubt = doubt or "it is not known to be this cluster's data"
             yield Source(
                 SourceKind.COPY,
                 f"{host}:{copy.directory}",
-                is_ours if observations.facts[host].member.config else None,  # a salvage needs etcd's settings
+                is_ours if has_settings else None,
                 copy.written_s,
                 is_in_volume=copy.directory in observations.facts[host].volume.members_on_disk,
                 created_s=copy.created_s,
                 restored_s=copy.restored_s,
-                doubt=earlier.untrusted.get(copy.directory),
+                doubt=doubt,
+                is_stranded=bool(is_ours) and not has_settings,
             )
 
 
+def _is_our_copy(copy: DataCopy, observations: Observations) -> Answer:
+    """Another CA or address proves nothing, so data that may be newer counts unless its UID differs."""
+    if ".kr-" in copy.directory:  # the operator has confirmed a run that replaced it
+        return None
+    wanted = _wanted_clusters(observations)
+    if copy.is_ours or not wanted:
+        return copy.is_ours
+    if copy.kube_system_uid and None not in wanted:
+        return copy.kube_system_uid in wanted
+    return copy.last_written_s > max(wanted.values()) or copy.is_ours
+
+
+def _wanted_clusters(observations: Observations) -> dict[str | None, float]:
+    """Return the kube-system UID and the time of the typed snapshot, or else of each cluster's newest backup."""
+    if observations.snapshot:
+        facts = observations.snapshot_facts
+        return {facts.kube_system_uid if facts else None: observations.snapshot_s}
+    ours = (backup for backup in observations.backups.values() if is_our_backup(observations, backup))
+    in_order = sorted(ours, key=lambda backup: backup.taken_at_s)
+    return {cluster_uid(backup.metadata) or None: backup.taken_at_s for backup in in_order}
+
+
+def data_on_bare_master(host: str, observations: Observations) -> list[str] | None:
+    """Return the directories that a rebuild must not pass over, or None if the master was not searched."""
+    stray = observations.stray_data.get(host)
+    if stray is None:
+        return None
+    taken_s = max(_wanted_clusters(observations).values(), default=0)
+    kept = dict.fromkeys(stray, True)
+    for copy in observations.earlier.get(host, EarlierData()).copies:
+        if copy.directory in kept:  # it may be where the settings had it
+            kept[copy.directory] = not 0 < copy.last_written_s < taken_s - LONGEST_OUTAGE_S
+        elif _wanted_clusters(observations) and _is_our_copy(copy, observations):
+            kept[copy.directory] = may_have_more(copy.directory, copy.last_written_s, taken_s, observations.now_s)
+    return [directory for directory, is_kept in kept.items() if is_kept]
+
+
 def search_notes(observations: Observations) -> Iterator[str]:
-    unfinished = [host for host in observations.masters if host not in observations.earlier]
+    unfinished = []
     for host, earlier in observations.earlier.items():
         unfinished += [f"{host}:{place}" for place, is_complete in earlier.places.items() if not is_complete]
-        stranded = [f"{host}:{copy.directory}" for copy in earlier.copies if copy.is_ours]
-        if stranded and observations.facts[host].member.config is None:
-            yield f"To compare {join_names(stranded)}, copy it to /root on a master that still has etcd's settings."
+    stranded = [copy.address for copy in copy_sources(observations) if copy.is_stranded]
+    if stranded and observations.membership.configured:
+        yield f"To compare {join_names(stranded)}, copy it to /root on a master that still has etcd's settings."
+    unfinished.sort(key=lambda place: not re.search("backup|snap", place.partition("*")[0], re.IGNORECASE))
+    unfinished += [host for host in observations.masters if host not in observations.earlier]
     if unfinished:
-        yield f"The search was cut short, so there may be more data in {join_names(unfinished)}."
+        host, _, place = unfinished[0].partition(":")
+        listing = shell_line(("ls", "-lAt", place.partition("*")[0] or "/var/backups"))
+        yield (
+            f"The search was cut short, so there may be more data in {join_names(unfinished)}. "
+            f"Look first with `{listing}` on {host}, and specify a newer backup with --snapshot."
+        )
 
 
 def backup_sources(observations: Observations, members: Sequence[Member]) -> Iterator[Source]:
@@ -123,12 +174,12 @@ def named_source(observations: Observations, members: Sequence[Member]) -> Sourc
         return None
     is_archived = any(facts.wal_archivers.strip() for facts in observations.masters.values())
     facts = observations.snapshot_facts
-    taken_s = snapshot_time_s(facts) if facts else None
+    taken_s = observations.snapshot_s
     until_s = _wal_until(observations, members, facts, taken_s or math.inf, is_archived=False) or (
         observations.now_s if is_archived else 0
     )
     has_quorum = any(member.serves for member in members)
-    source = Source(SourceKind.BACKUP, observations.snapshot, None, taken_s or 0, 0 if has_quorum else until_s)
+    source = Source(SourceKind.BACKUP, observations.snapshot, None, taken_s, 0 if has_quorum else until_s)
     return _stop_before_upgrade(source, observations.snapshot_versions, observations, members)
 
 

@@ -7,7 +7,9 @@ from dataclasses import dataclass, field
 from enum import Enum, StrEnum, auto
 
 from orchestrator.core.diagnosis.data_summary import DataSummary
+from orchestrator.core.hosts.new_cluster import NEW_CLUSTER_S
 from orchestrator.core.model.finding import Finding
+from orchestrator.core.timeouts import LONGEST_OUTAGE_S
 from orchestrator.errors import NextStep
 
 Answer = bool | None
@@ -219,6 +221,16 @@ class Defect:
         return can_break and part.host in self.hosts
 
 
+def is_upgrade_copy(directory: str) -> bool:
+    return "/kubeadm-backup-etcd" in directory
+
+
+def may_have_more(directory: str, written_s: float, taken_s: float, now_s: float) -> bool:
+    """Go by the dates alone. A snapshot from soon after a directory was left may be of a restore that lacks writes."""
+    taken_s = taken_s or now_s - LONGEST_OUTAGE_S  # for a snapshot without a date
+    return written_s > taken_s - (0 if is_upgrade_copy(directory) else NEW_CLUSTER_S)
+
+
 class SourceKind(StrEnum):
     """A `copy` is a data directory that no etcd uses. A `wal` begins with the cluster, and so needs no database."""
 
@@ -261,6 +273,7 @@ class Source:
         wal_base: For a copy whose database is damaged, the backup that its WAL continues, if it needs one.
         is_forked: For a copy, whether the members run on a later restore, which may lack some of its writes.
         doubt: Why only the operator may choose it.
+        is_stranded: For a copy, whether it would count, but its host lacks the settings that a salvage needs.
     """
 
     kind: SourceKind
@@ -281,6 +294,7 @@ class Source:
     wal_base: str | None = None
     is_forked: bool = False
     doubt: str | None = None
+    is_stranded: bool = False
 
     @property
     def host(self) -> str:
@@ -301,8 +315,11 @@ class Source:
         # etcd itself wrote here until recently, so a restore has replaced this directory. A snapshot cannot show that.
         was_replaced = 0 < self.created_s < self.written_s - _ONE_RESTORE_S and other.date_s < self.written_s + _WEEK_S
         is_restore_between = self.restored_s or other.created_s > self.created_s or was_replaced
-        if self.kind is SourceKind.COPY and not is_restore_between and self.data_summary.leads_to(other.data_summary):
-            return []  # a copy from `kubeadm upgrade`, say: the cluster itself has overwritten or deleted what differs
+        may_be_ancestor = self.kind is SourceKind.COPY and not is_restore_between
+        # People copy the data before a restore. Only after an upgrade is a missing object more likely to be deleted.
+        by_deletion = is_upgrade_copy(self.address)
+        if may_be_ancestor and self.data_summary.leads_to(other.data_summary, by_deletion=by_deletion):
+            return []
         missing = self.data_summary.writes_missing_from(other.data_summary)
         may_precede = not self.restored_s or self.restored_s < other.restored_s
         if may_precede and self.kind is SourceKind.COPY:

@@ -5,7 +5,8 @@ These rules hold for every state:
 1. A cluster is healthy only if every observation confirms it, and there is no harmful defect.
 2. Replacing data needs evidence that it is damaged, that it is not part of the cluster, or that its machine is lost.
 3. The smallest remedy wins: a repair, then `join`, then a restore.
-4. No data with writes of its own is passed over. The operator chooses only between usable data that differs.
+4. Data that may be newer is passed over only if it was read and has nothing of its own, is another cluster's, or is
+   clearly old. The operator chooses only between usable data that differs.
 5. Every step makes progress, towards a healthy cluster or a question that only the operator can answer.
 6. Nothing starts etcd before it is known to open the cluster's data.
 7. Only the operator chooses data that another user could have written, or older data in its place.
@@ -32,6 +33,7 @@ from orchestrator.core.diagnosis.state import (
     Source,
     SourceKind,
     Weight,
+    may_have_more,
 )
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding
@@ -405,7 +407,10 @@ def _restore(state: ClusterState) -> Verdict:
 def _advise(restore: Restore, state: ClusterState) -> Verdict:
     if _hides_backup(restore.source, state):
         return _ask_for_backup(state)
-    if restore.source.doubt:
+    stranded = [copy for copy in state.sources if copy.is_stranded and restore.source.kind is SourceKind.BACKUP]
+    reach_s = restore.source.reach_s
+    may_lack_writes = any(may_have_more(copy.address, copy.written_s, reach_s, state.now_s) for copy in stranded)
+    if restore.source.doubt or may_lack_writes:
         return Verdict(Question.WHERE_IS_A_BACKUP, stale=restore)
     if not _is_stale(restore.source, state):
         return Verdict(Remedy.RESTORE, restore.left_out, restore=restore)

@@ -206,8 +206,8 @@ def _doubts(state: ClusterState, verdict: Verdict) -> Iterator[str]:
     """Name only the data that is offered, if any is: a CronJob leaves many older files with the same owner."""
     final = verdict.if_lost or verdict
     restores = filter(None, (*final.offers, final.stale, *other_restores(state, verdict)))
-    offered = [restore.source.address for restore in restores if restore.source.doubt]
-    for line in describe_skipped(Skipped(address, state.doubts[address]) for address in offered or state.doubts):
+    offered = {restore.source.address: restore.source.doubt for restore in restores if restore.source.doubt}
+    for line in describe_skipped(Skipped(address, doubt) for address, doubt in (offered or state.doubts).items()):
         yield f"Not used unless you specify it: {line}."
 
 

@@ -1,8 +1,9 @@
 # Looks for the data that an etcd member had before: on a disk that is not mounted, in a directory that was
 # moved away, in a snapshot, and in the member's own history. Changes nothing.
-# values: data member prefix seconds owners_s [etcd_uid] [uid] [lists_all] [revision] [cluster_ca] [own_url]
+# values: data member prefix seconds answer_s owners_s [etcd_uid] [uid] [lists_all] [revision] [cluster_ca] [own_url]
 # values: [client_url] [client_address] [client_ca] [client_cert] [client_key] [peer_cert] [peer_key]
 #   seconds    the time limit of the search; OWNERS_S is that for testing the owners of snapshots
+#   answer_s   how long a network share may take to respond
 #   uid        the UID of the member's kube-system namespace; a database that has it is only a copy
 #   revision   the revision from which to search the history backwards, if the member is healthy
 #   cluster_ca the file with the CA of the API server's clients
@@ -39,11 +40,16 @@ whose() {
     fi
 }
 
+# recorded_uid FILE...: prints the UID of the namespace kube-system. In protobuf, its name follows a newline and a length.
+recorded_uid() {
+    timeout 3 cat "$@" | tr -d '\000' | grep -aoE -m 1 '^.kube-system[^a-z*]{0,3}\*\$[0-9a-f-]{36}' | sed 's/.*\$//; q'
+} 2>/dev/null
+
 any_contains() { ${grep_s:+timeout "$grep_s"} grep -sqzaF -e "$@"; } # TEXT FILE...
 modified() { stat -c %Y "$@" 2>/dev/null | sort -n | tail -n 1 | grep . || echo 0; } # FILE...: the latest time
 restored_at() { modified "$1"/snap/0000000000000001-000000000000000?.snap; } # MEMBER: see is_unstarted_restore
 
-# describe_copy DIRECTORY: prints `WRITTEN CREATED RESTORED WAL_WRITTEN WAL_START DATABASE WHOSE DIRECTORY`, if it is unused.
+# describe_copy DIRECTORY: prints `WRITTEN CREATED RESTORED WAL_WRITTEN WAL_START DATABASE WHOSE[:UID] DIRECTORY`, if unused.
 # While a member is healthy, what a run has set aside does not count: it was replaced on purpose.
 # A restore that has never started counts as unused even in MEMBER. Its time is 0, because its files say nothing.
 describe_copy() (
@@ -66,6 +72,7 @@ describe_copy() (
     any_contains "$prefix/" "$database" "$@" || exit 0
     if [ -z "$uid" ] || ! any_contains "$uid" "$database" "$@"; then
         owner=$(whose "$database" "$@")
+        if [ "$owner" != ours ]; then owner=$owner:$(recorded_uid "$database" "$@"); fi
     elif [ -n "$lists_all" ]; then
         owner=same
     else
@@ -135,7 +142,7 @@ unmounted_disks | fact unmounted
 # etcd creates the entries of MEMBER once, when the member first starts.
 stat -c %Y "$member" 2>/dev/null | fact member_created
 fact member_restored restored_at "$member"
-found=$(search_data "$seconds" | describe_found)
+found=$(search_data "$seconds" "$answer_s" | describe_found)
 fact found echo "$found"
 echo "$found" | grep '^/' | fact untrusted
 if [ -n "$revision" ]; then last_drop | fact key_drop; fi

@@ -54,7 +54,7 @@ disk_facts() {
 }
 
 open_members() { # Prints the other directories in which an etcd runs that has this member in its list.
-    search_data 8 | sed -n 's/^member //p' | sort -u | while IFS= read -r directory; do
+    search_data 8 2 | sed -n 's/^member //p' | sort -u | while IFS= read -r directory; do
         database=$directory/snap/db
         if [ ! -f "$database" ] || flock -n "$database" true || other_writer "$database" >/dev/null; then continue; fi
         if contains "$database" "\"$peer_url\""; then echo "$directory"; fi

@@ -7,6 +7,7 @@ import shlex
 import shutil
 from dataclasses import dataclass, replace
 from pathlib import Path
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
@@ -319,6 +320,16 @@ async def test_backup_that_is_ahead_of_the_survivor_wins(scene: Scene) -> None:
 async def test_data_that_was_moved_aside_is_found(scene: Scene) -> None:
     scene.member().parent.rename(scene.root / "master-1/etcd.bak")
     scene.assert_complete(await scene.salvage())
+
+
+@full
+async def test_earlier_installation_is_taken_only_if_it_is_named(scene: Scene, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("orchestrator.app.salvage.command.RootCaReader", lambda: Mock(bundle=b"CA", sha256="0"))
+    monkeypatch.setattr("orchestrator.app.salvage.advice.find_foreign", AsyncMock(return_value=["found"]))
+    scene.member().parent.rename(scene.root / "master-1/etcd.old")
+    with pytest.raises(RefusedError, match="another CA") as raised:
+        await scene.salvage()
+    scene.assert_complete(await scene.salvage(source=raised.value.next_step.options["from_"]))
 
 
 @full

@@ -49,6 +49,15 @@ def test_search_goes_around_hung_mounts_and_lists_them(host):
     assert unknown == {"mnt/backups", "srv/*{backup,etcd,snapshot,.db}*", "home", "var/backups/etcd/the nas"}
 
 
+def test_slow_share_is_searched_if_there_is_no_quorum(host):
+    backup = host.root / "mnt/backups/etcd.db"
+    backup.parent.mkdir(parents=True)
+    backup.write_bytes(cron_snapshot(1))
+    host.program("stat", f'case "$*" in "-f {backup.parent}") sleep 5 ;; esac; exec {shutil.which("stat")} "$@"')
+    earlier = read_earlier_data(parse_facts(ask(host, earlier_data_query(builders.masters(1)["master-1"])).stdout))
+    assert [file.name for file in earlier.files] == [str(backup)]
+
+
 def test_queries_of_a_hung_directory_say_so(host):
     hang(host, "mnt/backups")
     folder, script = str(host.root / "mnt/backups"), host.state / "backup-a.sh"

@@ -87,7 +87,7 @@ async def test_the_copy_is_etcds_own_and_is_made_again(host, tmp_path):
     stopped = replace(facts, member=replace(facts.member, live=None))
     cluster.observe.return_value.facts_by_host = {"master-1": stopped}
     assert (await remake_snapshot(session, plan, base, None)).read_bytes() == copy.read_bytes()
-    with pytest.raises(ResponseError, match="no master has readable data"):
+    with pytest.raises(ResponseError, match="no member's own database"):
         await read_from_disks(cluster, [stopped], written.model_copy(update={"kube_system_uid": "another"}))
     await session.cleanup.aclose()
 

@@ -6,6 +6,7 @@ import signal
 import socket
 import subprocess
 import time
+import uuid
 from dataclasses import replace
 
 import pytest
@@ -128,6 +129,16 @@ def test_snapshots_are_found_by_their_name_or_their_size(host):
     earlier = search(host, wanted | dict.fromkeys(others, b"x"))
     assert {file.name for file in earlier.files} == {str(host.root / name) for name in wanted}
     assert set(earlier.places.values()) == {True}
+
+
+@pytest.mark.every_shell
+@pytest.mark.parametrize("empty_fields", [b"", b'\x12\0\x1a\0"\0'])
+def test_copy_without_a_known_ca_shows_its_kube_system_uid(host, empty_fields):
+    uid, other = str(uuid.uuid4()), str(uuid.uuid4())
+    namespaced = b'\n\x01a\x1a\x0bkube-system"\0*$' + other.encode()
+    database = b"/registry/\0" + namespaced + b"\n\x0bkube-system" + empty_fields + b"*$" + uid.encode() + b"2\0"
+    (copy,) = search(host, {"root/saved/member/snap/db": database}).copies
+    assert (copy.is_ours, copy.kube_system_uid) == (None, uid)
 
 
 def test_other_backups_do_not_crowd_out_a_snapshot(host):

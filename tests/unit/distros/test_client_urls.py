@@ -9,6 +9,7 @@ from orchestrator.core.checks.preflight import check_all
 from orchestrator.core.diagnosis.advice import diagnose
 from orchestrator.core.hosts.network import uses_only_own_member
 from orchestrator.core.hosts.parse_host import read_volume
+from orchestrator.core.hosts.trust import Certificate, Trust
 from orchestrator.distros.manifest import parse_manifest
 from orchestrator.distros.pod import ManifestError
 from orchestrator.distros.settings import build_etcd_config, with_defaults
@@ -88,6 +89,9 @@ def test_member_that_serves_only_its_api_server_blocks_a_restore_and_is_no_outag
     assert [finding.name for finding in diagnosis.state.blockers] == ["member-refuses"]
     assert diagnosis.state.has_quorum is None
     assert "how we call it" in diagnosis.text
+    expired = Trust(certificates=(Certificate("/peer.crt", "expired", "Jan 1", frozenset()),))
+    facts = {name: altered(master, trust=expired) for name, master in facts.items()}
+    assert "how we call it" not in diagnose(observations(facts)).text
 
 
 def test_missing_certificates_explain_why_only_the_api_server_reaches_the_member():

@@ -17,7 +17,8 @@ from orchestrator.core.model.call import Script
 from orchestrator.core.text import printable, to_int
 
 _COPY = re.compile(
-    r"^((?:[0-9]{1,12} ){4})([0-9a-f]{1,16}) (present|damaged) (same|ours|other|unknown) (/.{1,1000})$", re.MULTILINE
+    r"^((?:[0-9]{1,12} ){4})([0-9a-f]{1,16}) (present|damaged) (same|ours|other|unknown):?([0-9a-f-]*) (/.{1,1000})$",
+    re.MULTILINE,
 )
 _FILE = re.compile(r"^file ([0-9]{1,15}) ([0-9]{1,12}) (/.{1,1000})$", re.MULTILINE)
 _SEARCH_S = 10
@@ -27,7 +28,11 @@ _IS_OURS = {"same": True, "ours": True, "other": False, "unknown": None}
 
 @dataclass(frozen=True, slots=True)
 class DataCopy:
-    """A `member` directory that no etcd uses. ``is_ours`` is None if its cluster is unknown."""
+    """A `member` directory that no etcd uses.
+
+    Attributes:
+        is_ours: Whether it has the master's CA or peer URL. Otherwise its ``kube_system_uid`` is read.
+    """
 
     directory: str
     written_s: int
@@ -38,6 +43,11 @@ class DataCopy:
     wal_written_s: int = 0
     wal_first_index: int = 0
     is_damaged: bool = False
+    kube_system_uid: str = ""
+
+    @property
+    def last_written_s(self) -> int:
+        return max(self.written_s, self.wal_written_s)
 
     def was_replaced(self, born_s: float) -> bool:
         """Count a damaged copy only if it ends before the live cluster began: the damage may have erased its UID."""
@@ -89,6 +99,8 @@ def earlier_data_query(
     values["cluster_ca"] = facts.api.client_ca
     values["lists_all"] = "yes" if lists_all else ""
     values["seconds"] = str(_BRIEF_SEARCH_S if is_brief else _SEARCH_S)
+    # Without a quorum, a share that is slow to wake up may have the data to restore.
+    values["answer_s"] = "1" if is_brief else "3" if facts.member.has_quorum or served_uid else str(_SEARCH_S)
     values["owners_s"] = "0" if is_brief else str(_SEARCH_S)
     if live and facts.member.has_quorum:
         values["uid"] = live.kube_system_uid or ""
@@ -118,8 +130,9 @@ def read_earlier_data(facts: Mapping[str, str]) -> EarlierData:
     )
 
 
-def _read_copy(times: str, wal_start: str, database: str, owner: str, path: str) -> DataCopy:
+def _read_copy(times: str, wal_start: str, database: str, owner: str, uid: str, path: str) -> DataCopy:
     written_s, created_s, restored_s, wal_s = map(int, times.split())
     copy = DataCopy(path, written_s, _IS_OURS[owner], owner == "same", created_s, restored_s, wal_s, int(wal_start, 16))
+    copy = replace(copy, kube_system_uid=uid)
     # The time of a damaged database is that of the damage.
     return replace(copy, written_s=wal_s, is_damaged=True) if database == "damaged" else copy

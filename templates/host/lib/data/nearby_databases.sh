@@ -1,11 +1,11 @@
 {% include "host/lib/data/hung_mounts.sh" %}
 {% include "host/lib/data/other_writer.sh" %}
-# search_data SECONDS: searches the places to which people move, restore or back up etcd's DATA. It prints
+# search_data SECONDS ANSWER_S: searches the places to which people move, restore or back up etcd's DATA. It prints
 # `place DIRECTORY`, `member PATH`, `file SIZE MODIFIED PATH`, and `done DIRECTORY` if it has listed all of that place.
 # Anyone may have written what it finds.
 search_data() (
     seconds=$1
-    probe_s=$(((seconds + 2) / 4))
+    probe_s=$2
     places='/var/backups /root /home /tmp /var/tmp /etc/kubernetes'
     parents='/ /var/ /var/lib/ /opt/ /srv/ /mnt/ /data/ /root/'
     # On a dead disk, even a test of a name hangs, and survives its timeout. Nothing may wait for it, or for its output.

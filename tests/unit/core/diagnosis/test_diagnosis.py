@@ -276,9 +276,7 @@ def test_failed_queries_are_not_fine():
     assert "connectivity" in result.text
 
 
-@pytest.mark.parametrize(
-    ("age_s", "is_ours", "expected"), [(90 * 86400, True, BACKUP), (9, None, BACKUP), (9, True, "mv -T")]
-)
+@pytest.mark.parametrize(("age_s", "is_ours", "expected"), [(90 * 86400, True, BACKUP), (9, True, "mv -T")])
 def test_copy_is_moved_back_only_if_it_is_the_newest_of_this_cluster(age_s, is_ours, expected):
     facts = {"master-1": altered(masters(1)["master-1"], members_on_disk=(), data_entries=())}
     earlier = {"master-1": EarlierData(copies=(DataCopy("/etcd.bak/member", NOW_S - age_s, is_ours),))}

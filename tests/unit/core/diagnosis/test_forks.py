@@ -7,7 +7,7 @@ import pytest
 from orchestrator.core.checks.join.member import check_join
 from orchestrator.core.diagnosis.advice import diagnose
 from orchestrator.core.diagnosis.data_summary import DataSummaryReader
-from orchestrator.core.diagnosis.findings import verdict_findings
+from orchestrator.core.diagnosis.findings import unused_copies
 from orchestrator.core.diagnosis.observations.earlier_data import DataCopy, EarlierData
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import warn
@@ -20,6 +20,7 @@ from tests.unit.core.diagnosis.model import World
 from tests.unit.core.diagnosis.observed import observe
 
 MEMBER = "master-1:/mnt/master-pd/etcd/member"
+UPGRADE = "/etc/kubernetes/tmp/kubeadm-backup-etcd-2027-01-14-08-00-00/etcd/member"
 ORIGINAL = DataCopy("/old", NOW_S - 900, True, created_s=NOW_S - 900 * DAY_S, wal_written_s=NOW_S - 900)
 ATTEMPT = DataCopy("/first", NOW_S - 300, True, created_s=NOW_S - 800, restored_s=NOW_S - 800)
 WIPED = {name: altered(facts, members_on_disk=(), data_entries=()) for name, facts in masters().items()}
@@ -104,8 +105,7 @@ def test_named_snapshot_is_one_more_candidate(is_damaged, base):
 
 def test_plan_warns_of_the_other_history_only():
     diagnosis = wiped(ORIGINAL, ATTEMPT, snapshot="salvaged.db")
-    warning = next(verdict_findings(diagnosis, NOW_S - 310, "master-1:/first"))
-    assert warning.what.startswith("master-1:/old may have")
+    assert list(unused_copies(diagnosis.state, "master-1:/first")) == ["master-1:/old"]
 
 
 def test_last_copy_is_offered_before_a_join():
@@ -187,9 +187,9 @@ def test_original_that_was_once_restored_itself_precedes_the_attempt():
 @pytest.mark.parametrize("is_named", [True, False])
 def test_copy_from_an_upgrade_does_not_compete_with_a_later_snapshot(outage, days, since_a_restore, is_named):
     copied_s = NOW_S - days * DAY_S
-    copy = DataCopy("/upgrade", copied_s, True, created_s=copied_s)
+    copy = DataCopy(UPGRADE, copied_s, True, created_s=copied_s)
     snapshot = dated(7000, 9000, kept=1, overwritten=8000, new=8001, **since_a_restore)
-    readings = {"master-1:/upgrade": dated(days * DAY_S, 50, kept=1, overwritten=2, deleted=3), "a.db": snapshot}
+    readings = {f"master-1:{UPGRADE}": dated(days * DAY_S, 50, kept=1, overwritten=2, deleted=3), "a.db": snapshot}
     source = {"snapshot": "a.db", "snapshot_facts": snapshot.facts} if is_named else {"backups": {"a.db": BACKUP}}
     diagnosis = outage(copy, readings=readings, **source)
     assert diagnosis.next_step.options["snapshot"] == "a.db"
@@ -209,6 +209,17 @@ def test_later_snapshot_of_a_restored_cluster_does_not_hide_the_original(snapsho
     readings = {"master-1:/old": dated(900, 50, kept=1, lost=2), "a.db": snapshot}
     diagnosis = wiped(ORIGINAL, snapshot="a.db", snapshot_facts=snapshot.facts, readings=readings)
     assert chosen(diagnosis) == ["master-1:/old", "a.db"]
+
+
+@pytest.mark.parametrize(
+    ("directory", "later", "is_offered"),
+    [("/cp", {}, True), ("/cp", {"own": 8000}, False), (UPGRADE, {}, False), (UPGRADE, {"own": 1}, True)],
+)
+def test_plain_copy_is_an_ancestor_only_if_the_snapshot_has_overwritten_its_writes(directory, later, is_offered):
+    copy = DataCopy(directory, NOW_S - 9000, True, created_s=NOW_S - 9000)
+    snapshot = dated(100, 9000, kept=2, **later)
+    readings = {f"master-1:{directory}": dated(9000, 50, kept=2, own=40), "a.db": snapshot}
+    assert bool(wiped(copy, snapshot="a.db", snapshot_facts=snapshot.facts, readings=readings).choices) == is_offered
 
 
 def test_data_without_changes_of_its_own_is_offered_last():

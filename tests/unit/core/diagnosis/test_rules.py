@@ -1,15 +1,20 @@
-"""The five rules of `core.diagnosis.verdict`, from the hosts' facts to the checks of the advised command."""
+"""The rules of `core.diagnosis.verdict`, from the hosts' facts to the checks of the advised command."""
 
+from dataclasses import replace
 from functools import cache
+from itertools import product
 
 import pytest
 
 from orchestrator.core.checks.hosts import unreachable_host_findings
 from orchestrator.core.checks.preflight import check_all
 from orchestrator.core.diagnosis.advice import diagnose
+from orchestrator.core.diagnosis.findings import unused_copies
+from orchestrator.core.diagnosis.observations.earlier_data import DataCopy, EarlierData
 from orchestrator.core.diagnosis.state import SourceKind
 from orchestrator.core.diagnosis.verdict import Question, Remedy
 from orchestrator.errors import suggest_command
+from tests.support.observations import DAY_S, NOW_S, UPGRADE_COPY
 from tests.unit.core.diagnosis.model import (
     ALONE,
     REPAIRABLE,
@@ -19,12 +24,14 @@ from tests.unit.core.diagnosis.model import (
     UNKNOWNS,
     USUAL,
     WITH_EVIDENCE,
+    World,
     apply,
     as_it_appears,
     worlds,
 )
 from tests.unit.core.diagnosis.observed import AGES_S, SNAPSHOT, observe
 from tests.unit.core.diagnosis.refusals import METHOD, refusals
+from tests.unit.core.diagnosis.test_forks import dated
 
 
 @pytest.mark.parametrize(
@@ -164,12 +171,67 @@ def only_the_operator_can_answer(world, verdict):
         Question.IS_MACHINE_LOST: ("off",),
         Question.HOW_TO_LOG_IN: ("locked",),
         Question.WHAT_IS_THE_CAUSE: ("unexplained", "endpoint gone"),
-        Question.WHICH_CLUSTER: (*ALONE, "removed"),
+        Question.WHICH_CLUSTER: (*ALONE, "removed", "unproven copy"),
         Question.WHICH_HOST: ("stranger",),
         Question.WHICH_NEW_MACHINE: ("lost", "empty"),
         Question.DOES_THE_REST_WORK: UNKNOWNS,
     }
     if verdict.step is Question.WHERE_IS_A_BACKUP:
-        assert not world.has("backup")
+        assert not world.has("backup") or (world.has("empty") and world.has("old copy", "new copy", "unproven copy"))
     else:
         assert world.has(*reasons[verdict.step])
+
+
+OUTAGES = {
+    "wiped": World(("damaged", "damaged", "damaged"), frozenset()),
+    "started empty": World(("well",), frozenset({"emptied"})),
+    "reinstalled": World(("empty", "empty", "empty"), frozenset()),
+    "partly reinstalled": World(("empty", "damaged", "damaged"), frozenset()),
+}
+COPY_AGES_S = {"newer": 3600, "before a restore": 3 * 3600, "clearly old": 40 * DAY_S}
+
+
+@pytest.mark.parametrize("outage", OUTAGES)
+def test_data_that_may_be_newer_is_dismissed_only_for_a_reason(outage):
+    found = observe(OUTAGES[outage])
+    uids = (SNAPSHOT.kube_system_uid, "other", "")
+    for has_our_ca, uid, age, is_read, lead_s in product(
+        (True, False, None), uids, COPY_AGES_S, (0, 1), (0, 4 * DAY_S)
+    ):
+        written_s = NOW_S - COPY_AGES_S[age]
+        copy = DataCopy("/root/saved/member", written_s, has_our_ca, created_s=written_s, kube_system_uid=uid)
+        diagnosis = beside_a_snapshot(found, copy, lead_s, is_read=is_read)
+        is_advised = diagnosis.next_step is not None and diagnosis.next_step.options.get("snapshot") == "a.db"
+        is_named_by_plan = f"master-1:{copy.directory}" in unused_copies(diagnosis.state)
+        is_other = uid == "other" and not has_our_ca
+        is_known = has_our_ca or uid == SNAPSHOT.kube_system_uid
+        case = (has_our_ca, uid, age, is_read, lead_s)
+        if is_other or (age == "clearly old" and not lead_s):
+            assert is_advised and not is_named_by_plan, case
+        elif age == "newer" or (is_known and age == "before a restore"):
+            assert is_named_by_plan and not is_advised, case
+            assert copy.directory in f"{diagnosis.text} {diagnosis.choices}", case
+
+
+@pytest.mark.parametrize("outage", OUTAGES)
+@pytest.mark.parametrize("days", [1, 200])
+def test_upgrade_copy_and_hung_mount_do_not_withhold_the_advice(outage, days):
+    written_s = NOW_S - days * DAY_S
+    copy = DataCopy(UPGRADE_COPY, written_s, True, created_s=written_s)
+    diagnosis = beside_a_snapshot(observe(OUTAGES[outage]), copy, 0, is_read=True)
+    assert diagnosis.next_step.options["snapshot"] == "a.db"
+    assert not list(unused_copies(diagnosis.state))
+    assert "Look first with `ls -lAt /mnt/backups` on master-1" in diagnosis.text
+
+
+def beside_a_snapshot(found, copy, lead_s, *, is_read):
+    """The copy has an object that the two-hour-old snapshot lacks. One kubelet's clock is ahead by ``lead_s``."""
+    snapshot = dated(7200 - lead_s, 9000, kept=1, new=8000)
+    facts = snapshot.facts.model_copy(update={"kube_system_uid": SNAPSHOT.kube_system_uid})
+    readings = {"a.db": snapshot}
+    if is_read:
+        readings[f"master-1:{copy.directory}"] = dated(NOW_S - copy.written_s, 50, kept=1, own=40)
+    places = {"/home": False, "/mnt/backups": False}
+    first = replace(found.earlier.get("master-1", EarlierData()), copies=(copy,), places=places)
+    earlier = dict.fromkeys(found.facts, EarlierData()) | {"master-1": first}
+    return diagnose(replace(found, earlier=earlier, snapshot="a.db", snapshot_facts=facts, readings=readings))
