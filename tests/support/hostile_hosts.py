@@ -60,6 +60,7 @@ PARSER_PACKAGES = (
 
 
 FILES = (
+    "core/model/fact_blocks.py",
     "etcd/members.py",
     "etcd/ids.py",
     "kubernetes/nodes.py",

@@ -20,8 +20,8 @@ _OWN_RECORDS_FORMAT = 5
 
 def check_jobs(state: BackupState) -> Iterator[Problem]:
     for host, status in state.statuses.items():
+        yield from _check_verification(state, status)  # its command takes a backup too
         yield from _check_backups(state, status)
-        yield from _check_verification(state, status)
         yield from _check_archive(state, status)
         if not status.timer_active:
             yield Problem(Level.WARNING, host, "a timer is not running", renew(state))
@@ -128,6 +128,7 @@ def _check_installation(state: BackupState) -> Iterator[Problem]:
         what = f"the schedule is for {settings.master_count} masters, but is not installed on {join_names(lacking)}"
         yield Problem(Level.WARNING, "", what, renew(state))
     older = [host for host, schedule in state.scheduled.items() if read_format(schedule.files) < _OWN_RECORDS_FORMAT]
+    older = [host for host in older if state.schedules[host].directory]  # otherwise only some of its files are left
     if sharing := [host for host in older if _shares_directory(state, host)]:
         what = f"{join_names(sharing)} share one directory, and so their records and their --keep"
         yield Problem(Level.WARNING, "", what, renew(state))

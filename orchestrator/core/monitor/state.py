@@ -105,7 +105,8 @@ class BackupState:
     @cached_property
     def settings(self) -> ScheduleSettings | None:
         """The settings of the installed schedule, or None if no master that takes backups has responded."""
-        found = [schedule.settings for schedule in self.scheduled.values()]
+        whole_first = sorted(self.scheduled.values(), key=lambda schedule: not schedule.directory)
+        found = [schedule.settings for schedule in whole_first]
         if not found:
             return None
         count = max(len(found), *(settings.master_count or 0 for settings in found))

@@ -57,6 +57,7 @@ _SILENT_SCRIPTS = (
     "backup/sweep.sh",
     "observe/contents.sh",
     "observe/earlier_data.sh",
+    "observe/existing.sh",
     "observe/is_program.sh",
     "observe/pods.sh",
     "observe/sudo.sh",
