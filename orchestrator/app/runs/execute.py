@@ -159,9 +159,9 @@ async def run_plan(cluster: Cluster, plan: Plan, attempt: Attempt | None = None)
     await notify(cluster, path)
     if path is None:
         return completed
-    from orchestrator.app.runs.reports import write_command_files
+    from orchestrator.app.runs.reports import can_operator_open_files, write_command_files
 
-    command_files = write_command_files(path.parent, completed.long_commands())
+    command_files = write_command_files(path.parent, completed.long_commands()) if can_operator_open_files() else {}
     return replace(completed, report=str(path), command_files=command_files)
 
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import os
+import sys
 from hashlib import sha256
 from pathlib import Path
 
@@ -80,6 +82,12 @@ def write_report(directory: Path, report: RunReport) -> Path:
     texts = {JSON_REPORT_FILE: report.model_dump_json(indent=2)}
     texts |= {name: render_report(templates, template, report) for name, template in REPORT_TEMPLATES.items()}
     return _write_files(directory, texts)
+
+
+def can_operator_open_files() -> bool:
+    """Return False in a container, under sudo, or in a log, whose reader's shell cannot open what we write."""
+    is_in_container = any(map(os.path.exists, ("/.dockerenv", "/run/.containerenv")))
+    return sys.stdout.isatty() and not (is_in_container or "SUDO_USER" in os.environ or "CI" in os.environ)
 
 
 def write_command_files(directory: Path, commands: list[str]) -> dict[str, str]:

@@ -3,7 +3,9 @@
 import subprocess
 from dataclasses import replace
 
-from orchestrator.app.runs.reports import write_command_files
+import pytest
+
+from orchestrator.app.runs.reports import can_operator_open_files, write_command_files
 from orchestrator.core.health.result import ApplicationHealth
 from orchestrator.core.model.applications import MovedDisk
 from orchestrator.core.report.runs.result import CompletedRun
@@ -50,3 +52,13 @@ def test_later_attempt_never_reuses_a_name_for_another_command(tmp_path):
 def test_commands_are_printed_if_the_files_cannot_be_written(tmp_path):
     run = completed_run(tmp_path / "missing")
     assert printed_commands(run) == [entry.command for entry in run.document().held_back]
+
+
+@pytest.mark.parametrize("place", ["laptop", "/.dockerenv", "SUDO_USER", "log"])
+def test_files_are_used_only_where_the_operators_shell_can_open_them(place, monkeypatch):
+    monkeypatch.setattr("os.environ", {place: "yes"})
+    monkeypatch.setattr("os.path.exists", place.__eq__)
+    monkeypatch.setattr("sys.stdout.isatty", lambda: place != "log")
+    is_used = can_operator_open_files()
+    monkeypatch.undo()
+    assert is_used == (place == "laptop")
