@@ -25,8 +25,8 @@ Protect = Annotated[
     bool,
     typer.Option(
         "--protect",
-        help="Do not rerun finished Jobs, keep the Nodes and PVs added since the snapshot, and fence a database whose "
-        "primary is unknown.",
+        help="Do not rerun finished Jobs, keep the PVs added since the snapshot, and fence a database whose primary "
+        "is unknown.",
     ),
 ]
 WithSecrets = Annotated[

@@ -4,13 +4,19 @@ from __future__ import annotations
 
 import json
 import re
+from collections.abc import Iterator
 
-from orchestrator.kubernetes.fields import ENCRYPTED_PREFIX, PROTOBUF_PREFIX, read_document
+from orchestrator.etcd import wire
+from orchestrator.kubernetes.fields import ENCRYPTED_PREFIX, METADATA, PROTOBUF_PREFIX, open_envelope, read_document
 from orchestrator.kubernetes.outlines import as_mapping, patch_object, read_any_kind, read_outline
 from orchestrator.kubernetes.parked_pods import SCHEDULER
 
 _TOKEN_VOLUME = re.compile(rb"kube-api-access-[a-z0-9]{5}")
 """The API server generates this name for each pod (plugin/pkg/admission/serviceaccount)."""
+_PLACE_LABEL = re.compile(r"topology\.kubernetes\.io/.*|apps\.kubernetes\.io/pod-index")
+"""Newer releases of Kubernetes add these to each pod."""
+_MANAGED_FIELDS = 17  # of ObjectMeta
+_FIELDS_V1 = 7  # of ManagedFieldsEntry
 
 
 def has_same_spec(older: bytes, newer: bytes) -> bool:
@@ -23,13 +29,35 @@ def has_same_spec(older: bytes, newer: bytes) -> bool:
     placement: dict[str, None] = {"nodeName": None}
     if SCHEDULER.encode() in older:  # an earlier restore has released it
         placement["schedulerName"] = None
-    return _origin(older) == _origin(newer) and _spec(older, placement) == _spec(newer, placement)
+    if _owners(older) != _owners(newer) or _spec(older, placement) != _spec(newer, placement):
+        return False
+    changed = {label for label, _ in _labels(older).items() ^ _labels(newer).items()}
+    changed = {label for label in changed if not _PLACE_LABEL.fullmatch(label)}
+    return not changed or changed <= {*_labels_of_others(older), *_labels_of_others(newer)}
 
 
-def _origin(pod: bytes) -> tuple[list[str], str | None]:
-    metadata = read_outline("PodMetadata", pod).metadata
-    owners = [owner.uid for owner in metadata.ownerReferences if owner.controller]
-    return owners, as_mapping(metadata.labels).get("controller-revision-hash")
+def _owners(pod: bytes) -> list[str]:
+    return [owner.uid for owner in read_outline("PodMetadata", pod).metadata.ownerReferences if owner.controller]
+
+
+def _labels(pod: bytes) -> dict[str, str]:
+    return as_mapping(read_outline("PodMetadata", pod).metadata.labels)
+
+
+def _labels_of_others(pod: bytes) -> Iterator[str]:
+    """Yield the labels that another manager than the pod's controller has set, such as a database's role.
+
+    What a webhook sets has no manager.
+    """
+    if pod.startswith(PROTOBUF_PREFIX):
+        metadata = wire.fields(wire.nested(open_envelope(pod)[1], METADATA.number))
+        entries = [entry for number, entry in metadata if number == _MANAGED_FIELDS and isinstance(entry, memoryview)]
+        owned = [json.loads(wire.text(wire.nested(entry, _FIELDS_V1), 1) or "{}") for entry in entries]
+    else:
+        owned = [entry.get("fieldsV1", {}) for entry in read_document(pod)["metadata"].get("managedFields", ())]
+    for fields in (entry.get("f:metadata", {}) for entry in owned):
+        if "f:ownerReferences" not in fields:
+            yield from (label.removeprefix("f:") for label in fields.get("f:labels", ()))
 
 
 def _spec(pod: bytes, dropped: dict[str, None]) -> bytes:

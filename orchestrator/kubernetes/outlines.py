@@ -65,6 +65,7 @@ OTHER_KINDS = {
 """Further kinds, whose live objects are read only on demand."""
 VIEWS = {
     "AttachmentMetadata": "VolumeAttachment",
+    "ClaimConditions": "PersistentVolumeClaim",
     "ConfigMapMetadata": "ConfigMap",
     "CronJobUses": "CronJob",
     "DaemonSetUses": "DaemonSet",
@@ -72,6 +73,8 @@ VIEWS = {
     "EndpointSliceAddresses": "EndpointSlice",
     "EndpointsMetadata": "Endpoints",
     "Finalizers": "VolumeAttachment",
+    "MutatingWebhookScope": "MutatingWebhookConfiguration",
+    "NamespaceMetadata": "Namespace",
     "NodeConditions": "Node",
     "NodeImages": "Node",
     "NodeMarks": "Node",
@@ -82,13 +85,18 @@ VIEWS = {
     "PodReport": "Pod",
     "PodGates": "Pod",
     "PodResources": "Pod",
+    "PodScheduling": "Pod",
     "PodUses": "Pod",
     "StatefulSetUses": "StatefulSet",
+    "ValidatingWebhookScope": "ValidatingWebhookConfiguration",
     "VolumeAccess": "PersistentVolume",
 }
 """Other outlines of some kinds, with fields that are seldom needed, and too large to decode for every object."""
 
 _INLINED = "inlined"  # JSON has the fields of such a message in its parent
+_WEBHOOK_SCOPE = (
+    "2 clientConfig WebhookClient, 3 rules []WebhookRule, 4 failurePolicy string, 5 namespaceSelector Selector"
+)
 _MESSAGES = {
     "Time": "1 seconds int64",
     "Meta": "5 uid string, 8 creationTimestamp Time, 9 deletionTimestamp Time, 10 deletionGracePeriodSeconds int64, "
@@ -234,6 +242,23 @@ _MESSAGES = {
     "Resources": "1 limits []QuantityEntry, 2 requests []QuantityEntry",
     "QuantityEntry": "1 key string, 2 value Quantity",
     "Quantity": "1 string string",
+    "PodScheduling": "1 metadata LabeledMeta, 2 spec SchedulingSpec",
+    "SchedulingSpec": "10 nodeName string, 18 affinity Affinity",
+    "Affinity": "3 podAntiAffinity AntiAffinity",
+    "AntiAffinity": "1 requiredDuringSchedulingIgnoredDuringExecution []AffinityTerm",
+    "AffinityTerm": "1 labelSelector Selector, 2 namespaces []string, 3 topologyKey string, "
+    "4 namespaceSelector Selector",
+    "Selector": "1 matchLabels []TextEntry, 2 matchExpressions []Requirement",
+    "Requirement": "1 key string, 2 operator string, 3 values []string",
+    "NamespaceMetadata": "1 metadata LabeledMeta",
+    "MutatingWebhookScope": "2 webhooks []MutatingScope",
+    "MutatingScope": f"{_WEBHOOK_SCOPE}, 11 objectSelector Selector",
+    "ValidatingWebhookScope": "2 webhooks []ValidatingScope",
+    "ValidatingScope": f"{_WEBHOOK_SCOPE}, 10 objectSelector Selector",
+    "WebhookRule": f"1 operations []string, 2 {_INLINED} RuleTargets",
+    "RuleTargets": "1 apiGroups []string, 3 resources []string",
+    "ClaimConditions": "3 status ClaimStatus",
+    "ClaimStatus": "4 conditions []Condition",
     "PodGates": "2 spec GatedSpec, 3 status GatedStatus",
     "GatedSpec": "28 readinessGates []ReadinessGate",
     "ReadinessGate": "1 conditionType string",
@@ -329,6 +354,10 @@ def as_document(outline: Outline) -> dict[str, Any]:
 
 def as_mapping(entries: Iterable[Outline]) -> dict[str, str]:
     return {entry.key: entry.value for entry in entries}
+
+
+def as_selector(selector: Outline) -> dict[str, Any]:
+    return as_document(selector) | {"matchLabels": as_mapping(selector.matchLabels)}
 
 
 def qualified_kind(kind: str, api_version: str) -> str:

@@ -226,6 +226,8 @@ async def _read_changes(
             wanted.append(key)
         elif (place := parse_key(snapshot.prefix, key)).resource == "pods":
             other_pods[place.full_name] = key
+        elif place.resource in CONFIGURATION_KINDS and change is ChangeKind.CREATED:
+            values[key] = b""  # only its name matters
     created = other_pods.keys() - snapshot.names("Pod")
     names = set(unseen_replacements(snapshot, created, host_pods))
     if is_after_restore(checked, costing):

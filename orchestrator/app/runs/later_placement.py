@@ -18,7 +18,7 @@ from orchestrator.core.applications.later_placement import (
 )
 from orchestrator.core.hosts.replaced_pods import MAX_PODS, newest_record
 from orchestrator.core.model.plan import Plan
-from orchestrator.core.text import pluralize
+from orchestrator.core.text import join_names, pluralize
 from orchestrator.engine.pod_steps import read_stop_records
 from orchestrator.etcd.members import ResponseError
 from orchestrator.kubernetes.outline_store import OutlineStore
@@ -61,7 +61,7 @@ async def keep_later_placement(cluster: Cluster, plan: Plan, attempt: str, late:
         member = await restored_member(cluster, next(iter(remotes)))
         restored = empty.with_changes(await read_live_values(cluster, member, keys))
         pod_values = later_pods(plan, restored, recorded, cluster.clock.time())
-        node_values = later_nodes(restored, recorded, departed, absent)
+        node_values = later_nodes(plan, restored, recorded, departed, absent)
         if count := len(pod_values) + len(node_values):
             cluster.reporter.note(f"writing {pluralize(count, 'change')} of Nodes and pods that the copy lacks")
         has_pods = await write_values(cluster, plan, attempt, member, pod_values)
@@ -75,6 +75,9 @@ async def keep_later_placement(cluster: Cluster, plan: Plan, attempt: str, late:
             return LaterPlacement(absent, departed, written, "not all could be written before the controllers started")
         mark = "\n".join(["yes", *written]).encode()
         await asyncio.gather(*(push_run_file(cluster, plan, attempt, host, _DONE_FILE, mark) for host in remotes))
+    deferred = set(plan.placement.deferred_nodes if plan.placement else ())
+    if missed := sorted(deferred.difference(absent, recorded.names("Node"))):
+        return LaterPlacement(absent, departed, written, f"{join_names(missed)} could not be kept")
     if pods is None or len(pods.kvs) >= MAX_PODS:  # a few hundred large pods exceed the limit of a response
         return LaterPlacement(absent, departed, written, "not all pods that were created after the plan are recorded")
     return LaterPlacement(absent, departed, written)

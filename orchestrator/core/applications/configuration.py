@@ -102,9 +102,8 @@ def used_sources(store: OutlineStore, pod: str) -> set[DataSource]:
 
 
 def has_same_data(snapshot: OutlineStore, live: OutlineStore, source: DataSource) -> bool:
-    """One that the snapshot lacks may have been created since, and those are not read."""
-    if source.name not in snapshot.names(source.kind):
-        return False
+    if source.name not in snapshot.names(source.kind):  # an optional one
+        return source.name not in live.names(source.kind)
     return live.value(*source) == snapshot.value(*source) or _changed_keys(snapshot, live, source) == set()
 
 

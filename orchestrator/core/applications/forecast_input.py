@@ -110,6 +110,12 @@ class ForecastInput:
     def deleted(self, kind: str) -> list[str]:
         return [name for name in self.snapshot.names(kind) if self.is_deleted(kind, name)]
 
+    def gone_pods(self) -> list[str]:
+        """Return the snapshot's pods that were deleted or replaced."""
+        return [
+            name for name in self.snapshot.names("Pod") if self.is_deleted("Pod", name) or self.is_replaced("Pod", name)
+        ]
+
     def has_left(self, node: str) -> bool:
         """Return whether a Node of the snapshot is gone. If its host responds, only the object was deleted."""
         return node not in self.pods_by_node and self.is_deleted("Node", node) and not self.may_be_restored

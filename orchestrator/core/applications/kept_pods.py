@@ -6,41 +6,49 @@ A pod stays only if all of that is known. Otherwise the snapshot's pod is restor
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterator
+from functools import cache, partial
 
 from orchestrator.core.applications.configuration import DataSource, has_same_data, used_sources
+from orchestrator.core.applications.crowding import without_crowding
 from orchestrator.core.applications.dependencies import reverted_network_plugins
 from orchestrator.core.applications.disk_locations import csi_disk
 from orchestrator.core.applications.forecast_input import ForecastInput
+from orchestrator.core.applications.pod_ranges import has_any, pod_cidrs
 from orchestrator.core.applications.volumes import CLAIM, VOLUME, volumes_by_pvc
 from orchestrator.kubernetes.attachments import LONGHORN
 from orchestrator.kubernetes.fields import ObjectError
 from orchestrator.kubernetes.moved_pods import has_same_spec
 from orchestrator.kubernetes.outline_store import OutlineStore
-from orchestrator.kubernetes.outlines import as_mapping, is_terminating, patch_object, true_conditions
+from orchestrator.kubernetes.outlines import (
+    as_document,
+    as_mapping,
+    is_terminating,
+    patch_object,
+    read_outline,
+    true_conditions,
+)
 from orchestrator.kubernetes.parked_pods import has_identity
 
-_NO_MANAGERS = {"metadata": {"managedFields": None}}
 
-
-def pods_to_keep(forecast_input: ForecastInput) -> Iterator[str]:
+def pods_to_keep(forecast_input: ForecastInput) -> dict[str, str]:
+    """Return the live pods that stay, each with the snapshot's pod whose place it takes."""
     live = forecast_input.live
     # Only a run can see to a pod that moves again, and a saved plan cannot repeat a copy with live pods.
     if live is None or forecast_input.is_for_runbook or forecast_input.is_saved:
-        return
+        return {}
     if forecast_input.may_be_restored or forecast_input.restores_volumes or reverted_network_plugins(forecast_input):
-        return
+        return {}
     numbered = (name for name in forecast_input.snapshot.names("Pod") if name.rpartition("-")[2].isdecimal())
     replaced = [name for name in numbered if forecast_input.is_replaced("Pod", name)]
     if not replaced:
-        return
+        return {}
     chooser = _Chooser(forecast_input, live)
+    kept = {}
     for name in sorted(replaced):
-        is_kept = False
         with forecast_input.failures.examining(f"Pod {name}"):
-            is_kept = chooser.is_serving(name) and chooser.has_only_moved(name)
-        if is_kept:
-            yield name
+            if chooser.is_serving(name) and chooser.has_only_moved(name):
+                kept[name] = name
+    return without_crowding(forecast_input, live, kept) if kept else {}
 
 
 def _reverted_marks(snapshot: OutlineStore, live: OutlineStore, node: str) -> tuple[bool, set[str]]:
@@ -53,13 +61,24 @@ def _reverted_marks(snapshot: OutlineStore, live: OutlineStore, node: str) -> tu
     return has_eviction, {label for label, _ in changed}
 
 
+def _without_traces_of_move(kind: str, value: bytes) -> bytes:
+    """Drop what a move renews: an in-tree PV's `managedFields`, and in Kubernetes 1.37 a PVC's condition `Unused`."""
+    value = patch_object(kind, value, {"metadata": {"managedFields": None}})
+    if kind != CLAIM:
+        return value
+    conditions = read_outline("ClaimConditions", value).status.conditions
+    others = [as_document(condition) for condition in conditions if condition.type != "Unused"]
+    return patch_object("ClaimConditions", value, {"status": {"conditions": others}})
+
+
 class _Chooser:
     def __init__(self, forecast_input: ForecastInput, live: OutlineStore) -> None:
         self._input = forecast_input
         self._snapshot = forecast_input.snapshot
         self._live = live
         self._volume_by_pvc = volumes_by_pvc(self._snapshot)
-        self._reverted_marks: dict[str, tuple[bool, set[str]]] = {}
+        self._reverted_marks = cache(partial(_reverted_marks, self._snapshot, live))
+        self._lost_ranges = cache(lambda node: pod_cidrs(live, node) - pod_cidrs(self._snapshot, node))
         self._running: dict[str, set[tuple[str, str]]] = defaultdict(set)
         for node, pods in forecast_input.pods_by_node.items():
             for pod in pods:
@@ -74,17 +93,20 @@ class _Chooser:
         node = pod.spec.nodeName
         if node not in self._snapshot.names("Node") or self._input.may_be_gone(node):
             return False
-        if not self._may_stay_on(node, name):
+        if not self._may_stay_on(node, name) or self._loses_its_range(node, name):
             return False
         expected = {(pod.metadata.uid, node)} if node in self._input.pods_by_node else set()
         return self._running[name] == expected
 
     def _may_stay_on(self, node: str, name: str) -> bool:
         """Return False if the Node reverts to a taint that evicts pods, or loses a label that this pod may select."""
-        if node not in self._reverted_marks:
-            self._reverted_marks[node] = _reverted_marks(self._snapshot, self._live, node)
-        has_eviction, labels = self._reverted_marks[node]
+        has_eviction, labels = self._reverted_marks(node)
         return not has_eviction and not any(label.encode() in self._live.value("Pod", name) for label in labels)
+
+    def _loses_its_range(self, node: str, name: str) -> bool:
+        lost = self._lost_ranges(node)
+        pod = self._live.get("Pod", name, "PodAddresses") if lost else None
+        return pod is not None and has_any(lost, [entry.ip for entry in pod.status.podIPs])
 
     def has_only_moved(self, name: str) -> bool:
         if not has_same_spec(self._snapshot.value("Pod", name), self._live.value("Pod", name)):
@@ -113,12 +135,11 @@ class _Chooser:
         return disk is None or disk.driver != LONGHORN  # its own objects record the Node
 
     def _is_unchanged(self, kind: str, name: str) -> bool:
-        """Ignore `managedFields`: a move renews them in an in-tree PV, whose finalizer the attacher adds again."""
         live = self._live.value(kind, name)
         stored = self._snapshot.value(kind, name)
         if live == stored:
             return True
         try:
-            return patch_object(kind, live, _NO_MANAGERS) == patch_object(kind, stored, _NO_MANAGERS)
+            return _without_traces_of_move(kind, live) == _without_traces_of_move(kind, stored)
         except ObjectError:  # it is encrypted, or missing
             return False

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping
 from contextlib import suppress
+from dataclasses import replace
 
 from orchestrator.core.applications.forecast_input import ForecastInput
 from orchestrator.core.applications.later_moves import Values
 from orchestrator.core.applications.placement import with_placement
 from orchestrator.core.model.placement import Placement
 from orchestrator.core.model.plan import Plan
+from orchestrator.core.runs.timeline import to_unix_time
 from orchestrator.core.text import format_utc
 from orchestrator.kubernetes.fields import ObjectError
 from orchestrator.kubernetes.moved_pods import has_same_spec
@@ -44,8 +46,9 @@ def later_keys(plan: Plan, recorded: OutlineStore, departed: Collection[str], ab
         nodes += sorted(absent)  # a new Node may have got the pod CIDR of one
     places = [("Node", name) for name in dict.fromkeys(nodes)]
     places += [("CSINode", name) for name in recorded.names("CSINode")]
-    places += [("Pod", name) for name in _successors(plan, recorded)]
-    return [recorded.etcd_key(*place) for place in places]
+    for name in _successors(plan, recorded):
+        places += [("Pod", name), ("Namespace", name.partition("/")[0])]
+    return [recorded.etcd_key(*place) for place in dict.fromkeys(places)]
 
 
 def _successors(plan: Plan, recorded: OutlineStore) -> Iterator[str]:
@@ -58,14 +61,18 @@ def _successors(plan: Plan, recorded: OutlineStore) -> Iterator[str]:
 
 
 def later_nodes(
-    restored: OutlineStore, recorded: OutlineStore, departed: Collection[str], absent: Collection[str]
+    plan: Plan, restored: OutlineStore, recorded: OutlineStore, departed: Collection[str], absent: Collection[str]
 ) -> Values:
     """Return the newer Nodes. A ``departed`` Node loses its status, and any ``absent`` one a CIDR that is taken."""
     gone = {restored.etcd_key("Node", name): None for name in absent}
     joined = {recorded.etcd_key("Node", name): recorded.value("Node", name) for name in recorded.names("Node")}
     live = restored.with_changes({**gone, **joined})
     running = dict.fromkeys(set(absent).difference(departed), ())
-    forecast_input = ForecastInput(restored, 0, live, pods_by_node=running, may_edit=True)
+    forecast_input = ForecastInput(restored, 0, live, pods_by_node=running, may_edit=True, placement=plan.placement)
+    if plan.placement and plan.placement.deferred_nodes and plan.placement.is_after_restore:  # it has recorded all
+        taken_utc = plan.cost.snapshot_clock_utc if plan.cost else None
+        snapshot_s = to_unix_time(taken_utc) if taken_utc else 0
+        forecast_input = replace(forecast_input, may_be_restored=True, snapshot_s=snapshot_s)
     placed = with_placement(forecast_input, protects=False).snapshot
     values = {("Node", name): placed.value("Node", name) for name in placed.names("Node")}
     for name, csi_node in recorded.items("CSINode"):
@@ -79,6 +86,9 @@ def later_pods(plan: Plan, restored: OutlineStore, recorded: OutlineStore, now_s
     kept = set((plan.placement or Placement()).kept_pods)
     values = {}
     for name in _successors(plan, recorded):
+        # Without its namespace, kubelet could never report its end. It terminates a pod that etcd lacks, too.
+        if name.partition("/")[0] not in restored.names("Namespace"):
+            continue
         with suppress(ObjectError):
             older = restored.value("Pod", name)
             values["Pod", name] = _successor(older, recorded.value("Pod", name), now_s, was_kept=name in kept)

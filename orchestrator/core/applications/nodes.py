@@ -6,11 +6,12 @@ from collections import defaultdict
 from collections.abc import Collection, Iterator
 
 from orchestrator.core.applications.forecast_input import ForecastInput, Harm
-from orchestrator.core.applications.placement import newer_nodes, placement_of, rejoined_nodes
+from orchestrator.core.applications.placement import is_ready, newer_nodes, placement_of, rejoined_nodes
 from orchestrator.core.applications.pod_groups import PodGroups
+from orchestrator.core.applications.pod_ranges import uses_live_range
 from orchestrator.core.model.applications import EffectKind, ProtectiveWrite, WriteKind
 from orchestrator.core.text import join_names
-from orchestrator.kubernetes.outlines import Outline, true_conditions
+from orchestrator.kubernetes.outlines import Outline
 
 UNSEEN_WORKERS = (
     "unknown: whether workers have joined since the snapshot; "
@@ -57,6 +58,10 @@ def _newer_node_harms(forecast_input: ForecastInput) -> Iterator[Harm]:
 
 
 def _cidr_harms(forecast_input: ForecastInput) -> Iterator[Harm]:
+    for name in set(forecast_input.snapshot.names("Node")).difference(rejoined_nodes(forecast_input)):
+        if forecast_input.is_replaced("Node", name) and uses_live_range(forecast_input, name) is None:
+            what = f"will revert to its old pod CIDR; if its pods use the new one, reboot {name} afterwards"
+            yield Harm(EffectKind.NODE_FORGOTTEN, f"Node {name}", what)
     for write in placement_of(forecast_input).writes:
         is_running = write.kind is WriteKind.VACATE_NODE and write.name in forecast_input.pods_by_node
         has_rival = write.kind in (WriteKind.CARRY_NODE, WriteKind.KEEP_NODE) and write.argument
@@ -89,13 +94,15 @@ def stranded_pod_harms(forecast_input: ForecastInput, groups: PodGroups, parked:
 def _is_ready(forecast_input: ForecastInput, name: str) -> bool:
     if forecast_input.live is None or not forecast_input.has_current_objects or forecast_input.may_be_restored:
         return False
-    node = forecast_input.live.get("Node", name, "NodeConditions")
-    return node is not None and "Ready" in true_conditions(node)
+    return is_ready(forecast_input.live, name)
 
 
 def _restriction_harms(forecast_input: ForecastInput) -> Iterator[Harm]:
+    newer = set(placement_of(forecast_input).kept_nodes)
+    usual: set[str] = set()
     for name, node in forecast_input.snapshot.items("Node"):
         with forecast_input.failures.examining(f"Node {name}"):
+            usual |= set() if name in newer else _restrictions(node)
             live_object = forecast_input.live_object("Node", name)
             if live_object is None:
                 continue
@@ -103,6 +110,12 @@ def _restriction_harms(forecast_input: ForecastInput) -> Iterator[Harm]:
                 yield Harm(EffectKind.NODE_RESTRICTIONS, f"Node {name}", f"will lose {join_names(sorted(lost))}")
             if lifted := _restrictions(node) - _restrictions(live_object):
                 yield Harm(EffectKind.NODE_RESTRICTIONS, f"Node {name}", f"will regain {join_names(sorted(lifted))}")
+    for name in newer:
+        current = forecast_input.live_object("Node", name)
+        kept = forecast_input.snapshot.get("Node", name) or current
+        if kept and current and (unusual := (_restrictions(kept) & _restrictions(current)) - usual):
+            what = f"is newer than the snapshot, and will keep {join_names(sorted(unusual))}, which no older Node had"
+            yield Harm(EffectKind.NODE_RESTRICTIONS, f"Node {name}", what)
 
 
 def _restrictions(node: Outline) -> set[str]:

@@ -6,6 +6,7 @@ it may have been deleted by mistake. Without a status it has no capacity, until 
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection, Iterator
 from dataclasses import replace
 
@@ -13,15 +14,18 @@ from orchestrator.core.applications.forecast_input import ForecastInput
 from orchestrator.core.applications.kept_pods import pods_to_keep
 from orchestrator.core.applications.parking import ParkingChoice
 from orchestrator.core.applications.pod_groups import PodGroups
+from orchestrator.core.applications.pod_ranges import pod_cidrs, uses_live_range
+from orchestrator.core.applications.webhooks import irreplaceable_backends
 from orchestrator.core.applications.writes import edits_encrypted_value, new_values, patch_write
 from orchestrator.core.model.applications import EffectKind, ProtectiveWrite, WriteKind
 from orchestrator.core.model.placement import Placement
 from orchestrator.kubernetes.fields import ENCRYPTED_PREFIX
 from orchestrator.kubernetes.outline_store import OutlineStore
-from orchestrator.kubernetes.outlines import is_terminating
+from orchestrator.kubernetes.outlines import as_mapping, is_terminating, true_conditions
 
 _MAX_DEFERRED_NODES = 250
 """The run reads them in one response, which is limited to 8 MiB."""
+_MACHINE_LABEL = re.compile(r"(topology|failure-domain)\..*|((beta|node)\.)?kubernetes\.io/(arch|os|instance-type)")
 
 
 def with_placement(forecast_input: ForecastInput, *, protects: bool) -> ForecastInput:
@@ -31,15 +35,18 @@ def with_placement(forecast_input: ForecastInput, *, protects: bool) -> Forecast
     deleted = [] if forecast_input.may_be_restored else sorted(forecast_input.deleted("Node"))
     staying = [*rejoined_nodes(forecast_input), *newer_nodes(forecast_input)]
     may_defer = forecast_input.is_saved and forecast_input.has_member and not forecast_input.is_for_runbook
-    may_defer = may_defer and len(staying) <= _MAX_DEFERRED_NODES
+    to_read = forecast_input.live.names("Node") if forecast_input.may_be_restored else staying
+    may_defer = may_defer and len(to_read) <= _MAX_DEFERRED_NODES
     placement = Placement(
         is_after_restore=forecast_input.may_be_restored,
         left_nodes=tuple(filter(forecast_input.has_left, deleted)),
+        unready_nodes=tuple(name for name in staying if not is_ready(forecast_input.live, name)),
         deferred_nodes=tuple(name for name in staying if may_defer and not _is_encrypted(forecast_input, name)),
     )
     edited = _with_writes(replace(forecast_input, placement=placement), _departures(forecast_input, deleted, staying))
     if not forecast_input.is_saved:
         edited = _with_writes(edited, _node_writes(edited, staying, WriteKind.CARRY_NODE))
+        edited = _with_writes(edited, _machine_labels(edited))
     elif protects:  # this write drops what keeps changing, and `apply` refuses if the rest has changed
         rejoined = [name for name in rejoined_nodes(edited) if name not in placement.deferred_nodes]
         edited = _with_writes(edited, _node_writes(edited, [*rejoined, *newer_nodes(edited)], WriteKind.KEEP_NODE))
@@ -58,7 +65,7 @@ def _with_writes(forecast_input: ForecastInput, writes: Iterator[ProtectiveWrite
     for write in writes:
         with forecast_input.failures.examining(write.name):
             if not edits_encrypted_value([write], snapshot, forecast_input.live):
-                values |= new_values([write], snapshot, forecast_input.live)
+                values |= new_values([write], snapshot, forecast_input.live, values)
                 made.append(write)
     if not made:
         return forecast_input
@@ -75,13 +82,29 @@ def newer_nodes(forecast_input: ForecastInput) -> list[str]:
 def rejoined_nodes(forecast_input: ForecastInput) -> Iterator[str]:
     """Yield the Nodes that have registered again under a known name, with another pod CIDR or provider id.
 
-    Unless its host has booted since, such a Node's pods still use the snapshot's pod CIDR.
+    If only its kubelet has restarted, such a Node's pods still use the snapshot's pod CIDR.
     """
     for name in forecast_input.snapshot.names("Node"):
         if forecast_input.is_replaced("Node", name) and _has_joined(forecast_input, name):
             boots = {_boot_id(store, name) for store in (forecast_input.snapshot, forecast_input.live)}
-            if len(boots) > 1 or boots == {""}:
+            is_promised = name in placement_of(forecast_input).deferred_nodes
+            if len(boots) > 1 or boots == {""} or is_promised or uses_live_range(forecast_input, name):
                 yield name
+
+
+def is_ready(live: OutlineStore, name: str) -> bool:
+    node = live.get("Node", name, "NodeConditions")
+    return node is not None and "Ready" in true_conditions(node)
+
+
+def _machine_labels(forecast_input: ForecastInput) -> Iterator[ProtectiveWrite]:
+    """Keep the labels that describe the machine. One with a known name may be of another type, or in another zone."""
+    for name in placement_of(forecast_input).written(WriteKind.CARRY_NODE):
+        stores = filter(None, (forecast_input.snapshot, forecast_input.live))
+        nodes = (store.get("Node", name, "NodeMarks") for store in stores)
+        old, new = (as_mapping(node.metadata.labels if node else ()) for node in nodes)
+        if labels := {key: value for key, value in new.items() - old.items() if _MACHINE_LABEL.fullmatch(key)}:
+            yield patch_write(WriteKind.LABEL_NODE, "NodeMarks", name, {"metadata": {"labels": labels}})
 
 
 def _boot_id(store: OutlineStore | None, name: str) -> str:
@@ -105,13 +128,17 @@ def _has_joined(forecast_input: ForecastInput, name: str) -> bool:
 def _departures(
     forecast_input: ForecastInput, deleted: Collection[str], staying: Collection[str]
 ) -> Iterator[ProtectiveWrite]:
-    taken = {cidr for name in staying for cidr in _pod_cidrs(forecast_input.live, name)}
+    taken = {cidr for name in staying for cidr in pod_cidrs(forecast_input.live, name)}
     for name in deleted:
         patch: dict[str, object] = {"status": None} if forecast_input.has_left(name) else {}
-        if taken & _pod_cidrs(forecast_input.snapshot, name):
+        if taken & pod_cidrs(forecast_input.snapshot, name):
             patch["spec"] = {"podCIDR": None, "podCIDRs": None}
         if patch:
             yield patch_write(WriteKind.VACATE_NODE, "Node", name, patch)
+        # Unless `services` marks its pods, the node controller must. It does so only when Ready turns from True.
+        if "status" in patch and not forecast_input.can_park:
+            ready = {"status": {"conditions": [{"type": "Ready", "status": "True"}]}}
+            yield patch_write(WriteKind.VACATE_NODE, "NodeConditions", name, ready)
 
 
 def _node_writes(forecast_input: ForecastInput, names: Collection[str], kind: WriteKind) -> Iterator[ProtectiveWrite]:
@@ -121,19 +148,14 @@ def _node_writes(forecast_input: ForecastInput, names: Collection[str], kind: Wr
     if live is None or not names:
         return
     others = set(snapshot.names("Node")).difference(names)
-    owners = {cidr: name for name in sorted(others) for cidr in _pod_cidrs(snapshot, name)}
+    owners = {cidr: name for name in sorted(others) for cidr in pod_cidrs(snapshot, name)}
     for name in names:
         if _is_encrypted(forecast_input, name):
             continue
-        owner = min((owners[cidr] for cidr in _pod_cidrs(live, name) if cidr in owners), default="")
+        owner = min((owners[cidr] for cidr in pod_cidrs(live, name) if cidr in owners), default="")
         yield ProtectiveWrite(kind=kind, name=name, argument=owner, is_from_live=True)
         if kind is WriteKind.CARRY_NODE and name in live.names("CSINode"):  # no disk attaches without it
             yield ProtectiveWrite(kind=WriteKind.CARRY_CSI_NODE, name=name, is_from_live=True)
-
-
-def _pod_cidrs(store: OutlineStore | None, name: str) -> set[str]:
-    node = store.get("Node", name) if store else None
-    return {node.spec.podCIDR, *node.spec.podCIDRs} - {""} if node else set()
 
 
 def without_stranded_pods(forecast_input: ForecastInput, groups: PodGroups, choice: ParkingChoice) -> ForecastInput:
@@ -142,7 +164,7 @@ def without_stranded_pods(forecast_input: ForecastInput, groups: PodGroups, choi
     left = set(placement.left_nodes)
     parked = {pod.name for pod in choice.pods}
     at_risk = {harm.subject for harm in choice.harms if harm.kind is EffectKind.RUNS_TWICE}
-    removals = []
+    removable = []
     for workload, group in groups.by_workload.items() if left else ():
         has_replicas = not workload.is_stateful_set and len(group.stored) > 1  # its pods already run side by side
         if str(workload) in at_risk and not has_replicas:
@@ -153,9 +175,11 @@ def without_stranded_pods(forecast_input: ForecastInput, groups: PodGroups, choi
                 continue
             is_vacant = workload.is_stateful_set and _has_no_successor(forecast_input, name)
             if is_vacant or workload.kind in ("Deployment", "ReplicaSet"):
-                removals.append(ProtectiveWrite(kind=WriteKind.REMOVE_POD, name=name))
-    if not removals:
+                removable.append(name)
+    if not removable:
         return forecast_input
+    needed = irreplaceable_backends(forecast_input.snapshot, set(removable))
+    removals = [ProtectiveWrite(kind=WriteKind.REMOVE_POD, name=name) for name in removable if name not in needed]
     return replace(forecast_input, placement=placement.model_copy(update={"writes": (*placement.writes, *removals)}))
 
 

@@ -53,7 +53,9 @@ class ServiceForecast:
         self._forecast_input = forecast_input
         self._groups = groups
         self._gone = {name: workload for workload, group in groups.by_workload.items() for name in group.gone}
-        self._endpoints = ready_endpoints(forecast_input.snapshot, forecast_input.failures) if self._gone else {}
+        self._left = set(forecast_input.placement.left_nodes if forecast_input.placement else ())
+        has_changes = self._gone or self._left
+        self._endpoints = ready_endpoints(forecast_input.snapshot, forecast_input.failures) if has_changes else {}
         self.services = tuple(self._changed_services())
 
     def _changed_services(self) -> Iterator[ChangedService]:
@@ -83,10 +85,13 @@ class ServiceForecast:
         return parking.model_copy(update={"unready": unready, "service_nodes": nodes})
 
     def _unready_writes(self, edited: Collection[str]) -> Iterator[ProtectiveWrite]:
-        """Mark the stateless pods that are gone, except the ``edited`` ones. An unready database could fail over."""
+        """Mark the stateless pods that are gone, except the ``edited`` ones. An unready database could fail over.
+
+        On a Node that has left, mark every pod: nothing else would ever take it out of its Service.
+        """
         snapshot = self._forecast_input.snapshot
         endpoints = [endpoint for group in self._endpoints.values() for endpoint in group]
-        pods = self._gone.keys() & {endpoint.pod for endpoint in endpoints}
+        pods = {endpoint.pod for endpoint in endpoints if endpoint.pod in self._gone or endpoint.node in self._left}
         marks = {}
         for name in sorted(pods.difference(edited)):
             with self._forecast_input.failures.examining(f"Pod {name}"):
@@ -107,7 +112,9 @@ class ServiceForecast:
     def _mark_pod(self, name: str) -> ProtectiveWrite | None:
         snapshot = self._forecast_input.snapshot
         pod = snapshot.get("Pod", name)
-        if pod is None or has_identity(pod) or has_lasting_volume(pod):
+        if pod is None:
+            return None
+        if (has_identity(pod) or has_lasting_volume(pod)) and pod.spec.nodeName not in self._left:
             return None
         types = [condition.type for condition in pod.status.conditions]
         if "Ready" not in types:

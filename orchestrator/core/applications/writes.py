@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from collections import ChainMap
 from collections.abc import Iterable
 
 from orchestrator.core.model.applications import ProtectiveWrite, WriteKind
@@ -74,16 +75,20 @@ def old_value(write: ProtectiveWrite, snapshot: OutlineStore, live: OutlineStore
 
 
 def new_values(
-    writes: Iterable[ProtectiveWrite], snapshot: OutlineStore, live: OutlineStore | None
+    writes: Iterable[ProtectiveWrite],
+    snapshot: OutlineStore,
+    live: OutlineStore | None,
+    earlier: dict[bytes, bytes | None] | None = None,
 ) -> dict[bytes, bytes | None]:
     """Return the values by etcd's key, with None for a deletion. Raises ObjectError if an object is gone.
 
-    Several writes to one object are applied in order.
+    Several writes to one object are applied in order, after the writes that have made the ``earlier`` values.
     """
     values: dict[bytes, bytes | None] = {}
+    edited = ChainMap(values, earlier or {})
     for write in writes:
         key = snapshot.etcd_key(written_kind(write), write.name)
-        value = values[key] if key in values and not write.is_from_live else old_value(write, snapshot, live)
+        value = edited[key] if key in edited and not write.is_from_live else old_value(write, snapshot, live)
         if value is None or write.kind in REMOVALS:
             values[key] = None
         elif write.kind is WriteKind.CARRY_NODE:

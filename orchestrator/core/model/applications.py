@@ -215,6 +215,7 @@ class WriteKind(StrEnum):
     CARRY_CSI_NODE = "carry-csi-node"
     CARRY_POD = "carry-pod"
     VACATE_NODE = "vacate-node"
+    LABEL_NODE = "label-node"
 
 
 class ProtectiveWrite(Frozen):

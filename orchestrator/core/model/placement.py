@@ -16,12 +16,14 @@ class Placement(Frozen):
         writes: The first changes to the copy of the snapshot.
         left_nodes: The snapshot's Nodes that the live objects lack, and whose hosts did not respond.
         deferred_nodes: The newer Nodes of a saved plan. The run adds them before the controllers start.
+        unready_nodes: The newer Nodes that were not Ready, so that nothing waits for them.
         is_after_restore: Whether the live objects may be an earlier restore's, so that a missing Node proves nothing.
     """
 
     writes: tuple[ProtectiveWrite, ...] = ()
     left_nodes: tuple[str, ...] = ()
     deferred_nodes: tuple[str, ...] = ()
+    unready_nodes: tuple[str, ...] = ()
     is_after_restore: bool = False
 
     def written(self, *kinds: WriteKind) -> list[str]:

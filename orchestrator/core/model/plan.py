@@ -56,7 +56,7 @@ from orchestrator.frozen import Frozen, canonical_json, canonical_text
 from orchestrator.kubernetes.volumes import Volume
 from orchestrator.parse_limit import estimate_model_memory, longest_text_within
 
-PLAN_FORMAT = 15
+PLAN_FORMAT = 16
 """The format number of the plans that this release writes.
 
 Format 2 adds the host role `skipped` and the steps `commit.disarm`, `api.wait` and `api.controllers`.
@@ -78,6 +78,7 @@ Format 12 adds the applications' moved disks, with the write `renew-attachment` 
 Format 13 lets a rollback have a ``snapshot``. An older release would take it for one that leaves no quorum.
 Format 14 adds ``keeps_gates`` in ``parking``. An older release could not repeat the copy of the snapshot.
 Format 15 adds ``placement``, and ``nodes_since`` in ``parking``. An older release could not repeat the copy either.
+Format 16 adds more kinds of writes and facts to ``placement``.
 """
 _FIRST_PACKED_FORMAT = 7
 _FIRST_EXPANDED_FORMAT = 9

@@ -34,7 +34,9 @@ def can_park(inventory: Inventory, facts_by_host: Mapping[str, HostFacts], bump_
 def with_later_nodes(parking: Parking, placement: Placement | None, snapshot_revision: int) -> Parking:
     """Let the run keep the Nodes that the copy lacks. None can join without a quorum."""
     if placement and placement.deferred_nodes:
-        return parking.model_copy(update={"nodes_since": min(snapshot_revision, parking.revision)})
+        # The revisions of two histories cannot be compared.
+        since = 0 if placement.is_after_restore else min(snapshot_revision, parking.revision)
+        return parking.model_copy(update={"nodes_since": since})
     if placement and parking.had_quorum:
         return parking.model_copy(update={"nodes_since": parking.revision})
     return parking

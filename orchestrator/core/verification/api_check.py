@@ -271,12 +271,13 @@ def server_failures(
 ) -> tuple[ApiFailure, ...]:
     """Return the failures of API servers, watches and Nodes. The controllers are left out, because they start last.
 
-    A newer Node is waited for, but is no failure in the end. One that has left is neither.
+    A newer Node is waited for, but is no failure in the end. One that has left, or was not Ready, is neither.
     """
     checked = [server for server in responses if server.is_fully_queried]
     inventory = plan.inventory
     excluded_nodes = {host.node for host in (*inventory.left_out, *inventory.skipped, *inventory.passed_over)}
-    excluded_nodes.update(plan.placement.left_nodes if plan.placement else ())
+    if placement := plan.placement:
+        excluded_nodes.update(placement.left_nodes, _passing_nodes(plan, checked).intersection(placement.unready_nodes))
     if is_final:
         excluded_nodes |= _passing_nodes(plan, checked)
     return (

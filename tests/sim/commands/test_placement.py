@@ -127,7 +127,7 @@ def test_a_listed_worker_that_is_replaced_after_the_plan_loses_its_cidr_to_its_h
 
         assert site.store.live.read("Node", "heir")["spec"] == {"podCIDR": "r1"}
         assert site.store.live.read("Node", "worker-3")["spec"] == {}
-        assert "status" not in site.store.live.read("Node", "worker-3")
+        assert site.store.live.read("Node", "worker-3")["status"].keys() == {"conditions"}
 
     simulate(story, workers=3)
 
@@ -167,6 +167,6 @@ def test_a_node_that_leaves_after_the_plan_is_vacated_and_its_cidr_goes_to_its_h
 
         assert site.store.live.read("Node", "heir")["spec"] == {"podCIDR": "r1"}
         assert site.store.live.read("Node", "leaving")["spec"] == {}
-        assert "status" not in site.store.live.read("Node", "leaving")
+        assert site.store.live.read("Node", "leaving")["status"].keys() == {"conditions"}
 
     simulate(story)

@@ -29,6 +29,7 @@ from orchestrator.core.model.step_name import StepName
 from orchestrator.core.plans.master import RunHost
 from orchestrator.core.plans.steps import script_step
 from orchestrator.core.text import printable
+from orchestrator.kubernetes.selectors import matches_rules, selects
 
 Object = Mapping[str, Any]
 
@@ -130,45 +131,19 @@ def _of(objects: Sequence[Object], kind: str) -> list[Object]:
 def _is_in_the_way(hook: Object, namespaces: Mapping[str, Mapping[str, str]], network: NodeNetwork) -> bool:
     def selects_any(names: Iterable[str]) -> bool:
         labels = (namespaces.get(name, {"kubernetes.io/metadata.name": name}) for name in names)
-        return any(_selects(hook.get("namespaceSelector") or {}, each) for each in labels)
+        return any(selects(hook.get("namespaceSelector") or {}, each) for each in labels)
 
     rules = hook.get("rules") or ()
-    if _matches(rules, _CLUSTER_RESOURCES):
+    if matches_rules(rules, _CLUSTER_RESOURCES):
         return True
-    if _matches([rule for rule in rules if {"DELETE", "*"} & set(rule["operations"])], {"": ("pods",)}):
+    if matches_rules([rule for rule in rules if {"DELETE", "*"} & set(rule["operations"])], {"": ("pods",)}):
         return True  # the old masters may have had pods in any namespace
     labels = ({}, _MIRROR_POD_LABELS, *network.labels)
-    if not any(_selects(hook.get("objectSelector") or {}, each) for each in labels):
+    if not any(selects(hook.get("objectSelector") or {}, each) for each in labels):
         return False
-    if _matches(rules, _API_ADDRESSES) and selects_any(["default"]):
+    if matches_rules(rules, _API_ADDRESSES) and selects_any(["default"]):
         return True
-    return _matches(rules, _NAMESPACED_RESOURCES) and selects_any((*_SYSTEM_NAMESPACES, *network.namespaces))
-
-
-def _matches(rules: Iterable[Object], resources: Mapping[str, Collection[str]]) -> bool:
-    """Source: k8s.io/apiserver, pkg/admission/plugin/webhook/predicates/rules."""
-    patterns: set[tuple[str, str]] = set()
-    for group, names in resources.items():
-        for name in names:
-            resource, slash, part = name.partition("/")
-            spellings = (name, f"*{slash}{part}", f"{resource}/*", "*/*")
-            patterns.update((each, spelling) for each in (group, "*") for spelling in spellings)
-    for rule in rules:
-        for group in rule["apiGroups"]:
-            if any((group, resource) in patterns for resource in rule["resources"]):
-                return True
-    return False
-
-
-def _selects(selector: Object, labels: Mapping[str, str]) -> bool:
-    for term in selector.get("matchExpressions") or ():
-        if term["operator"] in ("In", "NotIn"):
-            is_found = labels.get(term["key"]) in term["values"]
-        else:
-            is_found = term["key"] in labels
-        if is_found != (term["operator"] in ("In", "Exists")):
-            return False
-    return (selector.get("matchLabels") or {}).items() <= labels.items()
+    return matches_rules(rules, _NAMESPACED_RESOURCES) and selects_any((*_SYSTEM_NAMESPACES, *network.namespaces))
 
 
 def _url(client: Object, objects: Sequence[Object]) -> str | None:

@@ -11,6 +11,10 @@ from orchestrator.core.applications.later_placement import later_nodes, later_po
 from orchestrator.core.applications.nodes import UNSEEN_WORKERS
 from orchestrator.core.applications.writes import new_values
 from orchestrator.core.model.applications import EffectKind
+from orchestrator.core.model.cost import Cost
+from orchestrator.core.model.parking import Parking
+from orchestrator.core.plans.parking import with_later_nodes
+from orchestrator.core.text import format_utc
 from orchestrator.etcd import wire
 from orchestrator.kubernetes.fields import ObjectError
 from orchestrator.kubernetes.moved_pods import has_same_spec
@@ -103,6 +107,11 @@ def test_a_pod_that_has_only_moved_stays_with_its_endpoint(is_reached):
     move = Move()
     move.live["Secret", "shop/login"]["metadata"] = {"annotations": {"seen": "again"}}
     move.live["PersistentVolume", "pv"]["metadata"]["managedFields"] = [{"manager": "csi-attacher"}]
+    move.live["PersistentVolumeClaim", "shop/data"]["status"] = {"conditions": [{"type": "Unused", "status": "False"}]}
+    for objects in (move.snapshot, move.live):
+        del objects["ConfigMap", "shop/settings"]  # an optional one
+    move.pod["metadata"]["labels"] |= {"topology.kubernetes.io/zone": "b", "role": "primary"}
+    move.pod["metadata"]["managedFields"] = [{"fieldsV1": {"f:metadata": {"f:labels": {"f:role": {}}}}}]
     if not is_reached:
         move.fields = {"listed_nodes": []}
 
@@ -136,7 +145,9 @@ OBSTACLES = {
     "a Secret": lambda move: move.live["Secret", "shop/login"].update(data={"password": "Yg=="}),
     "a deleted Secret": lambda move: move.live.pop(("Secret", "shop/login")),
     "a pull Secret": lambda move: move.live["Secret", "shop/pull"].update(data={"a": "Yg=="}),
-    "a newer pull Secret": lambda move: [one.pop(("Secret", "shop/pull")) for one in (move.snapshot, move.live)],
+    "a newer pull Secret": lambda move: move.snapshot.pop(("Secret", "shop/pull")),
+    "a webhook's label": lambda move: move.pod["metadata"]["labels"].update(bad="yes"),
+    "its Node's pod CIDR": lambda move: move.live["Node", "w2"]["spec"].update(podCIDR="10.0.2.0/24"),
     "a ConfigMap": lambda move: move.live["ConfigMap", "shop/settings"].update(data={}),
     "a newer ConfigMap": lambda move: move.snapshot.pop(("ConfigMap", "shop/settings")),
     "the ServiceAccount": lambda move: move.live["ServiceAccount", "shop/db"]["metadata"].update(uid="other"),
@@ -184,6 +195,131 @@ def test_protobuf_specs_are_compared_without_their_node_and_generated_names(imag
     older = encode(b"w1", b"aaaaa", b"app:1", b"orchestrator-parked")
 
     assert has_same_spec(older, encode(b"worker-2", b"bbbbb", image, b"default-scheduler")) is is_same
+
+
+@pytest.mark.parametrize(("owned", "is_same"), [({}, True), ({"f:ownerReferences": {}}, False)])
+def test_only_another_manager_than_the_controller_may_have_changed_a_protobuf_label(owned, is_same):
+    fields = json.dumps({"f:metadata": {"f:labels": {"f:role": {}}, **owned}}).encode()
+
+    def encode(role):
+        metadata = wire.encode(
+            (11, wire.encode((1, b"role"), (2, role))), (17, wire.encode((7, wire.encode((1, fields)))))
+        )
+        return b"k8s\0" + wire.encode((2, wire.encode((1, metadata))))
+
+    assert has_same_spec(encode(b"primary"), encode(b"replica")) is is_same
+
+
+@pytest.mark.parametrize("topology_key", ["host", "zone"])
+def test_no_drain_leaves_two_replicas_together_despite_their_anti_affinity(topology_key):
+    rule = {"labelSelector": {"matchLabels": {"app": "db"}}, "topologyKey": topology_key}
+    affinity = {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [rule]}}
+    nodes = [
+        node(f"{zone}{number}", labels={"host": f"{zone}{number}", "zone": zone}) for zone in "abcd" for number in "12"
+    ]
+    common = [*nodes, workload("StatefulSet", "db", 3), stored("ServiceAccount", "shop/db")]
+    length = 2 if topology_key == "host" else 1
+
+    def replicas(random, uid, unready=None):
+        for number, zone in enumerate(random.sample("abcd", 3)):
+            spec = {"nodeName": zone + random.choice("112"), "serviceAccountName": "db", "affinity": affinity}
+            metadata = {"owner": "StatefulSet db", "uid": f"{uid}-{number}", "labels": {"app": "db"}}
+            yield stored("Pod", f"shop/db-{number}", spec, {} if number == unready else READY, **metadata)
+
+    counts = set()
+    for random in map(Random, range(60)):
+        before = list(replicas(random, "old"))
+        forecast, _ = restore([*common, *before], [*common, *replicas(random, "new", random.randrange(4))])
+        assert len({one.spec.nodeName[:length] for _, one in forecast.placed.items("Pod")}) == 3
+        counts.add(len(forecast.placement.kept_pods))
+    assert counts >= {1, 2, 3}
+
+
+@pytest.mark.parametrize(
+    ("addresses", "cidr", "is_warned"),
+    [(["10.2.0.5"], "10.2.0.0/24", False), (["10.1.0.5"], "10.1.0.0/24", False), ([], "10.1.0.0/24", True)],
+)
+def test_a_worker_that_has_joined_again_without_a_reboot_keeps_the_range_of_its_pods(addresses, cidr, is_warned):
+    before, after = node("w1", "10.1.0.0/24", boot="first"), node("w1", "10.2.0.0/24", boot="first", uid="new")
+
+    forecast, copy = restore([before], [after], pods_by_node={"w1": [running("a", addresses=addresses)]})
+
+    assert copy.get("Node", "w1").spec.podCIDR == cidr
+    assert (EffectKind.NODE_FORGOTTEN in kinds(forecast)) is is_warned
+
+
+def test_a_known_name_in_another_zone_keeps_that_zone():
+    zone = "topology.kubernetes.io/zone"
+    before = node("w1", boot="first", labels={zone: "a", "pool": "fast"})
+
+    _, copy = restore([before], [node("w1", boot="second", uid="new", labels={zone: "b", "pool": "bad"})])
+
+    assert read(copy, "Node", "w1")["metadata"]["labels"] == {zone: "b", "pool": "fast"}
+
+
+@pytest.mark.parametrize("is_saved", [False, True])
+def test_the_plan_names_a_new_taint_that_a_newer_node_keeps(is_saved):
+    usual, bad = {"key": "gpu", "effect": "NoSchedule"}, {"key": "bad", "effect": "NoExecute"}
+    live = [node(name, spec={"taints": [usual, bad]}) for name in ("w1", "new")]
+
+    forecast, _ = restore([node("w1", spec={"taints": [usual]})], live, is_saved=is_saved)
+
+    (what,) = (effect.what for effect in forecast.applications.effects if effect.subject == "Node new")
+    assert "will keep its taint bad:NoExecute, which" in what
+
+
+def served_by(name, *pods):
+    targets = [{"kind": "Pod", "name": one} for one in pods]
+    endpoints = [{"targetRef": target, "nodeName": "w1", "conditions": {"ready": True}} for target in targets]
+    metadata = {"labels": {"kubernetes.io/service-name": name}}
+    return "EndpointSlice", f"shop/{name}-x", {"metadata": metadata, "endpoints": endpoints}
+
+
+def test_a_stateful_pod_that_stays_on_a_departed_node_leaves_its_service():
+    common = [node("w2"), workload("StatefulSet", "db"), served_by("db", "db-0")]
+    old, new = (database_pod(on, on, "10.0.0.1", "aaaaa") for on in ("w1", "w2"))
+    new[2]["spec"]["containers"][0]["image"] = "app:2"
+
+    _, copy = restore([node("w1"), old, *common], [new, *common], listed_nodes=[])
+
+    assert copy.get("Pod", "shop/db-0").status.conditions[0].status == "Unknown"
+    assert not copy.get("EndpointSlice", "shop/db-x").endpoints[0].conditions.ready
+
+
+def test_a_node_that_leaves_after_the_plan_lets_the_node_controller_mark_its_pods():
+    (value,) = later_nodes(builders.plan(), store([node("w1")]), store([]), ["w1"], ["w1"]).values()
+
+    assert json.loads(value)["status"] == {"conditions": READY["conditions"]}
+
+
+@pytest.mark.parametrize(
+    ("changes", "is_left"),
+    [
+        ({}, True),
+        ({"failurePolicy": "Ignore"}, False),
+        ({"rules": [{"operations": ["CREATE"], "apiGroups": ["apps"], "resources": ["*"]}]}, False),
+        ({"namespaceSelector": {"matchLabels": {"inject": "yes"}}}, False),
+        ({"objectSelector": {"matchExpressions": [{"key": "skip", "operator": "DoesNotExist"}]}}, True),
+    ],
+)
+def test_a_webhooks_last_pod_is_left_on_a_deleted_node_only_if_it_would_refuse_its_successor(changes, is_left):
+    rule = {"operations": ["*"], "apiGroups": [""], "resources": ["pods"]}
+    hook = {"clientConfig": {"service": {"namespace": "shop", "name": "hook"}}, "rules": [rule], **changes}
+    common = [("ValidatingWebhookConfiguration", "a", {"webhooks": [hook]}), served_by("hook", "hook-1-bbbbb")]
+
+    _, copy = restore([node("w1"), pod("hook-1-bbbbb", "ReplicaSet hook-1"), *common], common, listed_nodes=[])
+
+    assert bool(copy.names("Pod")) is is_left
+
+
+def test_after_an_earlier_restore_a_saved_plan_records_every_node_and_keeps_the_later_ones():
+    live = [node(name, creationTimestamp=f"{year}-01-01T00:00:00Z") for name, year in (("a", 2029), ("b", 2031))]
+    forecast, _ = restore([], live, may_be_restored=True, snapshot_s=NOW_S, is_saved=True)
+    cost = Cost(snapshot_clock_utc=format_utc(NOW_S))
+    plan = builders.plan().model_copy(update={"placement": forecast.placement, "cost": cost})
+
+    assert with_later_nodes(Parking(revision=900), forecast.placement, 800).nodes_since == 0
+    assert list(later_nodes(plan, store([]), store(live), (), ())) == [b"/registry/minions/b"]
 
 
 def test_no_history_of_nodes_leaves_one_out_or_gives_two_the_same_cidr():
@@ -344,7 +480,7 @@ def test_the_carried_objects_come_back_from_their_file_unless_it_is_damaged():
 def test_a_later_csi_node_is_written_only_for_the_node_that_owns_it():
     recorded = [node("w1", boot="first", uid="newer"), stored("CSINode", "w1", owner="Node newer")]
 
-    assert later_nodes(store([node("w1", boot="first")]), store(recorded), (), ()) == {}
+    assert later_nodes(builders.plan(), store([node("w1", boot="first")]), store(recorded), (), ()) == {}
 
 
 def test_a_later_pod_on_an_unlisted_node_terminates_even_if_the_copy_has_no_predecessor():
@@ -353,3 +489,9 @@ def test_a_later_pod_on_an_unlisted_node_terminates_even_if_the_copy_has_no_pred
     (value,) = later_pods(builders.plan(), store([]), recorded, NOW_S).values()
 
     assert "deletionTimestamp" in json.loads(value)["metadata"]
+
+
+def test_a_later_pod_is_not_written_without_its_namespace():
+    recorded = store([stored("Pod", "new/db-0", {"nodeName": "unlisted"}, owner="StatefulSet db")])
+
+    assert later_pods(builders.plan(), store([]), recorded, NOW_S) == {}

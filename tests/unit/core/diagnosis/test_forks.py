@@ -12,12 +12,12 @@ from orchestrator.core.diagnosis.observations.earlier_data import DataCopy, Earl
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import warn
 from orchestrator.core.report.check.result import CheckResult
-from orchestrator.core.text import format_utc
 from orchestrator.etcd import wire
 from tests.support.builders import altered, masters, snapshot_facts
 from tests.support.observations import DAY_S, NOW_S, OTHER_WRITER, observations
 from tests.unit.core.diagnosis.model import World
 from tests.unit.core.diagnosis.observed import observe
+from tests.unit.core.diagnosis.readings import data, dated
 
 MEMBER = "master-1:/mnt/master-pd/etcd/member"
 UPGRADE = "/etc/kubernetes/tmp/kubeadm-backup-etcd-2027-01-14-08-00-00/etcd/member"
@@ -25,20 +25,6 @@ ORIGINAL = DataCopy("/old", NOW_S - 900, True, created_s=NOW_S - 900 * DAY_S, wa
 ATTEMPT = DataCopy("/first", NOW_S - 300, True, created_s=NOW_S - 800, restored_s=NOW_S - 800)
 WIPED = {name: altered(facts, members_on_disk=(), data_entries=()) for name, facts in masters().items()}
 BACKUP = observe(World(("well",), frozenset({"backup"}))).backups["backup"]
-
-
-def data(**revisions):
-    reader = DataSummaryReader("/registry")
-    for name, revision in revisions.items():
-        key = f"/registry/things/{name}".encode()
-        reader.add(key, memoryview(wire.encode((1, key), (5, b"%d" % revision))), revision)
-    return reader.result(snapshot_facts())
-
-
-def dated(age_s, revision, **revisions):
-    summary = data(**revisions)
-    update = {"revision": revision, "newest_renewal_utc": format_utc(NOW_S - age_s)}
-    return replace(summary, facts=summary.facts.model_copy(update=update))
 
 
 def wiped(*copies, untrusted=(), facts=WIPED, **changes):

@@ -30,8 +30,8 @@ from tests.unit.core.diagnosis.model import (
     worlds,
 )
 from tests.unit.core.diagnosis.observed import AGES_S, SNAPSHOT, observe
+from tests.unit.core.diagnosis.readings import dated
 from tests.unit.core.diagnosis.refusals import METHOD, refusals
-from tests.unit.core.diagnosis.test_forks import dated
 
 
 @pytest.mark.parametrize(

@@ -168,11 +168,11 @@ def test_an_unlisted_node_needs_a_reboot_unless_the_revision_is_bumped(bump, is_
     assert any(re.match("reboot .*: new;", warning) for warning in result.warnings) is is_warned
 
 
-@pytest.mark.parametrize(("node", "is_awaited"), [("kept", True), ("later", True), ("left", False)])
+@pytest.mark.parametrize(("node", "is_awaited"), [("kept", True), ("later", True), ("left", False), ("sick", False)])
 def test_a_silent_node_that_has_joined_or_left_is_a_warning(node, is_awaited):
     responses = [api_responses(host, nodes=NODES | {node: "Unknown"}) for host in HOSTS]
     snapshot = plan().snapshot.model_copy(update={"nodes": (*NODES, "kept", "left")})
-    placement = Placement(deferred_nodes=("kept",), left_nodes=("left",))
+    placement = Placement(deferred_nodes=("kept", "sick"), unready_nodes=("sick",), left_nodes=("left",))
     run_plan = plan().model_copy(update={"placement": placement, "snapshot": snapshot})
 
     result = evaluate_api_servers(run_plan, responses, VERIFIED_HASH, None)

@@ -1,0 +1,82 @@
+"""Kept pods and returning pods both bypass the scheduler. Find the kept ones that must make way."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping
+from functools import cache
+from typing import NamedTuple
+
+from orchestrator.core.applications.forecast_input import ForecastInput
+from orchestrator.kubernetes.outline_store import OutlineStore
+from orchestrator.kubernetes.outlines import Outline, as_mapping, as_selector
+from orchestrator.kubernetes.parked_pods import has_ended
+from orchestrator.kubernetes.selectors import selects
+
+
+class _Resident(NamedTuple):
+    """``rules`` are the terms of its required anti-affinity."""
+
+    name: str
+    node: str
+    labels: Mapping[str, str]
+    rules: Iterable[Outline]
+
+    def repels(self, other: _Resident, topology_key: str) -> bool:
+        for rule in self.rules:
+            namespaces = rule.namespaces or [self.name.partition("/")[0]]
+            is_in_scope = rule.HasField("namespaceSelector") or other.name.partition("/")[0] in namespaces
+            is_selected = selects(as_selector(rule.labelSelector), other.labels)
+            if rule.topologyKey == topology_key and is_in_scope and is_selected:
+                return True
+        return False
+
+
+def without_crowding(forecast_input: ForecastInput, live: OutlineStore, kept: Mapping[str, str]) -> dict[str, str]:
+    """``kept`` has the predecessor of each pod. That returns if its successor makes way, and may displace another."""
+    snapshot = forecast_input.snapshot
+    staying = dict(kept)
+    residents = list(_residents(live, staying))
+    gone = set(forecast_input.gone_pods()).difference(staying.values())
+    returning = list(_returning(forecast_input, sorted(gone)))
+    keys = {rule.topologyKey for pod in (*residents, *returning) for rule in pod.rules}
+
+    @cache
+    def domains(node: str) -> set[tuple[str, str]]:
+        marks = snapshot.get("Node", node, "NodeMarks")
+        return {
+            (key, value) for key, value in as_mapping(marks.metadata.labels if marks else ()).items() if key in keys
+        }
+
+    # A zone has thousands of pods, but few with a rule about it.
+    everyone = defaultdict(list)
+    with_rule = defaultdict(list)
+    for pod in residents:
+        for domain in domains(pod.node):
+            everyone[domain].append(pod)
+            if _has_rule(pod, domain):
+                with_rule[domain].append(pod)
+    for pod in returning:  # it grows
+        for domain in domains(pod.node):
+            for other in (everyone if _has_rule(pod, domain) else with_rule)[domain]:
+                if other.name in staying and (pod.repels(other, domain[0]) or other.repels(pod, domain[0])):
+                    returning += _returning(forecast_input, [staying.pop(other.name)])
+    return staying
+
+
+def _has_rule(pod: _Resident, domain: tuple[str, str]) -> bool:
+    return any(rule.topologyKey == domain[0] for rule in pod.rules)
+
+
+def _returning(forecast_input: ForecastInput, names: Iterable[str]) -> Iterator[_Resident]:
+    """Return those that will start on their old Node. The scheduler places the others."""
+    snapshot = forecast_input.snapshot
+    active = (name for name in names if (pod := snapshot.get("Pod", name)) and not has_ended(pod))
+    return (pod for pod in _residents(snapshot, active) if pod.node and not forecast_input.may_be_gone(pod.node))
+
+
+def _residents(store: OutlineStore, names: Iterable[str]) -> Iterator[_Resident]:
+    for name in names:
+        if pod := store.get("Pod", name, "PodScheduling"):
+            rules = pod.spec.affinity.podAntiAffinity.requiredDuringSchedulingIgnoredDuringExecution
+            yield _Resident(name, pod.spec.nodeName, as_mapping(pod.metadata.labels), rules)

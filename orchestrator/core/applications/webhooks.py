@@ -1,0 +1,48 @@
+"""Find the pods of admission webhooks that could not be recreated, because a webhook that is down would refuse them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from orchestrator.core.applications.services import ready_endpoints
+from orchestrator.kubernetes.outline_store import OutlineStore
+from orchestrator.kubernetes.outlines import Outline, as_document, as_mapping, as_selector
+from orchestrator.kubernetes.selectors import matches_rules, selects
+
+
+def irreplaceable_backends(snapshot: OutlineStore, removed: set[str]) -> set[str]:
+    hooks = list(_hooks_for_new_pods(snapshot))
+    endpoints = ready_endpoints(snapshot) if hooks else {}
+    down = []
+    for hook in hooks:
+        service = hook.clientConfig.service
+        pods = {endpoint.pod for endpoint in endpoints.get(f"{service.namespace}/{service.name}", ())}
+        if pods and pods <= removed:
+            down.append((hook, pods))
+    while True:  # one that can start may let another start
+        stuck = [
+            (hook, pods)
+            for hook, pods in down
+            if all(any(_applies(other, snapshot, pod) for other, _ in down) for pod in pods)
+        ]
+        if len(stuck) == len(down):
+            return {pod for _, pods in stuck for pod in pods}
+        down = stuck
+
+
+def _hooks_for_new_pods(snapshot: OutlineStore) -> Iterator[Outline]:
+    for kind in ("MutatingWebhook", "ValidatingWebhook"):
+        for name in snapshot.names(f"{kind}Configuration"):
+            configuration = snapshot.get(f"{kind}Configuration", name, f"{kind}Scope")
+            for hook in configuration.webhooks if configuration else ():
+                rules = [as_document(rule.inlined) for rule in hook.rules if {"CREATE", "*"} & set(rule.operations)]
+                if hook.failurePolicy != "Ignore" and matches_rules(rules, {"": ("pods",)}):
+                    yield hook
+
+
+def _applies(hook: Outline, snapshot: OutlineStore, pod: str) -> bool:
+    subjects = (
+        (hook.namespaceSelector, snapshot.get("Namespace", pod.partition("/")[0], "NamespaceMetadata")),
+        (hook.objectSelector, snapshot.get("Pod", pod, "PodMetadata")),
+    )
+    return all(one is None or selects(as_selector(rule), as_mapping(one.metadata.labels)) for rule, one in subjects)
