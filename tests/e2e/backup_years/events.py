@@ -18,12 +18,13 @@ async def a_day_passes(site, host):
     yield "ok"
     for each in site.scheduled:
         own = await _in_folder(site, each, f"""grep -l '"host": "{each.member}"' demo-*.json""")
-        assert len(own.split()) == 3, "each master keeps its own three"
+        assert len(set(own.split()) - site.damaged) == 3, "each master keeps its own three"
 
 
 async def the_newest_file_is_cut_short(site, host):
     await site.start(host, "backup", "upload")
-    await _in_folder(site, host, "truncate -s -512 ${newest}db")
+    name = await _in_folder(site, host, "truncate -s -512 ${newest}db && echo ${newest}json")
+    site.damaged.add(name.strip())  # Retention neither counts nor deletes it.
     yield "warning"
     await site.start(host, "backup")
 

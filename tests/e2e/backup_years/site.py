@@ -32,6 +32,7 @@ class Site:
         self.is_shared = is_shared
         self.folder = f"{SHARE}/etcd" if is_shared else "/var/backups/etcd-demo"
         self.keys = ["key1"]
+        self.damaged = set()
         self.upload = UPLOAD
 
     async def boot(self):
