@@ -63,7 +63,9 @@ class BackupStore(Protocol):
     async def store(self, name: str, part: Path, metadata: BackupMetadata, progress: Progress) -> str:
         """Upload the local file ``part``, verify the stored bytes, and only then publish it as a backup.
 
-        Return the backup's address. If this method raises, no backup of that name is created.
+        Return the backup's address. If this method raises, no backup of that name is created. It raises
+        NameTakenError if the name is in use, and then leaves ``part`` where it is. An object store cannot tell that
+        of an unfinished upload.
         """
         ...
 

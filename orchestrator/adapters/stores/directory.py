@@ -20,6 +20,7 @@ from orchestrator.core.backups.catalog import (
     MAX_METADATA_BYTES,
     BackupMetadata,
     FileFingerprint,
+    NameTakenError,
     StoredBackup,
     backup_file_names,
     describe_stored_backup,
@@ -58,14 +59,25 @@ class BackupDirectory:
 
     def _store(self, name: str, part: Path, metadata: BackupMetadata) -> Path:
         path = self.path / f"{name}{metadata.suffix}"
+        metadata_path = Path(metadata_path_for(str(path)))
+        if path.exists():
+            raise NameTakenError(path)
         try:
-            local_part = self._ensure_in_directory(part)
-            with create_private_file(Path(metadata_path_for(str(path)))) as file:
+            # This reserves the name. A hard link would too, but not every file system has them.
+            descriptor = os.open(metadata_path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
+        except FileExistsError as error:
+            raise NameTakenError(metadata_path) from error
+        except OSError as error:
+            raise cannot_write_error(path, error) from error
+        try:
+            with os.fdopen(descriptor, "wb") as file:
                 file.write(format_metadata(metadata).encode())
                 file.flush()
                 os.fsync(file.fileno())
-            self._rename(local_part, path)
+            self._rename(self._ensure_in_directory(part), path)
         except OSError as error:
+            if not path.exists():
+                metadata_path.unlink()
             raise cannot_write_error(path, error) from error
         return path
 

@@ -36,6 +36,7 @@ from orchestrator.core.backups.catalog import (
     METADATA_SUFFIX,
     BackupMetadata,
     FileFingerprint,
+    NameTakenError,
     StoredBackup,
     backup_file_names,
     describe_stored_backup,
@@ -97,9 +98,12 @@ class ObjectStoreFiles:
 
         An object appears only once it is complete, and counts as a backup only once its metadata exists.
         """
+        key = self._key(f"{name}{METADATA_SUFFIX}")
+        with self._translated_errors(f"cannot store {self._location.child(name + metadata.suffix)}"):
+            await self._require_absent(key)
         address = await self.store_companion(f"{name}{metadata.suffix}", part, metadata.file, progress)
         with self._translated_errors(f"{address} is stored and verified, but its metadata cannot be written"):
-            key, content = self._key(f"{name}{METADATA_SUFFIX}"), format_metadata(metadata).encode()
+            content = format_metadata(metadata).encode()
             await self._upload(key, content, lambda client: obstore.put_async(client, key, content))
         return address
 
@@ -178,9 +182,7 @@ class ObjectStoreFiles:
         # Without the permission to list, S3 reports a missing object as "access denied".
         except (FileNotFoundError, PermissionDeniedError):
             return
-        raise OrchestratorError(
-            f"{self._location.scheme}://{self._location.bucket}/{key} already exists", suggest_retry()
-        )
+        raise NameTakenError(f"{self._location.scheme}://{self._location.bucket}/{key}")
 
     async def list_backups(self, cluster: str = "") -> tuple[StoredBackup, ...]:
         backups = []

@@ -26,6 +26,7 @@ from orchestrator.core.backups.catalog import (
     METADATA_SUFFIX,
     BackupMetadata,
     FileFingerprint,
+    NameTakenError,
     StoredBackup,
     backup_file_names,
     describe_stored_backup,
@@ -110,11 +111,14 @@ class SftpFiles:
         path, part_path = self._path(file_name), self._path(f"{name}.part")
         with self._translated_errors(f"{self._location}: cannot store {file_name}"):
             await self._make_directory()
-            if await self._client.exists(path):
-                raise OrchestratorError(f"{self._location.child(file_name)} already exists", suggest_retry())
-            private = asyncssh.SFTPAttrs(permissions=0o600)
-            file = await self._client.open(part_path, "xb", attrs=private)  # fails if another upload has this name
+            final_paths = [path, self._path(f"{name}{METADATA_SUFFIX}")]
+            try:  # The part file reserves the name.
+                file = await self._client.open(part_path, "xb", attrs=asyncssh.SFTPAttrs(permissions=0o600))
+            except asyncssh.SFTPError:  # Version 3 of the protocol has no code for an existing file.
+                await self._require_absent(part_path, *final_paths)
+                raise
             try:
+                await self._require_absent(*final_paths)
                 await self._write(file, part, progress)
             except BaseException:
                 await self._discard(part_path)
@@ -132,6 +136,11 @@ class SftpFiles:
                 await self._write_metadata_file(name, metadata)
             await self._rename(part_path, path)
         return str(self._location.child(file_name))
+
+    async def _require_absent(self, *paths: str) -> None:
+        for path in paths:
+            if await self._client.exists(path):
+                raise NameTakenError(self._location.child(posixpath.basename(path)))
 
     async def _discard(self, path: str) -> None:
         with contextlib.suppress(asyncssh.Error, OSError):

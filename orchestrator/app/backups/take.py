@@ -7,7 +7,9 @@ for temporary files, until it is stored.
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
+from pathlib import Path
 
 from orchestrator.adapters.stores.codec import CodecOptions, compress_and_encrypt
 from orchestrator.adapters.stores.directory import BackupDirectory
@@ -30,10 +32,12 @@ from orchestrator.core.backups.archive_choice import needed_archives, parse_arch
 from orchestrator.core.backups.catalog import (
     SECRETS_SUFFIX,
     BackupMetadata,
+    NameTakenError,
     StoredBackup,
     backup_candidates,
     describe_backup,
     make_backup_name,
+    parse_timestamp,
 )
 from orchestrator.core.backups.consistency import (
     ConsistencyResult,
@@ -50,7 +54,8 @@ from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.report.backups.results import BackupResult
 from orchestrator.core.settings.since_snapshot import kubernetes_versions
-from orchestrator.core.text import group_reasons, pluralize
+from orchestrator.core.text import format_utc, group_reasons, pluralize
+from orchestrator.core.timeouts import MAX_CLOCK_AHEAD_S
 from orchestrator.engine.observe import Observation
 from orchestrator.errors import OrchestratorError, RefusedError, suggest_command
 from orchestrator.etcd import keyspace
@@ -70,12 +75,18 @@ class _SpooledSnapshot:
 
 @dataclass(frozen=True, slots=True)
 class BackupRequest:
+    """With the ``turn`` (i, n), the backup takes the i-th of every n seconds, because n clusters have its name.
+
+    They could not agree on a second through a bucket: it may be write-only, and a large upload is not conditional.
+    """
+
     destination: Destination
     packing: CodecOptions
     all_masters: bool = False
     keep_count: int | None = None
     keep_days: float | None = None
     with_secrets: bool = False
+    turn: tuple[int, int] = (0, 1)
 
 
 async def take_backup(request: BackupRequest, session: Session) -> BackupResult:
@@ -85,33 +96,14 @@ async def take_backup(request: BackupRequest, session: Session) -> BackupResult:
         if isinstance(store, BackupDirectory):
             store.spool.discard_stale(cluster.inventory.cluster)
             session.cleanup.enter_context(store.spool.cleaning_up(f"{cluster.inventory.cluster}-{run}"))
-        result = await back_up(
-            cluster,
-            store,
-            spool,
-            run,
-            all_masters=request.all_masters,
-            keep_count=request.keep_count,
-            keep_days=request.keep_days,
-            packing=request.packing,
-            with_secrets=request.with_secrets,
-        )
+        result = await _back_up(cluster, store, spool, run, request)
     if isinstance(request.destination, LocalLocation):
         return replace(result, writer_warning=await foresee_refusal(LocalLocation(result.path), None))
     return result
 
 
-async def back_up(
-    cluster: Cluster,
-    store: BackupStore,
-    spool: Spool,
-    run: str,
-    *,
-    all_masters: bool,
-    keep_count: int | None,
-    keep_days: float | None,
-    packing: CodecOptions,
-    with_secrets: bool = False,
+async def _back_up(
+    cluster: Cluster, store: BackupStore, spool: Spool, run: str, request: BackupRequest
 ) -> BackupResult:
     """Take and store a backup of the reachable member with the highest revision, even if there is no quorum.
 
@@ -122,16 +114,15 @@ async def back_up(
 
     Raises RefusedError if no member responds, and OrchestratorError if none provides an intact snapshot.
     """
-    if all_masters or with_secrets:
+    if request.all_masters or request.with_secrets:
         await cluster.wait_for_silent(host.name for host in cluster.inventory.hosts_to_stop)
     observation = await _observe_masters(cluster, cluster.inventory.hosts_to_stop)
     at_utc = cluster.clock.now_utc()
-    name = make_backup_name(cluster.inventory.cluster, at_utc)
     prefix = f"{cluster.inventory.cluster}-{run}"  # another backup of this name may be using the directory
     parts = {host.name: f"{prefix}-{host.name}" for host in cluster.inventory.masters}
     try:
-        snapshots, failed = await _take_snapshots(cluster, observation, spool, parts, run, every=all_masters)
-        comparison = _compare_snapshots(cluster, spool, snapshots) if all_masters else None
+        snapshots, failed = await _take_snapshots(cluster, observation, spool, parts, run, every=request.all_masters)
+        comparison = _compare_snapshots(cluster, spool, snapshots) if request.all_masters else None
         best = next(spooled for spooled in snapshots if not comparison or spooled.host_facts.host in comparison.equal)
         metadata = describe_backup(
             cluster.inventory.cluster,
@@ -140,25 +131,27 @@ async def back_up(
             best.snapshot,
             kubernetes_versions=best.kubernetes_versions,
         )
-        if packing != CodecOptions():
+        if request.packing != CodecOptions():
             cluster.reporter.note("compressing or encrypting the snapshot")
-            metadata = metadata.model_copy(update={"packed": compress_and_encrypt(spool.part_path(best.part), packing)})
-        path = await _store_snapshot(cluster, store, name, spool, best.part, metadata)
+            metadata = metadata.model_copy(
+                update={"packed": compress_and_encrypt(spool.part_path(best.part), request.packing)}
+            )
+        path, metadata = await _store_snapshot(cluster, store, spool.part_path(best.part), metadata, request.turn)
     finally:
         for part in parts.values():
             spool.discard(part)
     secrets = None
-    if with_secrets:
+    if request.with_secrets:
         secrets = await store_secrets_archive(
             cluster,
             store,
             spool,
             observation.facts_by_host,
-            (name, at_utc),
-            packing.recipients,
+            (make_backup_name(metadata.cluster, metadata.taken_at_utc), metadata.taken_at_utc),
+            request.packing.recipients,
             prefix,
         )
-    deletes = (keep_count, keep_days) != (None, None) and not (secrets and secrets.failed)
+    deletes = (request.keep_count, request.keep_days) != (None, None) and not (secrets and secrets.failed)
     retention_error = None
     try:
         backups = await store.list_backups(cluster.inventory.cluster)
@@ -167,7 +160,9 @@ async def back_up(
         cluster.reporter.note(f"not compared with the earlier backups: {error.message}")
     removed: Sequence[str] = ()
     if deletes and backups:
-        removed, retention_error = await _delete_old_backups(cluster, store, backups, keep_count, keep_days)
+        removed, retention_error = await _delete_old_backups(
+            cluster, store, backups, request.keep_count, request.keep_days
+        )
     replaced = replaced_backup(backups, metadata)
     return BackupResult(
         path,
@@ -186,14 +181,24 @@ async def back_up(
 
 
 async def _store_snapshot(
-    cluster: Cluster, store: BackupStore, name: str, spool: Spool, part: str, metadata: BackupMetadata
-) -> str:
+    cluster: Cluster, store: BackupStore, part: Path, metadata: BackupMetadata, turn: tuple[int, int]
+) -> tuple[str, BackupMetadata]:
+    """Store it under the first second that no other backup of this name has. Return its address and metadata."""
     if store.progress_label:
         cluster.reporter.note(f"copying the snapshot to {store.progress_label}, and verifying the copy")
     total = metadata.file.size_bytes
-    return await store.store(
-        name, spool.part_path(part), metadata, lambda done: cluster.reporter.transfer_progress(LAPTOP, done, total)
-    )
+
+    def show_progress(done: int) -> None:
+        cluster.reporter.transfer_progress(LAPTOP, done, total)
+
+    began_s = int(parse_timestamp(metadata.taken_at_utc) or 0)
+    index, count = turn
+    for delay_s in range((index - began_s) % count, MAX_CLOCK_AHEAD_S + count, count):
+        dated = metadata.model_copy(update={"taken_at_utc": format_utc(began_s + delay_s)})
+        name = make_backup_name(dated.cluster, dated.taken_at_utc)
+        with suppress(NameTakenError):
+            return await store.store(name, part, dated, show_progress), dated
+    raise NameTakenError(name)
 
 
 async def _take_snapshots(

@@ -31,7 +31,7 @@ from orchestrator.app.session.session import Session
 from orchestrator.app.session.snapshot_settings import SettingsReader
 from orchestrator.app.snapshots import save_snapshot
 from orchestrator.app.sources.remote_snapshot import SnapshotJobError, verify_download
-from orchestrator.core.backups.catalog import describe_backup
+from orchestrator.core.backups.catalog import METADATA_SUFFIX, describe_backup
 from orchestrator.core.checks.origin import is_data_of_master, without_origin
 from orchestrator.core.checks.split import guard_salvage
 from orchestrator.core.hosts.membership import Membership
@@ -86,6 +86,7 @@ async def salvage(request: SalvageRequest, session: Session) -> SalvageResult:
         is_members_history = not request.directory and best.reach.standing is Standing.WANTED
         if not (is_members_history or is_data_of_master(snapshot, root_ca.sha256, facts)):
             metadata = without_origin(metadata, facts)
+        request.path.with_suffix(METADATA_SUFFIX).unlink(missing_ok=True)  # of a deleted file with this name
         await directory.store(request.path.stem, part, metadata, lambda _: None)
     except SnapshotJobError as error:
         raise OrchestratorError(f"nothing salvaged: {error}") from error

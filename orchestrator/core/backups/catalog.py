@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING
 
 from orchestrator.core.text import printable
 from orchestrator.core.timeouts import MAX_CLOCK_AHEAD_S
-from orchestrator.errors import NextStep, RefusedError, UsageError
+from orchestrator.errors import NextStep, OrchestratorError, RefusedError, UsageError, suggest_retry
 from orchestrator.etcd.snapshot import SnapshotFacts
 from orchestrator.formats import FormatError, load_stored, validate_stored
 from orchestrator.frozen import Frozen, canonical_json
@@ -471,3 +471,10 @@ def archive_directory(address: str) -> str:
     """
     first = address.partition(f"{SECRETS_SUFFIX}, ")[0]  # a schedule saves one archive for each host
     return f"{posixpath.dirname(first)}/"
+
+
+class NameTakenError(OrchestratorError):
+    """Another backup of a cluster with this name began in the same second."""
+
+    def __init__(self, address: object) -> None:
+        super().__init__(f"{address} already exists", suggest_retry())

@@ -14,6 +14,7 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from pathlib import Path
+from types import SimpleNamespace
 from unittest.mock import patch
 
 import asyncssh
@@ -30,6 +31,7 @@ from orchestrator.adapters.stores.objects import ObjectStoreFiles
 from orchestrator.adapters.stores.sftp import SftpFiles
 from orchestrator.adapters.stores.spool import Spool
 from orchestrator.adapters.templates import read_templates
+from orchestrator.app.backups import take
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.session import Session
@@ -151,6 +153,26 @@ async def test_backup_is_stored_listed_read_and_removed(site: BackupSite) -> Non
         assert sorted(path.name for path in site.files.iterdir()) == [f"{FIRST}.db", f"{FIRST}.json"]
         assert {stat.S_IMODE(path.stat().st_mode) for path in site.files.iterdir()} == {0o600}
         assert stat.S_IMODE(site.files.stat().st_mode) == 0o700
+
+
+async def test_namesakes_that_begin_in_one_second_keep_their_backups(site: BackupSite) -> None:
+    cluster = SimpleNamespace(reporter=QuietReporter())
+    contents = [bytes([number]) * 6_000_000 for number in range(3)]
+
+    async def back_up(number: int) -> str:
+        async with open_backup_store(parse_destination(site.address)) as (store, spool):
+            await spool.receive(str(number), chunks(contents[number]), lambda _: None)
+            turn = (0, 1) if site.files else (number, 3)  # only a bucket cannot reserve a name
+            metadata = backup_metadata(contents[number])
+            address, _ = await take._store_snapshot(cluster, store, spool.part_path(str(number)), metadata, turn)
+        return address
+
+    addresses = await asyncio.gather(*map(back_up, (0, 1, 2)))
+    addresses.append(await back_up(0))
+    assert len(set(addresses)) == 4
+    for address, content in zip(addresses, [*contents, contents[0]], strict=True):
+        async with loaded(address) as snapshot:
+            assert snapshot.path.read_bytes() == content
 
 
 async def test_encrypted_backup_is_stored_listed_and_read_with_its_key(
