@@ -61,7 +61,7 @@ class ControlPlane:
         ca.issue(pki / "admin", ["admin"])
         self.kubeconfig.write_text(_CONFIG.format(name=NAME, pki=pki, port=self.port))
         try:
-            self._start_etcd()
+            self._start(ETCD, *self.etcd_options)
             self._start_api_server(pki)
             self._wait("/readyz", lambda: self.kubectl("get", "--raw", "/readyz") == "ok")
             self._start_controllers(pki)
@@ -86,18 +86,13 @@ class ControlPlane:
         _, api_server, _ = self._processes
         api_server.terminate()
 
-    def _start_etcd(self) -> None:
+    @property
+    def etcd_options(self) -> list[str]:
         client, peer = (f"http://127.0.0.1:{port}" for port in (self.etcd_port, self._peer_port))
-        self._start(
-            ETCD,
-            *(f"--data-dir={self.folder}/etcd", f"--listen-client-urls={client}", f"--advertise-client-urls={client}"),
-            *(
-                f"--listen-peer-urls={peer}",
-                f"--initial-advertise-peer-urls={peer}",
-                f"--initial-cluster=default={peer}",
-            ),
-            "--unsafe-no-fsync",
-        )
+        options = ["--name=m1", f"--data-dir={self.folder}/etcd", "--unsafe-no-fsync"]
+        options += [f"--listen-client-urls={client}", f"--advertise-client-urls={client}"]
+        options += [f"--listen-peer-urls={peer}", f"--initial-advertise-peer-urls={peer}"]
+        return [*options, f"--initial-cluster=m1={peer}"]
 
     def _start_api_server(self, pki: Path) -> None:
         self._start(
@@ -177,6 +172,13 @@ class ControlPlane:
         subprocess.run(argv, check=True, capture_output=True)
         return path
 
+    def compact(self) -> None:
+        """Discard etcd's history, as the API server does every five minutes."""
+        etcdctl = [str(ETCDCTL), f"--endpoints=http://127.0.0.1:{self.etcd_port}"]
+        status = subprocess.run([*etcdctl, "get", "none", "-w", "json"], check=True, capture_output=True)
+        revision = json.loads(status.stdout)["header"]["revision"]
+        subprocess.run([*etcdctl, "compact", "--physical", str(revision)], check=True, capture_output=True)
+
     def objects(self) -> dict[str, dict[str, Any]]:
         """Return every object except events and leases, as the API shows it, keyed by `Kind/namespace/name`."""
         names = self.kubectl("api-resources", "--verbs=list", "--output=name").split()
@@ -188,13 +190,14 @@ class ControlPlane:
 
 
 def master_inventory(plane: ControlPlane, server: Sshd, folder: Path) -> Path:
-    """Write an inventory with this machine as a kubeadm master, whose manifest gives the API port and the keys."""
+    """Write an inventory with this machine as a kubeadm master, whose manifests describe the control plane."""
     (folder / "manifests").mkdir()
     keys = [f"--encryption-provider-config={path}" for path in plane.folder.glob("encryption.yml")]
-    container = {"name": "kube-apiserver", "command": ["kube-apiserver", f"--secure-port={plane.port}", *keys]}
-    metadata = {"name": "kube-apiserver", "namespace": "kube-system"}
-    pod = {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": {"containers": [container]}}
-    (folder / "manifests" / "kube-apiserver.yaml").write_text(json.dumps(pod))
+    commands = {"kube-apiserver": [f"--secure-port={plane.port}", *keys], "etcd": plane.etcd_options}
+    for name, options in commands.items():
+        spec = {"containers": [{"name": name, "command": [name, *options]}]}
+        pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name, "namespace": "kube-system"}, "spec": spec}
+        (folder / "manifests" / f"{name}.yaml").write_text(json.dumps(pod))
     master = {
         "address": "127.0.0.1",
         "port": server.port,
@@ -206,6 +209,7 @@ def master_inventory(plane: ControlPlane, server: Sshd, folder: Path) -> Path:
             "state": str(folder / "state"),
             "manifests": str(folder / "manifests"),
             "kubeconfig": str(plane.kubeconfig),
+            "data": str(plane.folder / "etcd"),
         },
     }
     path = folder / "shop-1.yml"

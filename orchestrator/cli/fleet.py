@@ -63,6 +63,7 @@ def fleet(
     from orchestrator.adapters.config.fleet_file import load_fleet
     from orchestrator.adapters.screen.backup_tables import print_fleet
     from orchestrator.app.fleet.dispatch import FleetRequest, run_fleet
+    from orchestrator.app.fleet.namesakes import with_namesakes
     from orchestrator.app.session.session import Session
     from orchestrator.cli.choices import foreign_options, render, typed_choices
     from orchestrator.cli.exit import run_command, show
@@ -73,7 +74,8 @@ def fleet(
         raise UsageError("--require-healthy is only for `fleet check`", suggest_retry(require_healthy=False))
     if scheduler and identity:
         raise UsageError("--identity is not sent to Dask workers: set ORCHESTRATOR_IDENTITY_FILE on them")
-    clusters = choose_clusters(load_fleet(file), _parse_labels(label or ()), shard)
+    whole_fleet = load_fleet(file)
+    clusters = with_namesakes(choose_clusters(whole_fleet, _parse_labels(label or ()), shard), whole_fleet)
     limit_s = parse_period(time_limit) if time_limit else FLEET_JOB_S
     render_step = partial(render, typed=typed_choices())
     request = FleetRequest(

@@ -6,7 +6,13 @@ import asyncio
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from orchestrator.app.diagnosis.gather import examine_and_compare, find_unlisted_nodes, first_observations, investigate
+from orchestrator.app.diagnosis.gather import (
+    ListStore,
+    examine_and_compare,
+    find_unlisted_nodes,
+    first_observations,
+    investigate,
+)
 from orchestrator.app.session import checking
 from orchestrator.app.session.authorities import compare_ca, compare_live_ca, remember_authorities
 from orchestrator.app.session.cluster import Cluster
@@ -44,6 +50,7 @@ class CheckRequest:
     compare_data: bool = False
     require_healthy: bool = False
     identity: Path | None = None
+    list_store: ListStore | None = None
 
 
 async def check_cluster(request: CheckRequest, session: Session) -> CheckResult:
@@ -82,7 +89,7 @@ async def check_cluster(request: CheckRequest, session: Session) -> CheckResult:
         *check_agreement(cluster.inventory, observations.facts),
         *check_configured_version(configured, observations.facts),
     )
-    observations = await investigate(cluster, observations)
+    observations = await investigate(cluster, observations, list_store=request.list_store)
     other_ca, unlisted = await asyncio.gather(
         _compare_ca(cluster, observations, scan), find_unlisted_nodes(cluster, observations)
     )

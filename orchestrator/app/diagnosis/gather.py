@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import replace
 from typing import TypeVar
 
@@ -44,6 +44,8 @@ from orchestrator.etcd.members import ResponseError
 
 _MAX_UNLISTED_NODES = 500
 
+ListStore = Callable[[], Awaitable[Mapping[str, StoredBackup]]]
+"""Lists a further place with backups, by address. It is called only if the diagnosis may need one."""
 _Key = TypeVar("_Key", bound=str | tuple[str, str])
 _Answer = TypeVar("_Answer")
 
@@ -89,7 +91,12 @@ async def examine_and_compare(cluster: Cluster, observations: Observations, *, e
 
 
 async def investigate(
-    cluster: Cluster, observations: Observations, *, reads_files: bool = True, backups_s: float = FIRST_FILE_S
+    cluster: Cluster,
+    observations: Observations,
+    *,
+    reads_files: bool = True,
+    backups_s: float = FIRST_FILE_S,
+    list_store: ListStore | None = None,
 ) -> Observations:
     """Follow up on ``examine``: read the files and logs of what does not work, and look for data if it is needed."""
     if observations.open_run:
@@ -113,13 +120,15 @@ async def investigate(
         state = assemble_state(observations)
     is_for_plan = observations.snapshot and not (reads_files or state.has_quorum)
     if queries.may_need_backup(observations, state) and not is_for_plan:
-        observations = await _with_own_backups(cluster, observations)
+        observations = await _with_own_backups(cluster, observations, await list_store() if list_store else {})
         if reads_files:
             observations = await with_cron_backups(cluster, observations, backups_s)
     return observations
 
 
-async def _with_own_backups(cluster: Cluster, observations: Observations) -> Observations:
+async def _with_own_backups(
+    cluster: Cluster, observations: Observations, stored: Mapping[str, StoredBackup]
+) -> Observations:
     schedules, unread = await query_schedules(cluster)
     for api_host in cluster.inventory.api_hosts:  # they do not take backups
         schedules.pop(api_host.name, None)
@@ -128,7 +137,7 @@ async def _with_own_backups(cluster: Cluster, observations: Observations) -> Obs
         is_scheduled = bool(schedule.directory)  # that directory may be outside the usual places
         if is_scheduled or observations.may_have_backups(host):
             to_list[host] = schedule
-    backups, doubts = await find_backups(cluster, (to_list, unread))
+    backups, doubts = await find_backups(cluster, (to_list, unread), stored)
     return replace(observations, schedules=schedules, backups=backups, backup_doubts=doubts)
 
 
@@ -196,10 +205,11 @@ async def ask(
 
 
 async def find_backups(
-    cluster: Cluster, known: Schedules | None = None
+    cluster: Cluster, known: Schedules | None = None, stored: Mapping[str, StoredBackup] | None = None
 ) -> tuple[dict[str, StoredBackup], dict[str, str]]:
     """Return the cluster's good backups on the masters and in the working directory, and the doubts, by address."""
     found = {str(path): backup for path, backup in find_local_backups(cluster.inventory.cluster).items()}
+    found |= stored or {}
     doubts = find_local_doubts(found)
     try:
         scheduled, doubts_on_masters = await good_backups(await list_scheduled_backups(cluster, known), cluster)

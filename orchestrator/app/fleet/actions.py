@@ -6,7 +6,9 @@ The task and the result are JSON, so that any process or machine can run the tas
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Awaitable, Callable
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
 from orchestrator.adapters.clock import SystemClock
@@ -15,19 +17,21 @@ from orchestrator.adapters.stores.codec import make_codec_options
 from orchestrator.app.backups.status import observe_backups
 from orchestrator.app.backups.take import BackupRequest, take_backup
 from orchestrator.app.check.command import CheckRequest, check_cluster
+from orchestrator.app.fleet.namesakes import find_conflict
 from orchestrator.app.fleet.task import ClusterOutcome, ClusterTask, find_newest_backup
 from orchestrator.app.objects.inspection import verify_file
 from orchestrator.app.rebuild.archive_trial import try_archive
 from orchestrator.app.rehearsal.local import rehearse
 from orchestrator.app.runs import history
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
+from orchestrator.app.session.optional import Unavailable, optional
 from orchestrator.app.session.session import Session
 from orchestrator.app.session.terminal import interruptible
 from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
-from orchestrator.app.sources.catalog import foresee_refusal
-from orchestrator.core.backups.catalog import snapshot_mismatch_error
+from orchestrator.app.sources.catalog import foresee_refusal, list_backups_at
+from orchestrator.core.backups.catalog import StoredBackup, snapshot_mismatch_error
 from orchestrator.core.backups.inspection import describe_verdict
-from orchestrator.core.backups.locations import Location, parse_destination
+from orchestrator.core.backups.locations import Location, parse_destination, parse_location
 from orchestrator.core.checks import blockers
 from orchestrator.core.diagnosis.verdict import Question, is_healthy
 from orchestrator.core.diagnosis.wording import instruction
@@ -38,10 +42,11 @@ from orchestrator.core.report.backups.rehearsal import rehearsal_lines
 from orchestrator.core.report.backups.status import describe_problem
 from orchestrator.core.report.check.result import CheckResult
 from orchestrator.core.report.findings import restore_warnings
-from orchestrator.core.report.fleet import ClusterResult, ClusterVerdict, verdict_for_exit_code
+from orchestrator.core.report.fleet import ClusterResult, ClusterVerdict, verdict_for_exit_code, with_conflict
 from orchestrator.core.report.runs.status import summarize_status
 from orchestrator.core.runs.timeline import find_outage
 from orchestrator.core.text import format_duration, format_size, with_advice
+from orchestrator.core.timeouts import reading_s
 from orchestrator.errors import (
     HaltedError,
     OrchestratorError,
@@ -59,14 +64,16 @@ def execute_task(task_json: str, render: Render = render_nothing) -> str:
     clock = SystemClock()
     started_s = clock.steady_time()
     name = Path(task.inventory).name
+    conflict = None
     try:
         inventory = load_inventory(Path(task.inventory))
         name = inventory.cluster
-        outcome = asyncio.run(_run(task, inventory))
+        conflict = asyncio.run(find_conflict(task, inventory)) if task.namesakes else None
+        outcome = asyncio.run(_run(task, inventory, trusts_store=not conflict))
     except OrchestratorError as error:
         outcome = ClusterOutcome(error.message, error=error)
     exit_code = outcome.error.exit_code if outcome.error else 0
-    return ClusterResult(
+    result = ClusterResult(
         cluster=name,
         inventory=task.inventory,
         verdict=verdict_for_exit_code(exit_code) if exit_code else outcome.verdict,
@@ -75,7 +82,8 @@ def execute_task(task_json: str, render: Render = render_nothing) -> str:
         took_s=round(clock.steady_time() - started_s, 3),
         exit_code=exit_code,
         next=_next_command(outcome, task, render),
-    ).model_dump_json()
+    )
+    return with_conflict(result, conflict).model_dump_json()
 
 
 def _next_command(outcome: ClusterOutcome, task: ClusterTask, render: Render) -> str:
@@ -85,8 +93,10 @@ def _next_command(outcome: ClusterOutcome, task: ClusterTask, render: Render) ->
     return render(step.with_options(inventory=task.inventory))
 
 
-async def _run(task: ClusterTask, inventory: Inventory) -> ClusterOutcome:
-    actions = {"check": _check, "backup": _back_up, "status": _status, "verify": _verify, "rehearse": _rehearse}
+async def _run(task: ClusterTask, inventory: Inventory, *, trusts_store: bool) -> ClusterOutcome:
+    check = partial(_check, store=task.policy.backups if trusts_store else None)
+    actions: dict[str, Callable[[ClusterTask, Session], Awaitable[ClusterOutcome]]]
+    actions = {"check": check, "backup": _back_up, "status": _status, "verify": _verify, "rehearse": _rehearse}
     async with task.session(inventory) as session:
         outcome = await actions[task.action](task, session)
         if outcome.backup and (warning := await foresee_refusal(outcome.backup, session.connected)):
@@ -133,8 +143,20 @@ async def _load(location: Location, task: ClusterTask, session: Session) -> Read
     return await load_snapshot(request, session)
 
 
-async def _check(task: ClusterTask, session: Session) -> ClusterOutcome:
-    return check_outcome(await check_cluster(CheckRequest(require_healthy=task.require_healthy), session))
+async def _check(task: ClusterTask, session: Session, store: str | None) -> ClusterOutcome:
+    unread = []
+
+    async def list_store() -> dict[str, StoredBackup]:
+        location = parse_location(store or "")
+        listing = await optional(list_backups_at(location, None, session.inventory.cluster), reading_s(0))
+        if isinstance(listing, Unavailable):
+            unread.append(f"The backups in {location} were not read: {listing.reason}")
+            return {}
+        return {str(location.child(backup.file)): backup for backup in listing}
+
+    request = CheckRequest(require_healthy=task.require_healthy, list_store=list_store if store else None)
+    outcome = check_outcome(await check_cluster(request, session))
+    return replace(outcome, summary=" ".join((outcome.summary, *unread)))
 
 
 def check_outcome(result: CheckResult) -> ClusterOutcome:
@@ -160,9 +182,8 @@ async def _back_up(task: ClusterTask, session: Session) -> ClusterOutcome:
     if not policy.backups:
         raise UsageError(f"the fleet file does not specify where to store backups of {session.inventory.cluster}")
     packing = make_codec_options(policy.compress or "", policy.encrypt_to)
-    backup = await take_backup(
-        BackupRequest(parse_destination(policy.backups), packing, keep_count=policy.keep), session
-    )
+    request = BackupRequest(parse_destination(policy.backups), packing, keep_count=policy.keep, turn=task.turn)
+    backup = await take_backup(request, session)
     warning = f"; {backup.replacement_warning}" if backup.replaced else ""
     if error := backup.retention_error:
         error.message = f"{backup.path} is stored, but old backups were not deleted: {error.message}"

@@ -125,6 +125,7 @@ def build_tasks(
                 update={"backups": cluster.policy.backups and task_path(cluster.policy.backups)}
             ),
             zone=cluster.zone,
+            namesakes=tuple(map(task_path, cluster.namesakes)),
             etcd=task_path(str(etcd.absolute())) if etcd else "",
         )
         for cluster in clusters
@@ -187,7 +188,7 @@ async def dispatch_task(executor: Executor, task: ClusterTask, limit_s: float) -
     except ValueError:
         error = OrchestratorError("a Dask worker returned an invalid result: check that it runs the same version")
     except TimeoutError:
-        error = UnreachableError(f"no response within {format_duration(limit_s)}")
+        error = UnreachableError(f"no response within {format_duration(limit_s)} for {task.inventory}")
     except TaskLostError as lost:
         error = OrchestratorError(str(lost))
     return ClusterResult(

@@ -25,6 +25,7 @@ class ClusterTask(Frozen):
             that is labelled with this zone may take it. If empty, any such process may.
         etcd: The directory with etcd's binaries, for the `rehearse` action. If empty, the PATH is searched.
         identity: The path of `--identity`. Like ``host_timeout``, it is not sent to other machines.
+        namesakes: All inventories that store backups under this name in this location, in the fleet file's order.
     """
 
     action: FleetAction
@@ -35,6 +36,11 @@ class ClusterTask(Frozen):
     identity: str = ""
     host_timeout: str = ""
     require_healthy: bool = False
+    namesakes: tuple[str, ...] = ()
+
+    @property
+    def turn(self) -> tuple[int, int]:
+        return (self.namesakes.index(self.inventory), len(self.namesakes)) if self.namesakes else (0, 1)
 
     def session(self, inventory: Inventory) -> Session:
         return Session(declared=inventory, host_timeout=self.host_timeout, quiet=True)

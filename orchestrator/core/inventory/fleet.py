@@ -10,6 +10,7 @@ from typing import Annotated, Literal
 from pydantic import BeforeValidator, Field, ValidationError
 
 from orchestrator.core.inventory.document import MarkedDocument, as_whole_number, faults_error, model_faults
+from orchestrator.core.inventory.inventory import Host, Inventory
 from orchestrator.core.inventory.values import LaptopPaths, Name, Seconds, SingleLine, SingleLines, WholeNumber
 from orchestrator.errors import UsageError
 from orchestrator.frozen import Frozen
@@ -73,12 +74,25 @@ class FleetCluster:
     Attributes:
         inventory: The path of its inventory file, which has not been read yet.
         zone: The name of the Dask resource that marks the Dask workers that can reach the cluster; empty if any can.
+        namesakes: All inventories with its cluster's name and its `backups`, its own included.
     """
 
     inventory: str
     policy: BackupPolicy
     labels: Mapping[str, str]
     zone: str = ""
+    namesakes: tuple[str, ...] = ()
+
+
+def share_a_master(one: Inventory, other: Inventory) -> bool:
+    routes = {_route(master, one) for master in one.masters}
+    return any(_route(master, other) in routes for master in other.masters)
+
+
+def _route(host: Host, inventory: Inventory) -> object:
+    """Private addresses repeat behind different jump hosts, and aliases in different ssh_config files."""
+    jump = _route(inventory.host(host.jump), inventory) if host.jump else None
+    return host.address, host.port or 22, host.config, jump
 
 
 def choose_clusters(

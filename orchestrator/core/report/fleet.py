@@ -87,6 +87,21 @@ def verdict_for_exit_code(exit_code: int) -> ClusterVerdict:
     return ClusterVerdict.BAD if exit_code in _BAD_EXIT_CODES else ClusterVerdict.FAILED
 
 
+def with_conflict(result: ClusterResult, other: str | None) -> ClusterResult:
+    """Make a result `bad` if that other inventory stores its backups under its name."""
+    if other is None:
+        return result
+    # A new name would orphan a schedule, whose units and files are named after the cluster.
+    conflict = (
+        f"{result.inventory} shares its name and its `backups` with {other}, so their backups are mixed: "
+        "give each its own `backups` directory"
+    )
+    exit_code = max(result.exit_code, RefusedError.exit_code)
+    return result.model_copy(
+        update={"verdict": ClusterVerdict.BAD, "what": f"{conflict}; {result.what}", "exit_code": exit_code}
+    )
+
+
 def sort_worst_last(results: Sequence[ClusterResult]) -> tuple[ClusterResult, ...]:
     """Sort the results for display, so that the clusters that need attention end up next to the prompt."""
     return tuple(

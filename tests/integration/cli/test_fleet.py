@@ -99,6 +99,26 @@ def change_metadata(backup: Path, **metadata: object) -> None:
     path.write_text(json.dumps(json.loads(path.read_text()) | metadata))
 
 
+@pytest.mark.parametrize(
+    ("change", "backups", "verdict"),
+    [
+        ("port: 2", "backups/", "bad"),
+        ("port: 2", "elsewhere", "good"),
+        ("port: 1, user: other", "backups", "good"),
+        ("port: [", "backups", "good"),
+    ],
+    ids=["another cluster", "another location", "the same masters", "unreadable"],
+)
+def test_namesake_outside_the_selection_makes_a_cluster_bad(snapshot, tmp_path, change, backups, verdict):
+    file = make_fleet(tmp_path / "fleet", ("a",), snapshot)
+    file.with_name("copy.yml").write_text((file.parent / "clusters/a.yml").read_text().replace("port: 1", change))
+    file.write_text(f"{file.read_text()}  - {{inventories: [copy.yml], backups: {backups}}}\n")
+    result = subprocess.run(argv("verify", file, "--label", "stage=test", "--json"), capture_output=True, check=False)
+    (cluster,) = json.loads(result.stdout)["clusters"]
+    assert cluster["verdict"] == verdict
+    assert ("copy.yml" in cluster["what"]) == (verdict == "bad")
+
+
 def test_two_values_of_one_label_are_refused(snapshot: Path, tmp_path: Path) -> None:
     words = argv("verify", make_fleet(tmp_path, ("a",), snapshot), "--label=stage=prod", "--label=stage=test")
     result = subprocess.run(words, capture_output=True, text=True, check=False)
@@ -113,6 +133,7 @@ def test_hung_cluster_stops_at_time_limit(snapshot: Path, tmp_path: Path) -> Non
     result = subprocess.run(words, env=environment(home), capture_output=True, text=True, check=False)
     assert result.returncode == 4
     assert "no response within 3s" in result.stdout
+    assert "clusters/hung.yml" in result.stdout
     assert leftover_files(home) == []
 
 
