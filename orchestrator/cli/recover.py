@@ -183,7 +183,7 @@ def recover(
         source = SnapshotRequest.parse(snapshot, identity, at, wal, namespaces=namespaces, overrides=override)
     else:
         points = [parse_at(at, namespaces)] if at else deletion_points(targets, namespaces)
-        source = HistoryRequest(points, wal or (), identity)
+        source = HistoryRequest(points, wal or (), identity, is_chosen=bool(at))
     selection = RecoveryRequest(
         targets, namespaces, labels, replaces, empty_volumes, keeps_immutable, tuple(override or ())
     )

@@ -6,7 +6,7 @@ Unlike a restore, a recovery does not stop anything.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
@@ -20,22 +20,24 @@ from orchestrator.app.objects.api_servers import HostApiClient, find_ready_api_s
 from orchestrator.app.objects.browse import show_replay
 from orchestrator.app.objects.contents import objects_at, objects_in, objects_of
 from orchestrator.app.objects.live_api import LiveApi
+from orchestrator.app.objects.loading import LoadedObjects, load_objects
 from orchestrator.app.objects.reading import open_intact_store
 from orchestrator.app.objects.recovery_apply import apply_recovery, recovery_error
 from orchestrator.app.objects.recovery_blocks import find_deletions, find_unblock_steps, list_steps, review_assigned
+from orchestrator.app.objects.recovery_needs import with_needs, with_remarks
 from orchestrator.app.objects.recovery_plan import plan_recovery
 from orchestrator.app.objects.recovery_pvcs import find_pvc_steps, wait_for_pvcs
 from orchestrator.app.objects.recovery_source import RecoveryRequest, RecoverySource
-from orchestrator.app.objects.undo_source import ActionRequest, check_unverified, load_undo
-from orchestrator.app.replay.without_backup import HistoryRequest, reconstruct_objects
+from orchestrator.app.objects.undo_source import ActionRequest, check_unverified
+from orchestrator.app.replay.without_backup import HistoryRequest
 from orchestrator.app.session.confirm import confirm_name
-from orchestrator.app.session.encryption_keys import KeySource
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.session import Session, refuse_wrong_name
-from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
-from orchestrator.core.changes.undo import Undo, narrow_by_labels
+from orchestrator.app.snapshots import SnapshotRequest
+from orchestrator.core.changes.undo import narrow_by_labels
 from orchestrator.core.hosts.api_calls import ApiResponse
 from orchestrator.core.inventory.ssh_command import SshRoute
+from orchestrator.core.objects.blockers import refuse_deleted_again
 from orchestrator.core.objects.controllers import RBAC_RESOURCES, Object, covers, may_revive_controller, revived_rules
 from orchestrator.core.objects.created import CreatedObject, reason_to_keep, reason_to_keep_container
 from orchestrator.core.objects.deletions import (
@@ -59,12 +61,12 @@ from orchestrator.core.objects.recovery import (
 )
 from orchestrator.core.objects.requests import get_object_request
 from orchestrator.core.objects.resource_names import parse_selector
-from orchestrator.core.report.objects.recovery import NAME_A_SOURCE, RecoveryResult
-from orchestrator.core.report.objects.undo import KubectlCommand, UndoReport, refuse_half_command
+from orchestrator.core.report.objects.recovery import NAME_A_SOURCE, RecoveryResult, describe_kept
+from orchestrator.core.report.objects.undo import KubectlCommand, UndoReport
 from orchestrator.core.report.output import Export
 from orchestrator.core.text import join_names
 from orchestrator.engine.stop import interruption_error
-from orchestrator.errors import Change, suggest_retry
+from orchestrator.errors import Change, OrchestratorError, UsageError, suggest_retry
 from orchestrator.kubernetes.registry import ObjectKey
 
 
@@ -88,48 +90,75 @@ class RecoverRequest:
 
 
 async def recover_objects(request: RecoverRequest, session: Session) -> RecoveryResult:
+    source = result = None
     try:
-        result, live, selection = await _plan(request, session)
-        is_refused = bool(result.endangered or result.unlisted) and FINISH_DELETION_OVERRIDE not in selection.overrides
-        if result.plan.items_to_write and not (request.dry_run or is_refused):
-            with session.reporter.suspended():
-                print_summary(stderr_console(), replace(result, is_preview=True))
-                await confirm_name(result.cluster, request.confirm)
-            outcome = await apply_recovery(live, result.plan)
-            result = replace(result, outcome=await wait_for_pvcs(live, result.plan, outcome))
-        options = {**result.options, "confirm": request.confirm}
-        # This comes after the writes, because the recovery may have created the workloads that use the PVCs.
-        pvc_steps = await find_pvc_steps(live, result.plan, options)
-        way = await find_unblock_steps(live, result.plan, result.outcome, result.deletions)
-        result = replace(result, pvc_steps=pvc_steps, steps=list_steps(way, result.plan, selection, options))
-    except asyncio.CancelledError as error:  # `resume` does not apply: `recover` stores no progress on the hosts
+        source = await load_objects(request.source, request.selection, request.encryption_config, session)
+        result, live = await _plan(request, source, session)
+        return await _recover(request, source, result, live, session)
+    except (OrchestratorError, asyncio.CancelledError) as cause:
+        # `resume` does not apply: `recover` stores no progress on the hosts.
         message = "interrupted; the objects created so far remain, so run the same command again to continue"
-        raise interruption_error(message) from error
-    if request.dry_run:
-        return result
+        error = cause if isinstance(cause, OrchestratorError) else interruption_error(message)
+        has_deleted = result.plan.has_deleted_objects if result else not isinstance(cause, UsageError)
+        if source and source.perishable and has_deleted and source.perishable.keep(session):
+            session.warn(describe_kept(str(source.perishable.target)))
+            source.perishable.advise(error)
+        if error is cause:
+            raise
+        raise error from cause
+
+
+async def _recover(
+    request: RecoverRequest, source: LoadedObjects, result: RecoveryResult, live: LiveApi, session: Session
+) -> RecoveryResult:
+    selection = source.selection
+    is_refused = bool(result.endangered or result.unlisted) and FINISH_DELETION_OVERRIDE not in selection.overrides
+    if result.plan.items_to_write and not (request.dry_run or is_refused):
+        with session.reporter.suspended():
+            print_summary(stderr_console(), replace(result, is_preview=True))
+            await confirm_name(result.cluster, request.confirm)
+        outcome = await apply_recovery(live, result.plan)
+        result = replace(result, outcome=await wait_for_pvcs(live, result.plan, outcome))
+    is_done = result.outcome is not None and recovery_error(result.plan, result.outcome, None) is None
+    kept = None if is_done or not result.plan.has_deleted_objects else source.perishable
+    if kept and kept.keep(session):
+        result = replace(result, options={**result.options, **kept.options}, kept=str(kept.target))
+    options = {**result.options, "confirm": request.confirm}
+    # This comes after the writes, because the recovery may have created the workloads that use the PVCs.
+    pvc_steps = await find_pvc_steps(live, result.plan, options)
+    way = await find_unblock_steps(live, result.plan, result.outcome, result.deletions)
+    result = replace(result, pvc_steps=pvc_steps, steps=list_steps(way, result.plan, selection, options))
+    error = None if request.dry_run else _failure(result, options, is_refused=is_refused)
+    if error and kept and result.kept:
+        kept.advise(error)
+    return replace(result, error=error)
+
+
+def _failure(result: RecoveryResult, options: Mapping[str, Change], *, is_refused: bool) -> OrchestratorError | None:
     if is_refused and not result.endangered:
-        return replace(result, error=unlisted_error(result.unlisted))
+        return unlisted_error(result.unlisted)
     if is_refused:
         refusal = danger_error(result.endangered, result.deletions, options)
         if refusal.next_step and not result.has_source:
             refusal.message += f"; to recover that object, {NAME_A_SOURCE}"
             refusal.next_step = None
-        return replace(result, error=refusal)
+        return refusal
     next_step = next(iter(result.follow_ups().values()), None) if result.plan.missing_dependencies else None
     if not next_step and any(item.obstacle == "immutable" for item in result.plan.items):
         next_step = suggest_retry(keep_immutable=True)
     if not next_step and result.undo:
         next_step = result.undo.next_step(result.plan)
-    has_steps = bool(result.steps or pvc_steps)
+    has_steps = bool(result.steps or result.pvc_steps)
     failure = recovery_error(result.plan, result.outcome or RecoveryOutcome({}), next_step, has_steps=has_steps)
     if failure is None and result.undo:
-        failure = result.undo.unfinished_error()
-    return replace(result, error=failure)
+        return result.undo.unfinished_error()
+    return failure
 
 
 async def export_manifests(request: RecoverRequest, session: Session) -> Export:
     """Return the objects that the cluster lacks, for `kubectl apply` or Git. Warn about what a manifest cannot do."""
-    result, _, _ = await _plan(request, session)
+    source = await load_objects(request.source, request.selection, request.encryption_config, session)
+    result, _ = await _plan(request, source, session)
     with session.reporter.suspended():
         print_summary(stderr_console(), result)
     manifests = []
@@ -149,31 +178,22 @@ async def export_manifests(request: RecoverRequest, session: Session) -> Export:
     return Export("---\n".join(map(write_yaml, manifests)), error)
 
 
-async def _plan(request: RecoverRequest, session: Session) -> tuple[RecoveryResult, LiveApi, RecoveryRequest]:
-    keys = await KeySource.open(request.encryption_config, session)
-    selection = request.selection
-    undo: Undo | None = None
-    unverified: dict[ObjectKey, str] = {}
-    match request.source:
-        case SnapshotRequest():
-            snapshot = await load_snapshot(request.source, session, keys)
-        case HistoryRequest():
-            snapshot = await reconstruct_objects(request.source, keys, session)
-        case ActionRequest():
-            snapshot, undo, unverified = await load_undo(
-                request.source, selection.resources, selection.namespaces, keys, session
-            )
-            refuse_half_command(undo)
-            selection = replace(selection, undo=undo.targets)
+async def _plan(request: RecoverRequest, source: LoadedObjects, session: Session) -> tuple[RecoveryResult, LiveApi]:
+    selection = source.selection
+    snapshot = source.snapshot
+    undo = source.undo
     api, name = await _connect_api(request, session)
     show_replay(snapshot, session)
     store = open_intact_store(snapshot.path, session.reporter, allow_unhashed="unhashed" in request.selection.overrides)
     live = LiveApi(api, SystemClock(), session.reporter)
-    plan = await plan_recovery(live, RecoverySource(store, keys.fetch), selection)
+    stored = RecoverySource(store, source.keys.fetch)
+    plan = await plan_recovery(live, stored, selection)
+    refuse_deleted_again(plan, source.recreated)
     plan = await review_assigned(live, plan, selection)
     deletions = await find_deletions(live, plan)
     plan = replace(plan, items=explain_deletions(plan.items, deletions))
-    check_unverified(unverified, plan, selection.overrides, session, dry_run=request.dry_run)
+    plan = await with_remarks(live, stored, await with_needs(live, stored, plan, selection))
+    check_unverified(source.unverified, plan, selection.overrides, session, dry_run=request.dry_run)
     options = _follow_up_options(request, snapshot)
     kubectl = _kubectl_command(api, request)
     report = None
@@ -183,7 +203,7 @@ async def _plan(request: RecoverRequest, session: Session) -> tuple[RecoveryResu
     result = RecoveryResult(snapshot.address, name, plan, None, snapshot.replay, options, report, kubectl, deletions)
     result = replace(result, has_source=bool(session.has_inventory or options["snapshot"]))
     endangered, unlisted = await find_endangered(live, plan, deletions, session.warn)
-    return replace(result, endangered=endangered, unlisted=unlisted, render=session.render), live, selection
+    return replace(result, endangered=endangered, unlisted=unlisted, render=session.render), live
 
 
 async def _connect_api(request: RecoverRequest, session: Session) -> tuple[HostApiClient | Kubectl, str]:

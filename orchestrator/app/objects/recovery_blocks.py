@@ -26,10 +26,10 @@ from orchestrator.core.objects.recovery import (
 )
 from orchestrator.core.objects.service_addresses import services_by_address
 from orchestrator.core.objects.shortfalls import mark_shortfall
-from orchestrator.core.objects.unblock import Instruction, UnblockSteps, make_room, recover_only
+from orchestrator.core.objects.unblock import Instruction, UnblockSteps, make_room, recover_only, repeat_step
 from orchestrator.core.objects.volumes import reserved_pvc
 from orchestrator.core.objects.webhooks import bypass
-from orchestrator.errors import Change, suggest_retry
+from orchestrator.errors import Change
 from orchestrator.kubernetes.registry import ObjectKey
 
 
@@ -49,7 +49,14 @@ async def find_deletions(live: LiveApi, plan: RecoveryPlan) -> Deletions:
     for values in contents.values():
         doomed |= values
     partners = tuple(sorted(held.keys() - planned))
-    return Deletions(held, contents, await _read(live, volumes_of(doomed)), partners)
+    return Deletions(held, contents, await _read(live, volumes_of(doomed)), partners, await _served_apis(live, held))
+
+
+async def _served_apis(live: LiveApi, held: ObjectsByKey) -> tuple[ObjectKey, ...]:
+    namespaces = {key.name for key in held if key.resource == NAMESPACES}
+    found = await live.list_all("/apis/apiregistration.k8s.io/v1/apiservices") or [] if namespaces else []
+    served = (one for one in found if (one["spec"].get("service") or {}).get("namespace") in namespaces)
+    return tuple(ObjectKey("apiservices.apiregistration.k8s.io", "", one["metadata"]["name"]) for one in served)
 
 
 def _being_deleted(values: ObjectsByKey) -> dict[ObjectKey, Mapping[str, object]]:
@@ -136,9 +143,6 @@ def list_steps(
     """Return the manual steps with their `recover` commands. ``options`` select the same snapshot and moment."""
     if not way.before:
         return ()
-    repeat = suggest_retry(dry_run=False)
-    if not plan.is_undo:
-        repeat = repeat.with_options(**options)
     targets = request.undo or {}
     edited = {key for key, target in targets.items() if not target.was_deleted}
     first = [key for key in way.removed if key in edited]
@@ -146,4 +150,4 @@ def list_steps(
         # Recover a PV before its PVC. Otherwise the PVC's recovery would assume that the storage was deleted.
         first = [key for key in way.removed if key.resource == VOLUMES] + first
     recoveries = recover_only(dict.fromkeys(first), options, is_undo=plan.is_undo)
-    return (*way.before, "then recover:", *recoveries, repeat, *way.after)
+    return (*way.before, "then recover:", *recoveries, repeat_step(plan, options), *way.after)

@@ -98,6 +98,12 @@ class RecoverySource:
         """Return all readable supporting objects of one resource type."""
         return await self.read_supporting(key for key in self._supporting if key.resource == resource)
 
+    async def read(self, queries: Iterable[ObjectQuery]) -> ObjectsByKey:
+        """Return any objects of the snapshot. An unreadable one is empty."""
+        wanted = list(queries)
+        objects = await self._decode(list(self.store.find(*wanted))) if wanted else []
+        return {decoded.key: {"metadata": {}} if decoded.fault else decoded.value for decoded in objects}
+
     async def select(self, request: RecoveryRequest) -> Selection:
         """Return the objects that match a request.
 

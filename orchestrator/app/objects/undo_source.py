@@ -5,9 +5,11 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
-from orchestrator.app.objects.change_log import ChangeLog, LogRequest, take_present
+from orchestrator.adapters.stores.snapshot_file import open_snapshot
+from orchestrator.app.objects.change_log import ChangeLog, LogRequest
+from orchestrator.app.objects.kept_snapshot import Perishable
 from orchestrator.app.objects.recovery_source import SUPPORTING_DIRECTORIES
-from orchestrator.app.replay.without_backup import write_objects
+from orchestrator.app.replay.without_backup import take_present_snapshot, write_objects
 from orchestrator.app.session.encryption_keys import KeySource
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.session import Session
@@ -32,10 +34,12 @@ class ActionRequest(LogRequest):
 
 async def load_undo(
     request: ActionRequest, names: Sequence[str], namespaces: Sequence[str], keys: KeySource, session: Session
-) -> tuple[ReadableSnapshot, Undo, dict[ObjectKey, str]]:
+) -> tuple[ReadableSnapshot, Undo, dict[ObjectKey, str], Perishable | None]:
     """Return a snapshot from before an action, the selected objects, and the origins of unverified values."""
-    # Take the snapshot first: the next compaction may discard the values.
-    present = await take_present(session) if session.has_inventory or not request.wal_directories else None
+    path = None
+    if session.has_inventory or not request.wal_directories:  # first, because a compaction may discard the values
+        path = await take_present_snapshot(await session.cluster(needs=()), session.new_spool())
+    present = open_snapshot(path) if path else None
     revisions = request.revisions
     window = AroundRevisions(revisions.first, revisions.last, () if present else SUPPORTING_DIRECTORIES)
     log = await ChangeLog.read(request, "", keys, session, present, window)
@@ -53,7 +57,14 @@ async def load_undo(
         session.warn(note)
     description = f"the state before revisions {revisions}"
     unverified = log.earlier.unverified_origins(undo.edits)
-    return write_objects({**values, **undo.earlier}, revision, description, session.new_spool()), undo, unverified
+    perishable = None
+    if path and not request.backup:
+        kube_system = bytes(values.get(log.writes.prefix + b"namespaces/kube-system", b""))
+        perishable = Perishable.of(
+            path, session.inventory.cluster, f"undo {revisions}", kube_system, is_of_moment=False
+        )
+    snapshot = write_objects({**values, **undo.earlier}, revision, description, session.new_spool())
+    return snapshot, undo, unverified, perishable
 
 
 def check_unverified(

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
+from typing import NamedTuple
 
 from orchestrator.adapters.replay.files import write_snapshot
 from orchestrator.adapters.stores.snapshot_file import open_snapshot
@@ -22,12 +23,19 @@ from orchestrator.app.session.session import Session
 from orchestrator.app.sources.remote_snapshot import SnapshotJobError, take_snapshot
 from orchestrator.core.backups.catalog import backup_candidates
 from orchestrator.core.changes.changes import key_filter
-from orchestrator.core.changes.reconstruction import Past, Value, as_bucket, find_moment, values_at_moments
+from orchestrator.core.changes.reconstruction import (
+    Past,
+    Value,
+    as_bucket,
+    find_moment,
+    recreated_since,
+    values_at_moments,
+)
 from orchestrator.core.hosts.membership import Membership
 from orchestrator.core.model.replay import UNCONFIRMED_TRANSACTION
 from orchestrator.core.replay.point import Point, describe_point
 from orchestrator.errors import RefusedError, suggest_command
-from orchestrator.kubernetes.registry import KeyCounter
+from orchestrator.kubernetes.registry import KeyCounter, ObjectKey
 
 _PAGE_BYTES = 4096
 
@@ -39,9 +47,20 @@ class HistoryRequest:
     points: Sequence[Point]
     wal_directories: Sequence[Path] = ()
     identity: Path | None = None
+    is_chosen: bool = False
+    """Whether the operator has specified the point."""
 
 
-async def reconstruct_objects(request: HistoryRequest, keys: KeySource, session: Session) -> ReadableSnapshot:
+class Reconstruction(NamedTuple):
+    """The objects at some moments, and those that were deleted and ``recreated`` after theirs."""
+
+    snapshot: ReadableSnapshot
+    revisions: Sequence[int]
+    kube_system: bytes
+    recreated: Collection[ObjectKey]
+
+
+async def reconstruct_objects(request: HistoryRequest, keys: KeySource, session: Session) -> Reconstruction:
     """Write each named object as it was at its own point, as a snapshot for `recover`.
 
     The WAL is read only if the members' history (their uncompacted revisions) is too short. Raises RefusedError.
@@ -67,6 +86,17 @@ async def reconstruct_objects(request: HistoryRequest, keys: KeySource, session:
         return _write_reconstruction(replace(past, log=writes.log), points, spool)
 
 
+async def read_own_history(backup: ReadableSnapshot, point: Point, keys: KeySource, spool: Spool) -> ReadableSnapshot:
+    """Return a moment from shortly before a backup, which has its last minutes of history. Raises RefusedError."""
+    counter = KeyCounter()
+    parsed = open_snapshot(backup.path, counter)
+    past = Past(parsed, None, counter.prefix(), (await keys.fetch()).try_decrypt)
+    found = _write_reconstruction(past, [resolve_point(point, backup.path, keys.known)], spool)
+    if found.revisions[0] >= parsed.facts.revision:
+        raise RefusedError("the point is not before the backup")
+    return replace(found.snapshot, address=backup.address)
+
+
 async def take_present_snapshot(cluster: Cluster, spool: Spool) -> Path:
     """Save the members' history before the next compaction discards it."""
     observation = await cluster.observe_until_quorum([host.name for host in cluster.inventory.masters])
@@ -86,14 +116,19 @@ async def take_present_snapshot(cluster: Cluster, spool: Spool) -> Path:
     raise RefusedError(f"cannot read the members' history: {reason}", suggest_command("check"))
 
 
-def _write_reconstruction(past: Past, points: Sequence[Point], spool: Spool) -> ReadableSnapshot:
+def _write_reconstruction(past: Past, points: Sequence[Point], spool: Spool) -> Reconstruction:
     moments = [find_moment(past, point) for point in points]
     earliest = min(moment.revision for moment in moments)
     source = "the members' history and WAL" if past.log else "the members' history"
     described = (
         f"revision {moment.revision}: {describe_point(point)}" for point, moment in zip(points, moments, strict=True)
     )
-    return write_objects(values_at_moments(past, moments), earliest, f"{source} at {'; at '.join(described)}", spool)
+    values = values_at_moments(past, moments)
+    snapshot = write_objects(values, earliest, f"{source} at {'; at '.join(described)}", spool)
+    kube_system = bytes(values.get(past.prefix + b"namespaces/kube-system", b""))
+    return Reconstruction(
+        snapshot, [moment.revision for moment in moments], kube_system, recreated_since(past, moments)
+    )
 
 
 def write_objects(values: Mapping[bytes, Value], revision: int, description: str, spool: Spool) -> ReadableSnapshot:

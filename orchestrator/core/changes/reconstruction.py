@@ -124,6 +124,21 @@ def _before_deletion(past: Past, point: BeforeDeletion) -> Moment:
     return Moment(deletions.began[subject] - 1, subject)
 
 
+def recreated_since(past: Past, moments: Sequence[Moment]) -> set[ObjectKey]:
+    """Return the objects that were created again after their moment. One that is missing was deleted twice."""
+    earliest = min(moment.revision for moment in moments)
+    entries = (entry for _, entry in history_entries(past.snapshot) if keyspace.main_revision(entry[:8]) > earliest)
+    created = [(version.key, version.mod_revision) for version in map(decode_version, entries) if version.version == 1]
+    writes = past.log.writes() if past.log else iter(())
+    created += ((write.key, write.revision) for write in writes if write.is_creation and write.revision > earliest)
+    recreated = set()
+    for etcd_key, revision in created:
+        key = parse_key(past.prefix, etcd_key)
+        if revision > max((moment.revision for moment in moments if moment.concerns(key)), default=earliest):
+            recreated.add(key)
+    return recreated
+
+
 def values_at_moments(past: Past, moments: Sequence[Moment]) -> dict[bytes, Value]:
     """Return each moment's subject as it was then, and every other object from the earliest moment that has it."""
     states = {moment: values_at(past, moment.revision) for moment in moments}

@@ -6,10 +6,11 @@ from collections.abc import Collection
 
 from orchestrator.core.hosts.api_calls import ApiResponse
 from orchestrator.core.objects.owners import live_uid
-from orchestrator.core.objects.recovery import ObjectsByKey
+from orchestrator.core.objects.recovery import NAMESPACES, ObjectsByKey, RecoveryAction, RecoveryPlan
 from orchestrator.core.objects.resource_names import kubectl_name
-from orchestrator.core.text import truncate_list, with_advice
-from orchestrator.errors import RefusedError, UnreachableError
+from orchestrator.core.text import join_names, truncate_list, with_advice
+from orchestrator.errors import RefusedError, UnreachableError, suggest_command
+from orchestrator.kubernetes.registry import ObjectKey
 
 OTHER_CLUSTER_OVERRIDE, BEING_DELETED_OVERRIDE = "other-cluster", "being-deleted"
 """The names that `--override` accepts for the two checks in this module."""
@@ -59,3 +60,14 @@ def check_not_being_deleted(values: ObjectsByKey, overrides: Collection[str]) ->
     raise RefusedError(
         with_advice(f"the snapshot was taken during the deletion of {names}, so it may be incomplete", advice)
     )
+
+
+def refuse_deleted_again(plan: RecoveryPlan, recreated: Collection[ObjectKey]) -> None:
+    """Raise RefusedError if an object would get its value from before an earlier accident."""
+    created = [item.key for item in plan.items if item.action is RecoveryAction.CREATE]
+    if again := [kubectl_name(key) for key in created if key in recreated and key.resource != NAMESPACES]:
+        raise RefusedError(
+            f"{join_names(again)} came back after that deletion, and was deleted again, perhaps with newer values: "
+            "recover it by its name, or choose a moment with --at",
+            suggest_command("changes", deleted=True),
+        )

@@ -101,12 +101,14 @@ class Deletions:
         contents: What is deleted with each of them. The entry is missing if that could not be listed.
         volumes: The PVs among all these objects, and the PVs of their PVCs. An unreadable PV is empty.
         partners: The terminating PVs of selected PVCs, and the terminating PVCs of selected PVs, unless selected too.
+        api_services: Those served from a terminating namespace. No namespace finishes while one is unavailable.
     """
 
     held: ObjectsByKey = field(default_factory=dict, repr=False)
     contents: Mapping[ObjectKey, ObjectsByKey] = field(default_factory=dict, repr=False)
     volumes: ObjectsByKey = field(default_factory=dict, repr=False)
     partners: tuple[ObjectKey, ...] = ()
+    api_services: tuple[ObjectKey, ...] = ()
 
     def describe(self, key: ObjectKey) -> str:
         reason = BEING_DELETED_REASON
@@ -155,10 +157,11 @@ class Deletions:
         if unprotected:
             way.before += ["first protect the data:", *retain(unprotected)]
         # The snapshot may lack the bound PV or PVC, so kubectl saves it before the deletion and recreates it after.
-        files = {key: "_".join(filter(None, key)) + ".yaml" for key in self.partners}
+        files = {key: "_".join(filter(None, key)) + ".yaml" for key in (*self.partners, *self.api_services)}
         for key, file in files.items():
             (get,) = kubectl("get", [key], "-o", "yaml")
             way.before.append(get.with_options(output_file=file))
+        way.before += kubectl("delete", self.api_services)
         way.before += self._release_volumes()
         way.before += self._skip_cleanup()
         if self.needing_cleanup():
@@ -170,7 +173,8 @@ class Deletions:
         # kubectl cannot query an object whose CRD was deleted.
         outermost = [key for key in self.held if prerequisite_keys([key]).isdisjoint(self.held)]
         way.before += kubectl("wait", outermost, "--for=delete", _TIMEOUT)
-        way.before += [suggest_external("kubectl", "create", "-f", file) for file in files.values()]
+        way.before += [suggest_external("kubectl", "create", "-f", files[key]) for key in self.partners]
+        way.after += [suggest_external("kubectl", "create", "-f", files[key]) for key in self.api_services]
         return way
 
     def needing_cleanup(self) -> list[ObjectKey]:

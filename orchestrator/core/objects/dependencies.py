@@ -25,6 +25,11 @@ DEPENDENCY_RESOURCES = (
 )
 """The cluster-wide resources whose objects a recovered object may need."""
 WEBHOOK_RESOURCES = ("mutatingwebhookconfigurations", "validatingwebhookconfigurations")
+_POD_REFERENCES = {
+    **dict.fromkeys(("configMap", "configMapRef", "configMapKeyRef"), "configmaps"),
+    **dict.fromkeys(("secret", "secretRef", "secretKeyRef"), "secrets"),
+    "persistentVolumeClaim": PVCS,
+}
 _TEMPLATE_PATH = ("spec", "template", "spec")
 _POD_SPEC_PATHS = {
     "CronJob": ("spec", "jobTemplate", *_TEMPLATE_PATH),
@@ -71,6 +76,32 @@ def _referenced_objects(key: ObjectKey, value: Mapping[str, Json]) -> Iterator[O
     ):
         refs.append((_CLUSTER_ROLES, _get_path(value, "roleRef", "name")))
     return (ObjectKey(resource, "", name) for resource, name in refs if name)
+
+
+def pod_needs(key: ObjectKey, value: Mapping[str, Json]) -> Iterator[ObjectKey]:
+    """Yield what a workload's pods cannot start without. They may start without a pull Secret."""
+    pod = _get_path(value, *_POD_SPEC_PATHS[built_in_kind(value)]) or {}
+    parts = list(pod.get("volumes") or ())
+    parts += [source for volume in parts for source in _get_path(volume, "projected", "sources") or ()]
+    for container in (*(pod.get("containers") or ()), *(pod.get("initContainers") or ())):
+        parts += container.get("envFrom") or ()
+        parts += [variable.get("valueFrom") or {} for variable in container.get("env") or ()]
+    yield pod_account(key, value)
+    for part in parts:
+        for field, resource in _POD_REFERENCES.items():
+            reference = part.get(field) or {}
+            name = reference.get("name") or reference.get("secretName") or reference.get("claimName")
+            if name and not reference.get("optional"):
+                yield ObjectKey(resource, key.namespace, name)
+
+
+def ordinal_claims(key: ObjectKey, value: Mapping[str, Json]) -> Iterator[ObjectKey]:
+    """Yield the PVCs of a StatefulSet's pods. Its controller creates an empty one for each that is missing."""
+    spec = value.get("spec") or {}
+    first = _get_path(spec, "ordinals", "start") or 0
+    for template in spec.get("volumeClaimTemplates") or ():
+        for ordinal in range(first, first + spec.get("replicas", 1)):
+            yield ObjectKey(PVCS, key.namespace, f"{_get_path(template, 'metadata', 'name')}-{key.name}-{ordinal}")
 
 
 def _get_path(value: Json, *path: str) -> Json:

@@ -129,7 +129,7 @@ class RecoveryPlan:
         items: One item per object, in write order.
         rejections: The API server's reason for each write that it rejected in a dry run.
         unknown_fields: For each object, the fields that are omitted because they come from a newer Kubernetes.
-        missing_dependencies: Maps each missing cluster-wide object to one selected object that needs it.
+        missing_dependencies: Maps each missing object to one selected object that needs it.
         cluster_check: A warning if the snapshot may come from another cluster, otherwise empty.
         unselected_resources: The custom resources for which the user selected the CustomResourceDefinition but no
             objects.
@@ -146,6 +146,11 @@ class RecoveryPlan:
     is_undo: bool = False
     stored: ObjectsByKey = field(default_factory=dict, repr=False)
     responses: Mapping[ObjectKey, ApiResponse] = field(default_factory=dict, repr=False)
+
+    @property
+    def has_deleted_objects(self) -> bool:
+        actions = (RecoveryAction.CREATE, RecoveryAction.CONFLICT)
+        return bool(self.missing_dependencies) or any(item.action in actions for item in self.items)
 
     @property
     def items_to_write(self) -> tuple[RecoveryItem, ...]:

@@ -8,9 +8,9 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from orchestrator.core.objects.recovery import CRDS, PVCS, VOLUMES, RecoveryItem
+from orchestrator.core.objects.recovery import CRDS, PVCS, VOLUMES, RecoveryItem, RecoveryPlan
 from orchestrator.core.objects.resource_names import kubectl_resource
-from orchestrator.errors import Change, NextStep, suggest_command, suggest_external, suggest_variant
+from orchestrator.errors import Change, NextStep, suggest_command, suggest_external, suggest_retry, suggest_variant
 from orchestrator.kubernetes.registry import ObjectKey
 
 Instruction = NextStep | str
@@ -65,10 +65,17 @@ def recover_only(keys: Iterable[ObjectKey], options: Mapping[str, Change], *, is
         if is_undo:
             # Without --replace, an undo does not create an object that its action has only changed.
             undo = suggest_variant("recover", *targets, namespace=namespace, selector=None, replace=True)
-            commands.append(undo.with_options(confirm=options.get("confirm")))
+            commands.append(undo.with_options(confirm=options.get("confirm"), snapshot=options.get("snapshot")))
         else:
             commands.append(suggest_command("recover", *targets, namespace=namespace, **options))
     return commands
+
+
+def repeat_step(plan: RecoveryPlan, options: Mapping[str, Change]) -> NextStep:
+    """Return the typed command, with the same snapshot and moment. An undo has its own moment."""
+    return suggest_retry(dry_run=False).with_options(
+        **({"snapshot": options.get("snapshot")} if plan.is_undo else options)
+    )
 
 
 def retain(volumes: Iterable[ObjectKey]) -> list[NextStep]:

@@ -21,7 +21,7 @@ from orchestrator.core.objects.recovery import (
     RecoveryPlan,
 )
 from orchestrator.core.objects.resource_names import kubectl_name, kubectl_resource
-from orchestrator.core.objects.unblock import Instruction
+from orchestrator.core.objects.unblock import Instruction, repeat_step
 from orchestrator.core.report.objects.undo import (
     FurtherUndo,
     KeptObject,
@@ -68,7 +68,7 @@ class RecoveredObject(Frozen):
 
 
 class MissingObject(Frozen):
-    """A cluster-wide object that is in the snapshot but not in the cluster.
+    """An object that is in the snapshot but not in the cluster.
 
     ``needed_by`` names an object that is selected for recovery and depends on the missing object.
     """
@@ -76,6 +76,7 @@ class MissingObject(Frozen):
     resource: str
     name: str
     needed_by: str
+    namespace: str = ""
 
 
 class ManualStep(Frozen):
@@ -104,6 +105,7 @@ class RecoveryDocument(Document):
         claim_preconditions: What must be done before those commands.
         steps: The manual steps for an unfinished deletion, a webhook that is down or a Service's new address, in order.
         endangered: The objects whose deletion a recovered controller may finish, which needs an override.
+        kept_snapshot: The file in which this command has saved the deleted objects, if it has.
     """
 
     kind: Literal["recovery"] = "recovery"
@@ -125,6 +127,7 @@ class RecoveryDocument(Document):
     claim_commands: tuple[str, ...] = ()
     claim_preconditions: tuple[str, ...] = ()
     steps: tuple[ManualStep, ...] = ()
+    kept_snapshot: str = ""
 
 
 _ACTION_LINES = {
@@ -159,7 +162,7 @@ def recovery_lines(snapshot: str, cluster: str, recovery: RecoveryPlan) -> Itera
     if recovery.missing_dependencies:
         yield (
             "missing",
-            f"{pluralize(len(recovery.missing_dependencies), 'cluster-wide object')}, not recovered by this command",
+            f"{pluralize(len(recovery.missing_dependencies), 'object')}, not recovered by this command",
         )
         needed = {key: f"for {kubectl_name(dependent)}" for key, dependent in recovery.missing_dependencies.items()}
         yield from (("", line) for line in _reason_lines(needed))
@@ -182,8 +185,12 @@ def _changed_field_lines(created: Sequence[RecoveryItem]) -> Iterator[tuple[str,
 def further_recoveries(recovery: RecoveryPlan) -> Iterator[tuple[str, NextStep]]:
     """Yield suggestions for what else to recover, each as a description and a command."""
     if recovery.missing_dependencies:
-        missing = (f"{key.resource}/{key.name}" for key in recovery.missing_dependencies)
-        yield "the missing dependencies", suggest_command("recover", *missing)
+        blocked = {item.key for item in recovery.items if item.action is RecoveryAction.CONFLICT}
+        held = [key for key in recovery.missing_dependencies.values() if key in blocked]
+        keys = (*recovery.missing_dependencies, *held)
+        targets = dict.fromkeys(f"{key.resource}/{key.name}" for key in keys)
+        namespaces = sorted({key.namespace for key in keys} - {""})
+        yield "the missing dependencies", suggest_command("recover", *targets, namespace=namespaces)
     for resource in recovery.unselected_resources:
         yield f"the objects of {resource}", suggest_command("recover", resource)
     if not recovery.is_undo and {item.key.resource for item in recovery.items} == {NAMESPACES}:
@@ -232,6 +239,10 @@ def _reason_lines(reasons: Mapping[ObjectKey, str]) -> Iterator[str]:
         yield from truncate_list(lines)
 
 
+def describe_kept(path: str) -> str:
+    return f"{path} has the deleted objects, which etcd will discard, and every Secret: delete it once they are back"
+
+
 def recovery_result_lines(recovery: RecoveryPlan, outcome: RecoveryOutcome) -> Iterator[tuple[str, str]]:
     """Yield labelled lines that say how many objects were recovered, and which are incomplete, changed or failed."""
     failed = outcome.failed
@@ -275,7 +286,9 @@ def recovery_json(
         cluster_check=recovery.cluster_check,
         bound_claims=tuple(key.full_name for key in result.bound_claims),
         missing=tuple(
-            MissingObject(resource=key.resource, name=key.name, needed_by=kubectl_name(dependent))
+            MissingObject(
+                resource=key.resource, name=key.name, needed_by=kubectl_name(dependent), namespace=key.namespace
+            )
             for key, dependent in recovery.missing_dependencies.items()
         ),
     )
@@ -292,6 +305,7 @@ class RecoveryResult(Summary, Suggesting):
         is_preview: Whether this plan is shown for confirmation, so that a result follows it.
         endangered: The objects whose deletion a recovered controller may finish.
         unlisted: The custom resources that could not be searched for such objects.
+        kept: The file in which the deleted objects were saved.
     """
 
     snapshot: str
@@ -310,6 +324,7 @@ class RecoveryResult(Summary, Suggesting):
     endangered: tuple[ObjectKey, ...] = ()
     unlisted: tuple[str, ...] = ()
     has_source: bool = True
+    kept: str = ""
 
     def follow_ups(self) -> dict[str, NextStep]:
         """Return the commands that recover related objects, by a description of those objects."""
@@ -339,6 +354,10 @@ class RecoveryResult(Summary, Suggesting):
         return (*recovery_result_lines(self.plan, self.outcome), *undo, *hints, *ending)
 
     def _advice(self) -> Iterator[tuple[str, str]]:
+        if self.kept:
+            yield "saved", describe_kept(self.kept)
+            if self.error is None and not self.steps:
+                yield "", ShellLine(self.render(repeat_step(self.plan, self.options)))
         yield from self._pvc_lines()
         if self.endangered and self.outcome is None and self.error is None:
             yield (
@@ -365,7 +384,7 @@ class RecoveryResult(Summary, Suggesting):
 
     def document(self) -> RecoveryDocument:
         document = recovery_json(self.snapshot, self.cluster, self.plan, self.outcome)
-        added: dict[str, object] = {"replay": self.replay}
+        added: dict[str, object] = {"replay": self.replay, "kept_snapshot": self.kept}
         if self.undo:
             added |= self.undo.document_parts(self.render)
         added["endangered"] = tuple(map(kubectl_name, self.endangered))

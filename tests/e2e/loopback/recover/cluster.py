@@ -47,10 +47,12 @@ def get(plane: ControlPlane, what: str, namespace: str = "shop") -> Any:
     return json.loads(output) if output else None
 
 
-def orchestrator(plane: ControlPlane, *words: str | Path) -> FinishedCommand:
+def orchestrator(plane: ControlPlane, *words: str | Path, state: Path | None = None) -> FinishedCommand:
     """Run the product with kubectl on its PATH. Assert that its output and files contain no key or password."""
     path = {"PATH": f"{plane.programs['kubectl'].parent}:{os.environ['PATH']}"}
     home = Path(tempfile.mkdtemp(dir=plane.folder))
+    if state:
+        (home / "state").symlink_to(state)
     ended = Laptop(home, None, path).run(*words)
     written = ended.err + "".join(
         file.read_text(errors="replace") for file in home.rglob("*") if file.is_file() and file.name != "out"

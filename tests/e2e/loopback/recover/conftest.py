@@ -9,7 +9,8 @@ import pytest
 
 from harness.real.build import Versions, build_kubernetes
 from harness.real.loopback import MANIFESTS, ControlPlane
-from tests.e2e.loopback.recover.cluster import KEY, PASSWORD, WORKFLOW, create
+from tests.e2e.loopback.recover.cluster import KEY, PASSWORD, WORKFLOW, create, get
+from tests.support.watching import wait_until
 
 _ENCRYPTION = f"""
 apiVersion: apiserver.config.k8s.io/v1
@@ -78,3 +79,11 @@ def plane(shared_plane: SharedPlane, request: pytest.FixtureRequest) -> Iterator
     # A test that fails has not recovered what it deleted.
     if request.session.testsfailed > failures_before:
         shared_plane.discard()
+
+
+@pytest.fixture
+def namespace(plane, tmp_path):
+    name = tmp_path.name.replace("_", "-").lower()
+    plane.kubectl("create", "namespace", name)
+    wait_until(lambda: get(plane, "sa/default", name))
+    return name

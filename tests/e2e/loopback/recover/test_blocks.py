@@ -1,85 +1,26 @@
 """A recovery that is blocked prints steps. They run as printed, and keep the data."""
 
 import json
-import re
 import shlex
-import subprocess
 import time
 
 import pytest
 
-from harness.real.loopback import NAME
 from orchestrator.core.timeouts import DEPENDENCY_WAIT_S
 from tests.e2e.loopback.recover.cluster import create, get, orchestrator
+from tests.e2e.loopback.recover.steps import FINALIZER, access, assert_bound, create_pvc, follow_steps, hold, recover
 from tests.support.watching import wait_until
 
 pytestmark = pytest.mark.full
 
 REFUSED = 3
 BOTH = "pv/{} pvc/data"
-FINALIZER = "example.org/drop-database"
-
-
-@pytest.fixture
-def namespace(plane, tmp_path):
-    name = tmp_path.name.replace("_", "-").lower()
-    plane.kubectl("create", "namespace", name)
-    wait_until(lambda: get(plane, "sa/default", name))
-    return name
-
-
-def access(plane):
-    return "--kubeconfig", plane.kubeconfig, "--confirm", NAME
 
 
 def undo_deletion(plane, *selection):
     source = ("--wal", plane.folder / "etcd", f"--encryption-config={plane.folder}/encryption.yml")
     listed = json.loads(orchestrator(plane, "changes", *source, *selection, "--deleted", "--json").out)
     return orchestrator(plane, *shlex.split(listed["actions"][-1]["undo"])[1:], *access(plane))
-
-
-def recover(plane, snapshot, *selection):
-    keys = f"--encryption-config={plane.folder}/encryption.yml"
-    return orchestrator(plane, "recover", "--snapshot", snapshot, keys, *selection, *access(plane))
-
-
-def follow_steps(plane, ended):
-    for line in re.findall(r"^ +((?:kubectl|orchestrator) .*)", ended.out.split("manual steps")[1], re.MULTILINE):
-        program, *words = shlex.split(line)
-        if program == "kubectl":
-            path = {"PATH": str(plane.programs["kubectl"].parent)}
-            subprocess.run(["/bin/sh", "-c", line], check=True, cwd=plane.folder, env=path, timeout=120)
-        else:
-            repeated = orchestrator(plane, *words)
-            assert repeated.code == 0, repeated
-
-
-def create_pvc(plane, namespace, owner=None):
-    """Bind a claim to a volume whose directory the controller manager really deletes, as it does below /tmp."""
-    data = plane.folder / namespace / "data"
-    data.parent.mkdir()
-    data.touch()
-    disk = {"accessModes": ["ReadWriteOnce"], "storageClassName": ""}
-    size = {"storage": "1Gi"}
-    spec = {"capacity": size, "hostPath": {"path": str(data.parent)}, "persistentVolumeReclaimPolicy": "Delete"}
-    create(plane, "PersistentVolume", namespace, spec=disk | spec)
-    spec = {"resources": {"requests": size}, "volumeName": namespace}
-    create(plane, "PersistentVolumeClaim", "data", owner, namespace, spec=disk | spec)
-    wait_until(lambda: get(plane, "pvc/data", namespace)["status"]["phase"] == "Bound")
-    return data
-
-
-def assert_bound(plane, namespace):
-    for name in ("pvc/data", f"pv/{namespace}"):
-        value = get(plane, name, namespace)
-        assert value["status"]["phase"] == "Bound"
-        assert "deletionTimestamp" not in value["metadata"]
-
-
-def hold(plane, namespace, name):
-    plane.kubectl(
-        "patch", "-n", namespace, name, "--type=merge", "-p", json.dumps({"metadata": {"finalizers": [FINALIZER]}})
-    )
 
 
 @pytest.mark.parametrize(
@@ -177,20 +118,6 @@ def test_operator_comes_back_while_its_crd_is_held(plane, namespace):
     follow_steps(plane, ended)
     assert get(plane, "deploy/operator", namespace)
     assert len(get(plane, crd, namespace)["items"]) == 2
-    assert_bound(plane, namespace)
-    assert data.exists()
-
-
-def test_namespace_that_is_held_comes_back(plane, namespace):
-    data = create_pvc(plane, namespace)
-    create(plane, "ConfigMap", "gone", namespace=namespace)
-    hold(plane, namespace, "pvc/data")
-    snapshot = plane.snapshot(plane.folder / f"{namespace}.db")
-    plane.kubectl("delete", "namespace", namespace, "--wait=false")
-    wait_until(lambda: get(plane, f"namespace/{namespace}")["status"].get("conditions"))
-
-    follow_steps(plane, recover(plane, snapshot, "-n", namespace))
-    assert get(plane, "cm/gone", namespace)
     assert_bound(plane, namespace)
     assert data.exists()
 

@@ -6,6 +6,7 @@ from orchestrator.core.hosts.api_calls import ApiResponse
 from orchestrator.core.objects.deletions import Deletions, block_doomed
 from orchestrator.core.objects.moved_services import is_side_effect, lost_addresses, plan_moved_service
 from orchestrator.core.objects.recovery import CRDS, PVCS, VOLUMES, RecoveryAction, RecoveryItem, RecoveryPlan
+from orchestrator.core.objects.remarks import volume_snapshots
 from orchestrator.core.objects.revert import ObjectToRevert
 from orchestrator.core.objects.shortfalls import mark_shortfall
 from orchestrator.core.objects.unblock import UnblockSteps
@@ -119,3 +120,13 @@ def test_webhook_needs_the_workload_behind_its_service_and_what_that_mounts():
         values[ObjectKey("deployments", "shop", name)] = {"kind": "Deployment", "spec": {"template": pod}}
         values[ObjectKey("secrets", "shop", f"{name}-tls")] = {}
     assert {key.name for key in backend_objects(SERVICE, values)} == {"shop", "dns", "hook", "hook-tls"}
+
+
+def test_only_a_retained_snapshot_of_the_same_volume_is_named():
+    def content(name, handle, policy):
+        return {"metadata": {"name": name}, "spec": {"source": {"volumeHandle": handle}, "deletionPolicy": policy}}
+
+    contents = [content("kept", "disk", "Retain"), content("gone", "disk", "Delete"), content("other", "x", "Retain")]
+    remark = volume_snapshots({"spec": {"csi": {"volumeHandle": "disk"}}}, contents)
+    assert remark == "the VolumeSnapshotContent kept has a copy of its data"
+    assert volume_snapshots({}, contents) is None
