@@ -5,6 +5,7 @@ OVERRIDABLE = (
     "api-endpoint",
     "api-server",
     "certificate-expiry",
+    "certificate-names",
     "certificate-unread",
     "client-ca",
     "clock",

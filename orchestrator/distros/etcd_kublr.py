@@ -74,7 +74,8 @@ class KublrEtcd:
         return Script(file="backup/specification.sh", values={"agent": host.paths.kublr}, timeout_s=timeouts.QUERY_S)
 
     def take_snapshot(self, host: Host, facts: HostFacts) -> Script:
-        return Script(file="safeguard/take.sh", values={"agent": host.paths.kublr}, timeout_s=timeouts.BACKUP_S)
+        values = {"agent": host.paths.kublr, "member": facts.member.config.member_path if facts.member.config else ""}
+        return Script(file="safeguard/take.sh", values=values, timeout_s=timeouts.BACKUP_S)
 
     def schedule_restore(self, host: Host, facts: HostFacts, snapshot: str, sha256: str) -> Script:
         assert facts.member.config is not None

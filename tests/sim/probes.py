@@ -69,6 +69,10 @@ async def is_inactive(world: World, host: SimHost, call: ScriptCall) -> int:
     return 1 if running else 0
 
 
+async def has_room(world: World, host: SimHost, call: ScriptCall) -> int:
+    return 0  # a simulated disk has no size
+
+
 async def is_quiet(world: World, host: SimHost, call: ScriptCall) -> int:
     if has_lifted(host, call):
         return 0
@@ -248,6 +252,7 @@ PROBES: dict[str, SimScript] = TOOLS | {
     "keep/is_set_aside.sh": is_set_aside,
     "observe/run.sh": report_run,
     "resolve/is_resolved.sh": is_resolved,
+    "safeguard/has_room.sh": has_room,
     "stage/is_received.sh": is_received,
     "start/is_restored.sh": report_verification,
     "stop/is_held.sh": is_held,

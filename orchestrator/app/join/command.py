@@ -26,6 +26,7 @@ from orchestrator.core.checks.join.etcd_unit import check_etcd_installed, has_et
 from orchestrator.core.checks.join.member import (
     RESTORE_ONLY_CHECKS,
     agent_can_join,
+    block_wrong_certificate,
     check_join,
     check_join_disk_space,
     check_join_past_agent,
@@ -34,6 +35,7 @@ from orchestrator.core.checks.join.member import (
 from orchestrator.core.checks.join.settings import check_can_join, check_kept_settings
 from orchestrator.core.checks.outage import needs_diagnosis, no_diagnosis_finding
 from orchestrator.core.checks.split import guard_join
+from orchestrator.core.checks.volume import check_safety_snapshot
 from orchestrator.core.diagnosis.advice import Diagnosis
 from orchestrator.core.diagnosis.findings import verdict_findings
 from orchestrator.core.hosts.distro import service_name
@@ -99,12 +101,14 @@ async def plan_join(cluster: Cluster, host: str, overrides: frozenset[str], etcd
         *check_join(membership, host, aided=aided),
         *check_can_join(facts_by_host[host], peers),
         *check_kept_settings(facts_by_host[host], peers),
+        *check_safety_snapshot(facts_by_host[peer.host] for peer in peers),
     )
     join_findings = tuple(apply_overrides(finding, overrides) for finding in join_findings)
     join_findings += tuple(check_join_disk_space(cluster.inventory.host(host), facts_by_host, aided=aided))
     if has_agent and not aided:
         join_findings += tuple(check_join_past_agent(Membership(cluster.inventory, facts_by_host), host))
-    findings = split + join_findings + _relevant_findings(preflight.findings, masters)
+    others = (block_wrong_certificate(finding, host, overrides) for finding in preflight.findings)
+    findings = split + join_findings + _relevant_findings(tuple(others), masters)
     findings = await _refuse_or_advise(whole, findings)
     run = new_run_id(cluster.clock)
     phases = JoinPlanner(cluster.inventory, facts_by_host, cluster.distro, run, laptop_name(), host, tool).phases()

@@ -17,6 +17,7 @@ from orchestrator.core.checks.join.empty_machine import check_replacement, unexp
 from orchestrator.core.checks.join.member import healthy_peers
 from orchestrator.core.checks.join.new_master import check_new_master, expected_settings, remaining_differences
 from orchestrator.core.checks.split import guard_join
+from orchestrator.core.checks.volume import check_safety_snapshot
 from orchestrator.core.hosts.bare import can_sponsor, is_empty
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.join.kubeadm import (
@@ -77,7 +78,7 @@ async def plan_replacement(
     expected = expected_settings(new, carried.pods, carried.kubelet_flags)
     findings = (*split, *check_replacement(new, cluster.inventory, peers), *check_new_master(new, expected, peers))
     passing, announced = await _pass_webhooks(cluster, new)
-    findings = _refuse_blocked(cluster, new, (*findings, *announced), overrides)
+    findings = _refuse_blocked(cluster, new, (*findings, *announced, *check_safety_snapshot(peers.values())), overrides)
     healthy = build_masters(cluster.inventory.leave_out([host]), peers, run)
     planner = ReplacementPlanner(
         new, healthy, cluster.distro, laptop_name(), carried.files, ignores_objections, passing

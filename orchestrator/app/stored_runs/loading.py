@@ -17,7 +17,7 @@ from orchestrator.app.session.session import Session
 from orchestrator.core.checks.cluster import check_left_out_masters
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.plans.trust import agreed_plan, credible_records, foreign_policy
-from orchestrator.core.runs.choices import absent_hosts
+from orchestrator.core.runs.choices import absent_hosts, lacking_masters
 from orchestrator.core.runs.late import allows_late_now, with_late_advice
 from orchestrator.core.text import join_names
 from orchestrator.errors import (
@@ -85,10 +85,10 @@ async def load_run(cluster: Cluster, run: str | None, *, resumes: bool = False) 
     is_ours = not executed_plan_hashes(plan).isdisjoint(state.plan_hashes.values())
     if not is_ours:
         refuse_foreign(cluster, plan)
-    await require_masters_lost(
-        cluster, [host.name for host in plan.inventory.left_out if host.name not in already_left_out]
-    )
-    cluster = cluster.leave_out([host.name for host in plan.inventory.left_out]).skip_workers(plan.inventory.skipped)
+    lacking = () if resumes else lacking_masters(plan, cluster.inventory)
+    left_out = [host.name for host in plan.inventory.left_out if host.name not in lacking]
+    await require_masters_lost(cluster, [name for name in left_out if name not in already_left_out])
+    cluster = cluster.leave_out(left_out).skip_workers(plan.inventory.skipped)
     cluster.adopt(plan, unless=() if resumes else cluster.remotes)  # an undo examines a host that responds
     state = replace(state, records=credible_records(plan, state.records))
     try:

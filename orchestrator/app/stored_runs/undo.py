@@ -59,13 +59,13 @@ from orchestrator.core.plans.undo.pods import rollback_pod_listing, undo_parking
 from orchestrator.core.plans.undo.target import UndoTarget, describe_undo_loss, estimate_undo
 from orchestrator.core.report.plan.overview import PlanPreview
 from orchestrator.core.report.runs.result import CompletedRun
-from orchestrator.core.runs.choices import with_choices_of, with_overrides_of
+from orchestrator.core.runs.choices import lacking_masters, with_choices_of, with_overrides_of
 from orchestrator.core.runs.markers import has_phase_started
 from orchestrator.core.runs.past import PastRun, RunHistory, describe_kept_runs, runs_finished_with
 from orchestrator.core.runs.pod_steps import due_steps
 from orchestrator.core.runs.status import is_released
 from orchestrator.core.runs.workers import may_have_restarted_workers
-from orchestrator.core.text import pluralize
+from orchestrator.core.text import join_names, pluralize
 from orchestrator.core.timeouts import SETTLE_WAIT_S
 from orchestrator.engine.deadline import while_reachable
 from orchestrator.engine.pod_steps import read_replaced_pods
@@ -110,6 +110,7 @@ class PlannedUndo:
     other_runs: tuple[str, ...] = ()
     overrides: tuple[str, ...] = ()
     failed: LoadedRun | None = None
+    runs: Sequence[PastRun] = ()
 
     @property
     def latest(self) -> LoadedRun:
@@ -168,7 +169,7 @@ async def plan_undo(
     if not needs_history or run or await lookup_run(cluster, None):
         target = _last_undo(run, runs) if kind is PlanKind.FINISH else run
         return await _plan_undo(cluster, kind, target, runs, overrides)
-    in_effect = [past for past in runs if not past.undone_by]
+    in_effect = [past for past in runs if not past.undone_by or past.is_cancelled]
     candidates = [past for past in in_effect if _applies_to(kind, past.plan)]
     _refuse_ambiguous_choice(kind, history, candidates[0] if candidates else None)
     if kind is PlanKind.ROLLBACK and candidates:
@@ -206,7 +207,7 @@ def _last_undo(run: str | None, runs: Sequence[PastRun]) -> str | None:
     `finish` on that last run deletes the files of the whole chain.
     """
     for past in reversed(runs):  # oldest first, so each run comes before the run that undid it
-        if past.plan.run == run and past.undone_by:
+        if past.plan.run == run and past.undone_by and not past.is_cancelled:
             run = past.undone_by
     return run
 
@@ -246,8 +247,8 @@ async def _plan_undo(
     pods = PodListing()
     if kind is PlanKind.ROLLBACK and undone.kind is PlanKind.RESTORE:
         pods = await _pods_since_restore(loaded, facts_by_host)
-    plan = await _build_plan(kind, loaded, facts_by_host, pods, new_run_id(cluster.clock), other_runs, failed)
-    findings: list[Finding] = []
+    plan = await _build_plan(kind, loaded, facts_by_host, pods, new_run_id(cluster.clock), other_runs, failed, runs)
+    findings = list(plan.findings) if kind is PlanKind.FINISH else []
     if kind is PlanKind.ROLLBACK and undone.kind is PlanKind.RESTORE:
         require_kept_manifests(loaded.cluster.inventory, undone, manifests)
         findings += rollback.check_rollback(undone, past.superseded_by if past else ())
@@ -262,7 +263,7 @@ async def _plan_undo(
     plan = _with_findings(plan, tuple(apply_overrides(finding, overrides) for finding in findings), overridden)
     if kind is PlanKind.FINISH:
         plan = plan.model_copy(update={"lost": (*plan.lost, *describe_kept_runs(runs, (undone.run, *other_runs)))})
-    return PlannedUndo(plan, kind, loaded, facts_by_host, pods, other_runs, overridden, failed)
+    return PlannedUndo(plan, kind, loaded, facts_by_host, pods, other_runs, overridden, failed, runs)
 
 
 def _can_be_replaced(loaded: LoadedRun) -> bool:
@@ -309,7 +310,12 @@ def _require_applicable(kind: PlanKind, loaded: LoadedRun) -> None:
             f"run {undone.run} is a run of {undone.kind}, not a restore; `status` shows how to continue",
             suggest_command("status", undone.run),
         )
-    if state.undone_by and kind is not PlanKind.UNLOCK:
+    if kind is not PlanKind.FINISH and (lacking := lacking_masters(undone, loaded.cluster.inventory)):
+        raise RefusedError(
+            f"run {undone.run} names {join_names(lacking)}, which the inventory lacks: add it again, unless a "
+            "successor has joined. That one has no data from before the run, so only a restore can go back"
+        )
+    if state.undone_by and kind is not PlanKind.UNLOCK and undone.kind is not PlanKind.JOIN:
         raise RefusedError(
             f"run {undone.run} is already undone, by run {state.undone_by}",
             suggest_command("status", state.undone_by),
@@ -335,7 +341,7 @@ async def fence_and_replan(undo: PlannedUndo) -> Plan:
     state = await require_run(loaded.cluster, run)
     refreshed = replace(loaded, state=replace(state, records=credible_records(loaded.plan, state.records)))
     new_plan = await _build_plan(
-        undo.kind, refreshed, undo.facts_by_host, undo.pods, undo.plan.run, undo.other_runs, undo.failed
+        undo.kind, refreshed, undo.facts_by_host, undo.pods, undo.plan.run, undo.other_runs, undo.failed, undo.runs
     )
     if new_plan.phases != undo.plan.phases:
         raise NotConfirmedError(
@@ -384,6 +390,7 @@ async def _build_plan(
     run: str,
     other_runs: Sequence[str],
     failed: LoadedRun | None,
+    runs: Sequence[PastRun],
 ) -> Plan:
     cluster = loaded.cluster
     state = loaded.state
@@ -397,7 +404,7 @@ async def _build_plan(
         leftovers = {}
     else:
         planner = _PLANNERS[kind]
-        facts_by_host = with_planned_paths(facts_by_host, plan)
+        facts_by_host = with_planned_paths(facts_by_host, plan, lacking_masters(plan, cluster.inventory))
         leftovers = await find_leftovers(cluster, plan.run, facts_by_host)
     undone = UndoTarget(
         plan=plan,
@@ -413,6 +420,7 @@ async def _build_plan(
         other_leftovers={other: await find_leftovers(cluster, other, facts_by_host) for other in other_runs},
         down=await down_in_run(cluster, state, plan) if plan.undoes else {},
         pods=pods,
+        is_cancelled=plan.kind is PlanKind.JOIN and bool(state.undone_by),
     )
     phases = drop_waits_without_quorum(kind, cluster.inventory, with_files_undone(kind, undone, planner(undone)))
     if failed:
@@ -430,6 +438,8 @@ async def _build_plan(
         host_volumes=host_volume_words(plan.volumes),
         parking=pods.parking if undone.may_stop_pods else None,
     )
+    if kind is PlanKind.FINISH:
+        return undo.model_copy(update={"findings": tuple(finish.check_same_cluster(undone, runs))})
     if not kind.reverts_a_run:
         return undo
     undo = undo.model_copy(update={"parking": undo_parking(plan, phases, undo.parking)})

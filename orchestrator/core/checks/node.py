@@ -34,7 +34,8 @@ def check_kubelet_and_runtime(host: Host, facts: HostFacts, nodes: Collection[st
     if facts.markers.hold:
         if state != "active":
             what = f"{kubelet} is {state}: run {facts.markers.hold} keeps it stopped"
-            yield warn(Check.KUBELET_DOWN, host.name, what, "see `status`; then `resume`, `abort` or `rollback`")
+            remedy = "see `status`; then `resume`, `abort` or `rollback`" if facts.markers.run_lock else "`join` it"
+            yield warn(Check.KUBELET_DOWN, host.name, what, remedy)
         return
     if not facts.is_rebuilt:  # kubelet cannot stay up before it is configured
         yield from _check_kubelet(host, facts, kubelet, state)

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
+from ipaddress import ip_address
 
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import CONTROLLERS, ControlPlaneComponent, end_processes_command
@@ -21,6 +23,10 @@ _RENEW_REMEDY = "renew them before the restore"
 _NEW_KUBELET_KUBECONFIG = ("kubeadm", "init", "phase", "kubeconfig", "kubelet")
 CLIENT_CA_FLAGS = ("client-ca-file",)
 SERVICE_ACCOUNT_FLAGS = ("service-account-key-file", "service-account-signing-key-file")
+WITH_KUBEADM = (
+    "; `kubeadm init phase certs etcd-peer` and `kubeadm init phase certs etcd-server` "
+    "create new ones once you have moved the old ones and their keys away"
+)
 BAD_CERTIFICATE_REMEDY = "renew the certificate, or copy the file from a backup"
 
 
@@ -37,6 +43,7 @@ def check_etcd_certificates(host: Host, facts: HostFacts) -> Iterator[Finding]:
     for certificate in facts.member.trust.certificates:
         if (
             certificate.path == facts.member.config.peer_tls.cert
+            and facts.member.config.peer_url.startswith("https:")
             and certificate.names
             and not _matches_hostname(certificate.names, peer)
         ):
@@ -110,7 +117,14 @@ def renewal_commands(host: Host, facts: HostFacts, expired: Sequence[str]) -> tu
 
 def _matches_hostname(names: frozenset[str], host: str) -> bool:
     """Return whether a certificate with these names is valid for the host (RFC 6125, 6.4.3: `*` matches one label)."""
-    return host in names or f"*.{host.partition('.')[2]}" in names
+    return not {_by_value(host), f"*.{host.lower().partition('.')[2]}"}.isdisjoint(map(_by_value, names))
+
+
+def _by_value(name: str) -> str:
+    """Normalize a name or an address. openssl prints IPv6 in upper case, and with every zero."""
+    with suppress(ValueError):
+        return str(ip_address(name))
+    return name.lower()
 
 
 def check_shared_credentials(masters: Iterable[tuple[Host, HostFacts]]) -> Iterator[Finding]:

@@ -145,6 +145,18 @@ def space_for_copy(facts: HostFacts, size_bytes: int) -> int:
     return size_bytes + WAL_SEGMENT_BYTES if is_shared and facts.member.live else size_bytes
 
 
+def has_room_for_snapshot(facts: HostFacts) -> bool:
+    disk = facts.machine.state_disk
+    return disk is None or disk.free_bytes >= space_for_copy(facts, facts.volume.database_bytes)
+
+
+def check_safety_snapshot(peers: Iterable[HostFacts]) -> Iterator[Finding]:
+    for facts in peers:
+        if not has_room_for_snapshot(facts):
+            what = "it will get no safety snapshot, which would leave no room for etcd's WAL"
+            yield warn(Check.DISK, facts.host, what, "free some space there")
+
+
 def check_disk_space(host: Host, facts: HostFacts, snapshot: SnapshotFacts, method: RestoreMethod) -> Iterator[Finding]:
     """Block if a disk lacks the free space or inodes for a restore.
 
@@ -160,7 +172,7 @@ def check_disk_space(host: Host, facts: HostFacts, snapshot: SnapshotFacts, meth
         yield unchecked(Check.DISK, host.name, f"the free space under {host.paths.state}: df failed", "run df there")
         return
     data_bytes, state_bytes = snapshot.size_bytes, snapshot.size_bytes + (16 << 20)
-    state_bytes += facts.volume.database_bytes if facts.member.has_quorum else 0
+    state_bytes += space_for_copy(facts, facts.volume.database_bytes) if facts.member.has_quorum else 0
     data_bytes += snapshot.size_bytes + facts.volume.data_bytes if method.strategy == "aided" else 0
     requirements = (
         (facts.machine.state_disk, host.paths.state, state_bytes),

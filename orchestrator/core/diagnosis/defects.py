@@ -9,7 +9,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
 from orchestrator.core.checks import blockers
-from orchestrator.core.checks.trust import CLIENT_CA_FLAGS, SERVICE_ACCOUNT_FLAGS, api_server_files
+from orchestrator.core.checks.trust import CLIENT_CA_FLAGS, SERVICE_ACCOUNT_FLAGS, WITH_KUBEADM, api_server_files
 from orchestrator.core.diagnosis.dead_addresses import find_dead_addresses
 from orchestrator.core.diagnosis.observed import Observations
 from orchestrator.core.diagnosis.state import Cause, Data, Defect, Member, Weight
@@ -37,10 +37,6 @@ class _Meaning:
 
 
 _OWN_CERTIFICATES = "give etcd certificates for this host from the cluster's CA, or correct its URLs"
-_WITH_KUBEADM = (
-    "; `kubeadm init phase certs etcd-peer` and `kubeadm init phase certs etcd-server` "
-    "create new ones once you have moved the old ones and their keys away"
-)
 _API_SERVERS_DIFFER = _Meaning(Weight.HARMFUL, breaks_etcd=False, compares_masters=True)
 MEANINGS: dict[str, _Meaning] = {
     Check.FORCE_NEW_CLUSTER: _Meaning(Weight.HARMFUL, breaks_kubernetes=False),
@@ -135,7 +131,7 @@ def _remedy(finding: Finding, host: str, observations: Observations) -> str:
         finding.name in (Check.CERTIFICATE_NAMES, Check.MEMBER_REFUSES)
         and "kubeadm" in observations.facts[host].renewal
     ):
-        return remedy + _WITH_KUBEADM
+        return remedy + WITH_KUBEADM
     return remedy
 
 

@@ -91,6 +91,10 @@ def _examined(member: Member, observations: Observations, membership: Membership
     if member.host in membership.copied_from:
         is_heard = links.is_heard(member.host)
         return replace(member, running=is_heard, revision=0, fault=_copied_settings(facts, observations))
+    if facts.markers.hold and not observations.open_run and membership.serving:  # only a `join` ends like that
+        fault = Cause(f"the cancelled run {facts.markers.hold} keeps its services stopped", outlook=Outlook.REJECTED)
+        data = Data.DAMAGED if facts.volume.members_on_disk else Data.ABSENT
+        return replace(member, data=Data.DIVERGED if member.serves else data, fault=fault)
     if facts.member.serves_only_api and not member.serves:
         # An open connection outlives its certificate.
         reason = "a certificate has expired" if expired_certificates(facts) else "the fault is in how we call it"

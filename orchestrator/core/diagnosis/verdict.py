@@ -347,9 +347,14 @@ def _replace_members(state: ClusterState) -> Iterator[Verdict]:
     joinable = [member for member in broken if member.reachable]
     if member := min(joinable, key=lambda member: member not in down, default=None):
         yield from (Verdict(Remedy.REMOVE_MEMBER, (other.host,)) for other in down if other is not member)
-        # Either would make `join` refuse.
+        # Each would make `join` refuse.
         yield from _repairs([member])
         yield from _repair_harmful(defect for defect in state.defects if defect.finding in state.blockers)
+        for defect in state.defects:
+            if (defect.finding.name, defect.finding.host) == (Check.CERTIFICATE_NAMES, member.host):
+                yield Verdict(Remedy.REPAIR, defect.hosts, defect.cause)
+        if member.serves and member.votes and len(state.serving) <= state.majority:  # `join` would stop it first
+            yield Verdict(Remedy.REMOVE_MEMBER, (member.host,))
         overrides = (Check.MEMBER_HEALTHY,) if member.serves else ()
         yield Verdict(Remedy.JOIN, (member.host,), overrides=overrides, disables_auth=state.auth_blocks_join)
 

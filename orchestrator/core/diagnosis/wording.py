@@ -282,6 +282,8 @@ def instruction(state: ClusterState, verdict: Verdict) -> str:
         Remedy.REMOVE_MEMBER: f"Remove the member {hosts}: etcd cannot add a member while another is down.",
         Remedy.JOIN: f"Rejoin {hosts} with the other members' data.",
     }
+    if verdict.step is Remedy.REMOVE_MEMBER and state.member(verdict.hosts[0]).serves:
+        return f"Remove the member {hosts} before it joins again: otherwise its stop would cost the quorum."
     if verdict.step is Remedy.JOIN and _runs_other_cluster(state.member(verdict.hosts[0])):
         return f"{sentences[verdict.step]} To keep a backup restored there, `restore` it on all masters instead."
     return sentences[verdict.step]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.plan import Plan
 from orchestrator.errors import Change, Exactly
@@ -64,3 +65,9 @@ def with_overrides_of(restore: Plan, undo: Plan) -> Plan:
 def absent_hosts(plan: Plan) -> list[str]:
     """Return the hosts that `--without` has excluded from the plan."""
     return [host.name for host in (*plan.inventory.left_out, *plan.inventory.skipped)]
+
+
+def lacking_masters(plan: Plan, inventory: Inventory) -> list[str]:
+    """Return the run's masters that the inventory lacks, such as one whose successor has another name."""
+    known = {host.name for host in inventory.hosts}
+    return [host.name for host in (*plan.inventory.masters, *plan.inventory.left_out) if host.name not in known]

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.plan import Plan, PlanKind
 from orchestrator.core.model.step_name import PhaseName, step_phase
-from orchestrator.core.runs.markers import RecordsByHost, all_records
+from orchestrator.core.runs.markers import RecordsByHost, all_records, has_phase_started
 from orchestrator.core.runs.phases import last_started_phase
 from orchestrator.core.runs.status import is_released, masters_without_markers
 from orchestrator.core.text import join_names
@@ -40,6 +40,11 @@ class PastRun:
     finished_by: str = ""
     commands: tuple[str, ...] = ()
     superseded_by: tuple[str, ...] = ()
+
+    @property
+    def is_cancelled(self) -> bool:
+        """Whether it is a `join` that was unlocked. The data that it has set aside is left to `finish`."""
+        return self.plan.kind is PlanKind.JOIN and bool(self.undone_by)
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,6 +88,8 @@ def _possible_commands(run: ObservedRun, finished_by: str, superseded_by: Sequen
     joined_empty_host = plan.kind is PlanKind.JOIN and plan.estimate.kept_bytes == 0
     if not plan.kind.keeps_data or joined_empty_host:
         return ()
+    if plan.kind is PlanKind.JOIN and run.undone_by and not finished_by:
+        return ("finish",) if has_phase_started(run.records, PhaseName.KEEP) else ()
     if _stopped_in(run) or run.undone_by or finished_by:
         return ()
     if superseded_by or not _can_roll_back(run):

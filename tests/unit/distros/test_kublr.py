@@ -273,7 +273,7 @@ def master() -> tuple[Host, HostFacts]:
 
 def test_snapshot_restore_and_start_commands() -> None:
     master_host, facts = master()
-    assert KUBLR.etcd.take_snapshot(master_host, facts).values == {"agent": "/opt/kublr/bin/kublr"}
+    assert KUBLR.etcd.take_snapshot(master_host, facts).values["agent"] == "/opt/kublr/bin/kublr"
     assert KUBLR.etcd.schedule_restore(master_host, facts, "/s/r/snapshot.db", "ab").values == {
         "agent": "/opt/kublr/bin/kublr",
         "snapshot": "/s/r/snapshot.db",

@@ -9,13 +9,14 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 
 from orchestrator.core.checks.manual import REGROW_BY_RESTORE, RestoreMethod, check_manual_strategy
+from orchestrator.core.checks.trust import WITH_KUBEADM
 from orchestrator.core.checks.volume import WAL_BYTES, sum_by_filesystem
 from orchestrator.core.hosts.etcdctl import etcdctl_advice
 from orchestrator.core.hosts.host_facts import HostFacts, LiveMember, has_started
 from orchestrator.core.hosts.membership import Membership
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.check_name import Check
-from orchestrator.core.model.finding import Finding, block, warn
+from orchestrator.core.model.finding import Finding, apply_overrides, block, warn
 from orchestrator.core.text import format_size, pluralize, printable
 from orchestrator.etcd.legacy import has_learners
 
@@ -52,6 +53,8 @@ def check_join(membership: Membership, host: str, *, aided: bool) -> tuple[Findi
         what = f"it has the name or the peer URL of {printable(conflicting)}, which the join would remove"
         return (block(Check.MEMBERS, host, what, "give it its own name and peer URL in its manifest or unit"),)
     voters = _voters_without(facts, live)
+    is_serving = any({host, peers[0].host} <= side.serving.keys() for side in membership.sides)
+    voters += is_serving and not facts.member.is_learner  # it is stopped before it is removed
     if 2 * len(peers) <= voters:
         what = f"{len(peers)} of {pluralize(voters, 'member')} healthy without it, which is not a quorum"
         return (block(Check.QUORUM_MISSING, "", what, ""),)
@@ -61,10 +64,18 @@ def check_join(membership: Membership, host: str, *, aided: bool) -> tuple[Findi
         what = "etcd lists it with a loopback peer URL, which a new member cannot reach"
         return (block(Check.MEMBERS, peers[0].host, what, update),)
     obstacles = (*_check_admission(live, peers, aided=aided), *_check_other_members(facts, peers, aided=aided))
-    if any({host, peers[0].host} <= side.serving.keys() for side in membership.sides):
+    if is_serving:
         what = f"its member is healthy: it responds at revision {facts.member.revision} and has a quorum"
         return (block(Check.MEMBER_HEALTHY, host, what, "specify the failed member", can_override=True), *obstacles)
     return obstacles
+
+
+def block_wrong_certificate(finding: Finding, host: str, overrides: frozenset[str]) -> Finding:
+    """Turn that warning about the joining master into a blocker: it would fail after its member is removed."""
+    if (finding.name, finding.host) != (Check.CERTIFICATE_NAMES, host):
+        return finding
+    remedy = finding.remedy + WITH_KUBEADM
+    return apply_overrides(block(Check.CERTIFICATE_NAMES, host, finding.what, remedy, can_override=True), overrides)
 
 
 def _conflicting_member(facts: HostFacts, peers: Sequence[HostFacts], live: LiveMember) -> str:

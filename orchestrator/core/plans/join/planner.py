@@ -15,13 +15,21 @@ from orchestrator.core.checks.join.member import agent_can_join
 from orchestrator.core.hosts.distro import Distro
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.membership import Membership
+from orchestrator.core.hosts.queries import client_values
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.plan import Phase, Probe, Step, ToolFile
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.join.rejoin import RejoinPlanner
 from orchestrator.core.plans.master import Master, build_masters
 from orchestrator.core.plans.safeguard import safeguard_phase
-from orchestrator.core.plans.steps import claim_phase, equal_data_probe, probe_one, query_script, release_step
+from orchestrator.core.plans.steps import (
+    claim_phase,
+    equal_data_probe,
+    probe_all,
+    probe_one,
+    query_script,
+    release_step,
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,6 +50,22 @@ class JoinPlanner:
     etcd_binary: ToolFile | None = None
 
     def phases(self) -> tuple[Phase, ...]:
+        """Check the others' quorum before each phase that may stop a voter: a run may be resumed a day later."""
+        phases = list(self._unguarded_phases())
+        question = "this member has a quorum"
+        quorum = probe_all(
+            self._healthy_peers, lambda peer: query_script("stop/has_quorum.sh", client_values(peer.etcd), question)
+        )
+        names = [phase.name for phase in phases]
+        for name in (PhaseName.STOP, PhaseName.DOWN) if PhaseName.STOP in names else (PhaseName.COMMIT,):
+            at = names.index(name)
+            barrier = phases[at - 1].barrier or Probe(looks=())
+            barrier = barrier.model_copy(update={"looks": (*barrier.looks, *quorum.looks)})
+            phases[at - 1] = phases[at - 1].model_copy(update={"barrier": barrier})
+            phases[at] = phases[at].model_copy(update={"requires": quorum})  # only a resumed run checks this
+        return tuple(phases)
+
+    def _unguarded_phases(self) -> tuple[Phase, ...]:
         before = (
             claim_phase(self._masters, self.laptop),
             safeguard_phase(tuple(master for master in self._masters if master.name != self.host), self.distro),

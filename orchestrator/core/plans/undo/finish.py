@@ -5,12 +5,16 @@ This includes the old etcd data that the run has kept for a rollback.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+import math
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from itertools import count
 
 from orchestrator.core import timeouts
-from orchestrator.core.model.plan import Phase, PlanKind, Step
+from orchestrator.core.hosts.host_facts import LiveMember
+from orchestrator.core.model.check_name import Check
+from orchestrator.core.model.finding import Finding, unchecked
+from orchestrator.core.model.plan import Phase, Plan, PlanKind, Step
 from orchestrator.core.model.step_name import PhaseName, StepName, step_name_with_part
 from orchestrator.core.plans.master import Master
 from orchestrator.core.plans.steps import script_step
@@ -21,7 +25,10 @@ from orchestrator.core.plans.undo.phases import (
     undo_release_step,
 )
 from orchestrator.core.plans.undo.target import UndoTarget
-from orchestrator.core.text import format_size
+from orchestrator.core.runs.choices import lacking_masters
+from orchestrator.core.runs.past import PastRun
+from orchestrator.core.runs.timeline import to_unix_time
+from orchestrator.core.text import format_size, join_names, printable
 from orchestrator.errors import RefusedError, suggest_command
 
 
@@ -36,21 +43,26 @@ def plan_finish(target: UndoTarget) -> tuple[Phase, ...]:
     """
     masters = target.masters
     # One released master is enough: a master that was replaced after the run has no record of the run at all.
-    if target.run_locks or not any(leftovers.released for leftovers in target.leftovers.values()):
+    has_ended = target.is_cancelled or any(leftovers.released for leftovers in target.leftovers.values())
+    if target.run_locks or not has_ended:
         raise target.refused("is unfinished", "resume")
     # A `join` run can be cleaned up even if other masters have not joined yet.
     if target.plan.kind is not PlanKind.JOIN:
         _require_all_rejoined(target)
+    if lacking := lacking_masters(target.plan, target.inventory):
+        _require_same_members(target, lacking)
     if not any(
         leftovers.paths
         for by_host in (target.leftovers, *target.other_leftovers.values())
         for leftovers in by_host.values()
     ):
         raise NothingLeftError(f"run {target.plan.run} has nothing left to delete", suggest_command("runs"))
-    # The run would wait in vain, and its locks would block the restore that the cluster needs.
-    if not any(master.facts.member.has_quorum for master in masters):
+    # The run would wait in vain, and its locks would block the repair that the cluster needs.
+    down = [master.name for master in masters if not master.facts.member.has_quorum]
+    if down:
+        what = "etcd has no quorum" if len(down) == len(masters) else f"etcd does not serve on {join_names(down)}"
         raise RefusedError(
-            f"etcd has no quorum, so what run {target.plan.run} has set aside may still be needed",
+            f"{what}, so what run {target.plan.run} has set aside may still be needed{_list_paths(target, down)}",
             suggest_command("check"),
         )
     steps = tuple(step for master in masters for step in (*_removal_steps(target, master), undo_release_step(master)))
@@ -63,6 +75,61 @@ def plan_finish(target: UndoTarget) -> tuple[Phase, ...]:
         ),
         undo_phase(PhaseName.RELEASE, "delete the run's leftover files, and unlock the hosts", steps, destructive=True),
     )
+
+
+def check_same_cluster(target: UndoTarget, runs: Sequence[PastRun]) -> Iterator[Finding]:
+    """Raise RefusedError if etcd has started empty since the run. What that has set aside may be the last copy."""
+    run = target.plan.run
+    since = [target.plan, *(past.plan for past in runs if past.plan.run > run and past.plan.kind.replaces_data)]
+    known = [
+        plan for plan in (*since, *(past.plan for past in runs)) if plan.snapshot and plan.snapshot.kube_system_uid
+    ]
+    prefixes = {plan.cost.prefix.rstrip("/") for plan in known if plan.cost}
+    for master in target.masters:
+        live = master.facts.member.live
+        assert live is not None
+        # A host without an API server does not know a custom prefix.
+        is_missing = live.lacks_kube_system and known and prefixes <= {master.facts.api.etcd_prefix.rstrip("/")}
+        if is_missing or (live.kube_system_uid and not any(_explains(plan, live, master) for plan in since)):
+            state = "has no kube-system namespace" if is_missing else "serves another cluster"
+            paths = _list_paths(target, list(target.leftovers))
+            raise RefusedError(
+                f"etcd on {master.name} {state}, as after an empty start, so run {run} may keep the last copies of "
+                f"the data; if you have reinstalled on purpose, delete them yourself{paths}",
+                suggest_command("check"),
+            )
+    if not any(master.facts.member.live and master.facts.member.live.kube_system_uid for master in target.masters):
+        yield unchecked(
+            Check.OTHER_CLUSTER, "", "whether etcd still serves that run's cluster", "look before you go on"
+        )
+
+
+def _explains(plan: Plan, live: LiveMember, master: Master) -> bool:
+    """Return whether the run may have left etcd with this cluster. Without its UID, go by that cluster's age."""
+    if plan.snapshot and plan.snapshot.kube_system_uid:
+        return plan.snapshot.kube_system_uid == live.kube_system_uid
+    offset_s = master.facts.machine.clock_offset_s
+    lead_s = timeouts.MAX_CLOCK_AHEAD_S if math.isnan(offset_s) else max(offset_s, 0)
+    return live.kube_system_created_s <= to_unix_time(plan.made_at_utc) + lead_s + 1
+
+
+def _list_paths(target: UndoTarget, hosts: Sequence[str]) -> str:
+    runs = (target.leftovers, *target.other_leftovers.values())
+    paths = ((host, *path) for by_host in runs for host in hosts for path in by_host[host].paths)
+    return "".join(f"\n  {host}:{printable(path)} ({format_size(size_bytes)})" for host, path, size_bytes in paths)
+
+
+def _require_same_members(target: UndoTarget, lacking: Sequence[str]) -> None:
+    """Raise RefusedError unless etcd lists exactly the inventory's masters, which replace the ``lacking`` hosts."""
+    expected = {url for master in target.masters for url in master.etcd.peer_urls.split(",")}
+    for live in filter(None, (master.facts.member.live for master in target.masters)):
+        differing = [name for name, urls in live.members.items() if expected.isdisjoint(urls)]
+        if differing or len(live.members) != len(target.masters):
+            raise RefusedError(
+                f"run {target.plan.run} names {join_names(lacking)}, which the inventory lacks, "
+                "and etcd's members are not the inventory's masters yet",
+                suggest_command("check"),
+            )
 
 
 def _require_all_rejoined(target: UndoTarget) -> None:

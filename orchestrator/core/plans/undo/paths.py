@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import replace
 
 from orchestrator.core.hosts.host_facts import HostFacts
@@ -13,10 +13,12 @@ from orchestrator.core.text import shell_line
 from orchestrator.errors import RefusedError
 
 
-def with_planned_paths(facts_by_host: Mapping[str, HostFacts], plan: Plan) -> dict[str, HostFacts]:
+def with_planned_paths(
+    facts_by_host: Mapping[str, HostFacts], plan: Plan, lacking: Collection[str] = ()
+) -> dict[str, HostFacts]:
     """Return the facts with the plan's paths. Raises RefusedError if a master or its data volume has changed."""
     updated = dict(facts_by_host)
-    for planned in plan.facts:
+    for planned in (planned for planned in plan.facts if planned.host not in lacking):
         facts = facts_by_host.get(planned.host) or HostFacts(planned.host)
         etcd = facts.member.config
         if etcd is None or planned.data not in (etcd.data, etcd.member_path.removesuffix("/member")):

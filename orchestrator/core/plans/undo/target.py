@@ -67,6 +67,7 @@ class UndoTarget:
         other_leftovers: The leftovers of other runs that `finish` also deletes, by run and then by host.
         down: The components that are down, by host. The target run stopped them, or a run from which it took over.
         pods: For a rollback, the pods on the hosts.
+        is_cancelled: Whether the target run is a `join` that was unlocked.
     """
 
     plan: Plan
@@ -82,6 +83,7 @@ class UndoTarget:
     other_leftovers: Mapping[str, Mapping[str, RunLeftovers]] = field(default_factory=dict)
     down: DownComponents = field(default_factory=dict)
     pods: PodListing = field(default_factory=PodListing)
+    is_cancelled: bool = False
 
     @property
     def masters(self) -> tuple[Master, ...]:

@@ -130,6 +130,8 @@ class CompletedRun(Summary, Suggesting):
         if self.error and self.error.next_step:  # the error follows, with its own `next:` line
             return lines
         command = self.render(next_command(self.plan, self.result, self.served, self.health))
+        if self.plan.kind is PlanKind.JOIN and self.evidence and any(member.alarms for member in self.evidence.members):
+            command = ""  # etcd refuses writes, and `check` says how to clear the alarm
         command = command or self.render(suggest_command("check"))  # a snapshot from a pipe cannot be read again
         return (*lines, ("next", command))
 

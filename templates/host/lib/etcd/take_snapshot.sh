@@ -1,9 +1,11 @@
 # Saves a snapshot as RUN/safety.db. Uses AGENT, the vendor's binary, if it is given.
 {% include "host/lib/etcd/stream_snapshot.sh" %}
+{% include "host/lib/data/has_room.sh" %}
 umask 077
 safety=$STATE/$RUN/safety.db
 if [ -e "$safety" ]; then exit 0; fi
 rm -f "$safety.part"
+has_room "$STATE/$RUN" "$member" || exit 1
 if [ -n "$agent" ]; then
     may_run "$agent" || exit 1
     "$agent" etcd backup --file "$safety.part" || exit 1

@@ -128,7 +128,8 @@ def apply(world, verdict):
         case Remedy.REMOVE_MEMBER if verdict.hosts == ("stranger",):
             return world.without("stranger")
         case Remedy.REMOVE_MEMBER:
-            return world.removing(verdict.hosts)
+            exiting = set(verdict.hosts).intersection(world.hosts("detached"))
+            return world.removing(verdict.hosts).turning(exiting, "damaged")
         case Remedy.JOIN:
             others = world.removing(verdict.hosts).voters
             assert others

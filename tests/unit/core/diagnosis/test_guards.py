@@ -4,13 +4,18 @@ from dataclasses import replace
 
 import pytest
 
+from orchestrator.core.diagnosis.advice import diagnose
 from orchestrator.core.diagnosis.misplaced import find_misplacements
 from orchestrator.core.diagnosis.observations.earlier_data import DataCopy, EarlierData
 from orchestrator.core.diagnosis.verdict import Remedy, decide
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent, StaticPod
 from orchestrator.core.inventory.declared import Paths
+from orchestrator.core.model.check_name import Check
+from orchestrator.core.model.finding import warn
 from tests.support.builders import DATA, altered, etcd_of, inventory, masters
 from tests.support.observations import NOW_S, observations
+from tests.unit.core.diagnosis.model import World
+from tests.unit.core.diagnosis.observed import observe
 from tests.unit.core.diagnosis.outages import decision
 
 SERVING = masters(1, quorum=True)["master-1"]
@@ -58,3 +63,16 @@ def test_data_that_a_restart_would_lose_is_backed_up_first(change):
     state = decision({"master-1": altered(SERVING, **change)}).state
     assert decide(state).step is Remedy.BACK_UP
     assert decide(replace(state, has_fresh_backup=True)).step is not Remedy.BACK_UP
+
+
+@pytest.mark.parametrize("kind", ["well", "stopped"])
+def test_master_that_a_cancelled_join_still_holds_is_joined_again(kind):
+    found = observe(World(("well", "well", kind), frozenset()))
+    held = {**found.facts, "master-3": altered(found.facts["master-3"], hold="20261122t040000z-aaaa")}
+    assert diagnose(replace(found, facts=held)).next_step.command == "join"
+
+
+def test_certificate_for_an_old_address_is_renewed_before_a_join():
+    finding = warn(Check.CERTIFICATE_NAMES, "master-3", "it is valid for another address", "")
+    diagnosis = diagnose(observe(World(("well", "well", "damaged"), frozenset())), [finding])
+    assert diagnosis.verdict.cause.summary == finding.what

@@ -7,11 +7,19 @@ from dataclasses import replace
 
 import pytest
 
+from orchestrator.core.checks import blockers
 from orchestrator.core.checks.join.etcd_unit import check_etcd_installed, needed_files
-from orchestrator.core.checks.join.member import check_join, check_join_disk_space, check_join_past_agent
+from orchestrator.core.checks.join.member import (
+    block_wrong_certificate,
+    check_join,
+    check_join_disk_space,
+    check_join_past_agent,
+)
 from orchestrator.core.checks.manual import RestoreMethod
-from orchestrator.core.checks.volume import WAL_BYTES, check_data_volume
+from orchestrator.core.checks.trust import check_etcd_certificates
+from orchestrator.core.checks.volume import WAL_BYTES, check_data_volume, check_safety_snapshot
 from orchestrator.core.hosts.host_facts import Disk, HostFacts, restored_data_owner
+from orchestrator.core.hosts.trust import Certificate, Trust
 from orchestrator.core.model.call import Exec
 from orchestrator.core.model.finding import Severity
 from orchestrator.core.model.plan import Evaluator, Order
@@ -304,3 +312,52 @@ def test_all_that_an_etcd_unit_lacks_is_reported_at_once() -> None:
         assert all(path in finding.what for path in (etcd.program, etcd.peer_tls.cert, etcd.peer_tls.key))
         assert etcd.peer_tls.ca not in finding.what
         assert ("the unit etcd.service" in finding.what) is lacks_unit
+
+
+def join_phases(facts_by_host, distro=KUBEADM):
+    return {
+        phase.name: phase for phase in JoinPlanner(inventory(), facts_by_host, distro, RUN, LAPTOP, FAILED).phases()
+    }
+
+
+@pytest.mark.parametrize(("free_mb", "hosts"), [((150, 150), []), ((150, 300), ["master-3"]), ((300, 300), None)])
+def test_safety_snapshot_goes_only_where_it_leaves_room_for_the_wal(free_mb, hosts):
+    facts_by_host = cluster_facts(FAILED)
+    for name, free in zip(("master-1", "master-3"), free_mb, strict=True):
+        disk = replace(facts_by_host[name].volume.data_disk, free_bytes=free * 10**6)
+        facts_by_host[name] = altered(facts_by_host[name], state_disk=disk, data_disk=disk, database_bytes=145 * 10**6)
+
+    steps = join_phases(facts_by_host)[PhaseName.SAFEGUARD].steps
+
+    assert [step.host for step in steps] == (["master-1", "master-3"] if hosts is None else hosts)
+    assert len(list(check_safety_snapshot(facts_by_host.values()))) == 2 - len(steps)
+
+
+@pytest.mark.parametrize("distro", [KUBEADM, KUBLR])
+def test_a_member_is_stopped_only_while_the_others_have_a_quorum(distro):
+    phases = list(join_phases(cluster_facts(), distro).values())
+    stopping = [at for at, phase in enumerate(phases) if phase.name in (PhaseName.STOP, PhaseName.DOWN)]
+    for at in stopping or [[phase.name for phase in phases].index(PhaseName.COMMIT)]:
+        for probe in (phases[at - 1].barrier, phases[at].requires):
+            asked = [look.host for look in probe.looks if getattr(look.call, "file", "") == "stop/has_quorum.sh"]
+            assert asked == ["master-1", "master-3"]
+
+
+def test_one_of_two_voters_is_not_stopped():
+    (finding,) = check_join(membership(masters(2, quorum=True)), FAILED, aided=False)
+    assert finding.name == "quorum-missing"
+
+
+@pytest.mark.parametrize(
+    ("url", "name", "is_refused"),
+    [("https://10.0.0.9:2380", "10.0.0.2", True), ("https://[fd00::9]:2380", "FD00:0:0:0:0:0:0:9", False)],
+)
+def test_joining_master_needs_a_certificate_for_its_address(url, name, is_refused):
+    facts = cluster_facts(FAILED)[FAILED]
+    etcd = replace(etcd_of(facts), peer_url=url, server_files=())
+    facts = altered(facts, config=etcd, trust=Trust((Certificate(etcd.peer_tls.cert, "", "", frozenset({name})),)))
+    found = list(check_etcd_certificates(inventory().host(FAILED), facts))
+
+    assert bool(blockers([block_wrong_certificate(each, FAILED, frozenset()) for each in found])) is is_refused
+    assert not blockers([block_wrong_certificate(each, FAILED, frozenset({each.name})) for each in found])
+    assert not blockers([block_wrong_certificate(each, "master-1", frozenset()) for each in found])

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import nullcontext
 from dataclasses import replace
 
 import pytest
@@ -30,6 +31,7 @@ from orchestrator.core.plans.undo.target import (
 from orchestrator.core.report.plan.overview import describe_set_aside
 from orchestrator.core.report.runs.result import CompletedRun
 from orchestrator.core.report.runs.status import summarize_status
+from orchestrator.core.runs.past import ObservedRun, PastRun, past_runs
 from orchestrator.core.runs.result import RunResult
 from orchestrator.core.runs.status import is_released
 from orchestrator.core.scripts import scripts_used_by
@@ -321,6 +323,64 @@ def test_finish_locks_no_master_of_a_cluster_that_is_down() -> None:
     with pytest.raises(RefusedError, match="has no quorum") as refused:
         finish.plan_finish(undo_target(released=True, paths=PATHS))
     assert refused.value.next_step == suggest_command("check")
+
+
+def finishable(**live):
+    """The snapshot has the kube-system UID `ours`."""
+    target = undo_target(released=True, paths=PATHS, quorum=True)
+    snapshot = target.plan.snapshot.model_copy(update={"kube_system_uid": "ours"})
+    facts = {name: altered(one, live=replace(one.member.live, **live)) for name, one in target.facts_by_host.items()}
+    return replace(target, plan=target.plan.model_copy(update={"snapshot": snapshot}), facts_by_host=facts)
+
+
+def test_finish_locks_no_master_while_a_member_is_down_and_shows_what_it_keeps_there() -> None:
+    target = finishable()
+    facts = {**target.facts_by_host, "master-2": altered(target.facts_by_host["master-2"], live=None)}
+    with pytest.raises(RefusedError, match=f"does not serve on master-2(?s:.*)master-2:{KEPT} .520"):
+        finish.plan_finish(replace(target, facts_by_host=facts))
+
+
+@pytest.mark.parametrize(
+    ("live", "later", "is_refused"),
+    [
+        ({"kube_system_uid": "ours"}, None, False),
+        ({"kube_system_uid": None, "lacks_kube_system": True}, None, True),
+        ({"kube_system_uid": "new"}, None, True),
+        ({"kube_system_uid": "new"}, "new", False),
+        ({"kube_system_uid": "new"}, "third", True),
+        ({"kube_system_uid": "earlier", "kube_system_created_s": 1}, "rollback", False),
+        ({"kube_system_uid": "new", "kube_system_created_s": 2e9}, "rollback", True),
+    ],
+)
+def test_finish_keeps_the_last_copies_beside_an_etcd_that_has_started_empty(live, later, is_refused) -> None:
+    target = finishable(**live)
+    snapshot = None if later == "rollback" else target.plan.snapshot.model_copy(update={"kube_system_uid": later})
+    runs = [PastRun(target.plan.model_copy(update={"run": UNDO_RUN, "snapshot": snapshot}))] if later else []
+    with pytest.raises(RefusedError, match=f"master-3:{KEPT}") if is_refused else nullcontext():
+        assert not list(finish.check_same_cluster(target, runs))
+
+
+def test_finish_only_warns_of_an_unknown_cluster() -> None:
+    (finding,) = finish.check_same_cluster(finishable(kube_system_uid=None), ())
+    assert not finding.checked
+
+
+@pytest.mark.parametrize("has_successor_joined", [True, False])
+def test_finish_accepts_a_successor_with_another_name_once_etcd_lists_it(has_successor_joined) -> None:
+    target = finishable() if has_successor_joined else finishable(members={"old": ("https://old:2380",)})
+    old = target.inventory.host("master-3").model_copy(update={"name": "old"})
+    planned = target.inventory.model_copy(update={"hosts": (*target.inventory.hosts[:2], old)}).leave_out(["old"])
+    target = replace(target, plan=target.plan.model_copy(update={"inventory": planned}))
+    with nullcontext() if has_successor_joined else pytest.raises(RefusedError, match="old, which the inventory lacks"):
+        assert finish.plan_finish(target)
+
+
+def test_finish_applies_to_a_cancelled_join() -> None:
+    target = undo_target("keep.aside", paths=PATHS, quorum=True)
+    join = target.plan.model_copy(update={"kind": PlanKind.JOIN})
+    (past,) = past_runs([ObservedRun(join, target.records, UNDO_RUN)])
+    assert past.commands == ("finish",)
+    assert finish.plan_finish(replace(target, plan=join, is_cancelled=past.is_cancelled))
 
 
 def test_finish_is_refused_if_nothing_is_left() -> None:

@@ -6,6 +6,7 @@ import json
 
 from orchestrator.adapters.screen.result_tables import print_evidence
 from orchestrator.core.model.cost import ResourceCount
+from orchestrator.core.model.plan import PlanKind
 from orchestrator.core.model.restored_state import restored_state
 from orchestrator.core.report.runs.evidence import MAX_RESOURCE_ROWS, evidence_lines, resource_rows
 from orchestrator.core.report.runs.result import CompletedRun
@@ -84,3 +85,10 @@ def test_evidence_json() -> None:
     assert document["members"][0]["hash_kv"] == str(SNAPSHOT.hash_kv)
     assert document["stale"][0] == {"kind": "node", "name": "w2", "host": "", "command": "kubectl delete node w2"}
     assert {row["resource"]: row["now"] for row in document["resources"]}["pods"] == 2
+
+
+def test_check_follows_a_join_that_leaves_an_alarm():
+    join = builders.plan().model_copy(update={"kind": PlanKind.JOIN})
+    alarmed = evidence(members=(evidence().members[0].model_copy(update={"alarms": ("CORRUPT",)}),))
+    completed = CompletedRun(join, RunResult(), 1.0, alarmed, render=lambda step: step.command)
+    assert completed.lines()[-1] == ("next", "check")
