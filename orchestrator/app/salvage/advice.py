@@ -52,15 +52,24 @@ async def refuse_if_newer_data_is_in_doubt(search: Search, surviving_data: Survi
         )
 
 
-async def refuse_other_installation(best: Salvaged, ca_bundle: bytes, facts: HostFacts, cluster: Cluster) -> None:
+async def refuse_other_installation(search: Search, ca_bundle: bytes, facts: HostFacts, cluster: Cluster) -> None:
     """Raise RefusedError if the search has found data that only the operator can know to be this cluster's."""
-    is_found = best.base.selector and best.reach.standing is not Standing.WANTED
-    if is_found and ca_bundle and await find_foreign(cluster, {"found": ca_bundle}, facts):
-        raise RefusedError(
-            f"the best data, {printable(best.base.selector)}, has another CA than the masters, and may be an earlier "
-            "installation's: specify it with --from if it is the right one, or else restore a backup",
-            suggest_retry(from_=best.base.selector),
-        )
+    best = search.best
+    if best is None or not best.base.selector or best.reach.standing is Standing.WANTED:
+        return
+    uid = best.reach.snapshot.facts.kube_system_uid
+    backed_up = {other.reach.snapshot.facts.kube_system_uid for other in search.other_histories if other.base.is_backup}
+    if uid and backed_up - {None, ""} and uid not in backed_up:
+        sign = "another kube-system UID than the backups"
+    elif ca_bundle and await find_foreign(cluster, {"found": ca_bundle}, facts):
+        sign = "another CA than the masters"
+    else:
+        return
+    raise RefusedError(
+        f"the best data, {printable(best.base.selector)}, has {sign}, and may be an earlier "
+        "installation's: specify it with --from if it is the right one, or else restore a backup",
+        suggest_retry(from_=best.base.selector),
+    )
 
 
 def _other_choices(search: Search, observation: Observation) -> list[Salvaged]:

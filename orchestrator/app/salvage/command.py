@@ -79,7 +79,7 @@ async def salvage(request: SalvageRequest, session: Session) -> SalvageResult:
         snapshot = verify_download(part, settings, root_ca)
         facts = surviving_data.masters.get(best.base.host) or next(iter(surviving_data.masters.values()))
         if not request.directory:
-            await refuse_other_installation(best, root_ca.bundle, facts, cluster)
+            await refuse_other_installation(search, root_ca.bundle, facts, cluster)
         cluster_id = next((source.owner.cluster_id for source in search.wanted_wals if source.owner), "")
         versions = settings.result().kubernetes_versions
         metadata = describe_backup(cluster.inventory.cluster, at_utc, facts, snapshot, cluster_id, versions)

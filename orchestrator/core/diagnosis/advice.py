@@ -173,7 +173,7 @@ def _choices(verdict: Verdict, state: ClusterState, observations: Observations) 
 
 
 def _to_keep(source: Source, state: ClusterState) -> str:
-    condition = f"to keep {candidate_labels(state)[source.address]}"
+    condition = f"to keep {candidate_labels(state).get(source.address, source.address)}"
     return f"{condition}, {_IF_TRUSTED}" if source.doubt else condition
 
 

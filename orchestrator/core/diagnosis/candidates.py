@@ -37,6 +37,8 @@ def with_candidates(state: ClusterState, observations: Observations) -> ClusterS
     later = _data_in_use(state, members, [*backups, *copies], observations)
     abandoned = [copy for copy in copies if _is_abandoned(copy, later)]
     abandoned += [copy for copy in copies if _is_old_copy_of(copy, members)]
+    if state.named and not state.named.written_s:  # as if a clock is ahead
+        abandoned += [copy for copy in copies if 0 < copy.written_s < state.now_s - LONGEST_OUTAGE_S]
     if not state.loss:  # if the restored data was lost too, the copy from before that run is wanted again
         abandoned += [copy for copy in copies if _was_replaced_by_run(copy, observations)]
     sources = tuple(replace(source, is_ours=None) if source in abandoned else source for source in state.sources)

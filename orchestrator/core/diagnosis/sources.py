@@ -85,7 +85,8 @@ def _is_our_copy(copy: DataCopy, observations: Observations) -> Answer:
         return copy.is_ours
     if copy.kube_system_uid and None not in wanted:
         return copy.kube_system_uid in wanted
-    return copy.last_written_s > max(wanted.values()) or copy.is_ours
+    taken_s = max(wanted.values())
+    return may_have_more(copy.directory, copy.last_written_s, taken_s, observations.now_s) or copy.is_ours
 
 
 def _wanted_clusters(observations: Observations) -> dict[str | None, float]:
@@ -109,7 +110,8 @@ def data_on_bare_master(host: str, observations: Observations) -> list[str] | No
         if copy.directory in kept:  # it may be where the settings had it
             kept[copy.directory] = not 0 < copy.last_written_s < taken_s - LONGEST_OUTAGE_S
         elif _wanted_clusters(observations) and _is_our_copy(copy, observations):
-            kept[copy.directory] = may_have_more(copy.directory, copy.last_written_s, taken_s, observations.now_s)
+            is_in_doubt = may_have_more(copy.directory, copy.last_written_s, taken_s, observations.now_s)
+            kept[copy.directory] = is_in_doubt and copy.last_written_s > taken_s
     return [directory for directory, is_kept in kept.items() if is_kept]
 
 

@@ -227,8 +227,9 @@ def is_upgrade_copy(directory: str) -> bool:
 
 def may_have_more(directory: str, written_s: float, taken_s: float, now_s: float) -> bool:
     """Go by the dates alone. A snapshot from soon after a directory was left may be of a restore that lacks writes."""
-    taken_s = taken_s or now_s - LONGEST_OUTAGE_S  # for a snapshot without a date
-    return written_s > taken_s - (0 if is_upgrade_copy(directory) else NEW_CLUSTER_S)
+    if is_upgrade_copy(directory):
+        return written_s > (taken_s or now_s - NEW_CLUSTER_S)
+    return written_s > (taken_s or now_s - LONGEST_OUTAGE_S) - NEW_CLUSTER_S  # a snapshot may lack a date
 
 
 class SourceKind(StrEnum):

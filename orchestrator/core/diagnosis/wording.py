@@ -349,6 +349,8 @@ def _question(state: ClusterState, verdict: Verdict) -> str:
             return "Set up new machines with the same packages, and rebuild the masters with `restore --with-secrets`."
         case Question.WHERE_IS_A_BACKUP if verdict.stale:
             source = verdict.stale.source
+            if not (source.doubt or verdict.follow_up):
+                return f"Data on a master without settings may have writes that {source.address} lacks."
             age = format_age(state.now_s - source.reach_s)
             if source.doubt:
                 return f"The newest backup, {source.address}, is {age} old. Use it only if you trust that user."
