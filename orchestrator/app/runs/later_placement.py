@@ -15,6 +15,7 @@ from orchestrator.core.applications.later_placement import (
     later_keys,
     later_nodes,
     later_pods,
+    lost_ranges,
 )
 from orchestrator.core.hosts.replaced_pods import MAX_PODS, newest_record
 from orchestrator.core.model.plan import Plan
@@ -75,6 +76,9 @@ async def keep_later_placement(cluster: Cluster, plan: Plan, attempt: str, late:
             return LaterPlacement(absent, departed, written, "not all could be written before the controllers started")
         mark = "\n".join(["yes", *written]).encode()
         await asyncio.gather(*(push_run_file(cluster, plan, attempt, host, _DONE_FILE, mark) for host in remotes))
+        if lost := lost_ranges(restored, recorded, node_values):
+            advice = "reboot it if its pods use the new one"
+            return LaterPlacement(absent, departed, written, f"{join_names(lost)} has its old pod CIDR again; {advice}")
     deferred = set(plan.placement.deferred_nodes if plan.placement else ())
     if missed := sorted(deferred.difference(absent, recorded.names("Node"))):
         return LaterPlacement(absent, departed, written, f"{join_names(missed)} could not be kept")

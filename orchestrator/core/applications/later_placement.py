@@ -9,6 +9,7 @@ from dataclasses import replace
 from orchestrator.core.applications.forecast_input import ForecastInput
 from orchestrator.core.applications.later_moves import Values
 from orchestrator.core.applications.placement import with_placement
+from orchestrator.core.applications.pod_ranges import pod_cidrs
 from orchestrator.core.model.placement import Placement
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.runs.timeline import to_unix_time
@@ -82,6 +83,13 @@ def later_nodes(
     return _changed(restored, values)
 
 
+def lost_ranges(restored: OutlineStore, recorded: OutlineStore, written: Values) -> list[str]:
+    """Return the Nodes that have registered again without a reboot. Only their hosts show which range is in use."""
+    placed = restored.with_changes(written)
+    changed = (name for name in recorded.names("Node") if pod_cidrs(recorded, name) - pod_cidrs(restored, name))
+    return [name for name in changed if placed.value("Node", name) == restored.value("Node", name)]
+
+
 def later_pods(plan: Plan, restored: OutlineStore, recorded: OutlineStore, now_s: float) -> Values:
     kept = set((plan.placement or Placement()).kept_pods)
     values = {}
@@ -104,8 +112,15 @@ def _successor(older: bytes, newer: bytes, now_s: float, *, was_kept: bool) -> b
     pod = read_outline("Pod", newer)
     if older and read_outline("Pod", older).metadata.uid == pod.metadata.uid:
         return older
-    if is_terminating(pod) or (was_kept and has_same_spec(older, newer)):
+    if is_terminating(pod) or (was_kept and has_same_spec(older, newer) and not _may_crowd(older, newer)):
         return newer
     grace_s = read_outline("PodBindings", newer).spec.terminationGracePeriodSeconds or 1  # 0 would delete it at once
     deletion = {"deletionTimestamp": format_utc(now_s + grace_s), "deletionGracePeriodSeconds": grace_s}
     return patch_object("Pod", newer, {"metadata": deletion})
+
+
+def _may_crowd(older: bytes, newer: bytes) -> bool:
+    """Return whether the copy may have a pod on its new Node that its anti-affinity excludes."""
+    old, new = (read_outline("PodScheduling", value).spec for value in (older, newer))
+    rules = new.affinity.podAntiAffinity.requiredDuringSchedulingIgnoredDuringExecution
+    return bool(rules) and old.nodeName != new.nodeName

@@ -98,8 +98,10 @@ def _is_ready(forecast_input: ForecastInput, name: str) -> bool:
 
 
 def _restriction_harms(forecast_input: ForecastInput) -> Iterator[Harm]:
-    newer = set(placement_of(forecast_input).kept_nodes)
+    placement = placement_of(forecast_input)
+    newer = set(placement.kept_nodes).difference(placement.rejoined_nodes)
     usual: set[str] = set()
+    reverted: set[str] = set()
     for name, node in forecast_input.snapshot.items("Node"):
         with forecast_input.failures.examining(f"Node {name}"):
             usual |= set() if name in newer else _restrictions(node)
@@ -107,14 +109,15 @@ def _restriction_harms(forecast_input: ForecastInput) -> Iterator[Harm]:
             if live_object is None:
                 continue
             if lost := _restrictions(live_object) - _restrictions(node):
+                reverted |= lost - {"its cordon"}
                 yield Harm(EffectKind.NODE_RESTRICTIONS, f"Node {name}", f"will lose {join_names(sorted(lost))}")
             if lifted := _restrictions(node) - _restrictions(live_object):
                 yield Harm(EffectKind.NODE_RESTRICTIONS, f"Node {name}", f"will regain {join_names(sorted(lifted))}")
     for name in newer:
         current = forecast_input.live_object("Node", name)
         kept = forecast_input.snapshot.get("Node", name) or current
-        if kept and current and (unusual := (_restrictions(kept) & _restrictions(current)) - usual):
-            what = f"is newer than the snapshot, and will keep {join_names(sorted(unusual))}, which no older Node had"
+        if kept and current and (unusual := (_restrictions(kept) & _restrictions(current)) - (usual - reverted)):
+            what = f"is newer than the snapshot, and will keep {join_names(sorted(unusual))}, unlike the older Nodes"
             yield Harm(EffectKind.NODE_RESTRICTIONS, f"Node {name}", what)
 
 

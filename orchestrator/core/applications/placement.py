@@ -33,13 +33,15 @@ def with_placement(forecast_input: ForecastInput, *, protects: bool) -> Forecast
     if forecast_input.live is None or not (forecast_input.may_edit or protects):
         return forecast_input
     deleted = [] if forecast_input.may_be_restored else sorted(forecast_input.deleted("Node"))
-    staying = [*rejoined_nodes(forecast_input), *newer_nodes(forecast_input)]
+    known_names = tuple(rejoined_nodes(forecast_input))
+    staying = [*known_names, *newer_nodes(forecast_input)]
     may_defer = forecast_input.is_saved and forecast_input.has_member and not forecast_input.is_for_runbook
     to_read = forecast_input.live.names("Node") if forecast_input.may_be_restored else staying
     may_defer = may_defer and len(to_read) <= _MAX_DEFERRED_NODES
     placement = Placement(
         is_after_restore=forecast_input.may_be_restored,
         left_nodes=tuple(filter(forecast_input.has_left, deleted)),
+        rejoined_nodes=known_names,
         unready_nodes=tuple(name for name in staying if not is_ready(forecast_input.live, name)),
         deferred_nodes=tuple(name for name in staying if may_defer and not _is_encrypted(forecast_input, name)),
     )

@@ -36,13 +36,17 @@ def _hooks_for_new_pods(snapshot: OutlineStore) -> Iterator[Outline]:
             configuration = snapshot.get(f"{kind}Configuration", name, f"{kind}Scope")
             for hook in configuration.webhooks if configuration else ():
                 rules = [as_document(rule.inlined) for rule in hook.rules if {"CREATE", "*"} & set(rule.operations)]
-                if hook.failurePolicy != "Ignore" and matches_rules(rules, {"": ("pods",)}):
+                # Conditions, which are not evaluated here, usually exempt the webhook's own pods.
+                is_strict = hook.failurePolicy != "Ignore" and not hook.matchConditions
+                if is_strict and matches_rules(rules, {"": ("pods",)}):
                     yield hook
 
 
 def _applies(hook: Outline, snapshot: OutlineStore, pod: str) -> bool:
-    subjects = (
-        (hook.namespaceSelector, snapshot.get("Namespace", pod.partition("/")[0], "NamespaceMetadata")),
-        (hook.objectSelector, snapshot.get("Pod", pod, "PodMetadata")),
-    )
-    return all(one is None or selects(as_selector(rule), as_mapping(one.metadata.labels)) for rule, one in subjects)
+    name = pod.partition("/")[0]
+    namespace = snapshot.get("Namespace", name, "NamespaceMetadata")
+    labels = as_mapping(namespace.metadata.labels) if namespace else {}
+    labels["kubernetes.io/metadata.name"] = name  # The API server adds it when it reads an old namespace.
+    own = snapshot.get("Pod", pod, "PodMetadata")
+    is_selected = own is None or selects(as_selector(hook.objectSelector), as_mapping(own.metadata.labels))
+    return is_selected and selects(as_selector(hook.namespaceSelector), labels)

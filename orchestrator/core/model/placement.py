@@ -17,6 +17,7 @@ class Placement(Frozen):
         left_nodes: The snapshot's Nodes that the live objects lack, and whose hosts did not respond.
         deferred_nodes: The newer Nodes of a saved plan. The run adds them before the controllers start.
         unready_nodes: The newer Nodes that were not Ready, so that nothing waits for them.
+        rejoined_nodes: The kept Nodes whose names the snapshot has. Their labels and taints are reverted.
         is_after_restore: Whether the live objects may be an earlier restore's, so that a missing Node proves nothing.
     """
 
@@ -24,6 +25,7 @@ class Placement(Frozen):
     left_nodes: tuple[str, ...] = ()
     deferred_nodes: tuple[str, ...] = ()
     unready_nodes: tuple[str, ...] = ()
+    rejoined_nodes: tuple[str, ...] = ()
     is_after_restore: bool = False
 
     def written(self, *kinds: WriteKind) -> list[str]:

@@ -7,7 +7,7 @@ import pytest
 from orchestrator.core.applications.carried import carried_keys, pack_carried, unpack_carried
 from orchestrator.core.applications.forecast import forecast_applications, no_forecast
 from orchestrator.core.applications.forecast_input import ForecastInput
-from orchestrator.core.applications.later_placement import later_nodes, later_pods
+from orchestrator.core.applications.later_placement import later_nodes, later_pods, lost_ranges
 from orchestrator.core.applications.nodes import UNSEEN_WORKERS
 from orchestrator.core.applications.writes import new_values
 from orchestrator.core.model.applications import EffectKind
@@ -265,7 +265,15 @@ def test_the_plan_names_a_new_taint_that_a_newer_node_keeps(is_saved):
     forecast, _ = restore([node("w1", spec={"taints": [usual]})], live, is_saved=is_saved)
 
     (what,) = (effect.what for effect in forecast.applications.effects if effect.subject == "Node new")
-    assert "will keep its taint bad:NoExecute, which" in what
+    assert "will keep its taint bad:NoExecute, unlike" in what
+
+
+def test_a_node_that_has_registered_again_with_its_own_taint_is_no_warning():
+    spec = {"taints": [{"key": "gpu", "effect": "NoSchedule"}]}
+
+    forecast, _ = restore([node("w1", boot="a", spec=spec)], [node("w1", boot="b", uid="new", spec=spec)])
+
+    assert kinds(forecast) == set()
 
 
 def served_by(name, *pods):
@@ -299,6 +307,8 @@ def test_a_node_that_leaves_after_the_plan_lets_the_node_controller_mark_its_pod
         ({"failurePolicy": "Ignore"}, False),
         ({"rules": [{"operations": ["CREATE"], "apiGroups": ["apps"], "resources": ["*"]}]}, False),
         ({"namespaceSelector": {"matchLabels": {"inject": "yes"}}}, False),
+        ({"matchConditions": [{"name": "not-own"}]}, False),
+        ({"namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": "shop"}}}, True),
         ({"objectSelector": {"matchExpressions": [{"key": "skip", "operator": "DoesNotExist"}]}}, True),
     ],
 )
@@ -495,3 +505,22 @@ def test_a_later_pod_is_not_written_without_its_namespace():
     recorded = store([stored("Pod", "new/db-0", {"nodeName": "unlisted"}, owner="StatefulSet db")])
 
     assert later_pods(builders.plan(), store([]), recorded, NOW_S) == {}
+
+
+def test_a_node_that_registers_again_after_the_plan_is_reported_if_it_loses_its_range():
+    restored, recorded = store([node("w1", "r1", boot="a")]), store([node("w1", "r2", boot="a", uid="new")])
+
+    assert lost_ranges(restored, recorded, later_nodes(builders.plan(), restored, recorded, (), ())) == ["w1"]
+
+
+@pytest.mark.parametrize("has_rule", [False, True])
+def test_a_kept_pod_that_moves_again_terminates_only_if_it_may_break_its_anti_affinity(has_rule):
+    rules = {"requiredDuringSchedulingIgnoredDuringExecution": [{"topologyKey": "host"}] * has_rule}
+    spec = {"affinity": {"podAntiAffinity": rules}}
+    pods = (stored("Pod", "shop/db-0", {**spec, "nodeName": on}, owner="StatefulSet db", uid=on) for on in ("w1", "w2"))
+    older, newer = (store([one]) for one in pods)
+    plan = builders.plan().model_copy(update={"placement": Move().restore()[0].placement})
+
+    (value,) = later_pods(plan, older, newer, NOW_S).values()
+
+    assert ("deletionTimestamp" in json.loads(value)["metadata"]) is has_rule
