@@ -34,6 +34,7 @@ from orchestrator.core.cost.comparison import count_objects
 from orchestrator.core.hosts.pods import HostWorkloads, PodListing, host_volume_words
 from orchestrator.core.model.applications import Protection, ProtectiveWrite
 from orchestrator.core.model.check_name import Check
+from orchestrator.core.model.copy_edits import ordered_writes
 from orchestrator.core.model.cost import Cost
 from orchestrator.core.model.finding import Finding
 from orchestrator.core.model.plan import Plan, PlanKind
@@ -136,7 +137,7 @@ async def plan_forecast(
         parking = with_later_nodes(parking, effects.placement, checked.scan.facts.revision)
         disk_hosts = {host for host, uses in forecast.workloads.disks.items() if uses}
         pods = replace(pods, parking=parking, services=effects.services, disk_hosts=disk_hosts)
-    writes = (*effects.all_writes, *(pods.parking.writes if pods.parking else ()))
+    writes = ordered_writes(effects.placement, effects.writes, pods.parking)
     sent, bump = await _prepare_file(session, checked, writes, effects.live, forecast.bump_by)
     findings = (*findings, *check_other_machines(cluster.inventory, sent.contents, checked.prepared.move))
     findings = (*findings, *_unlisted_nodes(cluster, checked, effects.live))

@@ -80,10 +80,6 @@ class ApplicationForecast:
     placement: Placement | None = None
     placed: OutlineStore | None = None
 
-    @property
-    def all_writes(self) -> tuple[ProtectiveWrite, ...]:
-        return (*self.placement.writes, *self.writes) if self.placement else self.writes
-
 
 def no_forecast(snapshot: OutlineStore, reason: str, *, may_edit: bool = False) -> ApplicationForecast:
     """Return only what needs nothing but the snapshot: which pods may keep running, and which PVs to retain."""

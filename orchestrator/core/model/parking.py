@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pydantic import Field
 
-from orchestrator.core.model.applications import ProtectiveWrite, WriteKind
+from orchestrator.core.model.applications import ProtectiveWrite
 from orchestrator.frozen import Frozen
 
 
@@ -88,11 +88,3 @@ class Parking(Frozen):
     @property
     def has_later_writes(self) -> bool:
         return self.attachments is not None or self.nodes_since is not None
-
-    @property
-    def writes(self) -> tuple[ProtectiveWrite, ...]:
-        kind = WriteKind.PARK_WITH_STATUS if self.keeps_status else WriteKind.PARK_POD
-        if self.keeps_gates:
-            kind = WriteKind.PARK_WITH_GATES
-        parked = [ProtectiveWrite(kind=kind, name=pod.name, argument=pod.node) for pod in self.pods]
-        return (*parked, *self.unready, *self.addresses)

@@ -19,6 +19,7 @@ from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.applications import Applications, MovedDisk, Protection, ProtectiveWrite
 from orchestrator.core.model.call import Call, Exec, Script
 from orchestrator.core.model.check_name import Check
+from orchestrator.core.model.copy_edits import ordered_writes
 from orchestrator.core.model.cost import Cost
 from orchestrator.core.model.finding import Finding
 from orchestrator.core.model.hooks import PLAN_PATH_ENV, WHOLE_PLAN_FILE, Hook, LocalHook, command_line
@@ -641,9 +642,8 @@ class Plan(Frozen):
     @property
     def writes(self) -> tuple[ProtectiveWrite, ...]:
         """The changes to objects in the copy of the snapshot, in order."""
-        parking = self.parking.writes if self.parking and self.snapshot else ()  # a plain rollback only releases pods
-        placement = self.placement.writes if self.placement else ()
-        return (*placement, *self.protective_writes, *parking)
+        parking = self.parking if self.snapshot else None  # a plain rollback only releases pods
+        return ordered_writes(self.placement, self.protective_writes, parking)
 
     @property
     def protective_writes(self) -> tuple[ProtectiveWrite, ...]:

@@ -19,6 +19,7 @@ from orchestrator.core.applications.forecast_input import ForecastInput
 from orchestrator.core.applications.writes import new_values
 from orchestrator.core.hosts.pods import HostPod
 from orchestrator.core.model.applications import EffectKind, WriteKind
+from orchestrator.core.model.copy_edits import ordered_writes
 from orchestrator.core.model.replay import CONFIRMED_TRANSACTION
 from orchestrator.etcd.amend import amend
 from orchestrator.kubernetes.outline_store import index_outlines
@@ -154,7 +155,7 @@ def restored(tmp_path_factory):
     pods_by_node = {"old": [HostPod(shard["uid"], "default", shard["name"], ("container",))]}
     forecast_input = ForecastInput(snapshot, time.time(), live, pods_by_node=pods_by_node, stopped_s=time.time())
     forecast = forecast_applications(forecast_input, protects=True)
-    amendment = amend(backup, new_values(forecast.all_writes, snapshot, live), 0)
+    amendment = amend(backup, new_values(ordered_writes(forecast.placement, forecast.writes, None), snapshot, live), 0)
     write_parts(folder / "copy.db", amendment.file_parts(CONFIRMED_TRANSACTION))
 
     plane = ControlPlane(tmp_path_factory.mktemp("after"), programs)

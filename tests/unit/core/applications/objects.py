@@ -7,6 +7,7 @@ from orchestrator.core.applications.forecast_input import ForecastInput
 from orchestrator.core.applications.writes import new_values
 from orchestrator.core.hosts.pods import HostPod
 from orchestrator.core.model.applications import describe_subject
+from orchestrator.core.model.copy_edits import ordered_writes
 from orchestrator.core.runs.timeline import to_unix_time
 from orchestrator.kubernetes.outline_store import OutlineStore
 
@@ -62,7 +63,9 @@ def forecast_input(snapshot, live=None, pods=None, stopped_s=NOW_S, **fields):
 
 def protect(given):
     forecast = forecast_applications(given, protects=True)
-    return forecast, given.snapshot.with_changes(new_values(forecast.all_writes, given.snapshot, given.live))
+    return forecast, given.snapshot.with_changes(
+        new_values(ordered_writes(forecast.placement, forecast.writes, None), given.snapshot, given.live)
+    )
 
 
 def forecast_effects(*arguments, **fields):
@@ -76,3 +79,7 @@ def kinds_and_subjects(found):
 def effects(*arguments, **fields):
     """Return the effects as sentences, for cases that differ only in their text."""
     return [f"{describe_subject(effect.subject)} {effect.what}" for effect in forecast_effects(*arguments, **fields)]
+
+
+def all_writes(forecast):
+    return ordered_writes(forecast.placement, forecast.writes, forecast.parking)

@@ -13,7 +13,7 @@ from orchestrator.core.hosts.disks import parse_disk_uses
 from orchestrator.core.model.applications import Applications, EffectKind, MovedDisk
 from orchestrator.core.report.plan.disks import disk_advice
 from tests.unit.core.applications.cloud import LEFT_ALONE, SOURCES, Cloud, attachment_name, live_through, status_name
-from tests.unit.core.applications.objects import DELETING, NOW_S, store, stored
+from tests.unit.core.applications.objects import DELETING, NOW_S, all_writes, store, stored
 
 SEEDS = range(60)
 
@@ -40,7 +40,7 @@ def one_move(target="w2"):
 def restore(given, *, protects=False):
     forecast = forecast_applications(given, protects=protects)
     return forecast.applications, given.snapshot.with_changes(
-        new_values(forecast.all_writes, given.snapshot, given.live)
+        new_values(all_writes(forecast), given.snapshot, given.live)
     )
 
 

@@ -13,7 +13,7 @@ from orchestrator.kubernetes.fields import PROTOBUF_PREFIX
 from orchestrator.kubernetes.outlines import KINDS, VIEWS, patch_object
 from tests.unit.core.applications.databases import cloudnative_pg, evidence, kubevirt, longhorn, mariadb, patroni, rook
 from tests.unit.core.applications.moved_pods import DB, HOSTS, NEW_DB
-from tests.unit.core.applications.objects import forecast_input, pod, pvc, running, stored, volume, workload
+from tests.unit.core.applications.objects import all_writes, forecast_input, pod, pvc, running, stored, volume, workload
 
 ODD_VALUES = (None, "", "x", "\ud800", "9999-12-31T23:59:59Z", -1, 10**30, 1.5, True, [], ["x"], [{}], {}, {"0": {}})
 
@@ -74,7 +74,7 @@ def plan(snapshot, live, protects):
     found = evidence(given.snapshot, "- primary@2 -", live)
     planner = LeaderPlanner(given.snapshot, found, keeps=True, delays=True, fences=protects)
     forecast = planner.add_to(forecast_applications(given, protects=protects))
-    new_values((*forecast.writes, *forecast.parking.writes), given.snapshot, given.live)
+    new_values(all_writes(forecast), given.snapshot, given.live)
     return forecast
 
 

@@ -19,7 +19,18 @@ from orchestrator.etcd import wire
 from orchestrator.kubernetes.fields import ObjectError
 from orchestrator.kubernetes.moved_pods import has_same_spec
 from tests.support import builders
-from tests.unit.core.applications.objects import DELETING, NOW_S, pod, pvc, running, store, stored, volume, workload
+from tests.unit.core.applications.objects import (
+    DELETING,
+    NOW_S,
+    all_writes,
+    pod,
+    pvc,
+    running,
+    store,
+    stored,
+    volume,
+    workload,
+)
 
 READY = {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}
 ONCE = {"accessModes": ["ReadWriteOnce"]}
@@ -90,7 +101,7 @@ def restore(snapshot, live, *, protects=False, **fields):
     given = ForecastInput(store(snapshot), NOW_S, None if live is None else store(live), **fields)
     forecast = forecast_applications(given, protects=protects)
     assert not forecast.errors
-    writes = (*forecast.all_writes, *forecast.parking.writes)
+    writes = all_writes(forecast)
     return forecast, given.snapshot.with_changes(new_values(writes, given.snapshot, given.live))
 
 
@@ -422,7 +433,7 @@ def test_an_encrypted_node_is_not_carried_over():
 
     forecast = forecast_applications(given, protects=False)
 
-    assert forecast.all_writes == ()
+    assert all_writes(forecast) == ()
     assert kinds(forecast) == {EffectKind.NODE_FORGOTTEN}
 
 
@@ -479,8 +490,8 @@ def test_a_failed_forecast_warns_of_newer_workers():
 
 def test_the_carried_objects_come_back_from_their_file_unless_it_is_damaged():
     forecast, _ = Move().restore()
-    keys = carried_keys(forecast.all_writes, forecast.live)
-    packed = pack_carried(forecast.all_writes, forecast.live)
+    keys = carried_keys(all_writes(forecast), forecast.live)
+    packed = pack_carried(all_writes(forecast), forecast.live)
 
     assert unpack_carried(packed, keys) == {keys[0]: forecast.live.value("Pod", "shop/db-0")}
     with pytest.raises(ObjectError):

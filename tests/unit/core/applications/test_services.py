@@ -2,6 +2,7 @@ from orchestrator.core.applications.forecast import forecast_applications
 from orchestrator.core.applications.services import ready_endpoints, services_after_rollback
 from orchestrator.core.applications.writes import new_values
 from orchestrator.core.model.applications import EffectKind
+from orchestrator.core.model.copy_edits import ordered_writes
 from orchestrator.etcd import wire
 from orchestrator.kubernetes.outlines import patch_object, true_conditions
 from tests.unit.core.applications.objects import forecast_input, running, store, stored, workload
@@ -23,7 +24,7 @@ def restore(objects, pods, can_park=True):
     """Return the Services that lose all endpoints, and the pods that stay ready in the copy."""
     given = forecast_input(objects, pods=pods, can_park=can_park)
     forecast = forecast_applications(given, protects=False)
-    copy = given.snapshot.with_changes(new_values(forecast.parking.writes, given.snapshot, None))
+    copy = given.snapshot.with_changes(new_values(ordered_writes(None, (), forecast.parking), given.snapshot, None))
     ready = [name for name, pod in copy.items("Pod") if "Ready" in true_conditions(pod)]
     assert [endpoint.pod for endpoint in ready_endpoints(copy)["shop/web"]] == ready
     lost = [effect.subject for effect in forecast.applications.effects if effect.kind is EffectKind.SERVICE_DOWN]

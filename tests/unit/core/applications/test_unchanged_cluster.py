@@ -12,7 +12,17 @@ from orchestrator.core.applications.forecast import forecast_applications
 from orchestrator.core.leaders.protection import LeaderPlanner
 from tests.unit.core.applications.cloud import Cloud, attachment_name, live_through, status_name
 from tests.unit.core.applications.databases import INSTANCES, cloudnative_pg, evidence, patroni
-from tests.unit.core.applications.objects import DELETING, forecast_input, pvc, running, store, stored, volume, workload
+from tests.unit.core.applications.objects import (
+    DELETING,
+    all_writes,
+    forecast_input,
+    pvc,
+    running,
+    store,
+    stored,
+    volume,
+    workload,
+)
 
 STUCK_VOLUMES = (
     [volume("stuck", "gone")],
@@ -83,7 +93,7 @@ def test_the_copy_of_an_unchanged_cluster_changes_no_object(is_readable):
 
         forecast = planner.add_to(forecast_applications(given, protects=False))
 
-        writes = [*forecast.writes, *forecast.parking.writes]
+        writes = list(all_writes(forecast))
         if not is_readable:
             doubtful = {"stuck"}
             for use in cloud.attached:

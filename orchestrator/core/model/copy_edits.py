@@ -1,0 +1,30 @@
+"""The order in which the copy of a snapshot is edited. `resume` must get the same bytes, so it never changes."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from orchestrator.core.model.applications import ProtectiveWrite, WriteKind
+from orchestrator.core.model.parking import Parking
+from orchestrator.core.model.placement import Placement
+
+
+def ordered_writes(
+    placement: Placement | None, protections: Sequence[ProtectiveWrite], parking: Parking | None
+) -> tuple[ProtectiveWrite, ...]:
+    """Return the writes. Each applies to the value that the writes before it have left."""
+    parking = parking or Parking()
+    return (
+        *(placement.writes if placement else ()),
+        *protections,
+        *_parking_writes(parking),
+        *parking.unready,
+        *parking.addresses,
+    )
+
+
+def _parking_writes(parking: Parking) -> list[ProtectiveWrite]:
+    kind = WriteKind.PARK_WITH_STATUS if parking.keeps_status else WriteKind.PARK_POD
+    if parking.keeps_gates:
+        kind = WriteKind.PARK_WITH_GATES
+    return [ProtectiveWrite(kind=kind, name=pod.name, argument=pod.node) for pod in parking.pods]
