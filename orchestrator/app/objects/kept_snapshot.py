@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
+from functools import cached_property
 from hashlib import sha256
 from pathlib import Path
 
+from orchestrator.adapters.stores.snapshot_file import open_snapshot
 from orchestrator.app.session.ids import cluster_directory
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.session import Session
@@ -13,7 +15,7 @@ from orchestrator.app.snapshots import save_snapshot
 from orchestrator.errors import Change, OrchestratorError, UsageError
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class Perishable:
     """A temporary file, and where to keep it. ``is_of_moment`` is false if it has the history around an undo."""
 
@@ -32,10 +34,16 @@ class Perishable:
         """The options with which `recover` reads the kept file."""
         return {"snapshot": str(self.target)} | ({"at": None, "wal": None} if self.is_of_moment else {})
 
+    @cached_property
+    def best(self) -> Path:
+        """An earlier run's file may be from before a compaction, and this run may have read more of the WAL."""
+        if self.is_of_moment and self.target.exists() and _value_bytes(self.path) > _value_bytes(self.target):
+            return self.path
+        return self.target if self.target.exists() else self.path
+
     def keep(self, session: Session) -> bool:
-        """Never replace an earlier file, which may be from before a compaction."""
         try:
-            if not self.target.exists():
+            if self.best != self.target:
                 self.target.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
                 save_snapshot(ReadableSnapshot(self.path, ""), self.target)
         except (OSError, UsageError) as error:
@@ -48,3 +56,9 @@ class Perishable:
         step = error.next_step
         if step and (step.kind == "again" or step.command == "recover"):
             error.next_step = step.with_options(**self.options)
+
+
+def _value_bytes(path: Path) -> int:
+    """Measure how complete a reconstruction is, in which a lost value is empty."""
+    keys = open_snapshot(path).keys
+    return sum(keys.ends) - sum(keys.starts)

@@ -46,9 +46,10 @@ async def load_objects(
         case HistoryRequest():
             snapshot, revisions, kube_system, recreated = await reconstruct_objects(source, keys, session)
             cluster = session.inventory.cluster
-            perishable = Perishable.of(snapshot.path, cluster, str(revisions), kube_system, is_of_moment=True)
-            if perishable.target.exists():  # etcd may have compacted since an earlier run
-                snapshot = replace(snapshot, path=perishable.target)
+            perishable = Perishable.of(
+                snapshot.path, cluster, str(sorted(set(revisions))), kube_system, is_of_moment=True
+            )
+            snapshot = replace(snapshot, path=perishable.best)
             return LoadedObjects(snapshot, selection, keys, perishable, () if source.is_chosen else recreated)
         case ActionRequest():
             found = await load_undo(source, selection.resources, selection.namespaces, keys, session)

@@ -37,7 +37,7 @@ from orchestrator.app.snapshots import SnapshotRequest
 from orchestrator.core.changes.undo import narrow_by_labels
 from orchestrator.core.hosts.api_calls import ApiResponse
 from orchestrator.core.inventory.ssh_command import SshRoute
-from orchestrator.core.objects.blockers import refuse_deleted_again
+from orchestrator.core.objects.blockers import DeletedAgainError, refuse_deleted_again
 from orchestrator.core.objects.controllers import RBAC_RESOURCES, Object, covers, may_revive_controller, revived_rules
 from orchestrator.core.objects.created import CreatedObject, reason_to_keep, reason_to_keep_container
 from orchestrator.core.objects.deletions import (
@@ -99,7 +99,9 @@ async def recover_objects(request: RecoverRequest, session: Session) -> Recovery
         # `resume` does not apply: `recover` stores no progress on the hosts.
         message = "interrupted; the objects created so far remain, so run the same command again to continue"
         error = cause if isinstance(cause, OrchestratorError) else interruption_error(message)
-        has_deleted = result.plan.has_deleted_objects if result else not isinstance(cause, UsageError)
+        has_deleted = (
+            result.plan.has_deleted_objects if result else not isinstance(cause, UsageError | DeletedAgainError)
+        )
         if source and source.perishable and has_deleted and source.perishable.keep(session):
             session.warn(describe_kept(str(source.perishable.target)))
             source.perishable.advise(error)
@@ -158,7 +160,7 @@ def _failure(result: RecoveryResult, options: Mapping[str, Change], *, is_refuse
 async def export_manifests(request: RecoverRequest, session: Session) -> Export:
     """Return the objects that the cluster lacks, for `kubectl apply` or Git. Warn about what a manifest cannot do."""
     source = await load_objects(request.source, request.selection, request.encryption_config, session)
-    result, _ = await _plan(request, source, session)
+    result, _ = await _plan(request, source, session, is_export=True)
     with session.reporter.suspended():
         print_summary(stderr_console(), result)
     manifests = []
@@ -178,7 +180,13 @@ async def export_manifests(request: RecoverRequest, session: Session) -> Export:
     return Export("---\n".join(map(write_yaml, manifests)), error)
 
 
-async def _plan(request: RecoverRequest, source: LoadedObjects, session: Session) -> tuple[RecoveryResult, LiveApi]:
+async def _plan(
+    request: RecoverRequest,
+    source: LoadedObjects,
+    session: Session,
+    *,
+    is_export: bool = False,
+) -> tuple[RecoveryResult, LiveApi]:
     selection = source.selection
     snapshot = source.snapshot
     undo = source.undo
@@ -192,7 +200,8 @@ async def _plan(request: RecoverRequest, source: LoadedObjects, session: Session
     plan = await review_assigned(live, plan, selection)
     deletions = await find_deletions(live, plan)
     plan = replace(plan, items=explain_deletions(plan.items, deletions))
-    plan = await with_remarks(live, stored, await with_needs(live, stored, plan, selection))
+    plan = await with_needs(live, stored, plan, holds_back=not (selection.empty_volumes or is_export))
+    plan = await with_remarks(live, stored, plan)
     check_unverified(source.unverified, plan, selection.overrides, session, dry_run=request.dry_run)
     options = _follow_up_options(request, snapshot)
     kubectl = _kubectl_command(api, request)

@@ -6,7 +6,7 @@ from dataclasses import replace
 from urllib.parse import quote
 
 from orchestrator.app.objects.live_api import LiveApi
-from orchestrator.app.objects.recovery_source import RecoveryRequest, RecoverySource
+from orchestrator.app.objects.recovery_source import RecoverySource
 from orchestrator.core.objects import remarks
 from orchestrator.core.objects.dependencies import ordinal_claims, pod_needs, runs_pods
 from orchestrator.core.objects.owners import distinct_owners, owner_references
@@ -19,18 +19,17 @@ from orchestrator.kubernetes.store import ObjectQuery
 _SNAPSHOT_CONTENTS = "/apis/snapshot.storage.k8s.io/v1/volumesnapshotcontents"
 
 
-async def with_needs(
-    live: LiveApi, source: RecoverySource, plan: RecoveryPlan, request: RecoveryRequest
-) -> RecoveryPlan:
+async def with_needs(live: LiveApi, source: RecoverySource, plan: RecoveryPlan, *, holds_back: bool) -> RecoveryPlan:
     """Add the missing objects of the workloads' namespaces, and hold back a StatefulSet that would start empty."""
     created = {item.key: item for item in plan.items if item.action is RecoveryAction.CREATE}
     planned = {item.key for item in plan.items}
     needs: dict[ObjectKey, ObjectKey] = {}
     claims: dict[ObjectKey, ObjectKey] = {}
     for item in plan.items_to_write:
-        if item.action is not RecoveryAction.RECONNECT and runs_pods(item.value):
-            needs |= {key: item.key for key in pod_needs(item.key, item.value) if key not in planned}
-        if item.key.resource == "statefulsets" and item.key in created and not request.empty_volumes:
+        if item.action is RecoveryAction.RECONNECT or not runs_pods(item.value):
+            continue
+        needs |= {key: item.key for key in pod_needs(item.key, item.value) if key not in planned}
+        if item.key.resource == "statefulsets" and holds_back:
             claims |= {key: item.key for key in ordinal_claims(item.key, item.value) if key not in created}
     responses = await live.get_core_objects([*needs, *claims])
     stored = await source.read(ObjectQuery(*key) for key, response in responses.items() if response.status == 404)

@@ -58,7 +58,7 @@ async def load_undo(
     description = f"the state before revisions {revisions}"
     unverified = log.earlier.unverified_origins(undo.edits)
     perishable = None
-    if path and not request.backup:
+    if path and present and present.facts.compacted_revision < revisions.first and not request.backup:
         kube_system = bytes(values.get(log.writes.prefix + b"namespaces/kube-system", b""))
         perishable = Perishable.of(
             path, session.inventory.cluster, f"undo {revisions}", kube_system, is_of_moment=False

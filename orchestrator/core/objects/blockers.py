@@ -62,11 +62,15 @@ def check_not_being_deleted(values: ObjectsByKey, overrides: Collection[str]) ->
     )
 
 
+class DeletedAgainError(RefusedError):
+    """The values that were read are outdated."""
+
+
 def refuse_deleted_again(plan: RecoveryPlan, recreated: Collection[ObjectKey]) -> None:
     """Raise RefusedError if an object would get its value from before an earlier accident."""
     created = [item.key for item in plan.items if item.action is RecoveryAction.CREATE]
     if again := [kubectl_name(key) for key in created if key in recreated and key.resource != NAMESPACES]:
-        raise RefusedError(
+        raise DeletedAgainError(
             f"{join_names(again)} came back after that deletion, and was deleted again, perhaps with newer values: "
             "recover it by its name, or choose a moment with --at",
             suggest_command("changes", deleted=True),

@@ -187,10 +187,12 @@ def further_recoveries(recovery: RecoveryPlan) -> Iterator[tuple[str, NextStep]]
     if recovery.missing_dependencies:
         blocked = {item.key for item in recovery.items if item.action is RecoveryAction.CONFLICT}
         held = [key for key in recovery.missing_dependencies.values() if key in blocked]
-        keys = (*recovery.missing_dependencies, *held)
-        targets = dict.fromkeys(f"{key.resource}/{key.name}" for key in keys)
-        namespaces = sorted({key.namespace for key in keys} - {""})
-        yield "the missing dependencies", suggest_command("recover", *targets, namespace=namespaces)
+        keys = dict.fromkeys((*recovery.missing_dependencies, *held))
+        namespaces = sorted({key.namespace for key in keys} - {""}) or [""]
+        for namespace in namespaces:  # One command would select every name in every namespace.
+            targets = (f"{key.resource}/{key.name}" for key in keys if key.namespace in ("", namespace))
+            subject = f"the missing dependencies in {namespace}" if namespaces[1:] else "the missing dependencies"
+            yield subject, suggest_command("recover", *targets, namespace=namespace)
     for resource in recovery.unselected_resources:
         yield f"the objects of {resource}", suggest_command("recover", resource)
     if not recovery.is_undo and {item.key.resource for item in recovery.items} == {NAMESPACES}:

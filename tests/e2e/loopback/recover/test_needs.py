@@ -39,6 +39,7 @@ def test_stateful_set_does_not_start_beside_its_retained_volume(plane, namespace
     assert (
         "empty volume" not in recover(plane, snapshot, "sts/web", "-n", namespace, "--empty-volumes", "--dry-run").out
     )
+    assert "kind: StatefulSet" in recover(plane, snapshot, "sts/web", "-n", namespace, "-o", "yaml").out
     held = recover(plane, snapshot, "sts/web", "-n", namespace)
     assert held.code != 0
     assert not get(plane, "sts/web", namespace)

@@ -90,6 +90,7 @@ def test_value_from_before_an_earlier_accident_is_not_recovered_unasked(plane, n
     refused = run("recover", "-n", namespace, "--confirm", NAME)
     assert refused.code == REFUSED, refused
     assert "--deleted" in refused.next_step
+    assert not kept_files(state)
     assert run("recover", "-n", namespace, "--at", f"before:namespace/{namespace}", "--dry-run").code == 0
     assert run("recover", "cm/prices", "-n", namespace, "--confirm", NAME).code == 0
     assert get(plane, "cm/prices", namespace)["data"] == {"tea": "2"}
