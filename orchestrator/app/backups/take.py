@@ -96,15 +96,13 @@ async def take_backup(request: BackupRequest, session: Session) -> BackupResult:
         if isinstance(store, BackupDirectory):
             store.spool.discard_stale(cluster.inventory.cluster)
             session.cleanup.enter_context(store.spool.cleaning_up(f"{cluster.inventory.cluster}-{run}"))
-        result = await _back_up(cluster, store, spool, run, request)
+        result = await back_up(cluster, store, spool, run, request)
     if isinstance(request.destination, LocalLocation):
         return replace(result, writer_warning=await foresee_refusal(LocalLocation(result.path), None))
     return result
 
 
-async def _back_up(
-    cluster: Cluster, store: BackupStore, spool: Spool, run: str, request: BackupRequest
-) -> BackupResult:
+async def back_up(cluster: Cluster, store: BackupStore, spool: Spool, run: str, request: BackupRequest) -> BackupResult:
     """Take and store a backup of the reachable member with the highest revision, even if there is no quorum.
 
     With ``all_masters``, take a snapshot on every master, compare the snapshots, and store one of those that agree.

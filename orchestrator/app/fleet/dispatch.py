@@ -125,7 +125,7 @@ def build_tasks(
                 update={"backups": cluster.policy.backups and task_path(cluster.policy.backups)}
             ),
             zone=cluster.zone,
-            namesakes=tuple(map(task_path, cluster.namesakes)),
+            namesakes={task_path(path): zone for path, zone in cluster.namesakes.items()},
             etcd=task_path(str(etcd.absolute())) if etcd else "",
         )
         for cluster in clusters

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from pydantic import Field
+
 from orchestrator.app.session.session import Session
 from orchestrator.app.sources.catalog import newest_backup_at, newest_scheduled_backup
 from orchestrator.core.backups.catalog import StoredBackup, require_newest_good
@@ -25,7 +27,7 @@ class ClusterTask(Frozen):
             that is labelled with this zone may take it. If empty, any such process may.
         etcd: The directory with etcd's binaries, for the `rehearse` action. If empty, the PATH is searched.
         identity: The path of `--identity`. Like ``host_timeout``, it is not sent to other machines.
-        namesakes: All inventories that store backups under this name in this location, in the fleet file's order.
+        namesakes: The zone of each inventory with this name and these `backups`, in the fleet file's order.
     """
 
     action: FleetAction
@@ -36,11 +38,12 @@ class ClusterTask(Frozen):
     identity: str = ""
     host_timeout: str = ""
     require_healthy: bool = False
-    namesakes: tuple[str, ...] = ()
+    namesakes: dict[str, str] = Field(default_factory=dict)
 
     @property
     def turn(self) -> tuple[int, int]:
-        return (self.namesakes.index(self.inventory), len(self.namesakes)) if self.namesakes else (0, 1)
+        paths = list(self.namesakes) or [self.inventory]
+        return paths.index(self.inventory), len(paths)
 
     def session(self, inventory: Inventory) -> Session:
         return Session(declared=inventory, host_timeout=self.host_timeout, quiet=True)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Annotated, Literal
 
 from pydantic import BeforeValidator, Field, ValidationError
@@ -74,14 +74,14 @@ class FleetCluster:
     Attributes:
         inventory: The path of its inventory file, which has not been read yet.
         zone: The name of the Dask resource that marks the Dask workers that can reach the cluster; empty if any can.
-        namesakes: All inventories with its cluster's name and its `backups`, its own included.
+        namesakes: The zone of each inventory with its cluster's name and its `backups`, its own included.
     """
 
     inventory: str
     policy: BackupPolicy
     labels: Mapping[str, str]
     zone: str = ""
-    namesakes: tuple[str, ...] = ()
+    namesakes: Mapping[str, str] = field(default_factory=dict)
 
 
 def share_a_master(one: Inventory, other: Inventory) -> bool:

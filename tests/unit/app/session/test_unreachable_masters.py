@@ -13,12 +13,13 @@ from orchestrator.adapters.screen.reporters import QuietReporter
 from orchestrator.adapters.stores.codec import CodecOptions
 from orchestrator.adapters.stores.directory import BackupDirectory
 from orchestrator.app.backups.schedules import plan_schedule
-from orchestrator.app.backups.take import back_up
+from orchestrator.app.backups.take import BackupRequest, back_up
 from orchestrator.app.salvage.command import salvage
 from orchestrator.app.salvage.request import SalvageRequest
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.session import Session
 from orchestrator.core.backups.catalog import describe_backup
+from orchestrator.core.backups.locations import LocalLocation
 from orchestrator.core.model.outcome import Command, Failure, Output
 from orchestrator.core.replay.salvage_choice import SalvageLoss
 from orchestrator.core.report.backups.results import SalvageResult
@@ -58,16 +59,7 @@ async def test_salvage_continues_with_other_masters(tmp_path: Path) -> None:
 async def test_backup_continues_with_other_masters(tmp_path: Path) -> None:
     store = BackupDirectory(tmp_path)
     with pytest.raises(OrchestratorError, match=r"backup failed: .*I/O error; master-3: no response: login refused"):
-        await back_up(
-            cluster(),
-            store,
-            store.spool,
-            "run",
-            all_masters=False,
-            keep_count=None,
-            keep_days=None,
-            packing=CodecOptions(),
-        )
+        await back_up(cluster(), store, store.spool, "run", BackupRequest(LocalLocation(str(tmp_path)), CodecOptions()))
 
 
 async def test_schedule_is_refused_if_current_one_cannot_be_read() -> None:
