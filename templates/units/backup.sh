@@ -30,6 +30,13 @@ take_snapshot() (
 {{ values }}
 {{ take }}
 )
+{%- if recipients %}
+has_room_to_encrypt() (
+{{ values }}
+{% include "host/lib/data/has_room.sh" %}
+    has_room "$folder" "$member"
+)
+{%- endif %}
 export STATE="$work" RUN=now ATTEMPT=1 STEP=backup
 wait_s=300 # A backup that was due while this host was off starts at boot, before etcd does.
 give_up=$((began + wait_s))
@@ -52,7 +59,7 @@ backup=$snapshot ending=.db
 if [ "$code" = 0 ]; then
     encrypted=$folder/.encrypted.$taker ending=.db.age
     backup=$encrypted
-    age {{ recipients }} <"$snapshot" >"$encrypted" 2>"$work/age"
+    has_room_to_encrypt >"$work/age" && age {{ recipients }} <"$snapshot" >"$encrypted" 2>"$work/age"
     code=$?
     head -n 1 "$work/age" >>"$work/log" # The other lines only say where to report bugs in age.
 fi

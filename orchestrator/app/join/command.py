@@ -101,13 +101,13 @@ async def plan_join(cluster: Cluster, host: str, overrides: frozenset[str], etcd
         *check_join(membership, host, aided=aided),
         *check_can_join(facts_by_host[host], peers),
         *check_kept_settings(facts_by_host[host], peers),
-        *check_safety_snapshot(facts_by_host[peer.host] for peer in peers),
+        *check_safety_snapshot([facts_by_host[peer.host] for peer in peers]),
     )
     join_findings = tuple(apply_overrides(finding, overrides) for finding in join_findings)
     join_findings += tuple(check_join_disk_space(cluster.inventory.host(host), facts_by_host, aided=aided))
     if has_agent and not aided:
         join_findings += tuple(check_join_past_agent(Membership(cluster.inventory, facts_by_host), host))
-    others = (block_wrong_certificate(finding, host, overrides) for finding in preflight.findings)
+    others = (block_wrong_certificate(finding, facts_by_host[host], overrides) for finding in preflight.findings)
     findings = split + join_findings + _relevant_findings(tuple(others), masters)
     findings = await _refuse_or_advise(whole, findings)
     run = new_run_id(cluster.clock)

@@ -310,7 +310,9 @@ def _require_applicable(kind: PlanKind, loaded: LoadedRun) -> None:
             f"run {undone.run} is a run of {undone.kind}, not a restore; `status` shows how to continue",
             suggest_command("status", undone.run),
         )
-    if kind is not PlanKind.FINISH and (lacking := lacking_masters(undone, loaded.cluster.inventory)):
+    lacking = lacking_masters(undone, loaded.cluster.inventory)
+    # A new machine that never became a member may have left the inventory again.
+    if lacking and kind is not PlanKind.FINISH and not (kind is PlanKind.UNLOCK and is_replacement(undone)):
         raise RefusedError(
             f"run {undone.run} names {join_names(lacking)}, which the inventory lacks: add it again, unless a "
             "successor has joined. That one has no data from before the run, so only a restore can go back"

@@ -34,7 +34,8 @@ def check_kubelet_and_runtime(host: Host, facts: HostFacts, nodes: Collection[st
     if facts.markers.hold:
         if state != "active":
             what = f"{kubelet} is {state}: run {facts.markers.hold} keeps it stopped"
-            remedy = "see `status`; then `resume`, `abort` or `rollback`" if facts.markers.run_lock else "`join` it"
+            is_cancelled_join = host.role is Role.MASTER and not facts.markers.run_lock
+            remedy = "`join` it" if is_cancelled_join else "see `status`; then `resume`, `abort` or `rollback`"
             yield warn(Check.KUBELET_DOWN, host.name, what, remedy)
         return
     if not facts.is_rebuilt:  # kubelet cannot stay up before it is configured

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import posixpath
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 
 from orchestrator.core.checks.manual import RestoreMethod
 from orchestrator.core.hosts.etcd_config import EtcdConfig
@@ -145,14 +145,16 @@ def space_for_copy(facts: HostFacts, size_bytes: int) -> int:
     return size_bytes + WAL_SEGMENT_BYTES if is_shared and facts.member.live else size_bytes
 
 
-def has_room_for_snapshot(facts: HostFacts) -> bool:
+def has_room_for_snapshot(facts: HostFacts, members: Iterable[HostFacts]) -> bool:
+    # Any member with a quorum may be the source, and their databases differ in size after a defragmentation.
+    size_bytes = max((other.volume.database_bytes for other in members if other.member.has_quorum), default=0)
     disk = facts.machine.state_disk
-    return disk is None or disk.free_bytes >= space_for_copy(facts, facts.volume.database_bytes)
+    return disk is None or disk.free_bytes >= space_for_copy(facts, size_bytes)
 
 
-def check_safety_snapshot(peers: Iterable[HostFacts]) -> Iterator[Finding]:
+def check_safety_snapshot(peers: Collection[HostFacts]) -> Iterator[Finding]:
     for facts in peers:
-        if not has_room_for_snapshot(facts):
+        if not has_room_for_snapshot(facts, peers):
             what = "it will get no safety snapshot, which would leave no room for etcd's WAL"
             yield warn(Check.DISK, facts.host, what, "free some space there")
 
@@ -172,7 +174,7 @@ def check_disk_space(host: Host, facts: HostFacts, snapshot: SnapshotFacts, meth
         yield unchecked(Check.DISK, host.name, f"the free space under {host.paths.state}: df failed", "run df there")
         return
     data_bytes, state_bytes = snapshot.size_bytes, snapshot.size_bytes + (16 << 20)
-    state_bytes += space_for_copy(facts, facts.volume.database_bytes) if facts.member.has_quorum else 0
+    state_bytes += facts.volume.database_bytes if facts.member.has_quorum else 0
     data_bytes += snapshot.size_bytes + facts.volume.data_bytes if method.strategy == "aided" else 0
     requirements = (
         (facts.machine.state_disk, host.paths.state, state_bytes),

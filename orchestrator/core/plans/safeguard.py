@@ -24,7 +24,8 @@ def safeguard_phase(masters: Sequence[Master], distro: Distro) -> Phase:
         return make_phase(PhaseName.SAFEGUARD, (), note="no safety snapshot: the cluster has no quorum")
     if any(master.facts.member.live and master.facts.member.live.requires_user for master in live):
         return make_phase(PhaseName.SAFEGUARD, (), note="no safety snapshot: etcd requires an authenticated user")
-    roomy = [master for master in masters if has_room_for_snapshot(master.facts)]
+    sources = [master.facts for master in live]
+    roomy = [master for master in masters if has_room_for_snapshot(master.facts, sources)]
     candidates = [master for master in live if master in roomy]
     if not candidates:
         return make_phase(PhaseName.SAFEGUARD, (), note="no safety snapshot: it would leave no room for etcd's WAL")
@@ -43,7 +44,7 @@ def safeguard_phase(masters: Sequence[Master], distro: Distro) -> Phase:
             host=other.name,
             title=f"copy the safety snapshot from {best.name}",
             act=Push(source_host=best.name, source_path=f"{best.run_dir}/safety.db", path=f"{other.run_dir}/safety.db"),
-            requires=probe_one(other, _has_room_query(other)),
+            requires=probe_one(other, _has_room_query(other, best.facts.volume.database_bytes)),
             rerunnable=True,
         )
         for other in others[:1]
@@ -56,6 +57,6 @@ def _has_copy_query(master: Master) -> Exec:
     return Exec(argv=("test", "-s", f"{master.run_dir}/safety.db"), question="the safety snapshot exists")
 
 
-def _has_room_query(master: Master) -> Script:
-    values = {"folder": master.run_dir, "member": master.etcd.member_path}
+def _has_room_query(master: Master, size_bytes: int) -> Script:
+    values = {"folder": master.run_dir, "member": master.etcd.member_path, "size": str(size_bytes)}
     return query_script("safeguard/has_room.sh", values, "the copy leaves room for etcd's WAL")

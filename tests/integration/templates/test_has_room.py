@@ -13,6 +13,9 @@ def test_snapshot_needs_room_for_another_wal_segment(host, free_mb, code):
         database.truncate(145_000_000)
     host.program("stat", f'[ "$1" = -f ] && exec echo {free_mb} "* 1000000"; exec {shutil.which("stat")} "$@"')
 
-    assert host.look("safeguard/has_room.sh", folder=host.root, member=host.member).returncode == code
+    values = {"folder": host.root, "member": host.member, "size": 145_000_000}
+    assert host.look("safeguard/has_room.sh", **values).returncode == code
+    (host.member.parent / "safety.db.part.1").hardlink_to(host.member / "snap/db")
+    assert host.look("safeguard/has_room.sh", **values | {"folder": host.member.parent}).returncode == 0
     result = host.act("safeguard/take.sh", member=host.member, agent="/none")
     assert ("no room for the WAL" in result.stdout) == bool(code)

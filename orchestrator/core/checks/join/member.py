@@ -70,11 +70,12 @@ def check_join(membership: Membership, host: str, *, aided: bool) -> tuple[Findi
     return obstacles
 
 
-def block_wrong_certificate(finding: Finding, host: str, overrides: frozenset[str]) -> Finding:
+def block_wrong_certificate(finding: Finding, facts: HostFacts, overrides: frozenset[str]) -> Finding:
     """Turn that warning about the joining master into a blocker: it would fail after its member is removed."""
+    host = facts.host
     if (finding.name, finding.host) != (Check.CERTIFICATE_NAMES, host):
         return finding
-    remedy = finding.remedy + WITH_KUBEADM
+    remedy = finding.remedy + WITH_KUBEADM if "kubeadm" in facts.renewal else finding.remedy
     return apply_overrides(block(Check.CERTIFICATE_NAMES, host, finding.what, remedy, can_override=True), overrides)
 
 

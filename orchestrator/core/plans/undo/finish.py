@@ -89,7 +89,9 @@ def check_same_cluster(target: UndoTarget, runs: Sequence[PastRun]) -> Iterator[
         live = master.facts.member.live
         assert live is not None
         # A host without an API server does not know a custom prefix.
-        is_missing = live.lacks_kube_system and known and prefixes <= {master.facts.api.etcd_prefix.rstrip("/")}
+        api = master.facts.api
+        knows_prefix = prefixes <= {api.etcd_prefix.rstrip("/")} if known else api.is_installed
+        is_missing = live.lacks_kube_system and knows_prefix
         if is_missing or (live.kube_system_uid and not any(_explains(plan, live, master) for plan in since)):
             state = "has no kube-system namespace" if is_missing else "serves another cluster"
             paths = _list_paths(target, list(target.leftovers))

@@ -358,6 +358,7 @@ def test_joining_master_needs_a_certificate_for_its_address(url, name, is_refuse
     facts = altered(facts, config=etcd, trust=Trust((Certificate(etcd.peer_tls.cert, "", "", frozenset({name})),)))
     found = list(check_etcd_certificates(inventory().host(FAILED), facts))
 
-    assert bool(blockers([block_wrong_certificate(each, FAILED, frozenset()) for each in found])) is is_refused
-    assert not blockers([block_wrong_certificate(each, FAILED, frozenset({each.name})) for each in found])
-    assert not blockers([block_wrong_certificate(each, "master-1", frozenset()) for each in found])
+    assert bool(blockers([block_wrong_certificate(each, facts, frozenset()) for each in found])) is is_refused
+    assert not blockers([block_wrong_certificate(each, facts, frozenset({each.name})) for each in found])
+    other = replace(facts, host="master-1")
+    assert not blockers([block_wrong_certificate(each, other, frozenset()) for each in found])
